@@ -15,6 +15,7 @@ pub mod maven;
 pub mod node;
 pub mod python;
 pub mod server;
+pub mod target;
 pub mod third_party;
 pub mod workspace;
 pub mod zookeeper;

@@ -14,6 +14,7 @@ mod sources;
 mod toolchain;
 mod trial;
 
+use crate::build::target::Target;
 use crate::build::{cache, workspace};
 use crate::files;
 use crate::step::{self, Steps};
@@ -21,7 +22,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use clap::ValueEnum;
 use fs_err as fs;
 use size::Size;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -105,16 +106,20 @@ struct Step {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
-    /// Builds a package file.
+    /// Builds a package file for [`Job::target`].
     Build,
-    /// Installs a package file and tests it.
+    /// Builds a package file that is the same for all targets. It runs for the first target only.
+    BuildOnce,
+    /// Installs a package file with this machine's tools and tests it. It runs only if
+    /// [`Job::target`] is this machine's platform.
     Install,
     /// Installs the package from source, which compiles it again, and tests it.
     FromSource,
 }
 
-/// The settings that all packages of one run share.
+/// The settings that all packages of one target share.
 struct Job {
+    target: Target,
     build: Build,
     /// The output directory for the package files.
     out: PathBuf,
@@ -135,7 +140,7 @@ pub(crate) fn run(args: Args) -> Result<()> {
     let dir = tempfile::Builder::new().prefix("pinfold-packages-").tempdir()?;
     let build = if args.debug { Build::Development } else { Build::Portable };
     let scratch = dir.path().to_path_buf();
-    let job = Job { build, out, scratch, is_tested: !args.no_trial };
+    let job = Job { target: Target::HOST, build, out, scratch, is_tested: !args.no_trial };
     let packages = match (args.packages.is_empty(), build) {
         (true, Build::Development) => DEBUG_PACKAGES.to_vec(),
         (true, Build::Portable) => Package::value_variants().to_vec(),
@@ -187,7 +192,7 @@ impl Job {
                 ensure!(!INTERRUPTED.load(Ordering::Relaxed), "interrupted");
                 let succeeded = result.is_ok();
                 step::record_result(step.description, result, &mut failures);
-                if !succeeded && step.kind == Kind::Build {
+                if !succeeded && matches!(step.kind, Kind::Build | Kind::BuildOnce) {
                     break;
                 }
             }
@@ -221,10 +226,21 @@ impl Job {
 
     fn includes(&self, kind: Kind) -> bool {
         match kind {
-            Kind::Build => true,
+            Kind::Build | Kind::BuildOnce => true,
             Kind::Install => self.is_tested,
             Kind::FromSource => self.is_tested && self.build == Build::Portable,
         }
+    }
+
+    /// Builds the `pinfold` program for the target and copies it, stripped, to the file `to`.
+    fn copy_program(&self, to: &Path) -> Result<()> {
+        self.build.copy(&self.build.build(&["pinfold"])?.join("pinfold"), to)
+    }
+
+    /// Builds Node's native module for the target and copies it, stripped, to the file `to`.
+    fn copy_node_module(&self, to: &Path) -> Result<()> {
+        let name = format!("libpinfold_node.{}", self.target.library_extension());
+        self.build.copy(&self.build.build(&["pinfold-node", "pinfold"])?.join(name), to)
     }
 
     /// Creates a subdirectory of the temporary directory and returns its path.

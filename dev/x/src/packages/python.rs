@@ -16,7 +16,7 @@ use std::process::Command;
 
 pub(super) const STEPS: &[Step] = &[
     Step { description: "building the wheel", kind: Kind::Build, run: wheel },
-    Step { description: "building the sdist", kind: Kind::Build, run: sdist },
+    Step { description: "building the sdist", kind: Kind::BuildOnce, run: sdist },
     Step { description: "installing the wheel", kind: Kind::Install, run: test_wheel },
     Step { description: "installing the sdist", kind: Kind::FromSource, run: test_sdist },
     Step {
