@@ -1,5 +1,5 @@
-// Builds the package from a clone of the repository, for `npm install git+...`. The script builds
-// the native module and the `pinfold` executable with cargo, then compiles the TypeScript.
+// Builds the package from a clone of the repository, for `npm install git+...`. The script
+// compiles the TypeScript, then builds the native module and the `pinfold` executable with cargo.
 //
 // npm shows the script's output only on failure or with `--foreground-scripts`. npm runs the script
 // twice, but cargo has nothing to rebuild on the second run.
@@ -38,7 +38,15 @@ function artifactPath(messages, kind, name) {
   return messages.find(isWanted).filenames[0];
 }
 
-function build() {
+async function build() {
+  console.error("pinfold: compiling the TypeScript");
+  run(
+    "tsc",
+    ["-p", "tsconfig.json"],
+    "cannot find the TypeScript compiler; run npm install in the root of the repository",
+  );
+  const { platformName } = await import("./dist/host/platform.js");
+  const platform = platformName();
   console.error(
     "pinfold: building the native module and the executable, which takes a few minutes",
   );
@@ -47,7 +55,7 @@ function build() {
   const lines = run(
     "cargo",
     ["build", "--release", "--locked", messageFormat, ...targets],
-    `cargo is required to build the native module for ${process.platform} ${process.arch}, but ` +
+    `cargo is required to build the native module for ${platform}, but ` +
       "is not on the PATH; install Rust 1.95 or later and a C compiler",
   );
   const messages = lines
@@ -55,20 +63,14 @@ function build() {
     .filter(Boolean)
     .map((line) => JSON.parse(line));
   mkdirSync(native, { recursive: true });
-  const module = `pinfold.${process.platform}-${process.arch}.node`;
+  const module = `pinfold.${platform}.node`;
   copyFileSync(artifactPath(messages, "cdylib", "pinfold_node"), join(native, module));
   copyFileSync(artifactPath(messages, "bin", "pinfold"), join(native, "pinfold"));
   chmodSync(join(native, "pinfold"), 0o755);
-  console.error("pinfold: compiling the TypeScript");
-  run(
-    "tsc",
-    ["-p", "tsconfig.json"],
-    "cannot find the TypeScript compiler; run npm install in the root of the repository",
-  );
 }
 
 try {
-  build();
+  await build();
 } catch (error) {
   console.error(`pinfold: ${error.message}`);
   process.exitCode = 1;

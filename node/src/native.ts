@@ -1,6 +1,7 @@
 // The private face of the native module: conversion only. It takes positional arguments, and what
 // comes back is arrays, which `reader.ts` reads from bytes. Enumerations are their numbers, ids of
 // tickets and recipes are plain numbers (they count from 1).
+import { loadNativeModule } from "./host/binaries";
 
 /** @internal [code, name, message, path, outcome, op_index, task_cause] */
 export type NativeError = [
@@ -191,25 +192,5 @@ interface NativeModule {
   api(): string;
 }
 
-const BUILD =
-  "Build it: by `cargo x node --release` in a clone of the repository, or by `npm install` with " +
-  "the repository's git address. Either needs Rust and a C compiler";
-
-function load(): NativeModule {
-  const { platform, arch } = process;
-  const name = `pinfold.${platform}-${arch}.node`;
-  try {
-    // Spelled out: bundlers take every file that the text could mean, and the program is beside it.
-    return require(`../native/pinfold.${platform}-${arch}.node`) as NativeModule;
-  } catch (cause) {
-    const { code, message } = cause as NodeJS.ErrnoException;
-    const why =
-      code === "MODULE_NOT_FOUND"
-        ? `there is no native module for ${platform} ${arch}, native/${name}`
-        : `the native module native/${name} cannot be loaded on this system: ${message}`;
-    throw new Error(`pinfold: ${why}. ${BUILD}`, { cause });
-  }
-}
-
 /** @internal */
-export const native = load();
+export const native = loadNativeModule() as NativeModule;

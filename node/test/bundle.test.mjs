@@ -1,17 +1,7 @@
-// Tests that the native module loads from each kind of bundle that the README describes. Also tests
-// the errors that are thrown when the module cannot be loaded.
+// Tests that the native module loads from each kind of bundle that the README describes.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import {
-  cpSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from "node:fs";
-import { createRequire } from "node:module";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -66,21 +56,4 @@ test("an ES module bundle works with the banner from the README", async (t) => {
   });
   const printed = execFileSync(process.execPath, [join(dir, "app.mjs")], { encoding: "utf8" });
   assert.equal(printed, "ok\n");
-});
-
-const require = createRequire(import.meta.url);
-
-test("a missing native module error names the platform and the build command", (t) => {
-  const dir = mkdtempSync(join(tmpdir(), "pinfold-native-"));
-  t.after(() => rmSync(dir, { recursive: true }));
-  cpSync(fileURLToPath(new URL("../dist", import.meta.url)), join(dir, "dist"), {
-    recursive: true,
-  });
-  const load = () => require(join(dir, "dist/native.js"));
-  const system = `${process.platform} ${process.arch}`;
-  assert.throws(load, new RegExp(`no native module for ${system}.*cargo x node --release`));
-  mkdirSync(join(dir, "native"));
-  const name = `pinfold.${process.platform}-${process.arch}.node`;
-  writeFileSync(join(dir, "native", name), "not a shared library");
-  assert.throws(load, /cannot be loaded on this system: .*Build it/);
 });

@@ -3,6 +3,7 @@
 //! Cargo builds the native module directly, so the module shares its target directory and flags
 //! with the rest of the workspace. It is then copied to `node/native` under the platform's name.
 
+use crate::build::target::Target;
 use crate::build::{cache, workspace};
 use crate::files;
 use crate::step::{self, Steps};
@@ -26,7 +27,7 @@ pub(crate) struct Args {
     /// title matches it
     #[arg(long, value_name = "FILTER", requires = "test")]
     only: Option<String>,
-    /// Build the native module with optimisations
+    /// Build the native module and the program with optimisations
     #[arg(long)]
     release: bool,
 }
@@ -82,8 +83,10 @@ fn build(steps: &mut Steps, release: bool) -> Result<()> {
         false => workspace::library("pinfold-node")?,
     };
     let native = package().join("native");
-    files::copy(&built.join(library_name()), &native.join(module_name()))?;
-    files::symlink(&built.join("pinfold"), &native.join("pinfold"))?;
+    let library = format!("{DLL_PREFIX}pinfold_node{DLL_SUFFIX}");
+    files::copy(&built.join(library), &native.join(module_name(Target::HOST)))?;
+    // A symbolic link would not do, because npm omits links when it packs or copies a package.
+    files::copy(&built.join("pinfold"), &native.join("pinfold"))?;
     steps.next("compiling the Node package's TypeScript");
     compile()?;
     files::symlink(&package(), &modules().join("pinfold"))
@@ -105,24 +108,9 @@ pub(crate) fn check_types() -> Result<()> {
     step::run(tsc("tsconfig.json")?.arg("--noEmit"))
 }
 
-/// Returns the file name that cargo gives to the native module.
-pub(crate) fn library_name() -> String {
-    format!("{DLL_PREFIX}pinfold_node{DLL_SUFFIX}")
-}
-
-/// Returns the file name under which the package loads its native module on this platform.
-pub(crate) fn module_name() -> String {
-    let os = if cfg!(target_os = "macos") { "darwin" } else { std::env::consts::OS };
-    format!("pinfold.{os}-{}.node", architecture())
-}
-
-/// Returns Node's name for this machine's CPU architecture.
-pub(crate) fn architecture() -> &'static str {
-    match std::env::consts::ARCH {
-        "x86_64" => "x64",
-        "aarch64" => "arm64",
-        other => other,
-    }
+/// Returns the file name under which the package loads its native module on `target`.
+pub(crate) fn module_name(target: Target) -> String {
+    format!("pinfold.{}.node", target.napi_suffix())
 }
 
 /// Runs `npm ci`, unless the lock file is unchanged since the last installation.

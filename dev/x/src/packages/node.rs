@@ -1,8 +1,13 @@
-//! Builds an npm tarball with the native module, the `pinfold` program and the JavaScript.
+//! Builds one npm tarball per platform, with the native module, the program and the JavaScript.
+//!
+//! A tarball depends on no other package of this project, so installing it never asks a registry
+//! for a name that a stranger could own. `node/publish.mjs` splits the tarballs into a main package
+//! and its optional dependencies while it publishes them.
 
 use super::size::Size;
 use super::trial::{self, Trial};
 use super::{Job, Kind, Step, sources};
+use crate::build::target::Target;
 use crate::build::{node, workspace};
 use crate::guides::applications::check_sum;
 use crate::{examples, step};
@@ -11,7 +16,7 @@ use fs_err as fs;
 use pinfold_testkit::ServerProcess;
 use serde_json::{Value, json};
 use std::ffi::OsStr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 pub(super) const STEPS: &[Step] = &[
@@ -32,38 +37,43 @@ const FILES: &[&str] =
 const APPLICATION: &[&str] =
     &["examples/app/tasks.ts", "examples/app/call.ts", "node/test/types/app.mts"];
 
-fn build_tarball(job: &Job) -> Result<()> {
-    let built = job.build.build(&["pinfold-node", "pinfold"])?;
-    node::compile()?;
-    let dir = job.dir("tarball")?;
-    let native = dir.join("native");
-    fs::create_dir_all(&native)?;
-    job.build.copy(&built.join(node::library_name()), &native.join(node::module_name()))?;
-    job.build.copy(&built.join("pinfold"), &native.join("pinfold"))?;
-    let mut copy = Command::new("cp");
-    step::run(copy.current_dir(workspace::root()).arg("-R").args(FILES).arg(&dir))?;
-    fs::write(dir.join("package.json"), platform_manifest()?)?;
-    let mut pack = node::npm(&dir)?;
-    pack.args(["pack", "--silent", "--pack-destination"]).arg(&job.out);
-    step::output(&mut pack).map(drop)
+/// Returns the path of the tarball for the job's target.
+pub(super) fn tarball(job: &Job) -> PathBuf {
+    job.out.join(format!("pinfold-{}-{}.tgz", env!("CARGO_PKG_VERSION"), job.target.napi_suffix()))
 }
 
-/// Returns package.json with this machine's CPU and C library added, so that npm refuses to install
-/// the tarball on another platform.
-fn platform_manifest() -> Result<String> {
+fn build_tarball(job: &Job) -> Result<()> {
+    let dir = job.dir("tarball")?;
+    let native = job.dir("tarball/native")?;
+    job.copy_node_module(&native.join(node::module_name(job.target)))?;
+    job.copy_program(&native.join("pinfold"))?;
+    node::compile()?;
+    let mut copy = Command::new("cp");
+    step::run(copy.current_dir(workspace::root()).arg("-R").args(FILES).arg(&dir))?;
+    fs::write(dir.join("package.json"), format!("{:#}\n", platform_manifest(job.target)?))?;
+    let name = step::output(node::npm(&dir)?.args(["pack", "--silent"]))?;
+    Ok(fs::copy(dir.join(name.trim()), tarball(job)).map(drop)?)
+}
+
+/// Returns package.json with the target's operating system, CPU and C library, so that npm refuses
+/// to install the tarball on another platform.
+fn platform_manifest(target: Target) -> Result<Value> {
     let text = fs::read(workspace::root().join("node/package.json"))?;
     let mut manifest: Value = serde_json::from_slice(&text)?;
-    manifest["cpu"] = json!([node::architecture()]);
-    manifest["libc"] = json!(["glibc"]);
+    manifest["os"] = json!([target.npm_os()]);
+    manifest["cpu"] = json!([target.npm_cpu()]);
+    if let Some(libc) = target.npm_libc() {
+        manifest["libc"] = json!([libc]);
+    }
     let fields = manifest.as_object_mut().context("package.json is not an object")?;
     // These fields are needed only to build from source.
     fields.retain(|name, _| name != "scripts" && name != "devDependencies");
-    Ok(format!("{manifest:#}\n"))
+    Ok(manifest)
 }
 
 fn test_tarball(job: &Job) -> Result<()> {
     let dir = job.dir("node")?;
-    install(&dir, node::npm(&dir)?, job.package_file(".tgz")?.as_os_str())?;
+    install(&dir, node::npm(&dir)?, tarball(job).as_os_str())?;
     let trial = Trial { dir: &dir, extension: "mjs", start: &start };
     trial.run_all_examples()?;
     trial.run_hello_against(&dir.join("node_modules/.bin/pinfold"))?;
@@ -96,7 +106,9 @@ fn test_application(dir: &Path) -> Result<()> {
 
 fn test_git(job: &Job) -> Result<()> {
     let dir = job.dir("node-git")?;
-    let npm = sources::with_fast_build(node::npm(&dir)?)?;
+    let mut npm = sources::with_fast_build(node::npm(&dir)?)?;
+    // npm 12 refuses git URLs by default. Unlike the flag, the variable suits every version.
+    npm.env("npm_config_allow_git", "all");
     install(&dir, npm, format!("git+{}", sources::git_url()).as_ref())?;
     Trial { dir: &dir, extension: "mjs", start: &start }.run_hello()?;
     test_npx(&dir)
@@ -122,7 +134,7 @@ fn test_npx(dir: &Path) -> Result<()> {
 
 pub(super) fn size(job: &Job) -> Result<Size> {
     let modules = job.scratch.join("node/node_modules");
-    Size::new("Pinfold, Node", Some(&job.package_file(".tgz")?), &[modules])
+    Size::new("Pinfold, Node", Some(&tarball(job)), &[modules])
 }
 
 /// Converts the hello example from an ES module to CommonJS and runs it.
@@ -150,9 +162,22 @@ fn to_common_js(source: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::to_common_js;
+    use super::{platform_manifest, to_common_js};
+    use crate::build::target::Target;
     use crate::build::workspace;
-    use serde_json::Value;
+    use serde_json::{Value, json};
+
+    #[test]
+    fn a_tarball_names_its_platform_and_has_no_scripts_or_optional_dependencies() {
+        let fields = |triple: &str| {
+            let target = Target::ALL.into_iter().find(|target| target.triple() == triple).unwrap();
+            let manifest = platform_manifest(target).unwrap();
+            json!(["os", "cpu", "libc", "scripts", "optionalDependencies"].map(|it| &manifest[it]))
+        };
+        let alpine = json!([["linux"], ["arm64"], ["musl"], null, null]);
+        assert_eq!(fields("aarch64-unknown-linux-musl"), alpine);
+        assert_eq!(fields("x86_64-apple-darwin"), json!([["darwin"], ["x64"], null, null, null]));
+    }
 
     /// npm uses the root manifest for a git URL, and `node/package.json` for a local path.
     #[test]
@@ -165,6 +190,8 @@ mod tests {
         for name in ["main", "types", "exports", "version", "engines", "os", "dependencies"] {
             assert_eq!(root[name], nested[name], "{name}");
         }
+        // An installation from git must not ask a registry for the platform packages.
+        assert_eq!(root["optionalDependencies"], Value::Null);
     }
 
     #[test]

@@ -1,0 +1,19 @@
+#!/bin/sh
+# Runs the program from the platform's package. This is the `pinfold` command of a package that
+# comes from a registry; publish.mjs stores it as native/pinfold.
+#
+# The program replaces this process, so it receives each signal once. A parent that forwarded
+# signals would deliver Ctrl-C twice, and `pinfold work` kills its tasks on the second signal.
+
+# Modules that NODE_OPTIONS preloads could print to stdout, or wait for a debugger.
+program=$(NODE_OPTIONS='' node -e '
+  const { join } = require("node:path");
+  const launcher = require("node:fs").realpathSync(process.argv[1]);
+  try {
+    console.log(require(join(launcher, "../../dist/host/binaries.js")).platformProgram());
+  } catch (error) {
+    console.error(error.message);
+    process.exitCode = 1;
+  }
+' "$0") || exit
+exec "$program" "$@"
