@@ -64,7 +64,7 @@ impl Programs {
         let own = if quick {
             workspace::build().and_then(|()| workspace::debug_dir())?
         } else {
-            workspace::release_programs(&["pinfold", "pinfold-load", "pinfold-client-load"])?
+            workspace::release_for_benchmarks(&[])?
         };
         Ok(Programs {
             own,

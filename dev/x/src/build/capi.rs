@@ -100,7 +100,7 @@ pub fn compile(source: &Path) -> Result<PathBuf> {
 
 /// Like [`compile`], but builds both the library and the program with optimisations.
 pub fn compile_optimised(source: &Path) -> Result<PathBuf> {
-    compile_against(&build(true)?, true, source, &["-O2"])
+    compile_against(&workspace::release_for_benchmarks(&["pinfold-c"])?, true, source, &["-O2"])
 }
 
 fn compile_against(built: &Path, strip: bool, source: &Path, flags: &[&str]) -> Result<PathBuf> {

@@ -37,7 +37,10 @@ pub(crate) fn run(args: Args) -> Result<()> {
         return Ok(());
     }
     let mut steps = Steps::new(if args.test { 4 } else { 2 });
-    build(&mut steps, args.release)?;
+    build(&mut steps, || match args.release {
+        true => workspace::release_packages(&["pinfold-node", "pinfold"]),
+        false => workspace::library("pinfold-node"),
+    })?;
     if !args.test {
         return Ok(());
     }
@@ -59,12 +62,12 @@ pub fn unavailable_reason() -> Option<&'static str> {
 /// Only the first call in a process builds anything.
 pub fn prepare() -> Result<()> {
     static PREPARED: OnceLock<Result<()>> = OnceLock::new();
-    step::once(&PREPARED, || build(&mut Steps::new(2), false))
+    step::once(&PREPARED, || build(&mut Steps::new(2), || workspace::library("pinfold-node")))
 }
 
 /// Like [`prepare`], but with optimisations. The next development build replaces the module.
 pub fn prepare_optimised() -> Result<()> {
-    build(&mut Steps::new(2), true)
+    build(&mut Steps::new(2), || workspace::release_for_benchmarks(&[]))
 }
 
 /// Returns the `node_modules` directory into which [`prepare`] links the package.
@@ -76,12 +79,10 @@ fn package() -> PathBuf {
     workspace::root().join("node")
 }
 
-fn build(steps: &mut Steps, release: bool) -> Result<()> {
+/// Builds the package. `build_module` must build the native module and return its directory.
+fn build(steps: &mut Steps, build_module: impl FnOnce() -> Result<PathBuf>) -> Result<()> {
     steps.next("building the Node package's native module");
-    let built = match release {
-        true => workspace::release_packages(&["pinfold-node", "pinfold"])?,
-        false => workspace::library("pinfold-node")?,
-    };
+    let built = build_module()?;
     let native = package().join("native");
     let library = format!("{DLL_PREFIX}pinfold_node{DLL_SUFFIX}");
     files::copy(&built.join(library), &native.join(module_name(Target::HOST)))?;

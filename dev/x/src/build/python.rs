@@ -67,7 +67,7 @@ pub fn interpreter() -> Result<PathBuf> {
 
 /// Like [`interpreter`], but with optimisations. The next development build replaces the module.
 pub fn optimised_interpreter() -> Result<PathBuf> {
-    install(&workspace::release_packages(&["pinfold-python"])?, "python", &[])
+    install(&workspace::release_for_benchmarks(&[])?, "python", &[])
 }
 
 fn package() -> PathBuf {

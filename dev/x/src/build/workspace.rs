@@ -23,6 +23,11 @@ pub const CLIPPY: &str = "clippy-driver";
 const HARNESS_FEATURES: &str = "pinfold-client/fuzz,pinfold-recipes/failpoints,\
     pinfold-replication/fuzz,pinfold-server/fuzz,pinfold-server/simulation,tokio/test-util";
 
+/// The packages that every optimised build of a test harness or benchmark selects, so that these
+/// builds share their dependencies.
+const BENCHMARK_PACKAGES: [&str; 4] =
+    ["pinfold", "pinfold-bench", "pinfold-python", "pinfold-node"];
+
 /// Returns `true` if clippy is the compiler, which is the case inside `cargo x test`.
 pub fn uses_clippy_wrapper() -> bool {
     std::env::var_os(WRAPPER).is_some_and(|wrapper| wrapper == CLIPPY)
@@ -131,10 +136,10 @@ pub fn release_packages(packages: &[&str]) -> Result<PathBuf> {
     build_release(packages, &[])
 }
 
-/// Builds binaries of the server and of dev/bench in the release profile, and returns the output
-/// directory. Both packages are always selected, so that all calls share their dependencies.
-pub fn release_programs(names: &[&str]) -> Result<PathBuf> {
-    build_release(&["pinfold", "pinfold-bench"], names)
+/// Builds the server, the load generators, the Python and Node modules and the `extra` packages in
+/// the release profile. Returns the output directory.
+pub fn release_for_benchmarks(extra: &[&str]) -> Result<PathBuf> {
+    build_release(&[&BENCHMARK_PACKAGES[..], extra].concat(), &[])
 }
 
 /// Builds `pinfold-crowd`, which runs a server with many clients, in the release profile. Returns
@@ -145,7 +150,7 @@ pub fn release_crowd() -> Result<PathBuf> {
 
 /// Builds the `pinfold` program in the release profile and returns its path.
 pub fn release_server() -> Result<PathBuf> {
-    Ok(release_programs(&["pinfold"])?.join("pinfold"))
+    Ok(build_release(&BENCHMARK_PACKAGES, &["pinfold"])?.join("pinfold"))
 }
 
 /// Returns all files that git tracks or does not ignore, sorted and relative to [`root`].
