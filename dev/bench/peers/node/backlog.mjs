@@ -1,0 +1,93 @@
+// Measures a task queue: PROGRAM ADDRESS CONCURRENCY BYTES TASKS SINGLES.
+//
+// The program submits TASKS tasks in bulk, drains them with one worker, and then runs SINGLES tasks
+// one at a time. It checks every result, and prints its report as one line of JSON. `backlog.py`
+// follows the same procedure.
+
+const BATCH = 1000;
+const MAX_WARMUP_TASKS = 5000;
+
+const [, program, hosts, ...rest] = process.argv;
+const numbers = rest.map(Number);
+if (numbers.length !== 4 || !numbers.every((number) => Number.isInteger(number) && number > 0)) {
+  console.error(`usage: ${program} ADDRESS CONCURRENCY BYTES TASKS SINGLES (positive integers)`);
+  process.exit(2);
+}
+const [, bytes, tasks, singles] = numbers;
+export const address = hosts;
+export const concurrency = numbers[0];
+
+/**
+ * @typedef {object} MeasuredQueue A queue whose handler converts its payload to upper case.
+ * @property {(payloads: string[]) => Promise<string[]>} submit Submits tasks and returns their IDs.
+ * @property {(count: number) => Promise<void>} drain Starts the worker, and waits until `count`
+ *   results are stored. The worker keeps running.
+ * @property {(ids: string[]) => Promise<string[]>} results Reads stored results.
+ * @property {(payload: string) => Promise<string>} run Submits one task and waits for its result.
+ * @property {() => Promise<void>} close Stops the worker.
+ */
+
+/**
+ * Measures a queue and prints the report. A shorter run on another queue warms up the JIT compiler.
+ *
+ * @param {{version?: string, durability: string}} system
+ * @param {(name: string) => MeasuredQueue} openQueue
+ */
+export async function measure(system, openQueue) {
+  const name = `bench-${process.pid}`;
+  const warmupTasks = Math.min(Math.ceil(tasks / 10), MAX_WARMUP_TASKS);
+  await runPhases(openQueue(`${name}-warmup`), warmupTasks, Math.ceil(singles / 5));
+  console.log(JSON.stringify({ ...system, ...(await runPhases(openQueue(name), tasks, singles)) }));
+}
+
+/** @type {(queue: MeasuredQueue, tasks: number, singles: number) => Promise<object>} */
+async function runPhases(queue, tasks, singles) {
+  const batches = [];
+  for (let first = 0; first < tasks; first += BATCH) {
+    batches.push(Array.from({ length: Math.min(BATCH, tasks - first) }, (_, i) => text(first + i)));
+  }
+  const ids = [];
+  const submit = await time(async () => {
+    for (const batch of batches) ids.push(await queue.submit(batch));
+  });
+  const drain = await time(() => queue.drain(tasks));
+  for (const [index, batch] of batches.entries()) {
+    const results = await queue.results(ids[index]);
+    for (const [offset, payload] of batch.entries()) check(payload, results[offset]);
+  }
+  const latencies = [];
+  for (let index = 0; index < singles; index += 1) {
+    const payload = text(index);
+    const started = performance.now();
+    check(payload, await queue.run(payload));
+    latencies.push((performance.now() - started) * 1e3);
+  }
+  await queue.close();
+  latencies.sort((a, b) => a - b);
+  return {
+    tasks,
+    submitted_per_second: tasks / submit.seconds,
+    drained_per_second: tasks / drain.seconds,
+    drain_cpu_us: drain.cpuUs / tasks,
+    single_p50_us: latencies[Math.floor(singles * 0.5)],
+    single_p99_us: latencies[Math.floor(singles * 0.99)],
+  };
+}
+
+/** @type {(phase: () => Promise<void>) => Promise<{seconds: number, cpuUs: number}>} */
+async function time(phase) {
+  const [started, cpu] = [performance.now(), process.cpuUsage()];
+  await phase();
+  const { user, system } = process.cpuUsage(cpu);
+  return { seconds: (performance.now() - started) / 1e3, cpuUs: user + system };
+}
+
+/** @type {(index: number) => string} Returns a payload that no other task of the backlog has. */
+function text(index) {
+  return String(index).padEnd(bytes, "x");
+}
+
+/** @type {(payload: string, result: string) => void} */
+function check(payload, result) {
+  if (result !== payload.toUpperCase()) throw new Error(`task ${payload} returned ${result}`);
+}

@@ -1,0 +1,92 @@
+"""Measures a task queue: PROGRAM ADDRESS CONCURRENCY BYTES TASKS SINGLES.
+
+The program submits TASKS tasks in bulk, drains them with one worker, and then runs SINGLES tasks
+one at a time. It checks every result, and prints its report as one line of JSON. `backlog.mjs`
+follows the same procedure.
+"""
+
+import argparse
+import math
+import os
+import time
+from collections.abc import Callable
+from typing import Protocol
+
+BATCH = 1000
+MAX_WARMUP_TASKS = 5000
+
+
+class MeasuredQueue(Protocol):
+    """A queue whose handler converts its payload to upper case."""
+
+    async def submit(self, payloads: list[str]) -> list[str]:
+        """Submits tasks and returns their IDs."""
+
+    async def drain(self, count: int) -> None:
+        """Starts the worker, and waits until `count` results are stored."""
+
+    async def results(self, ids: list[str]) -> list[str]:
+        """Reads stored results."""
+
+    async def run(self, payload: str) -> str:
+        """Submits one task and waits for its result."""
+
+    async def close(self) -> None:
+        """Stops the worker that `drain` started."""
+
+
+def positive(text: str) -> int:
+    if int(text) < 1:
+        raise argparse.ArgumentTypeError(f"{text} is not a positive integer")
+    return int(text)
+
+
+def parser() -> argparse.ArgumentParser:
+    result = argparse.ArgumentParser(description=__doc__)
+    result.add_argument("address")
+    for name in ["concurrency", "bytes", "tasks", "singles"]:
+        result.add_argument(name, type=positive)
+    return result
+
+
+async def measure(
+    args: argparse.Namespace, open_queue: Callable[[str], MeasuredQueue]
+) -> dict[str, float]:
+    """Measures a queue, after a shorter warm-up run on another queue."""
+    name = f"bench-{os.getpid()}"
+    warmup = min(math.ceil(args.tasks / 10), MAX_WARMUP_TASKS), math.ceil(args.singles / 5)
+    await run_phases(open_queue(f"{name}-warmup"), args.bytes, *warmup)
+    return await run_phases(open_queue(name), args.bytes, args.tasks, args.singles)
+
+
+async def run_phases(queue: MeasuredQueue, size: int, tasks: int, singles: int) -> dict[str, float]:
+    payloads = [str(index).ljust(size, "x") for index in range(max(tasks, singles))]
+    batches = [payloads[first : min(first + BATCH, tasks)] for first in range(0, tasks, BATCH)]
+    started = time.perf_counter()
+    ids = [await queue.submit(batch) for batch in batches]
+    submitted, cpu = time.perf_counter(), time.process_time()
+    await queue.drain(tasks)
+    drained, cpu = time.perf_counter(), time.process_time() - cpu
+    for batch, batch_ids in zip(batches, ids, strict=True):
+        for payload, result in zip(batch, await queue.results(batch_ids), strict=True):
+            check(payload, result)
+    latencies = []
+    for payload in payloads[:singles]:
+        sent = time.perf_counter()
+        check(payload, await queue.run(payload))
+        latencies.append((time.perf_counter() - sent) * 1e6)
+    await queue.close()
+    latencies.sort()
+    return {
+        "tasks": tasks,
+        "submitted_per_second": tasks / (submitted - started),
+        "drained_per_second": tasks / (drained - submitted),
+        "drain_cpu_us": cpu * 1e6 / tasks,
+        "single_p50_us": latencies[int(singles * 0.5)],
+        "single_p99_us": latencies[int(singles * 0.99)],
+    }
+
+
+def check(payload: str, result: str) -> None:
+    if result != payload.upper():
+        raise RuntimeError(f"task {payload!r} returned {result!r}")
