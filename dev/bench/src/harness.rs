@@ -1,9 +1,12 @@
 //! The benchmark harness, which compares Pinfold with other systems in a single run.
 //!
-//! [`rows`] defines the benchmarks and their targets. [`server_rows`] and [`client_rows`] start the
-//! servers and run the load programs. [`comparison`] turns the measurements into ratios, which
-//! [`results`] saves as JSON and [`docs_page`] writes to the documentation.
+//! [`rows`] defines the benchmarks and their targets. [`server_rows`], [`client_rows`] and
+//! [`backlog_rows`] start the servers and run the load programs. [`comparison`] turns the
+//! measurements into ratios, which [`results`] saves as JSON. [`docs_page`] and [`chart`] write the
+//! ones that [`headlines`] selects to the documentation.
 
+mod backlog_rows;
+mod chart;
 mod client_rows;
 mod cluster;
 mod comparison;
@@ -12,6 +15,7 @@ mod docs_page;
 mod etcd;
 mod failover;
 mod file_limit;
+mod headlines;
 mod instructions;
 mod library;
 mod plot;
@@ -30,20 +34,24 @@ use rows::{Method, ROWS, Row};
 use xtask::build::workspace;
 use xtask::step::{self, Steps};
 
-/// Compare Pinfold with Apache ZooKeeper, etcd, other clients and the limits of this machine
+/// Compare Pinfold with Apache ZooKeeper, etcd, BullMQ, Celery and other clients
 ///
 /// Each row of the result table is one benchmark. The systems of a row take turns for several
 /// rounds. A ratio is Pinfold's value divided by the other system's value in the same round. The
 /// output shows the median, minimum and maximum of the ratios, and the median of all other values.
 ///
 /// Metrics:
-///   operations/s     Replies per second over all sessions. The watch rows count events.
+///   operations/s     Replies per second over all sessions. The watch rows count events, and the
+///                    backlog rows count the tasks whose results were stored during the drain.
+///   submitted/s      Tasks per second that were added to a backlog, in batches of 1,000.
 ///   CPU/op           User and system CPU time of all server processes per operation.
 ///   client CPU/op    User and system CPU time of the client process per operation.
+///   total CPU/op     The sum of CPU/op and client CPU/op.
 ///   median time,     Time from sending a request to reading its reply. Fixed-rate rows count from
 ///   p99, p99.9       the scheduled send time, watch rows from the write to the last event, start
 ///                    rows from the process start to the first reply, and the failover row from the
-///                    kill to the first accepted write.
+///                    kill to the first accepted write. The backlog rows time single tasks from
+///                    the submit to the result.
 ///   resident memory  Memory of the server processes at the end of the run.
 ///   memory added     Growth of the resident memory since the first session was opened.
 ///
@@ -62,8 +70,8 @@ pub(crate) struct Args {
     /// Number of rounds per row
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..))]
     rounds: u16,
-    /// Seconds to measure each system in each round
-    #[arg(long, default_value_t = 3.0)]
+    /// Seconds to measure each system in each round. A backlog is always drained completely
+    #[arg(long, default_value_t = 4.0)]
     seconds: f64,
     /// Save all measurements to this JSON file. Rows that the file already contains are kept unless
     /// they are measured again
@@ -76,8 +84,8 @@ pub(crate) struct Args {
     /// watches, tasks and workers. Writes JSON and SVG files to this directory
     #[arg(long, value_name = "DIR", conflicts_with_all = ["json", "readme"])]
     curves: Option<PathBuf>,
-    /// Write the table, the date and the machine to docs/performance.md. With --json, the table
-    /// includes every row in the file
+    /// Measure the rows that docs/performance.md shows, and regenerate its table and chart. With
+    /// --only, the other rows come from the --json file
     #[arg(long)]
     readme: bool,
     /// Instead of the rows, count the instructions of the micro-benchmarks with valgrind. Fails if
@@ -117,6 +125,8 @@ impl Harness<'_> {
             Method::Burst(burst) => self.measure_during_bursts(row, burst),
             Method::CatchUp => self.measure_during_catch_up(row),
             Method::Client(library) => self.measure_clients(row, library),
+            Method::Backlog(library) => self.measure_backlog(row, library),
+            Method::Claims => self.measure_claims(row),
         }
     }
 
@@ -145,7 +155,7 @@ impl Harness<'_> {
 
 pub(crate) fn run(args: Args) -> Result<()> {
     if args.list {
-        ROWS.iter().for_each(|row| println!("{:14} {}", row.name, row.description));
+        ROWS.iter().for_each(|row| println!("{:15} {}", row.name, row.description));
         return Ok(());
     }
     if args.instructions {
@@ -155,6 +165,14 @@ pub(crate) fn run(args: Args) -> Result<()> {
     let mut rows =
         if args.curves.is_some() { Vec::new() } else { select(ROWS, |row| row.name, &args.only)? };
     rows.retain(|row| !args.resume || !results.contains(row.name));
+    if args.readme {
+        rows.retain(|row| !args.only.is_empty() || headlines::shows(row.name));
+        let mut needed = ROWS.iter().map(|row| row.name).filter(|name| headlines::shows(name));
+        let is_planned = |name| rows.iter().any(|row| row.name == name);
+        if let Some(name) = needed.find(|name| !is_planned(*name) && !results.contains(name)) {
+            bail!("--readme needs the row {name}; add it to --only or name a --json file with it");
+        }
+    }
     file_limit::raise();
     let third_parties = match (args.quick, &args.curves) {
         (true, _) => Vec::new(),
@@ -172,9 +190,9 @@ pub(crate) fn run(args: Args) -> Result<()> {
         return harness.draw_curves(&args.only, output);
     }
     let failures = harness.measure_all(&rows, &mut results)?;
-    let ratios = results.outcomes.iter().flat_map(|outcome| &outcome.ratios);
-    let missed = ratios.clone().filter(|ratio| !ratio.is_met).count();
-    println!("{} comparisons, {missed} missed", ratios.count());
+    let missed: Vec<String> = results.outcomes.iter().flat_map(Outcome::missed_targets).collect();
+    println!("missed targets: {}", missed.len());
+    missed.iter().for_each(|line| println!("  {line}"));
     step::fail_if_any(&failures)?;
     if args.readme { docs_page::update(&results.outcomes) } else { Ok(()) }
 }

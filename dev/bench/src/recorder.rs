@@ -24,6 +24,9 @@ pub struct Measurement {
     pub seconds: f64,
     /// The throughput in operations per second.
     pub per_second: f64,
+    /// The rate at which a backlog of tasks was submitted, in tasks per second.
+    #[serde(default)]
+    pub submitted_per_second: f64,
     /// The servers' CPU time per operation, in microseconds.
     pub server_us: f64,
     /// The load generator's CPU time per operation, in microseconds.
@@ -80,7 +83,7 @@ pub(crate) fn server_memory(plan: &Plan) -> Result<u64> {
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Usage {
     pub(crate) elapsed: Duration,
-    server_cpu: Duration,
+    pub(crate) server_cpu: Duration,
     pub(crate) own_cpu: Duration,
 }
 

@@ -1,4 +1,4 @@
-//! Measures the rows that compare client libraries and task queues.
+//! Measures the rows that compare client libraries under a constant number of operations in flight.
 //!
 //! Each library runs in its own process. All ZooKeeper clients of a row share one Pinfold server.
 
@@ -8,14 +8,15 @@ use anyhow::{Context, Result, ensure};
 use pinfold_bench::Measurement;
 use pinfold_bench::client_program::ClientReport;
 use pinfold_client::{Acl, Client, CreateMode, Options};
-use xtask::build::third_party;
+use xtask::build::third_party::Redis;
 use xtask::step;
 
 use super::Harness;
-use super::cluster::Cluster;
+use super::cluster::{Cluster, Kind};
 use super::comparison::Series;
 use super::library::Library;
 use super::rows::Row;
+use super::target::Baseline;
 
 /// The warm-up time for interpreters and JIT compilers.
 const WARMUP_SECONDS: f64 = 1.0;
@@ -32,20 +33,28 @@ impl Harness<'_> {
         create_znode(&clusters[0], row.bytes)?;
         let warmup = if self.quick { 0.0 } else { WARMUP_SECONDS };
         let mut redis = None;
-        let mut prepare = |library: Library| -> Result<Command> {
+        let mut prepare = |library: Library| -> Result<(Command, Series)> {
             let mut command = library.command(self)?;
+            let mut series = Series::new(library.name());
             let address =
                 match clusters.iter().find(|cluster| Some(cluster.kind) == library.server()) {
-                    Some(cluster) => &cluster.members[0].address,
-                    None => redis.insert(third_party::start_redis(self.dir)?).address(),
+                    Some(cluster) => {
+                        series.version = self.programs.version(cluster.kind);
+                        &cluster.members[0].address
+                    }
+                    None => {
+                        let program = Redis::newest()?;
+                        series.version = Some(format!("Redis {}", program.version()?));
+                        redis.insert(program.start(self.dir, library.redis_options())?).address()
+                    }
                 };
             self.add_client_args(&mut command, address, row, warmup);
-            Ok(command)
+            Ok((command, series))
         };
         let mut programs = Vec::new();
         for library in libraries {
             match prepare(library) {
-                Ok(command) => programs.push((library, command, Series::new(library.name()))),
+                Ok((command, series)) => programs.push((library, command, series)),
                 Err(error) if library.is_ours() => return Err(error),
                 Err(error) => step::skip(format!("comparison with {}", library.name()), error),
             }
@@ -56,6 +65,30 @@ impl Harness<'_> {
             }
         }
         Ok(programs.into_iter().map(|(_, _, series)| series).collect())
+    }
+
+    /// Measures claims by `row.sessions` workers, and by a tenth as many.
+    pub(super) fn measure_claims(&self, row: &Row) -> Result<Vec<Series>> {
+        let (row, warmup) = match self.quick {
+            true => (&Row { sessions: 10, window: 10, ..*row }, 0.0),
+            false => (row, WARMUP_SECONDS),
+        };
+        let mut all = [
+            (row.sessions, Series::new(Library::RustClaims.name())),
+            (row.sessions / 10, Series::new(Baseline::TenthOfWorkers.name())),
+        ];
+        for _ in 0..self.rounds {
+            for (workers, series) in &mut all {
+                // We need a new server, because the workers of the last run are still registered.
+                let cluster = self.start(Kind::Pinfold, row, "")?;
+                let server = cluster.members[0].process.as_ref().context("no server is running")?;
+                let mut command = Library::RustClaims.command(self)?;
+                self.add_client_args(&mut command, server.address(), row, warmup);
+                command.args([workers.to_string(), format!("--pids={}", server.id())]);
+                series.rounds.push(run_client(&mut command)?);
+            }
+        }
+        Ok(all.into_iter().map(|(_, series)| series).collect())
     }
 
     /// Appends the arguments that every client benchmark program takes.
@@ -82,6 +115,7 @@ pub(super) fn run_client(command: &mut Command) -> Result<Measurement> {
         operations: report.operations as u64,
         seconds: report.seconds,
         per_second: report.operations as f64 / report.seconds,
+        server_us: report.server_processor * 1e6 / report.operations as f64,
         load_us: report.processor * 1e6 / report.operations as f64,
         ..Measurement::default()
     })

@@ -14,6 +14,7 @@ use xtask::build::{workspace, zookeeper};
 use xtask::step;
 
 use super::Harness;
+use super::comparison::Series;
 use super::etcd::Etcd;
 use super::rows::Row;
 
@@ -39,8 +40,8 @@ impl Kind {
     pub(super) fn name(self) -> &'static str {
         match self {
             Kind::Pinfold => "Pinfold",
-            Kind::ZooKeeper => "Apache ZooKeeper 3.9.5",
-            Kind::Etcd => "etcd 3.4.23",
+            Kind::ZooKeeper => "Apache ZooKeeper",
+            Kind::Etcd => "etcd",
             Kind::Null => "null server",
             Kind::SyncingNull => "null server that syncs",
         }
@@ -59,7 +60,8 @@ impl Programs {
     /// Builds this workspace's programs and fetches the `wanted` third-party servers.
     pub(super) fn prepare(quick: bool, wanted: &[Kind]) -> Result<Programs> {
         let jars = || {
-            zookeeper::unavailable_reason().map_or_else(zookeeper::jars, |why| Err(anyhow!(why)))
+            zookeeper::unavailable_reason()
+                .map_or_else(zookeeper::newest_jars, |why| Err(anyhow!(why)))
         };
         let own = if quick {
             workspace::build().and_then(|()| workspace::debug_dir())?
@@ -79,6 +81,21 @@ impl Programs {
             Kind::Etcd => self.etcd.is_some(),
             Kind::Pinfold | Kind::Null | Kind::SyncingNull => true,
         }
+    }
+
+    /// Returns the name and version of a third-party server, or `None` for the other servers.
+    pub(super) fn version(&self, kind: Kind) -> Option<String> {
+        let version = match kind {
+            Kind::ZooKeeper => zookeeper::NEWEST,
+            Kind::Etcd => &self.etcd.as_ref()?.version,
+            Kind::Pinfold | Kind::Null | Kind::SyncingNull => return None,
+        };
+        Some(format!("{} {version}", kind.name()))
+    }
+
+    /// Returns an empty series for the measurements of a server.
+    pub(super) fn series(&self, kind: Kind) -> Series {
+        Series { version: self.version(kind), ..Series::new(kind.name()) }
     }
 
     /// Returns the command that runs one server in `dir`, which must contain its zoo.cfg.
@@ -184,6 +201,11 @@ impl Harness<'_> {
 }
 
 impl Cluster {
+    /// Returns the addresses of all members as a connection string.
+    pub(super) fn hosts(&self) -> String {
+        self.members.iter().map(|member| &*member.address).collect::<Vec<_>>().join(",")
+    }
+
     /// Waits until every running member serves requests.
     ///
     /// [`ServerProcess::wait_until`] polls too rarely to time a start of a few milliseconds.
@@ -218,10 +240,10 @@ impl Cluster {
 }
 
 fn is_serving(kind: Kind, server: &ServerProcess) -> bool {
-    let replies = |request, end| server.ask(request).is_some_and(|reply| reply.ends_with(end));
+    let replies = |request| server.ask(request).unwrap_or_default();
     match kind {
-        Kind::Pinfold | Kind::ZooKeeper => replies("isro", "rw"),
-        Kind::Etcd => replies("GET /health HTTP/1.0\r\n\r\n", "{\"health\":\"true\"}"),
+        Kind::Pinfold | Kind::ZooKeeper => replies("isro").ends_with("rw"),
+        Kind::Etcd => replies("GET /health HTTP/1.0\r\n\r\n").contains("\"health\":\"true\""),
         Kind::Null | Kind::SyncingNull => TcpStream::connect(server.address()).is_ok(),
     }
 }

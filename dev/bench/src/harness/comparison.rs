@@ -1,5 +1,6 @@
 //! Compares measurements with their targets and formats the result.
 
+use std::fmt;
 use std::time::Duration;
 
 use pinfold_bench::{Latency, Measurement};
@@ -13,12 +14,16 @@ use super::target::{Bound, Metric, Target};
 pub(super) struct Series {
     #[serde(rename = "who")]
     pub(super) system: String,
+    /// The names and versions of the third-party programs that ran, separated by commas.
+    pub(super) version: Option<String>,
+    /// How a task queue's server stores its data.
+    pub(super) durability: Option<String>,
     pub(super) rounds: Vec<Measurement>,
 }
 
 impl Series {
     pub(super) fn new(system: &str) -> Series {
-        Series { system: system.to_owned(), rounds: Vec::new() }
+        Series { system: system.to_owned(), version: None, durability: None, rounds: Vec::new() }
     }
 
     /// Adds a round that consists of a single timed operation.
@@ -36,20 +41,21 @@ impl Series {
 /// The result of one target. `ours`, `theirs` and `ratio` are medians over all rounds.
 #[derive(Debug, Serialize)]
 pub(super) struct Ratio {
-    against: &'static str,
+    pub(super) against: &'static str,
     #[serde(rename = "figure")]
-    metric: &'static str,
-    ours: f64,
-    theirs: f64,
+    pub(super) metric: &'static str,
+    pub(super) ours: f64,
+    pub(super) theirs: f64,
     /// Pinfold's value divided by the baseline's value. If the target limits the overhead, this is
     /// the difference between the two values instead.
-    ratio: f64,
+    pub(super) ratio: f64,
     #[serde(rename = "least")]
-    min: f64,
+    pub(super) min: f64,
     #[serde(rename = "most")]
-    max: f64,
-    target: String,
-    pub(super) is_met: bool,
+    pub(super) max: f64,
+    /// The wanted ratio, or `None` if the comparison is only informational.
+    target: Option<String>,
+    is_met: bool,
 }
 
 /// The measurements and comparisons of one row.
@@ -60,7 +66,7 @@ pub(super) struct Outcome {
     description: &'static str,
     pub(super) day: String,
     pub(super) machine: String,
-    series: Vec<Series>,
+    pub(super) series: Vec<Series>,
     pub(super) ratios: Vec<Ratio>,
     /// The baselines that were not measured.
     missing: Vec<&'static str>,
@@ -90,6 +96,7 @@ impl Outcome {
         for series in &self.series {
             let columns = [
                 (Metric::Throughput, 1.0, "op/s"),
+                (Metric::SubmitRate, 1.0, "submitted/s"),
                 (Metric::ServerCpu, 1.0, "us/op server CPU"),
                 (Metric::ClientCpu, 1.0, "us/op client CPU"),
                 (Metric::Median, 1.0, "us p50"),
@@ -97,7 +104,7 @@ impl Outcome {
                 (Metric::P999, 1.0, "us p99.9"),
                 (Metric::Memory, f64::from(1 << 20), "MiB"),
             ];
-            text.push_str(&format!("  {:30}", series.system));
+            text.push_str(&format!("  {:32}", series.system));
             // A value of 0 means that the metric was not measured.
             for (metric, unit, name) in columns {
                 let value = series.median(metric) / unit;
@@ -107,16 +114,13 @@ impl Outcome {
                     _ => text.push_str(&format!(" {value:>9.2} {name}")),
                 }
             }
+            for detail in series.version.iter().chain(&series.durability) {
+                text.push_str(&format!("  [{detail}]"));
+            }
             text.push('\n');
         }
         for ratio in &self.ratios {
-            let Ratio { against, metric, min, max, target, .. } = ratio;
-            let verdict = if ratio.is_met { "met" } else { "MISSED" };
-            text.push_str(&format!(
-                "  {metric} against {against}: {:.3} ({min:.3} to {max:.3}); {target}: \
-                 {verdict}\n",
-                ratio.ratio
-            ));
+            text.push_str(&format!("  {ratio}\n"));
         }
         for against in &self.missing {
             text.push_str(&format!("  against {against}: not measured\n"));
@@ -124,62 +128,19 @@ impl Outcome {
         text
     }
 
-    /// Formats the outcome as Markdown table rows, leaving repeated labels blank.
-    pub(super) fn markdown(&self) -> String {
-        let (mut text, mut description, mut previous) = (String::new(), self.description, "");
-        for ratio in &self.ratios {
-            let Ratio { against, metric, target, .. } = ratio;
-            let baseline = if *against == previous { "" } else { against };
-            let [median, min, max] = [ratio.ratio, ratio.min, ratio.max];
-            let spread = match min == max {
-                true => String::new(),
-                false => format!(" ({} to {})", ratio.format(min), ratio.format(max)),
-            };
-            let wanted = match (target.as_str(), ratio.is_met) {
-                ("any", _) => String::new(),
-                (_, true) => target.clone(),
-                (_, false) => format!("**missed: {target}**"),
-            };
-            text.push_str(&format!(
-                "| {description} | {baseline} | {metric} | {} | {} | {}{spread} | {wanted} |\n",
-                format_value(metric, ratio.ours),
-                format_value(metric, ratio.theirs),
-                ratio.format(median),
-            ));
-            (description, previous) = ("", against);
-        }
-        for against in &self.missing {
-            text.push_str(&format!("| {description} | {against} | not measured | | | | |\n"));
-            description = "";
-        }
-        text
+    /// Returns one line for each target that the row missed.
+    pub(super) fn missed_targets(&self) -> impl Iterator<Item = String> {
+        let missed = self.ratios.iter().filter(|ratio| !ratio.is_met);
+        missed.map(|ratio| format!("{}: {ratio}", self.name))
     }
 }
 
-impl Ratio {
-    /// Formats a ratio. If the target limits the overhead, the value is formatted as a difference
-    /// in microseconds instead.
-    fn format(&self, ratio: f64) -> String {
-        if self.target.ends_with("more") { format!("{ratio:.2} us") } else { format_ratio(ratio) }
-    }
-}
-
-/// Formats a ratio. Values up to 0.5 are written as a fraction, such as `1/4.0`.
-fn format_ratio(ratio: f64) -> String {
-    if ratio > 0.5 || ratio <= 0.0 {
-        format!("{ratio:.2}")
-    } else {
-        format!("1/{:.1}", 1.0 / ratio)
-    }
-}
-
-fn format_value(metric: &str, value: f64) -> String {
-    match metric {
-        "operations/s" => format!("{value:.0}/s"),
-        "CPU/op" | "client CPU/op" => format!("{value:.2} us"),
-        "resident memory" | "memory added" => format!("{:.0} MiB", value / f64::from(1 << 20)),
-        _ if value >= 100_000.0 => format!("{:.0} ms", value / 1e3),
-        _ => format!("{:.2} ms", value / 1e3),
+impl fmt::Display for Ratio {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Ratio { against, metric, ratio, min, max, target, is_met, .. } = self;
+        write!(f, "{metric} against {against}: {ratio:.3} ({min:.3} to {max:.3})")?;
+        let verdict = if *is_met { "met" } else { "MISSED" };
+        target.as_ref().map_or(Ok(()), |target| write!(f, "; wanted {target}: {verdict}"))
     }
 }
 
@@ -201,7 +162,7 @@ fn compare(series: &[Series], (baseline, metric, bound): Target) -> Option<Ratio
         ratio,
         min,
         max,
-        target: bound.to_string(),
+        target: (bound != Bound::Any).then(|| bound.to_string()),
         is_met: bound.is_met_by(ratio),
     })
 }
@@ -211,12 +172,12 @@ mod tests {
     use super::super::cluster::Kind;
     use super::super::rows::ROWS;
     use super::super::target::{Baseline, Bound, Metric};
-    use super::{Outcome, Series, compare, format_ratio};
+    use super::{Outcome, Series, compare};
     use pinfold_bench::Measurement;
 
     fn series(system: &str, rates: &[f64]) -> Series {
         let measured = |rate: &f64| Measurement { per_second: *rate, ..Measurement::default() };
-        Series { system: system.to_owned(), rounds: rates.iter().map(measured).collect() }
+        Series { rounds: rates.iter().map(measured).collect(), ..Series::new(system) }
     }
 
     #[test]
@@ -232,16 +193,17 @@ mod tests {
         let (against, metric, _) = target;
         assert!(!compare(&all, (against, metric, Bound::AtLeast(3.5))).unwrap().is_met);
         assert!(compare(&all[..1], target).is_none(), "a missing baseline must have no ratio");
-        assert_eq!((format_ratio(4.0).as_str(), format_ratio(0.2).as_str()), ("4.00", "1/5.0"));
     }
 
     #[test]
     fn missed_targets_and_missing_baselines_are_shown() {
         let all = vec![series("Pinfold", &[1.0]), series(Kind::ZooKeeper.name(), &[10.0])];
         let outcome = Outcome::new(&ROWS[0], String::new(), String::new(), all);
-        let (text, markdown) = (outcome.text(), outcome.markdown());
-        assert!(text.contains("MISSED") && markdown.contains("**missed: >= 5**"), "{markdown}");
-        assert!(text.contains("against etcd 3.4.23: not measured"), "{text}");
-        assert!(markdown.contains("| etcd 3.4.23 | not measured |"), "{markdown}");
+        let text = outcome.text();
+        assert!(text.contains("against etcd: not measured"), "{text}");
+        let missed: Vec<String> = outcome.missed_targets().collect();
+        let expected = "set: operations/s against Apache ZooKeeper: 0.100 (0.100 to 0.100); \
+                        wanted >= 5: MISSED";
+        assert_eq!(missed, [expected]);
     }
 }

@@ -158,6 +158,13 @@ impl Harness<'_> {
             _ => (u64::MAX, ""),
         };
         let cluster = self.start(kind, &curve.row, "")?;
+        match curve.axis {
+            Axis::Sessions(workload) | Axis::Znodes(workload) => {
+                self.warm_up_jvm(&cluster, &curve.row, workload)?;
+            }
+            Axis::Siblings => self.warm_up_jvm(&cluster, &curve.row, Workload::Turnover)?,
+            Axis::InMemoryClients | Axis::Tasks | Axis::Workers => {}
+        }
         let load = |row: Row, workload| {
             let warmup = if self.quick { 0.0 } else { 1.0 };
             run_load(&mut self.load_command(&cluster, &row, workload, warmup, self.seconds))

@@ -1,6 +1,10 @@
-//! Generates the part of docs/performance.md between `<!-- bench -->` and `<!-- end bench -->`.
+//! Generates the chart of docs/performance.md, and the part of that page between `<!-- bench -->`
+//! and `<!-- end bench -->`.
 
+use super::chart;
 use super::comparison::Outcome;
+use super::headlines::{self, Figure};
+use super::target::significant;
 use anyhow::{Context, Result, anyhow};
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -8,39 +12,47 @@ use xtask::build::workspace;
 use xtask::step;
 
 const PAGE: &str = "docs/performance.md";
+/// The chart's file, which is in the same directory as the page.
+const CHART: &str = "performance.svg";
 const BEGIN: &str = "<!-- bench -->\n";
 const END: &str = "<!-- end bench -->\n";
 
-/// The explanation below the table.
-const LEGEND: &str = "\nEach ratio is Pinfold's value divided by the baseline's value in the same \
-round. The table shows the median over all rounds, with the range in parentheses. CPU time \
-includes all threads of the server or client process. `cargo x bench --help` defines every \
-metric.\n";
-
-/// Replaces the table on the page with a table of the given outcomes.
+/// Replaces the chart and the table with ones that show the given outcomes.
 pub(super) fn update(outcomes: &[Outcome]) -> Result<()> {
+    let figures = headlines::figures(outcomes)?;
     let path = workspace::root().join(PAGE);
-    let text = std::fs::read_to_string(&path).with_context(|| PAGE.to_string())?;
-    let updated = replace_table(&text, &table(outcomes))
+    let text = std::fs::read_to_string(&path).context(PAGE)?;
+    let updated = replace_table(&text, &table(&figures))
         .ok_or_else(|| anyhow!("{PAGE} must contain the lines {BEGIN:?} and {END:?}"))?;
-    std::fs::write(&path, updated).with_context(|| PAGE.to_string())
+    std::fs::write(path.with_file_name(CHART), chart::draw(&figures)).context(CHART)?;
+    std::fs::write(&path, updated).context(PAGE)
 }
 
-fn table(outcomes: &[Outcome]) -> String {
-    let days = join_distinct(outcomes.iter().map(|outcome| outcome.day.as_str()));
-    let machines = join_distinct(outcomes.iter().map(|outcome| outcome.machine.as_str()));
+fn table(figures: &[Figure]) -> String {
     let mut table = format!(
-        "Measured {days} on {machines}:\n\n| benchmark | baseline | metric | Pinfold | \
-         baseline value | ratio | target |\n|---|---|---|---|---|---|---|\n"
+        "![Bar charts of the results in the following table]({CHART})\n\n\
+         | Work | Pinfold | Compared with | Result | Ratio (range) |\n|---|--:|---|--:|--:|\n"
     );
-    outcomes.iter().for_each(|outcome| table.push_str(&outcome.markdown()));
-    table.push_str(LEGEND);
-    table
+    for figure in figures {
+        let mut cells = format!("{} | {}", figure.title, figure.metric.format(figure.ours));
+        for ratio in &figure.ratios {
+            let [median, min, max] = [ratio.ratio, ratio.min, ratio.max].map(|x| significant(x, 2));
+            let range = if min == max { String::new() } else { format!(" ({min} to {max})") };
+            let (against, theirs) = (ratio.against, figure.metric.format(ratio.theirs));
+            table.push_str(&format!("| {cells} | {against} | {theirs} | {median}{range} |\n"));
+            cells = "|".to_owned();
+        }
+    }
+    let outcomes = || figures.iter().map(|figure| figure.outcome);
+    let days = join_distinct(outcomes().map(|outcome| &*outcome.day), " and ");
+    let machines = join_distinct(outcomes().map(|outcome| &*outcome.machine), " and ");
+    let versions = outcomes().flat_map(|outcome| &outcome.series).flat_map(|each| &each.version);
+    let versions = join_distinct(versions.flat_map(|version| version.split(", ")), ", ");
+    table + &format!("\nMeasured {days} on {machines}.\nVersions: {versions}.\n")
 }
 
-/// Joins the distinct values with "and".
-fn join_distinct<'a>(all: impl Iterator<Item = &'a str>) -> String {
-    all.collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(" and ")
+fn join_distinct<'a>(all: impl Iterator<Item = &'a str>, separator: &str) -> String {
+    all.collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(separator)
 }
 
 /// Returns the current date in UTC.
@@ -71,8 +83,8 @@ pub(super) fn machine() -> Result<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::rows::ROWS;
-    use super::{Outcome, replace_table, table};
+    use super::super::headlines::{figures, tests::outcomes};
+    use super::{replace_table, table};
 
     #[test]
     fn only_the_text_between_the_markers_is_replaced() {
@@ -83,12 +95,15 @@ mod tests {
     }
 
     #[test]
-    fn header_lists_each_day_and_machine_once() {
-        let outcome = |row: usize, day: &str, machine: &str| {
-            Outcome::new(&ROWS[row], day.to_owned(), machine.to_owned(), Vec::new())
-        };
-        let all = [outcome(0, "Monday", "an abacus"), outcome(1, "Tuesday", "an abacus")];
-        let table = table(&all);
-        assert!(table.starts_with("Measured Monday and Tuesday on an abacus:\n"), "{table}");
+    fn table_has_a_line_per_baseline_and_names_each_source_once() {
+        let mut outcomes = outcomes();
+        outcomes[0].day = "Tuesday".to_owned();
+        let table = table(&figures(&outcomes).unwrap());
+        let drain = "\
+            | Drain a backlog, Node | 3,000/s | BullMQ, Redis in memory | 1,000/s | 3.0 |\n\
+            | | | BullMQ, Redis with fsync | 1,000/s | 3.0 |\n";
+        assert!(table.contains(drain), "{table}");
+        let sources = "Measured Monday and Tuesday on an abacus.\nVersions: A 1, B 2.\n";
+        assert!(table.ends_with(sources), "{table}");
     }
 }

@@ -1,4 +1,4 @@
-//! Fetches Debian's etcd server and builds the load generator for it.
+//! Fetches the etcd server and builds the load generator for it.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -9,19 +9,28 @@ use xtask::step;
 
 use super::library;
 
-/// The server package, and the protoc packages that the etcd-client crate needs at build time.
-const PACKAGES: [&str; 5] =
-    ["etcd-server", "protobuf-compiler", "libprotoc32", "libprotobuf32", "libprotobuf-dev"];
+/// The Go module of the newest etcd release, whose root package is the server program.
+const MODULE: &str = "go.etcd.io/etcd/server/v3";
+const MODULE_VERSION: &str = "v3.7.5";
+
+/// The protoc packages that the etcd-client crate needs at build time.
+const PROTOC: [&str; 4] = ["protobuf-compiler", "libprotoc32", "libprotobuf32", "libprotobuf-dev"];
 
 /// The paths of the etcd server and of `etcd-load`.
 pub(super) struct Etcd {
     server: PathBuf,
+    /// The version that the server program reports.
+    pub(super) version: String,
     pub(super) load: PathBuf,
 }
 
 impl Etcd {
     pub(super) fn prepare() -> Result<Etcd> {
-        let usr = debian::unpack("etcd", &PACKAGES)?.join("usr");
+        let server = fetch_server()?;
+        let banner = step::output(Command::new(&server).arg("--version"))?;
+        let version = banner.lines().find_map(|line| line.strip_prefix("etcd Version: "));
+        let version = version.with_context(|| format!("no etcd version in {banner:?}"))?.to_owned();
+        let usr = debian::unpack("protoc", &PROTOC)?.join("usr");
         let libprotoc = debian::find_file(&usr.join("lib"), "libprotoc.so.32");
         let libprotoc = libprotoc.context("the protoc packages contain no libprotoc.so.32")?;
         let target = cache::dir()?.join("etcd-load");
@@ -30,7 +39,7 @@ impl Etcd {
         build.arg("--manifest-path").arg(library::source("etcd/Cargo.toml"));
         build.arg("--target-dir").arg(&target).env("PROTOC", usr.join("bin/protoc"));
         step::output(build.env("LD_LIBRARY_PATH", libprotoc.parent().unwrap_or(&usr)))?;
-        Ok(Etcd { server: usr.join("bin/etcd"), load: target.join("release/etcd-load") })
+        Ok(Etcd { server, version, load: target.join("release/etcd-load") })
     }
 
     /// Returns the command for a single server with default settings.
@@ -44,4 +53,23 @@ impl Etcd {
         command.args(["--initial-cluster", &format!("default={peer}")]);
         command
     }
+}
+
+/// Builds the newest etcd if Go is on the `PATH`, and fetches Debian's release otherwise.
+fn fetch_server() -> Result<PathBuf> {
+    if !step::is_on_path("go") {
+        eprintln!("go is not on the PATH; using Debian's etcd instead of {MODULE_VERSION}");
+        return Ok(debian::unpack("etcd", &["etcd-server"])?.join("usr/bin/etcd"));
+    }
+    let release = format!("{MODULE}@{MODULE_VERSION}");
+    let entry = cache::get_or_create("go-etcd", &release, |dir| {
+        eprintln!("building {release}");
+        // `go install` rejects etcd's `replace` directives. They are ignored in a dependency, so we
+        // build the server from an empty module.
+        let go = |args: &[&str]| step::output(Command::new("go").current_dir(dir).args(args));
+        go(&["mod", "init", "etcd-build"])?;
+        go(&["get", &release])?;
+        go(&["build", "-o", "etcd", MODULE]).map(drop)
+    })?;
+    Ok(entry.join("etcd"))
 }

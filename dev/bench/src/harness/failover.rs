@@ -22,7 +22,7 @@ impl Harness<'_> {
         let measure = |kind| {
             let mut cluster = self.start(kind, row, "")?;
             let clients = runtime.block_on(connect(&cluster))?;
-            let mut series = Series::new(kind.name());
+            let mut series = self.programs.series(kind);
             for _ in 0..self.rounds {
                 let leader = cluster.leader()?;
                 let killed_at = Instant::now();
@@ -40,10 +40,9 @@ impl Harness<'_> {
 
 /// Opens as many sessions as there are servers. Each client connects to a random server.
 async fn connect(cluster: &Cluster) -> Result<Vec<Client>> {
-    let hosts: Vec<&str> = cluster.members.iter().map(|member| &*member.address).collect();
     let mut clients = Vec::new();
-    for _ in 0..hosts.len() {
-        let mut options = Options::new(hosts.join(","));
+    for _ in &cluster.members {
+        let mut options = Options::new(cluster.hosts());
         options.session_timeout = SESSION_TIMEOUT;
         options.connect_timeout = TIMEOUT;
         clients.push(Client::connect(options).await.context("cannot connect to the ensemble")?);

@@ -9,6 +9,9 @@ use xtask::build::{cache, capi, node, python, third_party, workspace};
 use super::Harness;
 use super::cluster::Kind;
 
+/// The pip requirement for Celery.
+const CELERY: &str = "celery[redis]==5.7.0";
+
 /// A client library and the workload to benchmark it with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Library {
@@ -27,11 +30,14 @@ pub(super) enum Library {
     RustMaxRunning,
     RustMaxStarts,
     PythonTasks,
-    PythonClaims,
-    PythonWork,
     Celery,
+    SoloCelery,
+    PythonWork,
+    /// Celery under the same load as `PythonWork`.
+    CeleryWork,
     NodeTasks,
     BullMq,
+    DurableBullMq,
     PythonLock,
     KazooLock,
     RustLock,
@@ -55,23 +61,35 @@ impl Library {
             Library::RustMaxRunning => "Pinfold, Rust, max_running",
             Library::RustMaxStarts => "Pinfold, Rust, max_starts",
             Library::PythonTasks => "Pinfold, Python, master",
-            Library::PythonClaims => "Pinfold, Python, claims",
             Library::PythonWork => "Pinfold, Python, pinfold work",
-            Library::Celery => "Celery 5.7.0 with Redis 7",
+            Library::Celery | Library::CeleryWork => "Celery prefork, Redis in memory",
+            Library::SoloCelery => "Celery solo, Redis in memory",
             Library::NodeTasks => "Pinfold, Node, master",
-            Library::BullMq => "BullMQ 6.7.12 with Redis 7",
+            Library::BullMq => "BullMQ, Redis in memory",
+            Library::DurableBullMq => "BullMQ, Redis with fsync",
             Library::PythonLock => "Pinfold, Python, lock",
             Library::RustLock => "Pinfold, Rust, lock",
-            Library::EtcdLock => "etcd 3.4.23, crate etcd-client",
+            Library::EtcdLock => "etcd, crate etcd-client",
         }
     }
 
     /// Returns the server that the library connects to, or `None` if it connects to Redis.
     pub(super) fn server(self) -> Option<Kind> {
         match self {
-            Library::Celery | Library::BullMq => None,
+            Library::Celery | Library::SoloCelery | Library::CeleryWork => None,
+            Library::BullMq | Library::DurableBullMq => None,
             Library::EtcdLock => Some(Kind::Etcd),
             _ => Some(Kind::Pinfold),
+        }
+    }
+
+    /// Returns the persistence options of the Redis server that the library connects to.
+    pub(super) fn redis_options(self) -> &'static [&'static str] {
+        match self {
+            Library::DurableBullMq => {
+                &["--save", "", "--appendonly", "yes", "--appendfsync", "always"]
+            }
+            _ => &["--save", ""],
         }
     }
 
@@ -91,15 +109,14 @@ impl Library {
                 .map(|_| node::modules())
         };
         let kazoo = || cache::venv("kazoo", &[third_party::KAZOO]);
-        let celery = || cache::venv("celery", &["celery[redis]==5.7.0"]);
+        let celery = || cache::venv("bench-celery", &[CELERY, "hiredis==3.5.0"]);
         Ok(match self {
             Library::Asyncio => python_script(our_python()?, "pinfold_asyncio.py"),
             Library::Pipeline => python_script(our_python()?, "pinfold_pipelined.py"),
             Library::Python => python_script(our_python()?, "pinfold_sync.py"),
             Library::PythonTasks => python_script(our_python()?, "tasks_pinfold.py"),
-            Library::PythonClaims => python_script(our_python()?, "claims_pinfold.py"),
             Library::PythonWork => {
-                let mut command = python_script(our_python()?, "tasks_work.py");
+                let mut command = python_script(our_python()?, "work_pinfold.py");
                 command.env("PINFOLD_PROGRAM", programs.own.join("pinfold"));
                 command
             }
@@ -108,6 +125,12 @@ impl Library {
             Library::KazooSync => python_script(kazoo()?, "kazoo_sync.py"),
             Library::KazooLock => python_script(kazoo()?, "lock_kazoo.py"),
             Library::Celery => python_script(celery()?, "tasks_celery.py"),
+            Library::SoloCelery => {
+                let mut command = Library::Celery.command(harness)?;
+                command.arg("--pool=solo");
+                command
+            }
+            Library::CeleryWork => python_script(celery()?, "work_celery.py"),
             Library::Node => node_script(our_node()?, "pinfold.mjs"),
             Library::NodeTasks => node_script(our_node()?, "tasks_pinfold.mjs"),
             Library::NodeZookeeperClient => node_script(
@@ -117,8 +140,8 @@ impl Library {
                 )?,
                 "node_zookeeper_client.mjs",
             ),
-            Library::BullMq => node_script(
-                third_party::node_modules("npm-bullmq", &["bullmq@6.7.12", "ioredis@6.2.0"])?,
+            Library::BullMq | Library::DurableBullMq => node_script(
+                third_party::node_modules("bench-bullmq", &["bullmq@6.9.0", "ioredis@6.2.0"])?,
                 "tasks_bullmq.mjs",
             ),
             Library::C if *quick => Command::new(capi::compile(&source("pinfold.c"))?),

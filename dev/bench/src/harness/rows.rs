@@ -4,7 +4,7 @@ use pinfold_bench::{Burst, Workload};
 
 use super::cluster::Kind;
 use super::library::Library;
-use super::target::Baseline::{self, Client, Server, SyncLoop, Undisturbed};
+use super::target::Baseline::{self, *};
 use super::target::Bound::{Any, AtLeast, AtMost, MaxOverhead};
 use super::target::Metric::*;
 use super::target::Target;
@@ -28,6 +28,11 @@ pub(super) enum Method {
     /// Runs the benchmark program of this library, and the program of each library that the row's
     /// targets name.
     Client(Library),
+    /// Submits and drains `nodes` tasks with this library, and with each of the row's baselines.
+    /// `window` is the worker's concurrency.
+    Backlog(Library),
+    /// Runs tasks that `sessions` workers claim without a master.
+    Claims,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -111,7 +116,13 @@ const PYTHON: &[Target] = &[
 /// committed.
 const QUEUE: Row = Row { window: 100, bytes: 100, ..GETS };
 
-const TASKS: &[Target] = &[(Client(Library::Celery), Throughput, AtLeast(10.0))];
+const BACKLOG: Row = Row { nodes: 50_000, ..QUEUE };
+
+const ENSEMBLE_TASKS: &[Target] = &[
+    (OneServer, Throughput, AtLeast(0.5)),
+    (OneServer, SubmitRate, Any),
+    (OneServer, Median, Any),
+];
 
 const LIMITED_TASKS: &[Target] = &[(Client(Library::RustTasks), Throughput, AtLeast(0.9))];
 
@@ -374,31 +385,72 @@ pub(super) const ROWS: &[Row] = &[
         ..GETS
     },
     Row {
-        name: "tasks-python",
-        description: "Python task queue with a master, 100 tasks in flight, 4 workers",
-        method: Method::Client(Library::PythonTasks),
-        targets: TASKS,
-        ..QUEUE
+        name: "tasks-node",
+        description: "Node, a backlog of 50,000 tasks, one worker with concurrency 100",
+        method: Method::Backlog(Library::NodeTasks),
+        targets: &[
+            (Client(Library::BullMq), Throughput, AtLeast(2.0)),
+            (Client(Library::BullMq), SubmitRate, AtLeast(5.0)),
+            (Client(Library::BullMq), Median, Any),
+            (Client(Library::DurableBullMq), Throughput, Any),
+            (Client(Library::DurableBullMq), SubmitRate, Any),
+            (Client(Library::DurableBullMq), Median, AtMost(1.0)),
+        ],
+        ..BACKLOG
     },
     Row {
-        name: "claims-python",
-        description: "Python task queue without a master, 100 tasks in flight, 4 workers",
-        method: Method::Client(Library::PythonClaims),
-        targets: TASKS,
+        name: "tasks-node-3",
+        description: "Node, a backlog of 50,000 tasks, one worker with concurrency 100, 3 servers",
+        method: Method::Backlog(Library::NodeTasks),
+        servers: 3,
+        targets: ENSEMBLE_TASKS,
+        ..BACKLOG
+    },
+    Row {
+        name: "tasks-python",
+        description: "Python, a backlog of 50,000 tasks, one worker with concurrency 100",
+        method: Method::Backlog(Library::PythonTasks),
+        targets: &[
+            (Client(Library::Celery), Throughput, AtLeast(15.0)),
+            (Client(Library::Celery), SubmitRate, Any),
+            (Client(Library::Celery), Median, Any),
+            (Client(Library::SoloCelery), Throughput, AtLeast(15.0)),
+            (Client(Library::SoloCelery), SubmitRate, Any),
+            (Client(Library::SoloCelery), Median, Any),
+        ],
+        ..BACKLOG
+    },
+    Row {
+        name: "tasks-python-3",
+        description: "Python, a backlog of 50,000 tasks, one worker with concurrency 100, 3 \
+                      servers",
+        method: Method::Backlog(Library::PythonTasks),
+        servers: 3,
+        targets: ENSEMBLE_TASKS,
+        ..BACKLOG
+    },
+    Row {
+        name: "tasks-million",
+        description: "Node, a backlog of 1,000,000 tasks, one worker with concurrency 100",
+        method: Method::Backlog(Library::NodeTasks),
+        nodes: 1_000_000,
+        targets: &[(TenthOfTasks, Throughput, AtLeast(0.9)), (TenthOfTasks, SubmitRate, Any)],
+        ..BACKLOG
+    },
+    Row {
+        name: "claims",
+        description: "Rust task queue without a master, 1,000 tasks in flight, 200 workers",
+        method: Method::Claims,
+        sessions: 200,
+        window: 1000,
+        targets: &[(TenthOfWorkers, TotalCpu, AtMost(1.5)), (TenthOfWorkers, Throughput, Any)],
         ..QUEUE
     },
     Row {
         name: "work-python",
         description: "`pinfold work` and a prefork pool, 100 tasks in flight, 4 processes",
         method: Method::Client(Library::PythonWork),
-        targets: &[(Client(Library::Celery), Throughput, AtLeast(5.0))],
-        ..QUEUE
-    },
-    Row {
-        name: "tasks-rust",
-        description: "Rust task queue with a master, 100 tasks in flight, 4 workers",
-        method: Method::Client(Library::RustTasks),
-        targets: TASKS,
+        targets: &[(Client(Library::CeleryWork), Throughput, AtLeast(5.0))],
         ..QUEUE
     },
     Row {
@@ -413,20 +465,6 @@ pub(super) const ROWS: &[Row] = &[
         description: "Rust task queue with `max_starts` on 10,000 keys, 100 tasks in flight",
         method: Method::Client(Library::RustMaxStarts),
         targets: LIMITED_TASKS,
-        ..QUEUE
-    },
-    Row {
-        name: "claims-rust",
-        description: "Rust task queue without a master, 100 tasks in flight, 4 workers",
-        method: Method::Client(Library::RustClaims),
-        targets: TASKS,
-        ..QUEUE
-    },
-    Row {
-        name: "tasks-node",
-        description: "Node task queue with a master, 100 tasks in flight, 4 workers",
-        method: Method::Client(Library::NodeTasks),
-        targets: &[(Client(Library::BullMq), Throughput, AtLeast(1.5))],
         ..QUEUE
     },
     Row {

@@ -15,8 +15,8 @@ use super::rows::Row;
 use super::target::Baseline;
 
 const WARMUP_SECONDS: f64 = 0.5;
-/// The warm-up for ZooKeeper's first round, which gives the JIT compiler time to run.
-const JVM_WARMUP_SECONDS: f64 = 4.0;
+/// How long ZooKeeper runs a row's workload before the first round, so that the JVM compiles it.
+const JVM_WARMUP_SECONDS: f64 = 15.0;
 /// The requests per second of the `steady` workload. This rate leaves the CPUs mostly idle.
 const STEADY_RATE: &str = "20000";
 /// The `snapCount` of the rows that measure latency during snapshots.
@@ -44,7 +44,7 @@ impl Harness<'_> {
     /// Starts one cluster for each server implementation in the row. Each cluster is returned with
     /// an empty series for its measurements.
     fn start_all(&self, row: &Row, settings: &str) -> Result<Vec<(Cluster, Series)>> {
-        let start = |kind| Ok((self.start(kind, row, settings)?, Series::new(kind.name())));
+        let start = |kind| Ok((self.start(kind, row, settings)?, self.programs.series(kind)));
         self.kinds(row).into_iter().map(start).collect()
     }
 
@@ -77,6 +77,25 @@ impl Harness<'_> {
         command
     }
 
+    /// Runs a workload on Apache ZooKeeper without measuring it. Does nothing for other servers.
+    pub(super) fn warm_up_jvm(
+        &self,
+        cluster: &Cluster,
+        row: &Row,
+        workload: Workload,
+    ) -> Result<()> {
+        let workload = match workload {
+            _ if cluster.kind != Kind::ZooKeeper => return Ok(()),
+            // These workloads measure memory, which a warm-up would change.
+            Workload::Idle | Workload::Fill => return Ok(()),
+            // The warm-up must delete its znodes, or they would fill the heap.
+            Workload::Create => Workload::Turnover,
+            other => other,
+        };
+        let mut load = self.load_command(cluster, row, workload, 0.0, JVM_WARMUP_SECONDS);
+        run_load(&mut load).map(drop).context("cannot warm up Apache ZooKeeper")
+    }
+
     /// Creates the given number of znodes with 100 bytes of data each.
     pub(super) fn fill(&self, cluster: &Cluster, nodes: u64) -> Result<Measurement> {
         let row = Row { nodes, bytes: 100, ..Row::DEFAULT };
@@ -93,11 +112,10 @@ impl Harness<'_> {
         let mut systems = self.start_all(row, "")?;
         let has_sync_loop = row.baselines().any(|baseline| baseline == Baseline::SyncLoop);
         let mut sync_loop = has_sync_loop.then(|| Series::new(Baseline::SyncLoop.name()));
-        for round in 0..if row.single_round { 1 } else { self.rounds } {
+        systems.iter().try_for_each(|(cluster, _)| self.warm_up_jvm(cluster, row, workload))?;
+        let warmup = WARMUP_SECONDS.min(self.seconds);
+        for _ in 0..if row.single_round { 1 } else { self.rounds } {
             for (cluster, series) in &mut systems {
-                let is_cold = round == 0 && cluster.kind == Kind::ZooKeeper && !row.single_round;
-                let warmup =
-                    if is_cold { JVM_WARMUP_SECONDS } else { WARMUP_SECONDS.min(self.seconds) };
                 series.run(&mut self.load_command(cluster, row, workload, warmup, self.seconds))?;
             }
             if let Some(series) = &mut sync_loop {
@@ -141,12 +159,13 @@ impl Harness<'_> {
         };
         let mut systems = self.start_all(row, NO_SNAPSHOTS)?;
         let mut undisturbed = Series::new(Baseline::Undisturbed.name());
-        for round in 0..self.rounds {
+        for (cluster, _) in &systems {
+            self.warm_up_jvm(cluster, row, Workload::Steady)?;
+        }
+        for _ in 0..self.rounds {
             for (cluster, series) in &mut systems {
-                let is_cold = round == 0 && cluster.kind == Kind::ZooKeeper;
-                let warmup = if is_cold { JVM_WARMUP_SECONDS } else { WARMUP_SECONDS };
-                series
-                    .run(steady(cluster, warmup, seconds).args(["--burst", &value_name(&burst)]))?;
+                let mut load = steady(cluster, WARMUP_SECONDS, seconds);
+                series.run(load.args(["--burst", &value_name(&burst)]))?;
             }
             let (pinfold, _) = &systems[0];
             undisturbed.run(&mut steady(

@@ -18,6 +18,12 @@ pub(super) enum Baseline {
     SyncLoop,
     /// Pinfold itself, without the row's snapshots, bursts or catch-up.
     Undisturbed,
+    /// Pinfold itself, on one server instead of the row's ensemble.
+    OneServer,
+    /// Pinfold itself, with a tenth of the row's backlog.
+    TenthOfTasks,
+    /// Pinfold itself, with a tenth of the row's workers.
+    TenthOfWorkers,
 }
 
 impl Baseline {
@@ -27,6 +33,9 @@ impl Baseline {
             Baseline::Client(library) => library.name(),
             Baseline::SyncLoop => "fdatasync loop",
             Baseline::Undisturbed => "Pinfold, undisturbed",
+            Baseline::OneServer => "Pinfold, one server",
+            Baseline::TenthOfTasks => "Pinfold, a tenth of the tasks",
+            Baseline::TenthOfWorkers => "Pinfold, a tenth of the workers",
         }
     }
 
@@ -38,11 +47,15 @@ impl Baseline {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Metric {
     Throughput,
+    /// The rate at which a backlog is submitted.
+    SubmitRate,
     Median,
     P99,
     P999,
     ServerCpu,
     ClientCpu,
+    /// The CPU time of the servers and the client together.
+    TotalCpu,
     Memory,
     /// The growth of the resident memory during the run.
     AddedMemory,
@@ -52,11 +65,13 @@ impl Metric {
     pub(super) fn name(self) -> &'static str {
         match self {
             Metric::Throughput => "operations/s",
+            Metric::SubmitRate => "submitted/s",
             Metric::Median => "median time",
             Metric::P99 => "p99",
             Metric::P999 => "p99.9",
             Metric::ServerCpu => "CPU/op",
             Metric::ClientCpu => "client CPU/op",
+            Metric::TotalCpu => "total CPU/op",
             Metric::Memory => "resident memory",
             Metric::AddedMemory => "memory added",
         }
@@ -66,15 +81,51 @@ impl Metric {
     pub(super) fn value(self, of: &Measurement) -> f64 {
         match self {
             Metric::Throughput => of.per_second,
+            Metric::SubmitRate => of.submitted_per_second,
             Metric::Median => of.latency.p50,
             Metric::P99 => of.latency.p99,
             Metric::P999 => of.latency.p999,
             Metric::ServerCpu => of.server_us,
             Metric::ClientCpu => of.load_us,
+            Metric::TotalCpu => of.server_us + of.load_us,
             Metric::Memory => of.resident_after as f64,
             Metric::AddedMemory => of.resident_after.saturating_sub(of.resident_before) as f64,
         }
     }
+
+    pub(super) fn is_higher_better(self) -> bool {
+        matches!(self, Metric::Throughput | Metric::SubmitRate)
+    }
+
+    /// Formats a value of the metric with three significant digits and its unit.
+    pub(super) fn format(self, value: f64) -> String {
+        match self {
+            Metric::Throughput | Metric::SubmitRate => format!("{}/s", significant(value, 3)),
+            Metric::Median | Metric::P99 | Metric::P999 => {
+                format!("{} ms", significant(value / 1e3, 3))
+            }
+            Metric::ServerCpu | Metric::ClientCpu | Metric::TotalCpu => {
+                format!("{} us", significant(value, 3))
+            }
+            Metric::Memory | Metric::AddedMemory => {
+                format!("{} MiB", significant(value / f64::from(1 << 20), 3))
+            }
+        }
+    }
+}
+
+/// Rounds a non-negative value to `digits` significant digits, and separates the thousands.
+pub(super) fn significant(value: f64, digits: usize) -> String {
+    let scientific = format!("{value:.*e}", digits - 1);
+    let rounded: f64 = scientific.parse().unwrap_or(value);
+    let exponent = scientific.split_once('e').and_then(|(_, exponent)| exponent.parse().ok());
+    let decimals = (digits - 1).saturating_add_signed(-exponent.unwrap_or(0_isize));
+    let mut text = format!("{rounded:.decimals$}");
+    let integer_digits = text.find('.').unwrap_or(text.len());
+    for position in (1..integer_digits.saturating_sub(2)).rev().step_by(3) {
+        text.insert(position, ',');
+    }
+    text
 }
 
 /// The condition that Pinfold's value must satisfy relative to the baseline's value.
@@ -109,5 +160,17 @@ impl fmt::Display for Bound {
             Bound::MaxOverhead(bound) => write!(f, "<= {bound} us more"),
             Bound::Any => write!(f, "any"),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::significant;
+
+    #[test]
+    fn values_are_rounded_and_grouped() {
+        let values = [1_104_469.0, 203_625.0, 15_249.0, 999.7, 98.22, 9.996, 0.1849, 0.0];
+        let expected = ["1,100,000", "204,000", "15,200", "1,000", "98.2", "10.0", "0.185", "0.00"];
+        assert_eq!(values.map(|value| significant(value, 3)), expected);
     }
 }

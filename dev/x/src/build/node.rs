@@ -67,7 +67,8 @@ pub fn prepare() -> Result<()> {
 
 /// Like [`prepare`], but with optimisations. The next development build replaces the module.
 pub fn prepare_optimised() -> Result<()> {
-    build(&mut Steps::new(2), || workspace::release_for_benchmarks(&[]))
+    static PREPARED: OnceLock<Result<()>> = OnceLock::new();
+    step::once(&PREPARED, || build(&mut Steps::new(2), || workspace::release_for_benchmarks(&[])))
 }
 
 /// Returns the `node_modules` directory into which [`prepare`] links the package.

@@ -67,22 +67,70 @@ pub fn node_modules(name: &str, packages: &[&str]) -> Result<PathBuf> {
     Ok(entry.join("node_modules"))
 }
 
-/// Starts Debian's Redis with its default settings on a free loopback port, and waits until it
-/// accepts connections. The server keeps its data and its log in `dir`.
+/// A Redis server program in the cache.
+pub struct Redis {
+    program: PathBuf,
+    /// The directory with the program's shared libraries.
+    libraries: PathBuf,
+}
+
+impl Redis {
+    /// Fetches the newest release from conda-forge if micromamba is on the `PATH`, and Debian's
+    /// release otherwise.
+    pub fn newest() -> Result<Redis> {
+        const PACKAGE: &str = "redis-server=8.8.0";
+        if !step::is_on_path("micromamba") {
+            eprintln!("micromamba is not on the PATH; using Debian's Redis instead of {PACKAGE}");
+            return Redis::debian();
+        }
+        let entry = cache::get_or_create("conda-redis", PACKAGE, |dir| {
+            eprintln!("downloading {PACKAGE} from conda-forge");
+            let mut create = Command::new("micromamba");
+            create.args(["create", "--yes", "--channel", "conda-forge", PACKAGE, "--prefix"]);
+            step::output(create.arg(dir.join("root"))).map(drop)
+        })?;
+        let root = entry.join("root");
+        Ok(Redis { program: root.join("bin/redis-server"), libraries: root.join("lib") })
+    }
+
+    fn debian() -> Result<Redis> {
+        // `redis-server` is a link to a program in redis-tools. The other two are its libraries.
+        let packages = ["redis-server", "redis-tools", "libjemalloc2", "liblzf1"];
+        let usr = debian::unpack("redis", &packages)?.join("usr");
+        let library = debian::find_file(&usr.join("lib"), "libjemalloc.so.2")
+            .context("the Debian package has no libjemalloc.so.2")?;
+        Ok(Redis { program: usr.join("bin/redis-server"), libraries: library.with_file_name("") })
+    }
+
+    fn command(&self) -> Command {
+        let mut command = Command::new(&self.program);
+        command.env("LD_LIBRARY_PATH", &self.libraries);
+        command
+    }
+
+    /// Returns the version that the program reports, such as `8.8.0`.
+    pub fn version(&self) -> Result<String> {
+        let banner = step::output(self.command().arg("--version"))?;
+        let version = banner.split_whitespace().find_map(|word| word.strip_prefix("v="));
+        Ok(version.with_context(|| format!("no Redis version in {banner:?}"))?.to_owned())
+    }
+
+    /// Starts a server with the command-line `options` on a free loopback port, and waits until it
+    /// accepts connections. The server keeps its data and its log in `dir`.
+    pub fn start(&self, dir: &Path, options: &[&str]) -> Result<ServerProcess> {
+        let port = free_port().to_string();
+        let mut command = self.command();
+        command.current_dir(dir).args(["--bind", "127.0.0.1", "--port", &port]).args(options);
+        let address = format!("127.0.0.1:{port}");
+        let mut redis = ServerProcess::spawn(&mut command, &address, &dir.join("redis.log"))?;
+        redis.wait_until(|_| TcpStream::connect(&address).is_ok())?;
+        Ok(redis)
+    }
+}
+
+/// Starts Debian's Redis with its default settings. See [`Redis::start`].
 pub fn start_redis(dir: &Path) -> Result<ServerProcess> {
-    // `redis-server` is a link to a program in redis-tools. The other packages are its libraries.
-    let packages = ["redis-server", "redis-tools", "libjemalloc2", "liblzf1"];
-    let usr = debian::unpack("redis", &packages)?.join("usr");
-    let library = debian::find_file(&usr.join("lib"), "libjemalloc.so.2")
-        .context("the Debian package has no libjemalloc.so.2")?;
-    let port = free_port().to_string();
-    let mut command = Command::new(usr.join("bin/redis-server"));
-    command.env("LD_LIBRARY_PATH", library.with_file_name("")).current_dir(dir);
-    command.args(["--bind", "127.0.0.1", "--port", &port]);
-    let address = format!("127.0.0.1:{port}");
-    let mut redis = ServerProcess::spawn(&mut command, &address, &dir.join("redis.log"))?;
-    redis.wait_until(|_| TcpStream::connect(&address).is_ok())?;
-    Ok(redis)
+    Redis::debian()?.start(dir, &[])
 }
 
 /// Starts nginx on a free loopback port with `directives` in its only `location` block, and waits

@@ -24,6 +24,9 @@ pub struct Args {
 /// The Apache ZooKeeper release that Pinfold's server is compared with.
 pub const VERSION: &str = "3.9.5";
 
+/// The newest release of the 3.9 line, which the benchmarks run.
+pub const NEWEST: &str = "3.9.7";
+
 /// The jars that the server and the command-line shell of release [`VERSION`] need.
 pub const JARS: &[Jar] = &release_jars(VERSION, "2.0.13");
 
@@ -114,6 +117,11 @@ pub fn unavailable_reason() -> Option<String> {
 /// Returns the directory with the jars of release [`VERSION`], downloading them on first use.
 pub fn jars() -> Result<PathBuf> {
     jars_for(VERSION)
+}
+
+/// Returns the directory with the jars of release [`NEWEST`], downloading them on first use.
+pub fn newest_jars() -> Result<PathBuf> {
+    maven::jars(&format!("zookeeper-{NEWEST}"), &release_jars(NEWEST, "2.0.13"))
 }
 
 /// Returns the directory with the jars of the given release, downloading them on first use.

@@ -1,0 +1,96 @@
+//! The results that docs/performance.md shows.
+
+use anyhow::{Context, Result, ensure};
+
+use super::cluster::Kind;
+use super::comparison::{Outcome, Ratio};
+use super::rows::ROWS;
+use super::target::Baseline;
+use super::target::Metric::{self, Median, Memory, ServerCpu, SubmitRate, Throughput};
+
+/// The title, the row and the metric of each result, in the order of the page.
+const HEADLINES: &[(&str, &str, Metric)] = &[
+    ("Drain a backlog, Node", "tasks-node", Throughput),
+    ("Submit in bulk, Node", "tasks-node", SubmitRate),
+    ("One task to its result, Node", "tasks-node", Median),
+    ("Drain a backlog, Python", "tasks-python", Throughput),
+    ("Drain a backlog on three servers, Node", "tasks-node-3", Throughput),
+    ("Tasks in four worker processes, Python", "work-python", Throughput),
+    ("Durable writes", "set", Throughput),
+    ("Reads", "get", Throughput),
+    ("Server CPU time per read", "get", ServerCpu),
+    ("90% reads and 10% writes on three servers", "mixed", Throughput),
+    ("Leader failover", "failover", Median),
+    ("Memory for a million znodes", "fill", Memory),
+];
+
+/// One metric of one row, for Pinfold and for each system that it is compared with.
+pub(super) struct Figure<'a> {
+    pub(super) title: &'static str,
+    pub(super) metric: Metric,
+    pub(super) outcome: &'a Outcome,
+    /// Pinfold's median value.
+    pub(super) ours: f64,
+    pub(super) ratios: Vec<&'a Ratio>,
+}
+
+/// Returns `true` if the page shows a result of the row.
+pub(super) fn shows(row: &str) -> bool {
+    HEADLINES.iter().any(|(_, name, _)| *name == row)
+}
+
+/// Returns the page's results. Fails if one of their rows or baselines was not measured.
+pub(super) fn figures(outcomes: &[Outcome]) -> Result<Vec<Figure<'_>>> {
+    let figure = |&(title, name, metric): &(&'static str, &str, Metric)| {
+        let outcome = outcomes.iter().find(|outcome| outcome.name == name);
+        let outcome = outcome.with_context(|| format!("the row {name} was not measured"))?;
+        let targets = ROWS.iter().filter(|row| row.name == name).flat_map(|row| row.targets);
+        let mut ratios = Vec::new();
+        for (baseline, _, _) in targets.filter(|(to, of, _)| *of == metric && is_product(*to)) {
+            let against = baseline.name();
+            let is_match = |each: &&Ratio| (each.against, each.metric) == (against, metric.name());
+            let ratio = outcome.ratios.iter().find(is_match);
+            ratios.push(ratio.with_context(|| format!("{against} was not measured in {name}"))?);
+        }
+        ensure!(!ratios.is_empty(), "the row {name} has no target for {}", metric.name());
+        Ok(Figure { title, metric, outcome, ours: ratios[0].ours, ratios })
+    };
+    HEADLINES.iter().map(figure).collect::<Result<_>>().context("cannot update the page")
+}
+
+/// Returns `false` for the baselines that only show the limits of the machine.
+fn is_product(baseline: Baseline) -> bool {
+    !matches!(baseline, Baseline::Server(Kind::Null | Kind::SyncingNull) | Baseline::SyncLoop)
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::super::comparison::Series;
+    use super::super::rows::Row;
+    use super::{Outcome, ROWS, figures, shows};
+    use pinfold_bench::Measurement;
+
+    /// Returns the outcomes of the page's rows. Pinfold's rate is three times each baseline's.
+    pub(in super::super) fn outcomes() -> Vec<Outcome> {
+        let series = |system, per_second| Series {
+            version: Some("A 1, B 2".to_owned()),
+            rounds: vec![Measurement { per_second, ..Measurement::default() }],
+            ..Series::new(system)
+        };
+        let outcome = |row: &Row| {
+            let mut all = vec![series("Pinfold", 3000.0)];
+            all.extend(row.baselines().map(|baseline| series(baseline.name(), 1000.0)));
+            Outcome::new(row, "Monday".to_owned(), "an abacus".to_owned(), all)
+        };
+        ROWS.iter().filter(|row| shows(row.name)).map(outcome).collect()
+    }
+
+    #[test]
+    fn a_missing_row_or_baseline_is_an_error() {
+        let error = |outcomes: &[Outcome]| format!("{:#}", figures(outcomes).err().unwrap());
+        let mut all = outcomes();
+        assert!(error(&all[1..]).ends_with("the row set was not measured"));
+        all[0].ratios.retain(|ratio| ratio.against != "etcd");
+        assert!(error(&all).ends_with("etcd was not measured in set"));
+    }
+}
