@@ -13,6 +13,7 @@ import asyncio
 import inspect
 import itertools
 import os
+import sys
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
 from typing import Any
@@ -25,6 +26,9 @@ from pinfold._stream import AsyncStream, Stream
 
 # Installed, the package is found by pytest itself.
 pytest_plugins = ["pinfold.pytest_plugin"]
+
+# The leak check counts the entries of /proc.
+collect_ignore = [] if sys.platform == "linux" else ["test_resources.py"]
 
 _numbers = itertools.count(1)
 

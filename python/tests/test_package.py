@@ -1,11 +1,13 @@
-"""Tests the bundled executable, the pytest fixtures and the error for a missing native module."""
+"""Tests the bundled executable, the pytest fixtures and the errors of loading the native module."""
 
 from __future__ import annotations
 
+import ctypes
 import shutil
 import subprocess
 import sys
 import sysconfig
+from importlib.machinery import EXTENSION_SUFFIXES
 from pathlib import Path
 
 import pytest
@@ -33,9 +35,37 @@ def test_executable_is_found_in_the_scripts_directory(
     assert pinfold.__main__.program() == tmp_path / "pinfold"
 
 
-def test_import_error_names_the_platform_if_the_native_module_is_missing(tmp_path: Path) -> None:
+def import_error(directory: Path, native_module: str | None) -> str:
+    """Imports a copy of the package with an invalid native module, and returns the error."""
     package = Path(pinfold.__file__).parent
-    shutil.copytree(package, tmp_path / "pinfold", ignore=shutil.ignore_patterns("*.so"))
+    shutil.copytree(package, directory / "pinfold", ignore=shutil.ignore_patterns("*.so"))
+    if native_module is not None:
+        (directory / "pinfold" / native_module).write_text("not a library")
     command = [sys.executable, "-c", "import pinfold"]
-    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
-    assert "no native module for Linux on " in done.stderr
+    done = subprocess.run(command, cwd=directory, capture_output=True, text=True, check=False)
+    assert done.returncode == 1
+    assert "circular import" not in done.stderr
+    message = done.stderr.splitlines()[-1]
+    assert message.startswith("ImportError: pinfold cannot load its native module")
+    assert sysconfig.get_platform() in message
+    return message
+
+
+def test_import_error_says_how_to_build_a_missing_native_module(tmp_path: Path) -> None:
+    message = import_error(tmp_path, None)
+    assert f"{tmp_path / 'pinfold'} contains no native module" in message
+    assert "pip install ./python" in message
+
+
+def test_import_error_names_a_module_for_another_interpreter(tmp_path: Path) -> None:
+    name = "_native.cpython-27m-vax.so"
+    assert f"only contains {name}" in import_error(tmp_path, name)
+
+
+def test_import_error_includes_the_error_of_the_dynamic_loader(tmp_path: Path) -> None:
+    name = f"_native{EXTENSION_SUFFIXES[0]}"
+    message = import_error(tmp_path, name)
+    with pytest.raises(OSError, match=name) as loading:
+        ctypes.CDLL(str(tmp_path / "pinfold" / name))
+    # macOS starts with the flags of the call, which differ.
+    assert str(loading.value).rpartition(": ")[2] in message

@@ -8,7 +8,6 @@ use pinfold_glue as glue;
 use pyo3::prelude::*;
 use pyo3::types::PyList;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// How often a blocking call checks for signals, so that Ctrl-C can interrupt it.
@@ -177,17 +176,11 @@ impl Client {
         let timeout = argument::timeout(timeout)?;
         let started = self.inner.begin_connecting();
         let connecting = started.map_err(|error| to_py_err(py, &error))?;
-        // The closure that runs without the GIL can only borrow `Sync` values. `connecting` is not
-        // `Sync`, so we wrap it in a mutex.
-        let connecting = Mutex::new(connecting);
         let start = Instant::now();
         loop {
             let remaining = timeout
                 .map_or(SIGNAL_CHECK_INTERVAL, |limit| limit.saturating_sub(start.elapsed()));
-            let waited = py.detach(|| {
-                let connecting = connecting.lock().unwrap_or_else(PoisonError::into_inner);
-                connecting.wait(Some(remaining.min(SIGNAL_CHECK_INTERVAL)))
-            });
+            let waited = py.detach(|| connecting.wait(Some(remaining.min(SIGNAL_CHECK_INTERVAL))));
             match waited {
                 Some(connected) => {
                     return connected.map(|()| true).map_err(|error| to_py_err(py, &error));

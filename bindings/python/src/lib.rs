@@ -6,6 +6,9 @@
 //!
 //! Runtime threads never enter Python. Instead, Python threads call into this module to fetch
 //! results and events.
+//!
+//! The module does not need the GIL. Every class is frozen, and `pinfold_glue` synchronises all
+//! shared state itself.
 
 mod argument;
 mod client;
@@ -21,7 +24,7 @@ mod value;
 
 use pyo3::prelude::*;
 
-#[pymodule(gil_used = true)]
+#[pymodule(gil_used = false)]
 fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<client::Call>()?;
     module.add_class::<client::Client>()?;

@@ -7,15 +7,11 @@ operations, and both speak to Pinfold and to Apache ZooKeeper.
 # `X as X` is how a typed package says that X is part of it. There is no `__all__` beside it, as
 # type checkers would not see the generated part of a computed one.
 try:
-    from . import _native
+    from ._native import VERSION as _VERSION
 except ImportError as _error:
-    import platform
+    from ._client.load_failure import explain as _explain
 
-    raise ImportError(
-        f"pinfold has no native module for {platform.system()} on {platform.machine()}: build it, "
-        "in a clone with `cargo x build python`, else with "
-        "`pip install --force-reinstall --no-binary pinfold pinfold`"
-    ) from _error
+    raise ImportError(_explain(_error), name=_error.name, path=_error.path) from _error
 from . import asyncio as asyncio
 from . import errors as errors
 from ._app.app import App as App
@@ -77,4 +73,4 @@ from .recipes import to_json as to_json
 from .recipes import tree_cache as tree_cache
 from .server import Server as Server
 
-__version__: str = _native.VERSION
+__version__: str = _VERSION

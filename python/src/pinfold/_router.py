@@ -90,6 +90,7 @@ class Router:
 
     def disarm(self, ticket: int) -> None:
         """Forgets a watch or a recipe: its operation failed, or it was removed."""
+        # This takes no lock, because a forked process can get here. Iterate over copies.
         self._once.pop(ticket, None)
         self._lasting.pop(ticket, None)
         self._watch_endings.pop(ticket, None)
@@ -171,7 +172,7 @@ class Router:
                 self._early.setdefault(number, []).append(event)
                 return
             if event.kind is RecipeEventKind.ENDED:
-                del self._recipes[number]
+                self._recipes.pop(number, None)
         self._run(follower[0], event)
 
     def _state(self, state: SessionState) -> None:
@@ -186,7 +187,7 @@ class Router:
             endings, self._watch_endings = self._watch_endings, {}
         self._once.clear()
         self._lasting.clear()
-        for callback in endings.values():
+        for callback in endings.copy().values():
             self._run(callback, failure)
 
     def _end(self) -> None:
@@ -194,7 +195,7 @@ class Router:
         with self._lock:
             self.closed = True
             endings, self._endings = self._endings, []
-            endings += [end for _, end in self._recipes.values()]
+            endings += [end for _, end in self._recipes.copy().values()]
             self._early.clear()
             self._recipes.clear()
         for callback in endings:

@@ -34,9 +34,7 @@ class Server(ServerOperations[None]):
     @property
     def address(self) -> str:
         """Where it listens, ``host:port``: what a client takes as its hosts."""
-        if self._running is None:
-            raise vocabulary.ServerError("the server is not running")
-        return self._running.address()
+        return self._require_running().address()
 
     def start(self) -> Server:
         """Starts it, unless it runs, and returns when it serves."""
@@ -52,9 +50,13 @@ class Server(ServerOperations[None]):
             running.stop()
 
     def _control(self, operation: str, *arguments: int) -> None:
-        if self._running is None:
+        self._require_running().control(operation, *arguments)
+
+    def _require_running(self) -> _native.Server:
+        # Read the attribute once, because another thread may stop the server.
+        if (running := self._running) is None:
             raise vocabulary.ServerError("the server is not running")
-        self._running.control(operation, *arguments)
+        return running
 
     def __enter__(self) -> Server:
         return self.start()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import threading
 import weakref
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from contextlib import suppress
@@ -35,9 +36,10 @@ class Connection:
         self.hosts, self.options = hosts, options
         self.test_hosts: str | None = None
         """The address of a test's server. It replaces the hosts and the client options."""
-        # The key is the process ID. There is no lock, because a forked process could inherit it
-        # in the locked state.
+        # The keys are process IDs, because a forked process cannot use its parent's client and
+        # could inherit a lock in the locked state.
         self._clients: dict[int, Client] = {}
+        self._opening: dict[int, threading.RLock] = {}
         weakref.finalize(self, _abandon, self._clients)
 
     def open(self) -> Client:
@@ -50,16 +52,16 @@ class Connection:
         """Returns this process's client. Does not wait for the connection."""
         process = os.getpid()
         client = self._clients.get(process)
+        if client is not None and client.state not in _FINAL_STATES:
+            return client
+        with self._opening.setdefault(process, threading.RLock()):
+            # Another thread may have been faster.
+            current = self._clients.get(process)
+            if current is None or current is client:
+                current = self._clients[process] = self.open()
         if client is not None:
-            if client.state not in _FINAL_STATES:
-                return client
-            self.close()
-        opened = self.open()
-        client = self._clients.setdefault(process, opened)
-        if client is not opened:
-            # Another thread was faster.
-            opened._native.close()
-        return client
+            client.close()
+        return current
 
     def close(self) -> None:
         """Closes this process's client, if it has one."""

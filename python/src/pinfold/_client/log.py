@@ -24,27 +24,30 @@ class _LogForwarder:
     """Forwards native log records on a background thread, which is started once per process."""
 
     def __init__(self) -> None:
-        self._pid = 0
+        # The key is the process ID. There is no lock, because a forked process could inherit it
+        # in the locked state.
+        self._threads: dict[int, threading.Thread] = {}
         self._is_stopping = False
-        self._thread = threading.Thread()
 
     def start(self) -> None:
         """Starts forwarding records, unless this process is already forwarding them."""
-        if self._pid == os.getpid():
+        if os.getpid() in self._threads:
             return
-        self._pid = os.getpid()
+        thread = threading.Thread(target=self._forward, name="pinfold-log", daemon=True)
+        if self._threads.setdefault(os.getpid(), thread) is not thread:
+            return
         # The native module only starts buffering records after the first read. Do that read here,
         # so that no records are lost if the thread is slow to start.
         self._forward_one(0)
-        self._thread = threading.Thread(target=self._forward, name="pinfold-log", daemon=True)
-        self._thread.start()
+        thread.start()
 
     def end(self) -> None:
         """Stops the thread. Must be called before the interpreter shuts down."""
-        if self._pid == os.getpid():
+        if (thread := self._threads.get(os.getpid())) is not None:
             self._is_stopping = True
             _native.end_log()
-            self._thread.join()
+            if thread.is_alive():
+                thread.join()
 
     def _forward(self) -> None:
         uses_greenlets = are_threads()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from asyncio import CancelledError
 from collections.abc import Callable
 from contextvars import Context, copy_context
@@ -64,6 +65,8 @@ class Worker(Recipe):
         self._named_handlers: dict[str, Handler] = {}
         self._handler_contexts: dict[str, Context] = {}
         self._assignments: dict[str, Assignment] = {}
+        # Both the dispatcher thread and the handlers' threads change `_assignments`.
+        self._assignments_lock = threading.Lock()
 
     def task(self, handler: Any = None, *, name: str = "") -> Any:
         """A decorator that registers a handler for the tasks submitted with ``name``.
@@ -170,26 +173,28 @@ class Worker(Recipe):
     def _handle(self, event: RecipeEvent) -> None:
         if event.kind is RecipeEventKind.ASSIGNED:
             assignment = Assignment(self, event)
-            self._assignments[event.task] = assignment
+            with self._assignments_lock:
+                self._assignments[event.task] = assignment
             context = self._handler_contexts.get(assignment.name, self._context)
             context.copy().run(self._assigned, assignment)
         elif event.kind is RecipeEventKind.REVOKED:
             self._revoke(event.task, event.token, event.reason)
         elif event.kind in (RecipeEventKind.SESSION_LOST, RecipeEventKind.ENDED):
-            for assignment in tuple(self._assignments.values()):
+            for assignment in self._assignments.copy().values():
                 self._revoke(assignment.task, assignment.token, event.kind.value)
 
     def _revoke(self, task: str, token: int, reason: str) -> None:
         assignment = self._assignments.get(task)
-        if assignment is not None and assignment.token == token:
-            del self._assignments[task]
+        if assignment is not None and assignment.token == token and self._done(assignment):
             assignment.reason = reason
             self._revoked(assignment)
 
-    def _done(self, assignment: Assignment) -> None:
-        """Removes an assignment from this worker's table after its handler has finished."""
-        if self._is_current(assignment):
-            del self._assignments[assignment.task]
+    def _done(self, assignment: Assignment) -> bool:
+        """Removes an assignment from this worker's table. Returns ``False`` if it was not there."""
+        with self._assignments_lock:
+            if is_current := self._is_current(assignment):
+                del self._assignments[assignment.task]
+        return is_current
 
     def _is_current(self, assignment: Assignment) -> bool:
         return self._assignments.get(assignment.task) is assignment
