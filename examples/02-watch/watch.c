@@ -1,7 +1,7 @@
 /* Sets a one-shot watch as part of a read, and a persistent watch on a whole subtree. */
 
 #include <pinfold.h>
-#include <semaphore.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -34,11 +34,29 @@ static const char *kind_name(int32_t kind)
     }
 }
 
+struct progress {
+    pthread_mutex_t mutex;
+    pthread_cond_t changed;
+    int events;
+};
+
+static void wait_for_events(struct progress *seen, int count)
+{
+    pthread_mutex_lock(&seen->mutex);
+    while (seen->events < count)
+        pthread_cond_wait(&seen->changed, &seen->mutex);
+    pthread_mutex_unlock(&seen->mutex);
+}
+
 /* Runs on the client's callback thread, one event at a time. */
 static void on_event(void *user_data, const pinfold_watch_event_t *event)
 {
+    struct progress *seen = user_data;
     printf("event: %s %s\n", kind_name(event->kind), event->path);
-    sem_post(user_data);
+    pthread_mutex_lock(&seen->mutex);
+    seen->events++;
+    pthread_cond_signal(&seen->changed);
+    pthread_mutex_unlock(&seen->mutex);
 }
 
 static void create(pinfold_client_t *client, const char *path, const char *data, size_t length)
@@ -71,15 +89,14 @@ int main(int argc, char **argv)
     const char *hosts = argc < 2 ? pinfold_server_address(server) : argv[1];
     pinfold_client_t *client = connect_to(hosts);
     pinfold_client_t *other = connect_to(hosts);
-    sem_t seen;
-    sem_init(&seen, 0, 0);
+    struct progress seen = {PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER, 0};
     pinfold_watcher_t watcher = {on_event, &seen, NULL};
 
     create(client, "/config", "v1", 2);
     printf("created /config\n");
     show(client, "watching", &watcher);
     set(other, "/config", "v2", 2);
-    sem_wait(&seen);
+    wait_for_events(&seen, 1);
     show(client, "now", NULL);
 
     create(client, "/tree", NULL, 0);
@@ -88,8 +105,7 @@ int main(int argc, char **argv)
     create(other, "/tree/a", "1", 1);
     set(other, "/tree/a", "2", 1);
     check(pinfold_client_delete(other, "/tree/a", PINFOLD_ANY_VERSION, PINFOLD_FOREVER, NULL));
-    for (int i = 0; i < 3; i++)
-        sem_wait(&seen);
+    wait_for_events(&seen, 4);
     printf("done\n");
 
     check(pinfold_client_free(other));

@@ -1,7 +1,7 @@
 /* Runs an election with two candidates. B becomes the leader when A resigns. */
 
 #include <pinfold.h>
-#include <semaphore.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -24,8 +24,9 @@ static pinfold_client_t *connect_to(const char *hosts)
 }
 
 struct candidacy {
-    sem_t won;
-    int64_t token;
+    pthread_mutex_t mutex;
+    pthread_cond_t won;
+    int64_t token; /* 0 until the candidate has won */
 };
 
 /* Runs on the callback thread of client B when B becomes the leader. */
@@ -33,8 +34,10 @@ static void on_won(void *user_data, const pinfold_reply_t *reply)
 {
     struct candidacy *candidacy = user_data;
     check(pinfold_reply_status(reply));
+    pthread_mutex_lock(&candidacy->mutex);
     candidacy->token = pinfold_reply_token(reply);
-    sem_post(&candidacy->won);
+    pthread_cond_signal(&candidacy->won);
+    pthread_mutex_unlock(&candidacy->mutex);
 }
 
 int main(int argc, char **argv)
@@ -54,8 +57,7 @@ int main(int argc, char **argv)
     pinfold_reply_free(reply);
     printf("A leads\n");
 
-    struct candidacy candidacy = {.token = 0};
-    sem_init(&candidacy.won, 0, 0);
+    struct candidacy candidacy = {PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER, 0};
     check(pinfold_election_campaign_async(b, "/election", "B", 1, PINFOLD_ELECTION_LAYOUT_PINFOLD,
                                           PINFOLD_NO_PRIORITY, NULL, on_won, &candidacy, NULL));
 
@@ -68,7 +70,10 @@ int main(int argc, char **argv)
 
     check(pinfold_election_resign(a, leadership, PINFOLD_FOREVER, NULL));
     printf("A resigned\n");
-    sem_wait(&candidacy.won);
+    pthread_mutex_lock(&candidacy.mutex);
+    while (candidacy.token == 0)
+        pthread_cond_wait(&candidacy.won, &candidacy.mutex);
+    pthread_mutex_unlock(&candidacy.mutex);
     printf("B leads\n");
     printf("token grew: %s\n", candidacy.token > token ? "true" : "false");
     printf("done\n");

@@ -16,7 +16,7 @@ typedef struct {
 /* The events of one recipe, in order. PINFOLD_RECIPE_EVENT_ENDED is not recorded. Instances must be
  * static, because events can still arrive after the recipe's stop function has returned. */
 typedef struct {
-    sem_t ready;
+    tally_t ready;
     event_t events[16];
     size_t written, read;
 } events_t;
@@ -38,20 +38,20 @@ __attribute__((unused)) static void record_event(void *user_data,
     snprintf(copy->reason, sizeof copy->reason, "%s", event->reason);
     snprintf(copy->payload, sizeof copy->payload, "%.*s", (int)event->payload_length,
              event->payload_length == 0 ? "" : (const char *)event->payload);
-    sem_post(&events->ready);
+    tally_post(&events->ready);
 }
 
 __attribute__((unused)) static pinfold_listener_t listen_for(events_t *events)
 {
     memset(events, 0, sizeof *events);
-    sem_init(&events->ready, 0, 0);
+    tally_init(&events->ready);
     return (pinfold_listener_t){record_event, events, count_release};
 }
 
 /* Waits for the next event and asserts that it has the given kind. */
 __attribute__((unused)) static const event_t *expect_event(events_t *events, int32_t kind)
 {
-    sem_wait(&events->ready);
+    tally_wait(&events->ready);
     const event_t *event = &events->events[events->read++];
     if (event->kind != kind)
         fprintf(stderr, "event %d (%s)\n", event->kind, event->reason);

@@ -6,9 +6,10 @@
 #ifndef PINFOLD_TESTS_EXPECT_H
 #define PINFOLD_TESTS_EXPECT_H
 
+#include "tally.h"
+
 #include <pinfold.h>
 #include <pthread.h>
-#include <semaphore.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>

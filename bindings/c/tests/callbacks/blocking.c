@@ -2,7 +2,7 @@
 
 #include "../expect.h"
 
-static sem_t done;
+static tally_t done;
 
 static void set_and_signal(pinfold_client_t *client)
 {
@@ -11,7 +11,7 @@ static void set_and_signal(pinfold_client_t *client)
     pinfold_stat_t stat;
     EXPECT(pinfold_reply_stat(reply, &stat) == 1);
     EXPECT_OK(pinfold_reply_free(reply));
-    sem_post(&done);
+    tally_post(&done);
 }
 
 static void on_state(void *user_data, pinfold_client_t *client, int32_t state)
@@ -37,20 +37,20 @@ static void on_reply(void *user_data, const pinfold_reply_t *reply)
 
 int main(int argc, char **argv)
 {
-    sem_init(&done, 0, 0);
+    tally_init(&done);
     pinfold_client_options_t options = options_for(start_server(argc, argv));
     options.on_state = on_state;
     pinfold_client_t *client;
     EXPECT_OK(pinfold_client_open(&options, &client));
     EXPECT_OK(pinfold_client_wait_connected(client));
-    sem_wait(&done);
+    tally_wait(&done);
     EXPECT(pinfold_client_state(client) == PINFOLD_SESSION_STATE_CONNECTED);
 
     pinfold_watcher_t watcher = {on_event, client, count_release};
     EXPECT_OK(pinfold_client_get_async(client, "/blocking", &watcher, on_reply, client,
                                        count_release));
-    sem_wait(&done); /* the set in on_reply triggers the watch */
-    sem_wait(&done);
+    tally_wait(&done); /* the set in on_reply triggers the watch */
+    tally_wait(&done);
     EXPECT_OK(pinfold_client_free(client));
     EXPECT(atomic_load(&released) == 2);
     stop_server();

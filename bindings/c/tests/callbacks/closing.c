@@ -7,12 +7,12 @@
 
 static pinfold_client_t *client;
 static atomic_int completed, closed_replies;
-static sem_t released_all;
+static tally_t released_all;
 
 static void on_released(void *user_data)
 {
     (void)user_data;
-    sem_post(&released_all);
+    tally_post(&released_all);
 }
 
 static void on_reply(void *user_data, const pinfold_reply_t *reply)
@@ -54,11 +54,11 @@ static void test_close_in_callback(const char *hosts, int should_free)
     /* Wait until every call's user_data has been destroyed, even if the call was rejected. We wait
      * one extra time for the state callback's user_data, which is destroyed last. */
     for (int i = 0; i < COUNT + 1; i++)
-        sem_wait(&released_all);
+        tally_wait(&released_all);
     EXPECT(atomic_load(&completed) == submitted);
     if (!should_free)
         EXPECT_OK(pinfold_client_free(client));
-    EXPECT(sem_trywait(&released_all) == -1);
+    EXPECT(!tally_take(&released_all, 0));
 }
 
 static void *claim_forever(void *user_data)
@@ -95,7 +95,7 @@ static void test_free_ends_blocking_call(const char *hosts)
         exists = pinfold_reply_stat(reply, NULL);
     }
     EXPECT_OK(pinfold_client_sync_async(other, "/", free_other, waiting, on_released));
-    sem_wait(&released_all);
+    tally_wait(&released_all);
     EXPECT(pthread_join(thread, NULL) == 0);
     EXPECT_OK(pinfold_client_free(other));
 }
@@ -103,7 +103,7 @@ static void test_free_ends_blocking_call(const char *hosts)
 int main(int argc, char **argv)
 {
     const char *hosts = start_server(argc, argv);
-    sem_init(&released_all, 0, 0);
+    tally_init(&released_all);
     test_close_in_callback(hosts, 0);
     test_close_in_callback(hosts, 1);
     test_free_ends_blocking_call(hosts);
@@ -119,7 +119,7 @@ int main(int argc, char **argv)
     EXPECT_OK(pinfold_client_get_async(client, "/", NULL, NULL, NULL, on_released));
     EXPECT_STATUS(PINFOLD_ERR_TIMEOUT, pinfold_client_get(client, "/", NULL, 50, NULL));
     EXPECT_OK(pinfold_client_free(client));
-    EXPECT(sem_trywait(&released_all) == 0);
+    EXPECT(tally_take(&released_all, 0));
     stop_server();
     return 0;
 }

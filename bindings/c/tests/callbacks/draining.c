@@ -7,13 +7,13 @@
 #define ROOT "/c-drain"
 #define LEAST_LOADED PINFOLD_ASSIGNMENT_STRATEGY_LEAST_LOADED
 
-static sem_t done;
+static tally_t done;
 
 static void on_drained(void *user_data, const pinfold_reply_t *reply)
 {
     (void)user_data;
     EXPECT_OK(pinfold_reply_status(reply));
-    sem_post(&done);
+    tally_post(&done);
 }
 
 static void on_task(void *user_data, const pinfold_recipe_event_t *event)
@@ -35,12 +35,12 @@ static void on_submitted(void *user_data, const pinfold_reply_t *reply)
 {
     EXPECT_OK(pinfold_reply_status(reply));
     EXPECT_OK(pinfold_task_queue_drain(user_data, ROOT, SOON, NULL));
-    sem_post(&done);
+    tally_post(&done);
 }
 
 int main(int argc, char **argv)
 {
-    sem_init(&done, 0, 0);
+    tally_init(&done);
     const char *hosts = start_server(argc, argv);
     pinfold_client_t *client = connect_to(hosts);
     pinfold_client_t *other = connect_to(hosts);
@@ -48,8 +48,8 @@ int main(int argc, char **argv)
     pinfold_listener_t listener = {on_task, client, count_release};
     EXPECT_OK(pinfold_worker_start(client, ROOT, "w", 1, NULL, 0, &listener, SOON, NULL));
     EXPECT_OK(pinfold_task_queue_submit_async(other, ROOT, "", 0, NULL, on_submitted, other, NULL));
-    sem_wait(&done);
-    sem_wait(&done);
+    tally_wait(&done);
+    tally_wait(&done);
     EXPECT_OK(pinfold_client_free(client));
     EXPECT_OK(pinfold_client_free(other));
     EXPECT(atomic_load(&released) == 1);

@@ -8,7 +8,7 @@
 #define BEFORE_PING 5000
 
 static pinfold_client_t *other;
-static sem_t done;
+static tally_t done;
 
 static void on_reply(void *user_data, const pinfold_reply_t *reply)
 {
@@ -23,12 +23,12 @@ static void on_reply(void *user_data, const pinfold_reply_t *reply)
     EXPECT_OK(pinfold_client_delete_async(client, "/second", -1, NULL, NULL, NULL));
     EXPECT_OK(pinfold_client_delete_async(client, "/third", -1, NULL, NULL, NULL));
     EXPECT_OK(pinfold_barrier_wait(other, "/third", BEFORE_PING, NULL));
-    sem_post(&done);
+    tally_post(&done);
 }
 
 int main(int argc, char **argv)
 {
-    sem_init(&done, 0, 0);
+    tally_init(&done);
     pinfold_client_options_t options = options_for(start_server(argc, argv));
     options.session_timeout_ms = 40000;
     pinfold_client_t *client;
@@ -38,7 +38,7 @@ int main(int argc, char **argv)
     create_node(client, "/second", "");
     create_node(client, "/third", "");
     EXPECT_OK(pinfold_client_get_async(client, "/", NULL, on_reply, client, NULL));
-    sem_wait(&done);
+    tally_wait(&done);
     EXPECT_OK(pinfold_client_free(client));
     EXPECT_OK(pinfold_client_free(other));
     stop_server();

@@ -11,7 +11,7 @@ static struct {
     int replies;
     int events;
     int armed; /* 1 if a watch is set and has not fired yet */
-    sem_t done;
+    tally_t done;
 } seen;
 
 static void expect_same_thread(void)
@@ -48,14 +48,14 @@ static void on_reply(void *user_data, const pinfold_reply_t *reply)
     EXPECT(seen.armed == 0);
     seen.armed = is_get;
     if (++seen.replies == COUNT)
-        sem_post(&seen.done);
+        tally_post(&seen.done);
 }
 
 int main(int argc, char **argv)
 {
     pinfold_client_t *client = connect_to(start_server(argc, argv));
     create_node(client, "/order", "");
-    sem_init(&seen.done, 0, 0);
+    tally_init(&seen.done);
     for (int i = 0; i < COUNT / 2; i++) {
         pinfold_watcher_t watcher = {on_event, NULL, count_release};
         EXPECT_OK(pinfold_client_get_async(client, "/order", &watcher, on_reply, client,
@@ -63,7 +63,7 @@ int main(int argc, char **argv)
         EXPECT_OK(pinfold_client_set_async(client, "/order", "v", 1, -1, on_reply, NULL,
                                            count_release));
     }
-    sem_wait(&seen.done);
+    tally_wait(&seen.done);
     EXPECT(!pthread_equal(seen.thread, pthread_self()));
     EXPECT_OK(pinfold_client_free(client));
     EXPECT(seen.events == COUNT / 2);

@@ -78,9 +78,11 @@ static void test_throwing_callbacks(const std::string& hosts, pinfold::Client& c
     pinfold::Client polled(options);
     int completed = 0;
     std::atomic<int> alive{0};
+#ifdef __linux__  // Elsewhere, the library cannot catch an exception from a plain C callback.
     const auto raw = [](void*, const pinfold_reply_t*) { throw std::runtime_error("from a C callback"); };
     EXPECT(pinfold_client_get_async(polled.native_handle(), "/a", nullptr, raw, nullptr, nullptr) ==
            PINFOLD_OK);
+#endif
     polled.async([tracker = Counted(alive)](const pinfold::Result<pinfold::Data>&) { throw 4711; })
         .get("/a");
     polled.async([&](const pinfold::Result<pinfold::Data>&) { completed++; }).get("/a");

@@ -4,6 +4,7 @@
 
 #include "../expect.h"
 
+#include <fcntl.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 
@@ -24,7 +25,9 @@ static void run_daemon(const char *hosts, int generations)
         close(fd);
     int pairs[PAIRS][2];
     for (int i = 0; i < PAIRS; i++) {
-        EXPECT(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, pairs[i]) == 0);
+        EXPECT(socketpair(AF_UNIX, SOCK_STREAM, 0, pairs[i]) == 0);
+        for (int end = 0; end < 2; end++)
+            EXPECT(fcntl(pairs[i][end], F_SETFL, O_NONBLOCK) == 0);
         EXPECT(write(pairs[i][0], "a", 1) == 1 && write(pairs[i][1], "b", 1) == 1);
     }
 

@@ -45,7 +45,7 @@ int main(int argc, char **argv)
         pid_t attempt = fork();
         EXPECT(attempt >= 0);
         if (attempt == 0) {
-            execl("/proc/self/exe", argv[0], hosts, delay, (char *)NULL);
+            execl(argv[0], argv[0], hosts, delay, (char *)NULL);
             _exit(127);
         }
         EXPECT(waitpid(attempt, &status, 0) == attempt);

@@ -12,7 +12,7 @@
 #define LEAST_LOADED PINFOLD_ASSIGNMENT_STRATEGY_LEAST_LOADED
 #define OVERSIZED 1000001
 
-static sem_t handler_started, handler_resume;
+static tally_t handler_started, handler_resume;
 static char too_large[OVERSIZED];
 
 static char *submit(pinfold_client_t *client, const char *payload, int64_t start_to_close_ms)
@@ -48,8 +48,8 @@ static void on_task(void *user_data, const pinfold_recipe_event_t *event)
     size_t length = 0;
     pinfold_status_t expected = PINFOLD_OK;
     if (memcmp(payload, "hang", 4) == 0) {
-        sem_post(&handler_started);
-        sem_wait(&handler_resume);
+        tally_post(&handler_started);
+        tally_wait(&handler_resume);
         expected = PINFOLD_ERR_CLAIM_LOST;
     } else if (memcmp(payload, "much", 4) == 0) {
         result = too_large;
@@ -83,17 +83,17 @@ static void expect_done(pinfold_client_t *client, char *task, const char *worker
  * another worker, and new tasks must be assigned to the other worker too. */
 static void test_hanging_handler(pinfold_client_t *client, pinfold_client_t *other)
 {
-    sem_init(&handler_started, 0, 0);
-    sem_init(&handler_resume, 0, 0);
+    tally_init(&handler_started);
+    tally_init(&handler_resume);
     char *hung = submit(other, "hang", 500);
-    sem_wait(&handler_started);
+    tally_wait(&handler_started);
     char *queued = submit(other, "good", 0);
     expect_dead(other, hung, "not done within 500 ms");
     uint64_t spare = start_worker(other, "x", 1);
     expect_done(other, queued, "x");
     expect_done(other, submit(other, "good", 0), "x");
     EXPECT_OK(pinfold_worker_stop(other, spare, SOON, NULL));
-    sem_post(&handler_resume);
+    tally_post(&handler_resume);
     expect_done(client, submit(other, "good", 0), "w");
 }
 

@@ -5,28 +5,28 @@
 /* Counts the events of one kind. Instances must be static, because events can still arrive after
  * the recipe's stop function has returned. */
 typedef struct {
-    sem_t ready;
+    tally_t ready;
     int32_t kind;
     char subject[64];
 } seen_t;
 
-static sem_t joined;
+static tally_t joined;
 
 static void on_event(void *user_data, const pinfold_recipe_event_t *event)
 {
     seen_t *seen = user_data;
     if (event->kind == PINFOLD_RECIPE_EVENT_MEMBER_JOINED)
-        sem_post(&joined);
+        tally_post(&joined);
     if (event->kind != seen->kind)
         return;
     const char *subject = event->path[0] != '\0' ? event->path : event->worker;
     snprintf(seen->subject, sizeof seen->subject, "%s", subject);
-    sem_post(&seen->ready);
+    tally_post(&seen->ready);
 }
 
 static pinfold_listener_t listen_for(seen_t *seen, int32_t kind)
 {
-    sem_init(&seen->ready, 0, 0);
+    tally_init(&seen->ready);
     seen->kind = kind;
     return (pinfold_listener_t){on_event, seen, count_release};
 }
@@ -80,7 +80,7 @@ static void test_tree(pinfold_client_t *client)
 static void test_group(pinfold_client_t *client, pinfold_client_t *other)
 {
     static seen_t left;
-    sem_init(&joined, 0, 0);
+    tally_init(&joined);
     pinfold_listener_t listener = listen_for(&left, PINFOLD_RECIPE_EVENT_MEMBER_LEFT);
     pinfold_reply_t *reply;
     EXPECT_OK(pinfold_group_watch(other, "/c-group", &listener, SOON, &reply));
@@ -98,9 +98,9 @@ static void test_group(pinfold_client_t *client, pinfold_client_t *other)
     EXPECT(token != 0 && pinfold_reply_token(first) == token);
     EXPECT_OK(pinfold_reply_free(reply));
     /* The watcher reports a departure only if it has seen the member join. */
-    sem_wait(&joined);
+    tally_wait(&joined);
     EXPECT_OK(pinfold_group_leave(client, member, SOON, NULL));
-    sem_wait(&left.ready);
+    tally_wait(&left.ready);
     EXPECT(strcmp(left.subject, "me") == 0);
     EXPECT_OK(pinfold_group_ignore(other, watch, SOON, NULL));
 }
@@ -113,10 +113,10 @@ static void test_cache(pinfold_client_t *client, pinfold_client_t *other)
     pinfold_reply_t *reply;
     EXPECT_OK(pinfold_cache_start(other, "/c-tree", -1, &listener, SOON, &reply));
     uint64_t cache = recipe_of(reply);
-    sem_wait(&added.ready);
+    tally_wait(&added.ready);
     EXPECT(strcmp(added.subject, "/c-tree") == 0);
     create_node(client, "/c-tree/leaf", "green");
-    sem_wait(&added.ready);
+    tally_wait(&added.ready);
     EXPECT(strcmp(added.subject, "/c-tree/leaf") == 0);
     EXPECT_OK(pinfold_cache_children(other, cache, "/c-tree", SOON, &reply));
     EXPECT(pinfold_reply_path_count(reply) == 1);

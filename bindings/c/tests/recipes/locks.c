@@ -11,7 +11,7 @@ static void on_event(void *user_data, const pinfold_recipe_event_t *event)
 {
     EXPECT(event->size >= sizeof *event && event->recipe != 0);
     if (event->kind == PINFOLD_RECIPE_EVENT_LOST)
-        sem_post(user_data);
+        tally_post(user_data);
 }
 
 static uint64_t acquire(pinfold_client_t *client, const pinfold_listener_t *listener, char *znode,
@@ -29,7 +29,7 @@ static uint64_t acquire(pinfold_client_t *client, const pinfold_listener_t *list
 static void on_timeout(void *user_data, const pinfold_reply_t *reply)
 {
     EXPECT(pinfold_reply_status(reply) == PINFOLD_ERR_TIMEOUT);
-    sem_post(user_data);
+    tally_post(user_data);
 }
 
 /* Tries to acquire a lock that another client holds. Both forms of the call must fail with TIMEOUT
@@ -46,18 +46,18 @@ static void expect_busy(pinfold_client_t *client, int64_t wait_ms)
     EXPECT_OK(pinfold_reply_free(reply));
     EXPECT(atomic_load(&released) == before + 1);
 
-    sem_t done;
-    sem_init(&done, 0, 0);
+    tally_t done;
+    tally_init(&done);
     EXPECT_OK(pinfold_lock_acquire_async(client, "/c-lock", NULL, 0, LAYOUT, wait_ms, &listener,
                                          on_timeout, &done, NULL));
-    sem_wait(&done);
+    tally_wait(&done);
     EXPECT(atomic_load(&released) == before + 2);
 }
 
 static void test_lock(pinfold_client_t *client, pinfold_client_t *other)
 {
-    sem_t lost;
-    sem_init(&lost, 0, 0);
+    tally_t lost;
+    tally_init(&lost);
     pinfold_listener_t listener = {on_event, &lost, count_release};
     char znode[256];
     uint64_t held = acquire(client, &listener, znode, sizeof znode);
@@ -84,7 +84,7 @@ static void test_lock(pinfold_client_t *client, pinfold_client_t *other)
     EXPECT_OK(pinfold_multi_set(multi, "/", "mine", 4, -1));
     EXPECT_OK(pinfold_hold_write(client, held, multi, SOON, NULL));
     EXPECT_OK(pinfold_client_delete(other, znode, -1, SOON, NULL));
-    sem_wait(&lost);
+    tally_wait(&lost);
     EXPECT_STATUS(PINFOLD_ERR_CLAIM_LOST, pinfold_hold_write(client, held, multi, SOON, NULL));
     EXPECT_OK(pinfold_multi_free(multi));
     acquire(other, NULL, NULL, 0);
@@ -93,19 +93,19 @@ static void test_lock(pinfold_client_t *client, pinfold_client_t *other)
 static void on_reply(void *user_data, const pinfold_reply_t *reply)
 {
     EXPECT(pinfold_reply_status(reply) == PINFOLD_ERR_CANCELLED);
-    sem_post(user_data);
+    tally_post(user_data);
 }
 
 /* `test_lock` leaves the lock held, so this acquisition waits until it is cancelled. */
 static void test_cancel(pinfold_client_t *client)
 {
-    sem_t cancelled;
-    sem_init(&cancelled, 0, 0);
+    tally_t cancelled;
+    tally_init(&cancelled);
     EXPECT_OK(pinfold_lock_acquire_async(client, "/c-lock", NULL, 0, LAYOUT, FOREVER, NULL,
                                          on_reply, &cancelled, NULL));
     uint64_t ticket = pinfold_last_ticket();
     EXPECT_OK(pinfold_client_cancel(client, ticket));
-    sem_wait(&cancelled);
+    tally_wait(&cancelled);
     EXPECT_STATUS(PINFOLD_ERR_INVALID_ARGUMENT, pinfold_client_cancel(client, ticket));
     EXPECT_STATUS(PINFOLD_ERR_INVALID_HANDLE, pinfold_client_cancel(NULL, ticket));
 }

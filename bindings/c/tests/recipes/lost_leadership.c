@@ -3,13 +3,13 @@
 
 #include "../expect.h"
 
-static sem_t lost;
+static tally_t lost;
 
 static void on_event(void *user_data, const pinfold_recipe_event_t *event)
 {
     (void)user_data;
     if (event->kind == PINFOLD_RECIPE_EVENT_LEADERSHIP_LOST)
-        sem_post(&lost);
+        tally_post(&lost);
 }
 
 int main(void)
@@ -18,14 +18,14 @@ int main(void)
     pinfold_client_t *leader = connect_to(hosts), *other = connect_to(hosts);
     pinfold_listener_t listener = {on_event, NULL, count_release};
     pinfold_reply_t *reply;
-    EXPECT(sem_init(&lost, 0, 0) == 0);
+    tally_init(&lost);
     EXPECT_OK(pinfold_election_campaign(leader, "/lead", "a", 1, PINFOLD_ELECTION_LAYOUT_PINFOLD,
                                         PINFOLD_NO_PRIORITY, &listener, SOON, &reply));
     uint64_t leadership = recipe_of(reply);
     EXPECT(pinfold_client_holds(leader, leadership) == 1);
 
     EXPECT_OK(pinfold_server_expire_session(test_server, pinfold_client_session_id(leader)));
-    sem_wait(&lost);
+    tally_wait(&lost);
     EXPECT(pinfold_client_holds(leader, leadership) == 0);
     EXPECT_OK(pinfold_election_campaign(other, "/lead", "b", 1, PINFOLD_ELECTION_LAYOUT_PINFOLD,
                                         PINFOLD_NO_PRIORITY, NULL, SOON, NULL));

@@ -10,13 +10,13 @@ static void on_leadership(void *user_data, const pinfold_recipe_event_t *event)
     EXPECT(event->size >= sizeof *event && event->recipe != 0);
     EXPECT(event->task != NULL && event->worker != NULL && event->reason != NULL);
     if (event->kind == PINFOLD_RECIPE_EVENT_ENDED)
-        sem_post(user_data);
+        tally_post(user_data);
 }
 
 static void test_election(pinfold_client_t *client)
 {
-    sem_t ended;
-    sem_init(&ended, 0, 0);
+    tally_t ended;
+    tally_init(&ended);
     pinfold_listener_t listener = {on_leadership, &ended, count_release};
     pinfold_reply_t *reply;
     EXPECT_OK(pinfold_election_leader(client, "/c-election", LAYOUT, SOON, &reply));
@@ -34,7 +34,7 @@ static void test_election(pinfold_client_t *client)
     EXPECT(pinfold_reply_token(reply) == token);
     EXPECT_OK(pinfold_reply_free(reply));
     EXPECT_OK(pinfold_election_resign(client, recipe, SOON, NULL));
-    sem_wait(&ended);
+    tally_wait(&ended);
     EXPECT_STATUS(PINFOLD_ERR_INVALID_HANDLE,
                   pinfold_election_resign(client, recipe, SOON, NULL));
 }
@@ -107,7 +107,7 @@ static void test_claims(pinfold_client_t *client)
 static void on_loss(void *user_data, const pinfold_recipe_event_t *event)
 {
     if (event->kind == PINFOLD_RECIPE_EVENT_REVOKED)
-        sem_post(user_data);
+        tally_post(user_data);
 }
 
 /* Tests submit options, batch submission, progress reports and the loss of a claim. */
@@ -133,8 +133,8 @@ static void test_submit_options(pinfold_client_t *client)
     EXPECT_STATUS(PINFOLD_ERR_TIMEOUT,
                   pinfold_task_queue_claim(client, "/c-many", "w", NULL, 0, NULL, 1, NULL));
 
-    sem_t lost;
-    sem_init(&lost, 0, 0);
+    tally_t lost;
+    tally_init(&lost);
     pinfold_listener_t listener = {on_loss, &lost, count_release};
     EXPECT_OK(pinfold_task_queue_claim(client, "/c-many", "w", needs, 2, &listener, SOON, &reply));
     EXPECT(strcmp(pinfold_reply_task(reply), first) == 0);
@@ -144,7 +144,7 @@ static void test_submit_options(pinfold_client_t *client)
     char path[256];
     snprintf(path, sizeof path, "/c-many/assign/w/%s", first);
     EXPECT_OK(pinfold_client_delete(client, path, -1, SOON, NULL));
-    sem_wait(&lost);
+    tally_wait(&lost);
     EXPECT_STATUS(PINFOLD_ERR_CLAIM_LOST,
                   pinfold_claim_complete(client, held, "", 0, SOON, NULL));
 
@@ -190,24 +190,24 @@ static void test_submit_options(pinfold_client_t *client)
     free(first);
 }
 
-static sem_t elected, ended;
+static tally_t elected, ended;
 
 static void on_master(void *user_data, const pinfold_recipe_event_t *event)
 {
     (void)user_data;
     if (event->kind == PINFOLD_RECIPE_EVENT_MASTER_ELECTED) {
         EXPECT(event->token != 0);
-        sem_post(&elected);
+        tally_post(&elected);
     }
     if (event->kind == PINFOLD_RECIPE_EVENT_ENDED)
-        sem_post(&ended);
+        tally_post(&ended);
 }
 
 static void on_worker(void *user_data, const pinfold_recipe_event_t *event)
 {
     pinfold_client_t *client = user_data;
     if (event->kind == PINFOLD_RECIPE_EVENT_ENDED)
-        sem_post(&ended);
+        tally_post(&ended);
     if (event->kind != PINFOLD_RECIPE_EVENT_ASSIGNED)
         return;
     EXPECT(event->attempt >= 1 && strcmp(event->item, "") == 0);
@@ -225,8 +225,8 @@ static void on_worker(void *user_data, const pinfold_recipe_event_t *event)
 
 static void test_master_and_worker(pinfold_client_t *client)
 {
-    sem_init(&elected, 0, 0);
-    sem_init(&ended, 0, 0);
+    tally_init(&elected);
+    tally_init(&ended);
     pinfold_listener_t master_listener = {on_master, NULL, count_release};
     pinfold_listener_t worker_listener = {on_worker, client, count_release};
     pinfold_reply_t *reply;
@@ -234,7 +234,7 @@ static void test_master_and_worker(pinfold_client_t *client)
                                    &reply));
     uint64_t master = pinfold_reply_recipe(reply);
     EXPECT_OK(pinfold_reply_free(reply));
-    sem_wait(&elected);
+    tally_wait(&elected);
     const char *abilities[] = {"sums"};
     EXPECT_OK(pinfold_worker_start(client, "/c-app", "w", 4, abilities, 1, &worker_listener, SOON,
                                    &reply));
@@ -254,9 +254,9 @@ static void test_master_and_worker(pinfold_client_t *client)
                   pinfold_task_queue_result(client, "/c-app", other, SOON, NULL));
     EXPECT_STATUS(PINFOLD_ERR_INVALID_HANDLE, pinfold_master_stop(client, worker, SOON, NULL));
     EXPECT_OK(pinfold_worker_stop(client, worker, SOON, NULL));
-    sem_wait(&ended);
+    tally_wait(&ended);
     EXPECT_OK(pinfold_master_stop(client, master, SOON, NULL));
-    sem_wait(&ended);
+    tally_wait(&ended);
     free(sum);
     free(other);
 }
@@ -266,7 +266,7 @@ static void on_worker_wanted(void *user_data, const pinfold_recipe_event_t *even
 {
     pinfold_client_t *client = user_data;
     if (event->kind == PINFOLD_RECIPE_EVENT_ENDED)
-        sem_post(&ended);
+        tally_post(&ended);
     if (event->kind != PINFOLD_RECIPE_EVENT_WORKER_WANTED)
         return;
     pinfold_json_t *request;
@@ -298,7 +298,7 @@ static void test_custom_strategy(pinfold_client_t *client)
     EXPECT_STATUS(PINFOLD_ERR_INVALID_ARGUMENT,
                   pinfold_master_assign(client, master, "no task", "w1", SOON, NULL));
     EXPECT_OK(pinfold_master_stop(client, master, SOON, NULL));
-    sem_wait(&ended);
+    tally_wait(&ended);
     EXPECT_STATUS(PINFOLD_ERR_INVALID_HANDLE,
                   pinfold_master_assign(client, master, task, "w1", SOON, NULL));
     free(task);

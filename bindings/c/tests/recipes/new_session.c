@@ -6,24 +6,24 @@
 
 /* One semaphore for each event kind, which counts the events that a recipe has emitted. */
 typedef struct {
-    sem_t kinds[PINFOLD_RECIPE_EVENT_PARTITION_LOST + 1];
+    tally_t kinds[PINFOLD_RECIPE_EVENT_PARTITION_LOST + 1];
 } counts_t;
 
 static void on_event(void *user_data, const pinfold_recipe_event_t *event)
 {
-    sem_post(&((counts_t *)user_data)->kinds[event->kind]);
+    tally_post(&((counts_t *)user_data)->kinds[event->kind]);
 }
 
 static pinfold_listener_t listen_for(counts_t *counts)
 {
     for (size_t kind = 0; kind <= PINFOLD_RECIPE_EVENT_PARTITION_LOST; kind++)
-        sem_init(&counts->kinds[kind], 0, 0);
+        tally_init(&counts->kinds[kind]);
     return (pinfold_listener_t){on_event, counts, count_release};
 }
 
 static void wait_for_event(counts_t *counts, int32_t kind)
 {
-    sem_wait(&counts->kinds[kind]);
+    tally_wait(&counts->kinds[kind]);
 }
 
 int main(void)

@@ -21,7 +21,7 @@ static int has_waiter(pinfold_reply_t *reply)
 static void on_granted(void *user_data, const pinfold_reply_t *reply)
 {
     EXPECT_OK(pinfold_reply_status(reply));
-    sem_post(user_data);
+    tally_post(user_data);
 }
 
 static void test_election(pinfold_client_t *client, pinfold_client_t *other)
@@ -40,8 +40,8 @@ static void test_election(pinfold_client_t *client, pinfold_client_t *other)
     const event_t *leader = expect_event(&leaders, PINFOLD_RECIPE_EVENT_LEADER_CHANGED);
     EXPECT(strcmp(leader->payload, "one") == 0 && leader->token == token);
 
-    sem_t granted;
-    sem_init(&granted, 0, 0);
+    tally_t granted;
+    tally_init(&granted);
     EXPECT_OK(pinfold_election_campaign_async(other, "/c-leaders", "two", 3, ELECTION,
                                               PINFOLD_NO_PRIORITY, NULL, on_granted, &granted,
                                               NULL));
@@ -49,7 +49,7 @@ static void test_election(pinfold_client_t *client, pinfold_client_t *other)
         EXPECT_OK(pinfold_election_candidates(client, "/c-leaders", ELECTION, SOON, &reply));
     while (!has_waiter(reply));
     EXPECT_OK(pinfold_election_resign(client, first, SOON, NULL));
-    sem_wait(&granted);
+    tally_wait(&granted);
     leader = expect_event(&leaders, PINFOLD_RECIPE_EVENT_LEADER_CHANGED);
     EXPECT(strcmp(leader->payload, "two") == 0 && leader->token > token);
     EXPECT_OK(pinfold_election_ignore(other, observer, SOON, NULL));
@@ -63,15 +63,15 @@ static void test_read_write_lock(pinfold_client_t *client, pinfold_client_t *oth
     EXPECT_OK(pinfold_read_write_lock_acquire(client, "/c-book", PINFOLD_LOCK_MODE_READ, NULL, 0,
                                               LOCK, FOREVER, NULL, SOON, &reply));
     uint64_t reader = recipe_of(reply);
-    sem_t granted;
-    sem_init(&granted, 0, 0);
+    tally_t granted;
+    tally_init(&granted);
     EXPECT_OK(pinfold_read_write_lock_acquire_async(other, "/c-book", WRITE, NULL, 0, LOCK,
                                                     FOREVER, NULL, on_granted, &granted, NULL));
     do
         EXPECT_OK(pinfold_read_write_lock_participants(client, "/c-book", LOCK, SOON, &reply));
     while (!has_waiter(reply));
     EXPECT_OK(pinfold_hold_release(client, reader, SOON, NULL));
-    sem_wait(&granted);
+    tally_wait(&granted);
 }
 
 static void test_semaphore(pinfold_client_t *client, pinfold_client_t *other)
@@ -81,15 +81,15 @@ static void test_semaphore(pinfold_client_t *client, pinfold_client_t *other)
     EXPECT_OK(pinfold_semaphore_acquire(client, "/c-seats", permits, NULL, 0, FOREVER, NULL, SOON,
                                         &reply));
     uint64_t lease = recipe_of(reply);
-    sem_t granted;
-    sem_init(&granted, 0, 0);
+    tally_t granted;
+    tally_init(&granted);
     EXPECT_OK(pinfold_semaphore_acquire_async(other, "/c-seats", permits, NULL, 0, FOREVER, NULL,
                                               on_granted, &granted, NULL));
     do
         EXPECT_OK(pinfold_semaphore_participants(client, "/c-seats", permits, SOON, &reply));
     while (!has_waiter(reply));
     EXPECT_OK(pinfold_hold_release(client, lease, SOON, NULL));
-    sem_wait(&granted);
+    tally_wait(&granted);
 }
 
 int main(int argc, char **argv)

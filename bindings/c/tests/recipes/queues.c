@@ -52,7 +52,7 @@ static void test_plain_queue(pinfold_client_t *client)
 static void on_event(void *user_data, const pinfold_recipe_event_t *event)
 {
     if (event->kind == PINFOLD_RECIPE_EVENT_LOST)
-        sem_post(user_data);
+        tally_post(user_data);
 }
 
 static uint64_t consume(pinfold_client_t *client, const pinfold_listener_t *listener, char **path)
@@ -69,8 +69,8 @@ static uint64_t consume(pinfold_client_t *client, const pinfold_listener_t *list
 
 static void test_locking_queue(pinfold_client_t *client, pinfold_client_t *other)
 {
-    sem_t lost;
-    sem_init(&lost, 0, 0);
+    tally_t lost;
+    tally_init(&lost);
     pinfold_listener_t listener = {on_event, &lost, count_release};
     pinfold_bytes_t items[] = {{"work", 4}, {"work", 4}};
     EXPECT_OK(pinfold_locking_queue_put_many(client, "/c-locking", items, 2, DEFAULT, SOON, NULL));
@@ -82,7 +82,7 @@ static void test_locking_queue(pinfold_client_t *client, pinfold_client_t *other
     EXPECT(pinfold_client_holds(client, item) == 1 && pinfold_client_holds(other, item) == 0);
     EXPECT_OK(pinfold_client_delete(other, path, PINFOLD_ANY_VERSION, SOON, NULL));
     free(path);
-    sem_wait(&lost);
+    tally_wait(&lost);
     EXPECT(pinfold_client_holds(client, item) == 0);
     EXPECT_STATUS(PINFOLD_ERR_CLAIM_LOST,
                   pinfold_locking_queue_complete(client, item, NULL, SOON, NULL));

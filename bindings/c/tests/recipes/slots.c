@@ -4,7 +4,7 @@
 #include "../expect.h"
 
 static pinfold_client_t *client, *worker_client;
-static sem_t assigned, revoked, may_return;
+static tally_t assigned, revoked, may_return;
 static atomic_int assignments;
 static int keeps_slot, blocks;
 static int64_t token;
@@ -16,13 +16,13 @@ static void on_event(void *user_data, const pinfold_recipe_event_t *event)
         EXPECT_STATUS(PINFOLD_ERR_INVALID_STATE, pinfold_callback_keep_slot());
         token = event->token;
         atomic_fetch_add(&assignments, 1);
-        sem_post(&assigned);
+        tally_post(&assigned);
         if (blocks)
-            sem_wait(&may_return);
+            tally_wait(&may_return);
     } else if (event->kind == PINFOLD_RECIPE_EVENT_REVOKED) {
         if (keeps_slot)
             EXPECT_OK(pinfold_callback_keep_slot());
-        sem_post(&revoked);
+        tally_post(&revoked);
     }
 }
 
@@ -68,16 +68,16 @@ static void test_revoked_task_frees_its_slot_unless_it_is_kept(const char *root)
     start_master(root);
     uint64_t worker = start_worker(root, 1);
     char *first = submit(root), *second = submit(root);
-    sem_wait(&assigned);
+    tally_wait(&assigned);
     EXPECT_OK(pinfold_task_queue_cancel(client, root, first, "", SOON, NULL));
-    sem_wait(&revoked);
+    tally_wait(&revoked);
     if (keeps_slot) {
         wait_for_zero_capacity("/kept/workers/w");
         EXPECT(atomic_load(&assignments) == 1);
         EXPECT_STATUS(PINFOLD_ERR_CLAIM_LOST,
                       pinfold_worker_release(worker_client, worker, first, token, SOON, NULL));
     }
-    sem_wait(&assigned);
+    tally_wait(&assigned);
     EXPECT_OK(pinfold_worker_stop(worker_client, worker, SOON, NULL));
     EXPECT_OK(pinfold_worker_stop(worker_client, worker, SOON, NULL));
     free(first), free(second);
@@ -89,9 +89,9 @@ static void test_closing_uses_an_attempt_of_delivered_tasks_only(void)
     char *first = submit("/closed"), *second = submit("/closed");
     start_worker("/closed", 2);
     start_master("/closed");
-    sem_wait(&assigned);
+    tally_wait(&assigned);
     EXPECT_OK(pinfold_client_close(worker_client));
-    sem_post(&may_return);
+    tally_post(&may_return);
     EXPECT_OK(pinfold_client_free(worker_client));
     EXPECT(atomic_load(&assignments) == 1);
     EXPECT_STATUS(PINFOLD_ERR_TASK_FAILED,
@@ -100,7 +100,7 @@ static void test_closing_uses_an_attempt_of_delivered_tasks_only(void)
     blocks = 0;
     worker_client = client;
     uint64_t worker = start_worker("/closed", 1);
-    sem_wait(&assigned);
+    tally_wait(&assigned);
     EXPECT_OK(pinfold_worker_complete(client, worker, second, "", 0, token, SOON, NULL));
     free(first), free(second);
 }
@@ -108,7 +108,7 @@ static void test_closing_uses_an_attempt_of_delivered_tasks_only(void)
 int main(int argc, char **argv)
 {
     const char *hosts = start_server(argc, argv);
-    sem_init(&assigned, 0, 0), sem_init(&revoked, 0, 0), sem_init(&may_return, 0, 0);
+    tally_init(&assigned), tally_init(&revoked), tally_init(&may_return);
     client = connect_to(hosts);
     worker_client = connect_to(hosts);
     test_revoked_task_frees_its_slot_unless_it_is_kept("/freed");

@@ -72,7 +72,7 @@ static void test_pause_and_resume(void)
     char *task = submit("two");
     EXPECT_STATUS(PINFOLD_ERR_TIMEOUT,
                   pinfold_task_queue_result(other, ROOT, task, SHORT_WAIT, NULL));
-    EXPECT(sem_trywait(&assigned.ready) == -1);
+    EXPECT(!tally_take(&assigned.ready, 0));
     EXPECT_OK(pinfold_task_queue_resume_worker(other, ROOT, "w", SOON, NULL));
     const event_t *held = expect_event(&assigned, PINFOLD_RECIPE_EVENT_ASSIGNED);
     EXPECT(strcmp(held->task, task) == 0);
@@ -88,7 +88,7 @@ static void test_pause_and_resume(void)
 static void on_drained(void *user_data, const pinfold_reply_t *reply)
 {
     EXPECT_OK(pinfold_reply_status(reply));
-    sem_post(user_data);
+    tally_post(user_data);
 }
 
 /* A draining worker stops only after it has finished its current task. */
@@ -96,15 +96,15 @@ static void test_drain_worker(void)
 {
     char *task = submit("three");
     const event_t *held = expect_event(&assigned, PINFOLD_RECIPE_EVENT_ASSIGNED);
-    sem_t left;
-    sem_init(&left, 0, 0);
+    tally_t left;
+    tally_init(&left);
     EXPECT_OK(pinfold_worker_drain_async(client, worker, on_drained, &left, NULL));
     char *later = submit("four");
     EXPECT_STATUS(PINFOLD_ERR_TIMEOUT,
                   pinfold_task_queue_result(other, ROOT, later, SHORT_WAIT, NULL));
-    EXPECT(sem_trywait(&left) == -1);
+    EXPECT(!tally_take(&left, 0));
     complete(held);
-    sem_wait(&left);
+    tally_wait(&left);
     expect_event(&results, PINFOLD_RECIPE_EVENT_TASK_COMPLETED);
     pinfold_reply_t *reply;
     pinfold_counts_t counts;

@@ -4,37 +4,37 @@
 
 #include "../expect.h"
 
-static sem_t states[PINFOLD_SESSION_STATE_CLOSED + 1];
-static sem_t deleted;
-static sem_t lost;
-static sem_t logged;
-static sem_t log_released;
+static tally_t states[PINFOLD_SESSION_STATE_CLOSED + 1];
+static tally_t deleted;
+static tally_t lost;
+static tally_t logged;
+static tally_t log_released;
 
 static void on_log(void *user_data, int32_t level, const char *source, const char *message)
 {
     (void)user_data;
     EXPECT(level == PINFOLD_LOG_LEVEL_WARNING && strcmp(source, "client") == 0);
     if (strstr(message, "has expired") != NULL)
-        sem_post(&logged);
+        tally_post(&logged);
 }
 
 static void release_log(void *user_data)
 {
-    sem_post(user_data);
+    tally_post(user_data);
 }
 
 static void on_state(void *user_data, pinfold_client_t *client, int32_t state)
 {
     (void)user_data;
     (void)client;
-    sem_post(&states[state]);
+    tally_post(&states[state]);
 }
 
 static void on_deleted(void *user_data, const pinfold_watch_event_t *event)
 {
     (void)user_data;
     EXPECT(event->kind == PINFOLD_EVENT_DELETED && strcmp(event->path, "/mine") == 0);
-    sem_post(&deleted);
+    tally_post(&deleted);
 }
 
 static void on_lost(void *user_data, const pinfold_reply_t *reply)
@@ -43,18 +43,18 @@ static void on_lost(void *user_data, const pinfold_reply_t *reply)
     EXPECT(pinfold_reply_status(reply) == PINFOLD_ERR_SESSION_EXPIRED);
     EXPECT(pinfold_reply_outcome(reply) == PINFOLD_OUTCOME_SESSION_OVER);
     EXPECT(strcmp(pinfold_reply_error_path(reply), "/never") == 0);
-    sem_post(&lost);
+    tally_post(&lost);
 }
 
 int main(void)
 {
     alarm(120);
     for (int i = 0; i <= PINFOLD_SESSION_STATE_CLOSED; i++)
-        sem_init(&states[i], 0, 0);
-    sem_init(&deleted, 0, 0);
-    sem_init(&lost, 0, 0);
-    sem_init(&logged, 0, 0);
-    sem_init(&log_released, 0, 0);
+        tally_init(&states[i]);
+    tally_init(&deleted);
+    tally_init(&lost);
+    tally_init(&logged);
+    tally_init(&log_released);
     EXPECT_OK(pinfold_log_listen(PINFOLD_LOG_LEVEL_WARNING, on_log, &log_released, release_log));
     char directory[] = "/tmp/pinfold-c-XXXXXX";
     EXPECT(mkdtemp(directory) != NULL);
@@ -83,17 +83,17 @@ int main(void)
     EXPECT_OK(pinfold_client_connect(&options, &renewing));
     int64_t first = pinfold_client_session_id(renewing);
     EXPECT_OK(pinfold_server_free(server));
-    sem_wait(&states[PINFOLD_SESSION_STATE_SUSPENDED]);
+    tally_wait(&states[PINFOLD_SESSION_STATE_SUSPENDED]);
     EXPECT_OK(pinfold_client_create_async(client, "/never", "", 0, 0, NULL, 0, on_lost, NULL,
                                           NULL));
-    sem_wait(&lost);
-    sem_wait(&states[PINFOLD_SESSION_STATE_EXPIRED]);
+    tally_wait(&lost);
+    tally_wait(&states[PINFOLD_SESSION_STATE_EXPIRED]);
     EXPECT(pinfold_client_state(client) == PINFOLD_SESSION_STATE_EXPIRED);
     EXPECT_STATUS(PINFOLD_ERR_SESSION_EXPIRED,
                   pinfold_client_get(client, "/", NULL, SOON, NULL));
 
-    sem_wait(&logged);
-    sem_wait(&logged);
+    tally_wait(&logged);
+    tally_wait(&logged);
 
     /* The server recovers the old session from disk, but no client keeps that session alive. */
     EXPECT_OK(pinfold_server_start(&server_options, &server));
@@ -105,7 +105,7 @@ int main(void)
     pinfold_reply_t *reply;
     EXPECT_OK(pinfold_client_exists(renewed, "/mine", &watcher, SOON, &reply));
     if (pinfold_reply_stat(reply, NULL) == 1)
-        sem_wait(&deleted);
+        tally_wait(&deleted);
     EXPECT_OK(pinfold_reply_free(reply));
     EXPECT_OK(pinfold_client_exists(renewed, "/never", NULL, SOON, &reply));
     EXPECT(pinfold_reply_stat(reply, NULL) == 0);
@@ -117,7 +117,7 @@ int main(void)
     EXPECT_OK(pinfold_client_free(client));
     EXPECT_OK(pinfold_server_free(server));
     EXPECT_OK(pinfold_log_listen(0, NULL, NULL, NULL));
-    sem_wait(&log_released);
+    tally_wait(&log_released);
     snprintf(command, sizeof command, "rm -r %s", directory);
     EXPECT(system(command) == 0);
     return 0;

@@ -3,7 +3,7 @@
 #include "../expect.h"
 
 static pinfold_client_t *client;
-static sem_t removed;
+static tally_t removed;
 
 static void test_ttl(void)
 {
@@ -98,12 +98,12 @@ static void on_removed(void *user_data, const pinfold_watch_event_t *event)
 static void on_released(void *user_data)
 {
     (void)user_data;
-    sem_post(&removed);
+    tally_post(&removed);
 }
 
 static void test_watch_removal(void)
 {
-    sem_init(&removed, 0, 0);
+    tally_init(&removed);
     pinfold_watcher_t watcher = {on_removed, NULL, on_released};
     EXPECT_STATUS(PINFOLD_ERR_NO_WATCHER,
                   pinfold_client_check_watches(client, "/t", PINFOLD_WATCH_TYPE_ANY, SOON, NULL));
@@ -115,7 +115,7 @@ static void test_watch_removal(void)
                   pinfold_client_remove_all_watches(client, "/t", PINFOLD_WATCH_TYPE_DATA, SOON,
                                                     NULL));
     EXPECT_OK(pinfold_client_remove_all_watches(client, "/t", PINFOLD_WATCH_TYPE_ANY, SOON, NULL));
-    sem_wait(&removed);
+    tally_wait(&removed);
     EXPECT_OK(pinfold_client_set(client, "/t", "2", 1, -1, SOON, NULL));
     EXPECT_STATUS(PINFOLD_ERR_INVALID_ARGUMENT,
                   pinfold_client_check_watches(client, "/t", 9, SOON, NULL));

@@ -21,7 +21,7 @@ static const struct {
     [UNSERVED] = {"recipes", "a submitted task is still waiting", PINFOLD_LOG_LEVEL_WARNING},
     [NO_RETENTION] = {"recipes", "keep_results_ms", PINFOLD_LOG_LEVEL_WARNING},
 };
-static sem_t logged[MESSAGES];
+static tally_t logged[MESSAGES];
 
 static void on_log(void *user_data, int32_t level, const char *source, const char *message)
 {
@@ -30,16 +30,13 @@ static void on_log(void *user_data, int32_t level, const char *source, const cha
         if (strstr(message, EXPECTED[i].fragment) == NULL)
             continue;
         EXPECT(level == EXPECTED[i].level && strcmp(source, EXPECTED[i].source) == 0);
-        sem_post(&logged[i]);
+        tally_post(&logged[i]);
     }
 }
 
 static void expect_logged(int index)
 {
-    struct timespec end;
-    clock_gettime(CLOCK_REALTIME, &end);
-    end.tv_sec += SOON / 1000;
-    if (sem_timedwait(&logged[index], &end) == 0)
+    if (tally_take(&logged[index], SOON / 1000))
         return;
     fprintf(stderr, "missing log message: %s\n", EXPECTED[index].fragment);
     exit(1);
@@ -96,7 +93,7 @@ static void test_retention_warning(pinfold_client_t *client)
 int main(void)
 {
     for (int i = 0; i < MESSAGES; i++)
-        sem_init(&logged[i], 0, 0);
+        tally_init(&logged[i]);
     EXPECT_OK(pinfold_log_listen(PINFOLD_LOG_LEVEL_INFO, on_log, NULL, NULL));
     const char *hosts = start_server(1, NULL);
     pinfold_client_t *client = connect_to(hosts);

@@ -115,7 +115,7 @@ static void test_acl(void)
     EXPECT_OK(pinfold_client_delete(client, "/ops/acl", -1, SOON, NULL));
 }
 
-static sem_t event_seen;
+static tally_t event_seen;
 static pinfold_watch_event_t last;
 
 static void on_event(void *user_data, const pinfold_watch_event_t *event)
@@ -123,12 +123,12 @@ static void on_event(void *user_data, const pinfold_watch_event_t *event)
     (void)user_data;
     last = *event;
     EXPECT(strcmp(event->path, "/ops/w") == 0);
-    sem_post(&event_seen);
+    tally_post(&event_seen);
 }
 
 static void test_watches(void)
 {
-    sem_init(&event_seen, 0, 0);
+    tally_init(&event_seen);
     pinfold_watcher_t watcher = {on_event, NULL, count_release};
     pinfold_reply_t *reply;
     EXPECT_OK(pinfold_client_add_watch(client, "/ops", PINFOLD_WATCH_MODE_PERSISTENT_RECURSIVE,
@@ -137,7 +137,7 @@ static void test_watches(void)
     EXPECT(watch == pinfold_last_ticket());
     EXPECT_OK(pinfold_reply_free(reply));
     EXPECT_OK(pinfold_client_create(client, "/ops/w", "", 0, 0, NULL, 0, SOON, NULL));
-    sem_wait(&event_seen);
+    tally_wait(&event_seen);
     EXPECT(last.kind == PINFOLD_EVENT_CREATED && last.watch == watch);
     EXPECT(atomic_load(&released) == 0);
     EXPECT_OK(pinfold_client_remove_watches(client, watch, SOON, NULL));
@@ -152,12 +152,12 @@ static void test_watches(void)
     EXPECT(atomic_load(&released) == 2);
     EXPECT_OK(pinfold_client_exists(client, "/ops/w", &watcher, SOON, NULL));
     EXPECT_OK(pinfold_client_create(client, "/ops/w", "", 0, 0, NULL, 0, SOON, NULL));
-    sem_wait(&event_seen);
+    tally_wait(&event_seen);
     EXPECT(last.kind == PINFOLD_EVENT_CREATED);
     EXPECT_OK(pinfold_client_get_children(client, "/ops/w", &watcher, SOON, NULL));
     EXPECT_OK(pinfold_client_delete(client, "/ops/w", 0, SOON, NULL));
-    sem_wait(&event_seen);
-    EXPECT(last.kind == PINFOLD_EVENT_DELETED && sem_trywait(&event_seen) == -1);
+    tally_wait(&event_seen);
+    EXPECT(last.kind == PINFOLD_EVENT_DELETED && !tally_take(&event_seen, 0));
 }
 
 int main(int argc, char **argv)
