@@ -64,8 +64,8 @@
  * callback must not wait for such a request by other means, such as a semaphore.
  *
  * A callback must return normally and must not exit through longjmp. If a C++ exception escapes
- * from a callback, the library catches it and treats the callback as failed. See
- * pinfold_callback_failed.
+ * from a callback on Linux, the library catches it and treats the callback as failed. See
+ * pinfold_callback_failed. On macOS, such an exception terminates the process.
  *
  * Ownership. Arguments are borrowed for the duration of the call, and the library copies anything
  * that it needs for longer. The library keeps user_data until it calls the destroy function, which
@@ -1068,7 +1068,7 @@ pinfold_status_t pinfold_client_cancel(pinfold_client_t *client, uint64_t ticket
 /**
  * Marks the callback that is running on this thread as failed, with the given `reason`. This
  * function is intended for language wrappers that catch their own exceptions. A C++ exception that
- * escapes from a callback has the same effect.
+ * escapes from a callback has the same effect on Linux.
  *
  * In poll mode, `pinfold_client_poll` runs the remaining callbacks and then returns
  * `PINFOLD_ERR_INVALID_CALLBACK`. In thread mode, the failure is logged, or printed to standard

@@ -411,7 +411,7 @@ pub extern "C" fn pinfold_client_cancel(
 
 /// Marks the callback that is running on this thread as failed, with the given `reason`. This
 /// function is intended for language wrappers that catch their own exceptions. A C++ exception that
-/// escapes from a callback has the same effect.
+/// escapes from a callback has the same effect on Linux.
 ///
 /// In poll mode, `pinfold_client_poll` runs the remaining callbacks and then returns
 /// `PINFOLD_ERR_INVALID_CALLBACK`. In thread mode, the failure is logged, or printed to standard

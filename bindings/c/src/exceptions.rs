@@ -3,8 +3,8 @@
 //! C has no exceptions, and Rust cannot catch foreign ones. This module therefore calls each
 //! callback through a small assembly function whose personality routine catches every exception.
 //!
-//! The assembly only exists for x86-64. On other architectures, an exception that escapes from a
-//! callback terminates the process, like any other uncaught exception.
+//! The assembly only exists for Linux on x86-64 and aarch64. Elsewhere, an exception that escapes
+//! from a callback terminates the process, like any other uncaught exception.
 
 use crate::failure::{Failure, INVALID_CALLBACK};
 use std::cell::RefCell;
@@ -55,7 +55,7 @@ pub(crate) fn call(callback: Word, arguments: [Word; 4]) -> Result<(), Failure> 
     })
 }
 
-#[cfg(target_arch = "x86_64")]
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 mod guarded {
     use super::Word;
     use std::arch::global_asm;
@@ -67,6 +67,7 @@ mod guarded {
     //
     // Note that `__cxa_begin_catch` is missing if the program has no C++ runtime. In that case the
     // exception must come from another language, and we delete it directly.
+    #[cfg(target_arch = "x86_64")]
     global_asm!(
         ".weak __cxa_begin_catch",
         ".weak __cxa_end_catch",
@@ -109,6 +110,59 @@ mod guarded {
         "mov eax, 1",
         "pop rbp",
         ".cfi_def_cfa rsp, 8",
+        "ret",
+        ".cfi_endproc",
+        ".size pinfold_guarded, . - pinfold_guarded",
+        personality = sym personality,
+        delete = sym delete,
+    );
+
+    #[cfg(target_arch = "aarch64")]
+    global_asm!(
+        ".weak __cxa_begin_catch",
+        ".weak __cxa_end_catch",
+        ".p2align 2",
+        ".hidden pinfold_guarded",
+        ".globl pinfold_guarded",
+        ".type pinfold_guarded, %function",
+        "pinfold_guarded:",
+        ".cfi_startproc",
+        ".cfi_personality 0x1b, {personality}",
+        "stp x29, x30, [sp, #-16]!",
+        ".cfi_def_cfa_offset 16",
+        ".cfi_offset x29, -16",
+        ".cfi_offset x30, -8",
+        "mov x29, sp",
+        "mov x9, x0",
+        "mov x0, x1",
+        "mov x1, x2",
+        "mov x2, x3",
+        "mov x3, x4",
+        "blr x9",
+        "mov w0, #0",
+        "b 4f",
+        ".hidden pinfold_caught",
+        ".globl pinfold_caught",
+        "pinfold_caught:",
+        // `bti j`, in a form that every processor accepts. The unwinder jumps here indirectly.
+        "hint #36",
+        "adrp x9, :got:__cxa_begin_catch",
+        "ldr x9, [x9, :got_lo12:__cxa_begin_catch]",
+        "cbz x9, 2f",
+        "blr x9",
+        "adrp x9, :got:__cxa_end_catch",
+        "ldr x9, [x9, :got_lo12:__cxa_end_catch]",
+        "blr x9",
+        "b 3f",
+        "2:",
+        "bl {delete}",
+        "3:",
+        "mov w0, #1",
+        "4:",
+        "ldp x29, x30, [sp], #16",
+        ".cfi_def_cfa_offset 0",
+        ".cfi_restore x29",
+        ".cfi_restore x30",
         "ret",
         ".cfi_endproc",
         ".size pinfold_guarded, . - pinfold_guarded",
@@ -160,7 +214,7 @@ mod guarded {
             // Thread cancellation uses forced unwinding, which must not be caught.
             return CONTINUE_UNWIND;
         }
-        // Safety: `context` was provided by the unwinder. Register 0 is `rax`.
+        // Safety: `context` was provided by the unwinder. Register 0 is `rax` or `x0`.
         unsafe {
             _Unwind_SetGR(context, 0, exception.addr());
             _Unwind_SetIP(context, (&raw const pinfold_caught).addr());
@@ -169,14 +223,14 @@ mod guarded {
     }
 }
 
-#[cfg(not(target_arch = "x86_64"))]
+#[cfg(not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))))]
 mod guarded {
     use super::Word;
 
     pub(super) fn call(callback: Word, [a, b, c, d]: [Word; 4]) -> bool {
         // Safety: `callback` is a C function pointer, and the arguments match its signature. The
         // callback ignores the extra arguments.
-        let callback: extern "C" fn(Word, Word, Word, Word) =
+        let callback: extern "C-unwind" fn(Word, Word, Word, Word) =
             unsafe { std::mem::transmute(callback) };
         callback(a, b, c, d);
         false

@@ -241,8 +241,8 @@ const PREAMBLE: &str = "\
  * callback must not wait for such a request by other means, such as a semaphore.
  *
  * A callback must return normally and must not exit through longjmp. If a C++ exception escapes
- * from a callback, the library catches it and treats the callback as failed. See
- * pinfold_callback_failed.
+ * from a callback on Linux, the library catches it and treats the callback as failed. See
+ * pinfold_callback_failed. On macOS, such an exception terminates the process.
  *
  * Ownership. Arguments are borrowed for the duration of the call, and the library copies anything
  * that it needs for longer. The library keeps user_data until it calls the destroy function, which
