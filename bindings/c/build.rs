@@ -1,10 +1,11 @@
-//! Sets the soname of the shared library on Linux.
+//! Sets the name under which programs load the shared library.
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    let linux = std::env::var("CARGO_CFG_TARGET_OS").is_ok_and(|os| os == "linux");
-    if linux {
-        // The suffix is the ABI version. See include/ABI.md for when to increment it.
-        println!("cargo::rustc-cdylib-link-arg=-Wl,-soname,libpinfold.so.0");
-    }
+    // The number is the ABI version. See include/ABI.md for when to increment it.
+    let argument = match std::env::var("CARGO_CFG_TARGET_OS").as_deref() {
+        Ok("macos") => "-install_name,@rpath/libpinfold.0.dylib",
+        _ => "-soname,libpinfold.so.0",
+    };
+    println!("cargo::rustc-cdylib-link-arg=-Wl,{argument}");
 }

@@ -64,7 +64,7 @@ impl AuditLog {
         Ok(Some(AuditLog {
             file: file.transpose()?,
             environment: environment.clone(),
-            process_user: process_user(),
+            process_user: pinfold_system::user_name(),
             has_started: AtomicBool::new(false),
         }))
     }
@@ -154,14 +154,6 @@ impl LogFile {
         }
         self.open.as_mut().map_or(Ok(()), |(file, _)| file.write_all(text))
     }
-}
-
-/// Returns the name of the user that runs this process, or the user ID if the name is unknown.
-fn process_user() -> String {
-    let id = rustix::process::getuid().as_raw().to_string();
-    let users = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
-    let open_inode = users.lines().find(|line| line.split(':').nth(2) == Some(&id));
-    open_inode.and_then(|line| line.split(':').next()).map_or(id.clone(), str::to_owned)
 }
 
 /// Returns the audit lines for a client request. Requests that do not modify anything have none.

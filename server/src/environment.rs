@@ -24,7 +24,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use pinfold_replication::NodeId;
 use pinfold_storage::{FileSystem, LogOptions, OsFileSystem};
-use rustix::net::{self, AddressFamily, SocketType, sockopt};
+use rustix::net::{self, sockopt};
+use socket2::{Domain, Type};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
@@ -181,7 +182,7 @@ impl Environment {
     /// Opens a connection to `host:port`.
     ///
     /// If `ack_timeout` is set, the connection fails when sent data remains unacknowledged for that
-    /// long (`TCP_USER_TIMEOUT`).
+    /// long.
     pub(crate) async fn connect(
         &self,
         address: &str,
@@ -194,7 +195,7 @@ impl Environment {
                 stream.set_nodelay(true)?;
                 enable_keepalive(&stream);
                 if let Some(ack_timeout) = ack_timeout {
-                    sockopt::set_tcp_user_timeout(&stream, ack_timeout.as_millis() as u32)?;
+                    pinfold_system::set_ack_timeout(stream.as_fd(), ack_timeout)?;
                 }
                 Ok(Socket::Tcp(stream))
             }
@@ -469,12 +470,12 @@ pub(crate) fn listen_error(address: &str, reason: String) -> ServerError {
 /// Listens on all IPv4 and IPv6 interfaces, as ZooKeeper does for `0.0.0.0`. IPv6 is needed because
 /// `localhost` often resolves to `::1` first.
 fn bind_to_all(port: u16) -> io::Result<std::net::TcpListener> {
-    let socket = net::socket(AddressFamily::INET6, SocketType::STREAM, None)?;
-    rustix::io::ioctl_fioclex(&socket)?;
-    sockopt::set_socket_reuseaddr(&socket, true)?;
-    sockopt::set_ipv6_v6only(&socket, false)?;
-    net::bind(&socket, &SocketAddr::from((Ipv6Addr::UNSPECIFIED, port)))?;
-    net::listen(&socket, BACKLOG)?;
+    // On macOS, `new` also sets `SO_NOSIGPIPE`, which the accepted connections inherit.
+    let socket = socket2::Socket::new(Domain::IPV6, Type::STREAM, None)?;
+    socket.set_reuse_address(true)?;
+    socket.set_only_v6(false)?;
+    socket.bind(&SocketAddr::from((Ipv6Addr::UNSPECIFIED, port)).into())?;
+    socket.listen(BACKLOG)?;
     Ok(socket.into())
 }
 
@@ -527,12 +528,15 @@ fn bind(address: &str) -> Result<std::net::TcpListener, ServerError> {
 
 #[cfg(test)]
 mod tests {
-    use std::os::fd::AsFd;
-
     use super::{Environment, Listener, Socket, sockopt};
 
+    // Only Linux can shut down a listening socket. Elsewhere, the child keeps the port until it
+    // exits or calls `exec`.
+    #[cfg(target_os = "linux")]
     #[tokio::test]
     async fn port_is_released_even_if_a_child_holds_the_socket() {
+        use std::os::fd::AsFd;
+
         let environment = Environment::default();
         for host in ["127.0.0.1", "0.0.0.0"] {
             let listener = environment.bind(&format!("{host}:0")).unwrap();

@@ -356,12 +356,12 @@ impl Client {
     pub fn begin_connecting(&self) -> Result<Connecting, Error> {
         self.0.owner.check()?;
         let session = self.0.session.clone();
-        let (sender, receiver) = std::sync::mpsc::sync_channel(1);
+        let slot = Arc::new(Slot::default());
+        let connecting = Connecting(slot.clone());
         self.0.runtime.spawn(async move {
-            // Sending fails only if the caller has stopped waiting.
-            let _ = sender.send(session.connected().await);
+            slot.fill(session.connected().await.map(|()| Value::Done).map_err(Into::into));
         });
-        Ok(Connecting(receiver))
+        Ok(connecting)
     }
 
     /// Completes `ticket` through the inbox once the session has connected for the first time, or
@@ -439,7 +439,7 @@ impl Client {
 }
 
 /// A handle for waiting on a session's first connection, returned by [`Client::begin_connecting`].
-pub struct Connecting(std::sync::mpsc::Receiver<Result<(), core::Error>>);
+pub struct Connecting(Arc<Slot>);
 
 impl Connecting {
     /// Blocks until the session connects or fails to connect. The result can only be retrieved
@@ -451,18 +451,7 @@ impl Connecting {
     ///
     /// Fails for the same reasons as [`Client::wait_connected`].
     pub fn wait(&self, timeout: Option<Duration>) -> Option<Result<(), Error>> {
-        use std::sync::mpsc::RecvTimeoutError;
-        let received = match timeout {
-            Some(timeout) => self.0.recv_timeout(timeout),
-            None => self.0.recv().map_err(RecvTimeoutError::from),
-        };
-        match received {
-            Ok(connected) => Some(connected.map_err(Into::into)),
-            Err(RecvTimeoutError::Timeout) => None,
-            Err(RecvTimeoutError::Disconnected) => {
-                Some(Err(Error::panic("the connection task ended without a result")))
-            }
-        }
+        self.0.wait(timeout).map(|connected| connected.map(drop))
     }
 }
 
@@ -569,7 +558,11 @@ impl std::fmt::Debug for Client {
 impl Drop for Inner {
     /// Closes the session, so that dropping the last handle also removes its ephemeral znodes.
     fn drop(&mut self) {
-        if self.owner.check().is_ok() && !self.closing.load(Ordering::Acquire) {
+        if !self.owner.is_here() {
+            // Dropping the last handles would wake the parent's runtime. On macOS that panics,
+            // because a forked child does not inherit the runtime's kqueue.
+            std::mem::forget((self.session.clone(), self.recipes.clone()));
+        } else if !self.closing.load(Ordering::Acquire) {
             let session = self.session.clone();
             let recipes = self.recipes.clone();
             recipes.requeue_undelivered();

@@ -4,11 +4,10 @@
 //! and the runtime's threads do not exist in a forked child.
 
 use std::os::fd::{BorrowedFd, RawFd};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering};
 
 use rustix::fs::{Stat, fstat};
 use rustix::process::getpid;
-use rustix::thread::gettid;
 
 use crate::Error;
 use crate::error::code;
@@ -18,10 +17,9 @@ static FORK_COUNT: AtomicU64 = AtomicU64::new(0);
 
 /// A spin lock that stops a fork from overlapping with a call to [`without_forks`].
 ///
-/// The upper 32 bits are the holder's process ID and the lower 32 bits are its thread ID. The value
-/// 0 means unlocked. We cannot use a `Mutex` here. If another thread held the mutex during a fork,
-/// the mutex would stay locked in the child.
-static FORK_LOCK: AtomicU64 = AtomicU64::new(0);
+/// The value is the holder's process ID, or 0 if the lock is free. We cannot use a `Mutex` here. If
+/// another thread held the mutex during a fork, the mutex would stay locked in the child.
+static FORK_LOCK: AtomicI32 = AtomicI32::new(0);
 
 /// Identifies the process that created an object.
 ///
@@ -103,19 +101,10 @@ fn register_fork_handlers() {
 }
 
 extern "C" fn lock_forks() {
-    let process = u64::from(getpid().as_raw_nonzero().get().unsigned_abs()) << 32;
-    let this_thread = process | u64::from(gettid().as_raw_nonzero().get().unsigned_abs());
-    loop {
-        let holder = FORK_LOCK.load(Ordering::Relaxed);
-        // The lock's holder can be a thread of the parent process. This happens if the fork
-        // occurred before the fork handlers were registered. We treat the lock as free in that
-        // case.
-        let is_free = holder == 0 || holder >> 32 != process >> 32;
-        let (success, failure) = (Ordering::Acquire, Ordering::Relaxed);
-        if is_free && FORK_LOCK.compare_exchange_weak(holder, this_thread, success, failure).is_ok()
-        {
-            return;
-        }
+    let process = getpid().as_raw_pid();
+    // The lock's holder can be a thread of the parent process. This happens if the fork occurred
+    // before the fork handlers were registered. We treat the lock as free in that case.
+    while FORK_LOCK.swap(process, Ordering::Acquire) == process {
         std::thread::yield_now();
     }
 }

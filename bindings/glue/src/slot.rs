@@ -1,4 +1,7 @@
 //! A one-shot slot in which a blocking call receives its completion, bypassing the inbox queue.
+//!
+//! An application thread must wait on a `Condvar`, as it does here, and not on a standard channel.
+//! A channel parks the thread, which on macOS uses a semaphore that does not survive a fork.
 
 use std::future::poll_fn;
 use std::sync::{Condvar, Mutex, PoisonError};

@@ -1,8 +1,10 @@
 //! Mechanisms for notifying a binding that its inbox has become non-empty.
 
-use std::os::fd::{AsRawFd, OwnedFd, RawFd};
+use std::io::{self, PipeReader, PipeWriter, Read, Write};
+use std::os::fd::{AsRawFd, RawFd};
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
+use rustix::io::ioctl_fionbio;
 
 use crate::Error;
 
@@ -30,36 +32,60 @@ impl std::fmt::Debug for Waker {
     }
 }
 
-/// An `eventfd` that is readable while the inbox contains items.
-pub(crate) struct WakeFd(OwnedFd);
+/// A pipe that is readable while the inbox contains items. It holds at most one byte.
+///
+/// The inbox's lock orders all calls to `set` and `clear`.
+pub(crate) struct WakeFd {
+    reader: PipeReader,
+    writer: PipeWriter,
+    has_byte: AtomicBool,
+}
 
 impl WakeFd {
     pub(crate) fn new() -> Result<WakeFd, Error> {
-        let fd = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK);
-        fd.map(WakeFd).map_err(|error| {
-            Error::new(-1, format!("cannot create the eventfd for the inbox: {error}"))
-        })
+        let failed = |error: io::Error| {
+            Error::new(-1, format!("cannot create the pipe for the inbox: {error}"))
+        };
+        let (reader, writer) = io::pipe().map_err(failed)?;
+        // `clear` must not block, even if the application has wrongly read the byte.
+        ioctl_fionbio(&reader, true).map_err(|error| failed(error.into()))?;
+        Ok(WakeFd { reader, writer, has_byte: AtomicBool::new(false) })
     }
 
-    /// Makes the descriptor readable. The write only fails if the counter is full, in which case
-    /// the descriptor is already readable.
+    /// Makes the descriptor readable. Every call notifies an edge-triggered event loop.
     pub(crate) fn set(&self) {
-        let _ = rustix::io::write(&self.0, &1u64.to_ne_bytes());
+        // Some kernels only report a write to an empty pipe.
+        self.clear();
+        self.has_byte.store((&self.writer).write_all(&[1]).is_ok(), Ordering::Relaxed);
     }
 
-    /// Resets the descriptor so that it is not readable. The read only fails if it was already
-    /// reset.
+    /// Resets the descriptor so that it is not readable.
     pub(crate) fn clear(&self) {
-        let _ = rustix::io::read(&self.0, &mut [0u8; 8]);
+        if self.has_byte.swap(false, Ordering::Relaxed) {
+            let _ = (&self.reader).read_exact(&mut [0]);
+        }
     }
 
-    #[cfg_attr(not(test), allow(dead_code))]
+    #[cfg(test)]
     pub(crate) fn is_set(&self) -> bool {
-        let mut fds = [PollFd::new(&self.0, PollFlags::IN)];
-        matches!(poll(&mut fds, Some(&Timespec::default())), Ok(1))
+        rustix::io::ioctl_fionread(&self.reader).unwrap() > 0
     }
 
     pub(crate) fn raw(&self) -> RawFd {
-        self.0.as_raw_fd()
+        self.reader.as_raw_fd()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::WakeFd;
+
+    #[test]
+    fn one_clear_undoes_any_number_of_sets() {
+        let fd = WakeFd::new().unwrap();
+        (0..3).for_each(|_| fd.set());
+        assert!(fd.is_set());
+        fd.clear();
+        assert!(!fd.is_set());
     }
 }

@@ -1,5 +1,6 @@
 //! Builds the rustls configuration from the [`Tls`] options, and creates TLS connections.
 
+mod system_roots;
 mod tls_connection;
 mod verifier;
 
@@ -111,12 +112,12 @@ fn placeholder_root() -> TrustAnchor<'static> {
 /// Loads the trusted certificates from `ca_file`, or from the system store if it is not set.
 fn load_trusted(tls: &Tls) -> Result<Vec<CertificateDer<'static>>, Error> {
     let Some(file) = &tls.ca_file else {
-        let native = rustls_native_certs::load_native_certs();
-        if native.certs.is_empty() {
+        let trusted = system_roots::load();
+        if trusted.is_empty() {
             let reason = "the system trust store contains no certificates; set tls_ca_file";
             return Err(Error::new(ErrorKind::InvalidArgument, reason));
         }
-        return Ok(native.certs);
+        return Ok(trusted);
     };
     let bytes = read("tls_ca_file", file)?;
     let password = tls.store_password.as_deref().unwrap_or("");

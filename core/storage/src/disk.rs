@@ -1,4 +1,7 @@
 //! The [`FileSystem`] implementation that uses the operating system's files.
+//!
+//! Every sync goes through `sync_all` or `sync_data` of the standard library. On macOS, both use
+//! `F_FULLFSYNC`. A plain `fsync`, such as rustix's, leaves the data in the drive's cache there.
 
 use std::fs;
 use std::io;
@@ -205,8 +208,10 @@ fn preallocate(
     match retry_on_intr(allocate) {
         Ok(()) => Ok(()),
         // Some file systems cannot preallocate space. Extending the file is sufficient in that
-        // case.
-        Err(Errno::OPNOTSUPP | Errno::NOSYS) => file.set_len(size),
+        // case. `NOTSUP` and `OPNOTSUPP` are different errors on macOS.
+        Err(errno) if [Errno::NOTSUP, Errno::OPNOTSUPP, Errno::NOSYS].contains(&errno) => {
+            file.set_len(size)
+        }
         Err(errno) => Err(errno.into()),
     }
 }

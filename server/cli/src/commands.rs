@@ -13,6 +13,7 @@ mod follow;
 mod guard;
 mod holder;
 mod lock;
+mod orphans;
 mod queue;
 mod session;
 mod shell;
@@ -105,7 +106,9 @@ times out and another client can take over.
 
 pinfold cannot kill processes of other users (sudo), processes that CMD starts through another \
 service (cron, systemd, containers), or processes blocked on an unresponsive disk or network \
-drive. If both pinfold processes are killed at the same time, only CMD itself is killed.
+drive. If both pinfold processes are killed at the same time, only CMD itself is killed. On \
+macOS, pinfold may also miss a process that leaves the process group and loses its parent within \
+0.1 seconds, as a daemon does.
 
 Exit status:
   the exit status of CMD, or 128 plus the signal number if a signal killed it

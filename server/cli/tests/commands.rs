@@ -2,6 +2,7 @@
 //!
 //! This file holds the shared fixtures and the tests of `lock`, `elect` and `queue`.
 
+// Only Linux can find daemons. The unit tests in `orphans.rs` cover the other platforms.
 #[cfg(target_os = "linux")]
 #[path = "commands/cleanup.rs"]
 mod cleanup;
@@ -23,6 +24,7 @@ mod screen;
 mod submission;
 #[path = "commands/task_limits.rs"]
 mod task_limits;
+// These tests need `/proc`, GNU env and the script program of util-linux.
 #[cfg(target_os = "linux")]
 #[path = "commands/terminal.rs"]
 mod terminal;
@@ -318,6 +320,8 @@ fn signal_removes_a_waiter_from_the_queue() {
     }
 }
 
+// Only Linux can execute a deleted file.
+#[cfg(target_os = "linux")]
 #[test]
 fn waiter_takes_over_after_its_executable_is_deleted() {
     let server = server();

@@ -27,61 +27,35 @@ pub(super) fn environment() -> String {
         directory.display(),
     );
     let memory = [
-        ("free", kilobytes("/proc/meminfo", "MemAvailable:")),
-        ("max", kilobytes("/proc/meminfo", "MemTotal:")),
-        ("total", kilobytes("/proc/self/status", "VmRSS:")),
+        ("free", pinfold_system::available_memory()),
+        ("max", pinfold_system::machine_memory()),
+        ("total", pinfold_system::usage().map(|usage| usage.resident_bytes)),
     ];
-    for (name, kilobytes) in memory {
-        if let Some(kilobytes) = kilobytes {
-            let _ = writeln!(text, "os.memory.{name}={}MB", kilobytes / 1024);
+    for (name, bytes) in memory {
+        if let Some(bytes) = bytes {
+            let _ = writeln!(text, "os.memory.{name}={}MB", bytes >> 20);
         }
     }
     text
-}
-
-fn kilobytes(file: &str, name: &str) -> Option<u64> {
-    let text = std::fs::read_to_string(file).ok()?;
-    let line = text.lines().find_map(|line| line.strip_prefix(name))?;
-    line.trim().trim_end_matches("kB").trim().parse().ok()
 }
 
 /// Returns the name, type and value of each process metric. These are the JVM metrics of ZooKeeper
 /// that have an equivalent in Pinfold. We report memory use as JVM heap so that existing alerts
 /// keep working.
 pub(super) fn metrics() -> impl Iterator<Item = (&'static str, &'static str, f64)> {
-    let status = |name| kilobytes("/proc/self/status", name);
-    let bytes = |kilobytes: Option<u64>| kilobytes.map(|count| (count * 1024) as f64);
-    let resident = bytes(status("VmRSS:"));
+    let usage = pinfold_system::usage();
+    let resident = usage.map(|usage| usage.resident_bytes as f64);
     let metrics = [
-        ("process_cpu_seconds_total", "counter", cpu_seconds()),
+        ("process_cpu_seconds_total", "counter", usage.map(|usage| usage.cpu_time.as_secs_f64())),
         ("process_max_fds", "gauge", max_open_files().map(|count| count as f64)),
         ("process_open_fds", "gauge", open_files().map(|count| count as f64)),
         ("process_resident_memory_bytes", "gauge", resident),
-        ("process_virtual_memory_bytes", "gauge", bytes(status("VmSize:"))),
-        ("jvm_memory_bytes_max", "gauge", memory_limit()),
+        ("process_virtual_memory_bytes", "gauge", usage.map(|usage| usage.virtual_bytes as f64)),
+        ("jvm_memory_bytes_max", "gauge", pinfold_system::memory_limit().map(|bytes| bytes as f64)),
         ("jvm_memory_bytes_used", "gauge", resident),
-        ("jvm_threads_current", "gauge", status("Threads:").map(|count| count as f64)),
+        ("jvm_threads_current", "gauge", usage.map(|usage| usage.threads as f64)),
     ];
     metrics.into_iter().filter_map(|(name, kind, value)| Some((name, kind, value?)))
-}
-
-fn cpu_seconds() -> Option<f64> {
-    /// Linux reports process times in hundredths of a second, regardless of the kernel's tick rate.
-    const TICKS: f64 = 100.0;
-    let text = std::fs::read_to_string("/proc/self/stat").ok()?;
-    // Skip past the program name, which is in parentheses and may contain spaces.
-    let (_, fields) = text.rsplit_once(')')?;
-    let times = fields.split_whitespace().skip(11).take(2);
-    let ticks: u64 = times.filter_map(|time| time.parse::<u64>().ok()).sum();
-    Some(ticks as f64 / TICKS)
-}
-
-/// Returns the container's memory limit or the host's total memory, whichever is smaller, in bytes.
-fn memory_limit() -> Option<f64> {
-    let machine = kilobytes("/proc/meminfo", "MemTotal:")? * 1024;
-    let container = std::fs::read_to_string("/sys/fs/cgroup/memory.max").ok();
-    let container = container.and_then(|text| text.trim().parse::<u64>().ok());
-    Some(container.map_or(machine, |limit| limit.min(machine)) as f64)
 }
 
 /// Returns the number of open file descriptors, or `None` if the system does not report it.

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
-use rustix::net::{self, AddressFamily, SocketType, sockopt};
+use socket2::{Domain, Socket, Type};
 
 use super::Server;
 use crate::environment::Link;
@@ -100,13 +100,17 @@ impl Server {
 
 /// Reserves a port by binding it without listening. The system then cannot assign the port to
 /// another socket, and it refuses connection attempts.
+///
+/// Only Linux behaves this way. On macOS, a reservation would keep the restarted server from
+/// binding the port, so the port stays free.
 fn reserve(address: &str) -> Option<OwnedFd> {
+    if cfg!(not(target_os = "linux")) {
+        return None;
+    }
     let address: SocketAddr = address.parse().ok()?;
-    let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
-    let socket = net::socket(family, SocketType::STREAM, None).ok()?;
-    rustix::io::ioctl_fioclex(&socket).ok()?;
+    let socket = Socket::new(Domain::for_address(address), Type::STREAM, None).ok()?;
     // `SO_REUSEADDR` lets the restarted server bind the port while it is still reserved.
-    sockopt::set_socket_reuseaddr(&socket, true).ok()?;
-    net::bind(&socket, &address).ok()?;
-    Some(socket)
+    socket.set_reuse_address(true).ok()?;
+    socket.bind(&address.into()).ok()?;
+    Some(socket.into())
 }

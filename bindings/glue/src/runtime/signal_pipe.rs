@@ -16,7 +16,6 @@ use std::os::fd::{AsRawFd, IntoRawFd, OwnedFd, RawFd};
 use std::os::unix::net::UnixDatagram;
 use std::sync::Mutex;
 
-use rustix::event::{EventfdFlags, eventfd};
 use rustix::fs::{FileType, stat};
 use rustix::io::fcntl_dupfd_cloexec;
 use rustix::process::{Resource, getrlimit};
@@ -25,11 +24,12 @@ use tokio::runtime::Builder;
 use crate::fork::{descriptor_status, without_forks};
 use crate::inbox::lock;
 
-/// The lowest descriptor number for the pair in a process that has one thread.
+/// The usual lowest descriptor number for the pair.
 const FLOOR: RawFd = 512;
 
-/// The lowest descriptor number for the pair in a process that has several threads. Linux needs
-/// many milliseconds to grow the descriptor table of such a process beyond its initial 64 entries.
+/// The lowest descriptor number for the pair in a Linux process that has several threads. Linux
+/// needs many milliseconds to grow the descriptor table of such a process beyond its initial 64
+/// entries.
 const THREADED_FLOOR: RawFd = 40;
 
 /// The number of descriptors to examine after building a runtime, which opens six of them.
@@ -81,7 +81,7 @@ pub(crate) fn prepare() -> io::Result<()> {
 /// own use of Tokio has already created it.
 fn create() -> io::Result<Option<OpenSocket>> {
     // A new descriptor always gets the lowest free number, so occupy the numbers below the floor.
-    let (placeholder, floor) = (eventfd(0, EventfdFlags::CLOEXEC)?, floor());
+    let (placeholder, floor) = (OwnedFd::from(io::pipe()?.0), floor());
     let duplicates = || repeat_with(|| placeholder.try_clone()).map_while(Result::ok);
     let _occupied: Vec<OwnedFd> = duplicates().take_while(|fd| fd.as_raw_fd() < floor).collect();
     let free: Vec<OwnedFd> = duplicates().take(CANDIDATES).collect();
@@ -99,10 +99,10 @@ fn create() -> io::Result<Option<OpenSocket>> {
 
 /// Returns the lowest descriptor number for the pair, leaving half of the allowed numbers free.
 fn floor() -> RawFd {
-    // The directory has one subdirectory for each thread, and two links of its own.
-    let has_one_thread = stat("/proc/self/task").is_ok_and(|status| status.st_nlink == 3);
+    // On Linux, the directory has one subdirectory for each thread, and two links of its own.
+    let is_growth_slow = stat("/proc/self/task").is_ok_and(|status| status.st_nlink != 3);
     let limit = getrlimit(Resource::Nofile).current.and_then(|limit| RawFd::try_from(limit).ok());
-    let floor = if has_one_thread { FLOOR } else { THREADED_FLOOR };
+    let floor = if is_growth_slow { THREADED_FLOOR } else { FLOOR };
     floor.min(limit.unwrap_or(RawFd::MAX) / 2)
 }
 

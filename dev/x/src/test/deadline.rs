@@ -11,7 +11,7 @@ pub(super) fn run(command: &mut Command, limit: Duration) -> Result<()> {
     let deadline = Instant::now() + limit;
     while child.try_wait()?.is_none() {
         if Instant::now() > deadline {
-            kill_with_descendants(child.id() as i32);
+            kill_with_descendants(Pid::from_child(&child));
             child.wait()?;
             let minutes = limit.as_secs() / 60;
             bail!("timed out after {minutes} minutes; the last lines above show what was running");
@@ -23,32 +23,11 @@ pub(super) fn run(command: &mut Command, limit: Duration) -> Result<()> {
     Ok(())
 }
 
-fn kill_with_descendants(root: i32) {
-    let parents = parents();
-    let mut tree = vec![root];
-    let mut next = 0;
-    while let Some(&parent) = tree.get(next) {
-        tree.extend(parents.iter().filter(|(_, of)| *of == parent).map(|(pid, _)| *pid));
-        next += 1;
-    }
-    for pid in tree.into_iter().filter_map(Pid::from_raw) {
+fn kill_with_descendants(root: Pid) {
+    for pid in [root].into_iter().chain(pinfold_system::descendants(root, &[])) {
         // Errors are ignored because the process may have exited already.
         let _ = kill_process(pid, Signal::KILL);
     }
-}
-
-/// Returns the process ID and the parent process ID of every process in `/proc`.
-fn parents() -> Vec<(i32, i32)> {
-    let Ok(entries) = std::fs::read_dir("/proc") else { return Vec::new() };
-    let parent = |entry: std::fs::DirEntry| {
-        let pid = entry.file_name().to_str()?.parse().ok()?;
-        let stat = std::fs::read_to_string(entry.path().join("stat")).ok()?;
-        // The command name can contain any character, so we split at the last `)`. The next two
-        // fields are the process state and the parent's ID.
-        let parent = stat.rsplit_once(')')?.1.split_whitespace().nth(1)?.parse().ok()?;
-        Some((pid, parent))
-    };
-    entries.flatten().filter_map(parent).collect()
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use cargo_metadata::DependencyKind;
 const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("core/proto", &[]),
     ("core/storage", &[]),
+    ("core/system", &[]),
     ("core/state", &["core/proto"]),
     // Replication accesses storage only through a trait that it defines itself.
     ("core/replication", &[]),
@@ -21,6 +22,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "core/state",
             "core/storage",
             "core/replication",
+            "core/system",
             // The console reads and changes task queues with the recipes' own code.
             "core/client",
             "core/recipes",
@@ -32,6 +34,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "server",
             "core/client",
             "core/recipes",
+            "core/system",
             // The offline tools read a server's files directly.
             "core/proto",
             "core/state",

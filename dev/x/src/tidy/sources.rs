@@ -25,12 +25,13 @@ const UNFINISHED_MARKERS: &[(&str, &str)] = &[
 ];
 
 /// The only files that may contain `unsafe` code. They handle raw pointers from C, exceptions
-/// thrown by callbacks, forks and wakers.
+/// thrown by callbacks, forks, and system calls that have no safe wrapper.
 const UNSAFE_FILES: &[&str] = &[
     "bindings/c/src/argconv.rs",
     "bindings/c/src/exceptions.rs",
     "bindings/glue/src/fork.rs",
-    "bindings/glue/src/waker.rs",
+    "core/system/src/macos.rs",
+    "core/system/src/posix.rs",
 ];
 
 pub(super) fn violations() -> Result<Vec<String>> {

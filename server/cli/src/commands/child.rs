@@ -15,9 +15,10 @@ use std::time::Duration;
 
 use clap::Args;
 use pinfold_client::Client;
+use pinfold_system::{descendants, monotonic_time};
 use rustix::io::Errno;
 use rustix::net::{Shutdown, shutdown};
-use rustix::process::{Pid, Signal};
+use rustix::process::{Pid, Signal, getpid, getppid};
 use tokio::net::UnixStream;
 use tokio::process::{Child, Command};
 use tokio::task::JoinHandle;
@@ -25,12 +26,13 @@ use tokio::time::{Instant, timeout};
 
 use super::Failure;
 use super::credentials::Inheritance;
-use super::guard::{self, DETACH, Streams, descendants, kill_descendants};
+use super::guard::{self, DETACH, Streams, kill_descendants};
+use super::orphans::{adopt_orphans, die_with_parent};
 use super::session::grace_period;
 use super::terminal::Terminal;
 
 /// Arguments of the hidden `guarded` command, which runs a program under a guard process. If the
-/// guard exits for any reason, the kernel kills the program.
+/// guard exits for any reason, the program is killed.
 #[derive(Debug, Args)]
 pub(crate) struct Guarded {
     /// Gives the process ID of the guard.
@@ -43,15 +45,9 @@ pub(crate) struct Guarded {
 /// Asks the kernel to kill this process when the guard exits (Linux only), then replaces this
 /// process with the program.
 pub(crate) fn guarded(arguments: &Guarded) -> ExitCode {
-    #[cfg(target_os = "linux")]
-    {
-        let registered = rustix::process::set_parent_process_death_signal(Some(Signal::KILL));
-        let parent = rustix::process::getppid().map(|pid| pid.as_raw_nonzero().get());
-        if registered.is_err()
-            || parent.and_then(|pid| u32::try_from(pid).ok()) != Some(arguments.parent)
-        {
-            return ExitCode::from(125);
-        }
+    let guard = i32::try_from(arguments.parent).ok().and_then(Pid::from_raw);
+    if die_with_parent().is_err() || getppid() != guard {
+        return ExitCode::from(125);
     }
     let Some((program, rest)) = arguments.program.split_first() else {
         return ExitCode::from(125);
@@ -92,7 +88,7 @@ pub(crate) fn self_exe() -> io::Result<PathBuf> {
 /// script's children.
 fn inherited_children() -> &'static [Pid] {
     static INHERITED: OnceLock<Vec<Pid>> = OnceLock::new();
-    INHERITED.get_or_init(|| descendants(&[]))
+    INHERITED.get_or_init(|| descendants(getpid(), &[]))
 }
 
 /// Duplicates the standard input, output and error of this process.
@@ -163,21 +159,21 @@ impl Program {
         inheritance.apply(&mut command);
         command.envs(variables.iter().map(|(name, value)| (name, value)));
         command.stdin(OwnedFd::from(guard_socket)).stdout(Stdio::null()).process_group(0);
-        // Become a subreaper, so that orphans are reparented to pinfold if the guard dies.
-        #[cfg(target_os = "linux")]
-        let _ = rustix::process::set_child_subreaper(Some(rustix::process::getpid()));
+        // If the guard dies, pinfold must be able to find the program's descendants.
+        adopt_orphans();
         let guard = command.spawn().map_err(failed)?;
         // `command` still owns a copy of the guard's socket. We must close that copy. Otherwise, we
         // would not see EOF when the guard exits.
         drop(command);
         guard::send(&socket, &streams).map_err(failed)?;
-        drop(streams);
         socket.set_nonblocking(true).map_err(failed)?;
         let socket = Arc::new(UnixStream::from_std(socket).map_err(failed)?);
         // Send the guard its first deadline right away. The guard needs a deadline even if pinfold
         // is suspended immediately after the program starts.
         renew_lease(client, &socket);
         let group = read_from_guard(&socket).await.and_then(Pid::from_raw);
+        // The guard's reply shows that it has received the streams.
+        drop(streams);
         if group.is_none() {
             return Err(Failure::System(
                 "cannot start the program: its guard process exited".to_owned(),
@@ -261,8 +257,8 @@ impl Program {
                 () = handle_read_requests(self.terminal.as_mut()) => continue,
             };
             let Some(status) = message.map(ExitStatus::from_raw) else {
-                // The guard was killed. The kernel kills the program whenever the guard dies, so
-                // the program is dead too.
+                // The guard was killed. The program is killed whenever the guard dies, so it is
+                // dead too.
                 self.signal(Signal::KILL);
                 kill_descendants(inherited_children()).await;
                 self.status = Some(ExitStatus::from_raw(Signal::KILL.as_raw()));
@@ -358,7 +354,7 @@ fn renew_lease(client: &Client, socket: &UnixStream) -> bool {
     // Read the guard's clock before computing the remaining time. If pinfold is suspended between
     // the two steps, the deadline then ends up too early. The opposite order would make the
     // deadline too late, which is less safe.
-    let now = guard::now();
+    let now = monotonic_time();
     let remaining = client.expires_at().saturating_duration_since(std::time::Instant::now());
     let remaining = remaining.saturating_sub(grace_period(client) / 2);
     send_to_guard(socket, u64::try_from((now + remaining).as_millis()).unwrap_or(u64::MAX));

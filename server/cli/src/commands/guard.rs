@@ -7,7 +7,7 @@
 //!
 //! The guard is the program's parent. It runs in its own process group, so it survives when
 //! pinfold's group is killed. On Linux it is also a subreaper and adopts orphaned descendants,
-//! which lets it find daemons that have started their own session.
+//! which lets it find daemons that have started their own session. See [`orphans`].
 //!
 //! # Protocol
 //!
@@ -30,20 +30,21 @@ use std::process::Command;
 use std::time::Duration;
 
 use clap::Args;
-use nix::time::{ClockId, clock_gettime};
+use pinfold_system::{descendants, monotonic_time};
 use rustix::cmsg_space;
 use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
     SendAncillaryMessage, SendFlags, recvmsg, sendmsg,
 };
-use rustix::process::{Pid, Signal, WaitOptions};
+use rustix::process::{Pid, Signal, WaitOptions, getpid};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::Instant;
+use tokio::time::{Instant, MissedTickBehavior};
 
 use super::Failure;
 use super::child::self_exe;
+use super::orphans::{self, HAS_KERNEL_SUPPORT, Lineage, UPDATE_INTERVAL, Watchdog};
 use super::signals::{FORWARDED_SIGNALS, Signals};
 
 /// The standard input, output and error of a program.
@@ -70,13 +71,22 @@ pub(crate) async fn guard(arguments: &Guard) -> Result<u8, Failure> {
     let streams = receive(&socket).map_err(failed)?;
     socket.set_nonblocking(true).map_err(failed)?;
     let mut pinfold = tokio::net::UnixStream::from_std(socket).map_err(failed)?;
-    #[cfg(target_os = "linux")]
-    let _ = rustix::process::set_child_subreaper(Some(rustix::process::getpid()));
+    orphans::adopt_orphans();
     // Catch these signals so that they do not terminate the guard. We forward each signal to the
     // program, because the sender presumably meant to signal the program.
     let mut signals = Signals::listen(&FORWARDED_SIGNALS)?;
     let mut child_events = signal(SignalKind::child()).map_err(failed)?;
     let program = start(arguments, streams).map_err(failed)?;
+    let mut lineage = Lineage::of(program);
+    let mut watchdog = match (!HAS_KERNEL_SUPPORT).then(|| Watchdog::start(program)).transpose() {
+        Ok(watchdog) => watchdog,
+        Err(error) => {
+            lineage.kill();
+            return Err(failed(error));
+        }
+    };
+    let mut updates = tokio::time::interval(UPDATE_INTERVAL);
+    updates.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut sent = pinfold.write_all(&program.as_raw_nonzero().get().to_ne_bytes()).await;
     let mut deadline = None;
     while sent.is_ok() {
@@ -84,7 +94,10 @@ pub(crate) async fn guard(arguments: &Guard) -> Result<u8, Failure> {
         tokio::select! {
             biased;
             read = pinfold.read_exact(&mut message) => match (read, u64::from_ne_bytes(message)) {
-                (Ok(_), DETACH) => return Ok(0),
+                (Ok(_), DETACH) => {
+                    watchdog.iter_mut().for_each(Watchdog::dismiss);
+                    return Ok(0);
+                }
                 (Ok(_), ms) => deadline = Some(Duration::from_millis(ms)),
                 (Err(_), _) => break,
             },
@@ -101,9 +114,10 @@ pub(crate) async fn guard(arguments: &Guard) -> Result<u8, Failure> {
                 let _ = rustix::process::kill_process_group(program, signal);
             }
             () = sleep_until(deadline) => break,
+            _ = updates.tick(), if !HAS_KERNEL_SUPPORT => lineage.update(),
         }
     }
-    let _ = rustix::process::kill_process_group(program, Signal::KILL);
+    lineage.kill();
     kill_descendants(&[]).await;
     Ok(0)
 }
@@ -111,15 +125,10 @@ pub(crate) async fn guard(arguments: &Guard) -> Result<u8, Failure> {
 /// The message that makes the guard exit without killing the remaining processes.
 pub(crate) const DETACH: u64 = 0;
 
-/// Returns the current time on the monotonic clock, which all processes share.
-pub(crate) fn now() -> Duration {
-    clock_gettime(ClockId::CLOCK_MONOTONIC).map_or(Duration::ZERO, Duration::from)
-}
-
 /// Sleeps until `deadline` on the monotonic clock, or forever if it is `None`.
 async fn sleep_until(deadline: Option<Duration>) {
     match deadline {
-        Some(deadline) => tokio::time::sleep(deadline.saturating_sub(now())).await,
+        Some(deadline) => tokio::time::sleep(deadline.saturating_sub(monotonic_time())).await,
         None => std::future::pending().await,
     }
 }
@@ -141,9 +150,9 @@ pub(crate) async fn kill_descendants(excluded: &[Pid]) {
     let deadline = Instant::now() + KILL_TIMEOUT;
     let mut delay = INITIAL_POLL_INTERVAL;
     while Instant::now() < deadline {
-        // Reap exited children, because a zombie stays in `/proc` until its parent waits for it.
+        // Reap exited children, because a zombie is listed until its parent waits for it.
         while let Ok(Some(_)) = rustix::process::wait(WaitOptions::NOHANG) {}
-        let survivors = descendants(excluded);
+        let survivors = descendants(getpid(), excluded);
         if survivors.is_empty() {
             return;
         }
@@ -155,35 +164,10 @@ pub(crate) async fn kill_descendants(excluded: &[Pid]) {
     }
 }
 
-/// Returns all descendants of this process, except the processes in `excluded` and their
-/// descendants.
-///
-/// The list is empty on systems without `/proc`.
-pub(crate) fn descendants(excluded: &[Pid]) -> Vec<Pid> {
-    let listed = std::fs::read_dir("/proc").into_iter().flatten().flatten();
-    let parents: Vec<(Pid, Pid)> = listed
-        .filter_map(|entry| {
-            let id = entry.file_name().to_str()?.parse().ok().and_then(Pid::from_raw)?;
-            // The command name precedes the parent ID and may contain spaces and parentheses.
-            let stat = std::fs::read(entry.path().join("stat")).ok()?;
-            let stat = String::from_utf8_lossy(&stat);
-            let (_, rest) = stat.rsplit_once(')')?;
-            let parent = rest.split_whitespace().nth(1)?.parse().ok().and_then(Pid::from_raw)?;
-            Some((id, parent))
-        })
-        .collect();
-    let mut found = vec![rustix::process::getpid()];
-    let mut index = 0;
-    while let Some(&parent) = found.get(index) {
-        let children =
-            parents.iter().filter(|(id, parent_id)| *parent_id == parent && !excluded.contains(id));
-        found.extend(children.map(|(id, _)| *id));
-        index += 1;
-    }
-    found.split_off(1)
-}
-
 /// Passes the program's standard streams to the guard as `SCM_RIGHTS` descriptors.
+///
+/// Keep `streams` open until the guard replies. macOS may shut down a socket whose only remaining
+/// descriptor is in transit.
 pub(crate) fn send(socket: &UnixStream, streams: &Streams) -> std::io::Result<()> {
     let streams = streams.each_ref().map(AsFd::as_fd);
     let mut space = [MaybeUninit::uninit(); cmsg_space!(ScmRights(3))];

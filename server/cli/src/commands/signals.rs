@@ -5,6 +5,7 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Command, ExitStatus};
 use std::task::Poll;
 
+use pinfold_system::is_signal_ignored;
 use rustix::process::Signal;
 use tokio::signal::unix::{self, SignalKind, signal};
 
@@ -30,13 +31,12 @@ pub(crate) struct Signals {
 
 impl Signals {
     pub(crate) fn listen(signals: &[Signal]) -> Result<Signals, Failure> {
-        let ignored = ignored();
         let mut streams = Vec::new();
         for &kind in signals {
             // If our parent process set a signal to be ignored, as nohup(1) does, we do not install
             // a handler for it. The program then ignores the signal too. Shutdown signals are
             // always handled.
-            if SHUTDOWN_SIGNALS.contains(&kind) || ignored & (1 << (kind.as_raw() - 1)) == 0 {
+            if SHUTDOWN_SIGNALS.contains(&kind) || !is_signal_ignored(kind) {
                 let stream = signal(SignalKind::from_raw(kind.as_raw()));
                 streams.push((kind, stream.map_err(|error| Failure::System(error.to_string()))?));
             }
@@ -70,16 +70,6 @@ impl Signals {
             }
         }
     }
-}
-
-/// Returns a bit mask of the signals that this process ignores.
-fn ignored() -> u64 {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    // If we cannot read the mask of ignored signals, assume that `SIGHUP` is ignored. This keeps
-    // nohup(1) working.
-    mask.unwrap_or(1 << (Signal::HUP.as_raw() - 1))
 }
 
 /// Returns the status of a process that was killed by `signal`.

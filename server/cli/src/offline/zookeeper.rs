@@ -18,7 +18,7 @@ use super::image::Image;
 use super::output::{OfflineError, error_at, other_error, warn};
 use super::target::{IDENTITY_FILE, LOCK_FILE, NewDataDir};
 use crate::output::print;
-use files::{Files, find_process_using};
+use files::Files;
 
 const RANDOM_DEVICE: &str = "/dev/urandom";
 
@@ -138,7 +138,7 @@ pub(crate) fn export(
     }
     let state = Image::latest(&transfer.data_dir)?.state;
     if let Ok(lock) = transfer.data_dir.join(LOCK_FILE).canonicalize()
-        && let Some(process) = find_process_using(|path| path == lock)
+        && let Some(process) = pinfold_system::find_process_using(&[&lock])
     {
         warn(format_args!(
             "process {process} is using {}; its later writes are not exported",

@@ -1,9 +1,6 @@
 //! Parses memory sizes and measures the memory of processes.
-//!
-//! The measurements read `/proc` and `/sys`, and return `None` on systems without them.
 
-use std::fs::{read_dir, read_to_string};
-
+use pinfold_system::{children, memory_limit, private_memory};
 use rustix::process::Pid;
 
 /// Parses a size such as `500M` or `1.5GiB` into bytes. The units are powers of 1,024, and every
@@ -31,15 +28,7 @@ pub(super) fn format_size(bytes: u64) -> String {
 
 /// Returns the default of `--memory-limit`: 80% of the memory of the machine or container.
 pub(super) fn default_limit() -> Option<u64> {
-    let machine = read_kilobytes("/proc/meminfo", "MemTotal:")?;
-    let groups = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
-    let limits = groups.iter().filter_map(|path| read_to_string(path).ok()?.trim().parse().ok());
-    Some(limits.fold(machine, u64::min) / 5 * 4)
-}
-
-/// Returns the resident memory of a process in bytes, without the files that it has mapped.
-pub(super) fn resident(process: Pid) -> Option<u64> {
-    read_kilobytes(&format!("/proc/{process}/status"), "RssAnon:")
+    Some(memory_limit()? / 5 * 4)
 }
 
 /// Returns the resident memory of the largest descendant of a process, in bytes.
@@ -48,30 +37,18 @@ pub(super) fn resident(process: Pid) -> Option<u64> {
 pub(super) fn largest_descendant(process: Pid) -> Option<u64> {
     let (mut parents, mut largest) = (vec![process], None);
     while let Some(parent) = parents.pop() {
-        for thread in read_dir(format!("/proc/{parent}/task")).into_iter().flatten().flatten() {
-            let listed = read_to_string(thread.path().join("children")).unwrap_or_default();
-            for child in listed.split_whitespace().filter_map(|id| Pid::from_raw(id.parse().ok()?))
-            {
-                largest = largest.max(resident(child));
-                parents.push(child);
-            }
+        for child in children(parent) {
+            largest = largest.max(private_memory(child));
+            parents.push(child);
         }
     }
     largest
 }
 
 /// Asks the kernel to kill this process, rather than the supervisor or a server, if the machine
-/// runs out of memory.
+/// runs out of memory. Only Linux has this setting.
 pub(super) fn volunteer_for_oom_kill() {
     let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
-}
-
-/// Reads a line such as `MemTotal: 1024 kB`, and returns the value in bytes.
-fn read_kilobytes(path: &str, key: &str) -> Option<u64> {
-    let text = std::fs::read(path).ok()?;
-    let text = String::from_utf8_lossy(&text);
-    let value = text.lines().find_map(|line| line.strip_prefix(key))?;
-    Some(value.split_whitespace().next()?.parse::<u64>().ok()? * 1_024)
 }
 
 #[cfg(test)]

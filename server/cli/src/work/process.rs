@@ -94,6 +94,8 @@ struct Process {
     control: UnixStream,
     /// The bytes from the guard that do not form a whole number yet.
     control_input: BytesMut,
+    /// The child's standard streams, until the guard has received them.
+    streams: Option<[OwnedFd; 3]>,
     /// The child's process ID, which is also the ID of its process group.
     child: Option<Pid>,
     socket: UnixStream,
@@ -118,7 +120,8 @@ impl Process {
         // In a process group of its own, the guard does not receive Ctrl-C.
         command.stdin(OwnedFd::from(guard_end)).stdout(Stdio::null()).process_group(0);
         let guard = command.spawn()?;
-        send_streams(&control, &[child_end.into(), stdout, stderr])?;
+        let streams = [child_end.into(), stdout, stderr];
+        send_streams(&control, &streams)?;
         control.set_nonblocking(true)?;
         socket.set_nonblocking(true)?;
         Ok(Process {
@@ -127,6 +130,7 @@ impl Process {
             guard,
             control: UnixStream::from_std(control)?,
             control_input: BytesMut::new(),
+            streams: Some(streams),
             child: None,
             socket: UnixStream::from_std(socket)?,
             input: BytesMut::new(),
@@ -211,6 +215,7 @@ impl Process {
         while let Ok(number) = self.control_input.try_get_i32_ne() {
             if self.child.is_none() {
                 let guard = self.guard.id().and_then(|id| Pid::from_raw(id.cast_signed()));
+                self.streams = None;
                 self.child = Pid::from_raw(number);
                 if let Some((child, guard)) = self.child.zip(guard) {
                     self.emit(ProcessEvent::Spawned { child, guard }).await;

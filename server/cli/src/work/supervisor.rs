@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::future::{FutureExt, LocalBoxFuture, OptionFuture};
 use futures::stream::{FuturesUnordered, StreamExt};
 use pinfold_recipes::{Assignment, WorkerEvent};
+use pinfold_system::private_memory;
 use rustix::process::Pid;
 use tokio::sync::mpsc::{Receiver, channel};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -226,7 +227,7 @@ impl<'a> Supervisor<'a> {
             ChildMessage::GiveBack { run } => (run, Ending::GivenBack),
         };
         let ids = self.pool.settings().max_memory.and_then(|_| self.children.get(&child)?.ids);
-        let resident = ids.and_then(|(process, _)| memory::resident(process));
+        let resident = ids.and_then(|(process, _)| private_memory(process));
         self.pool.on_answer(child, run, ending, resident, now);
     }
 
@@ -257,7 +258,7 @@ impl<'a> Supervisor<'a> {
                 self.children.iter().filter_map(|(id, it)| Some((*id, it.ids?)))
             {
                 let descendant = is_thorough.then(|| memory::largest_descendant(guard)).flatten();
-                if let Some(bytes) = memory::resident(child).max(descendant) {
+                if let Some(bytes) = private_memory(child).max(descendant) {
                     self.pool.on_memory(id, bytes, now);
                 }
             }

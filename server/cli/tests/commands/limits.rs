@@ -12,10 +12,11 @@ use pinfold_testkit::{RawClient, ask, wire};
 use super::znodes::{stderr_of, stdout_of};
 use super::{Running, pinfold, server, text};
 
-/// Runs a command whose heap is limited to 256 MiB.
+/// Runs a command whose heap is limited to 256 MiB. macOS has no such limit.
 fn run_capped(server: &Server, args: &[&str], stdin: File) -> Output {
     let mut command = Command::new("sh");
-    command.args(["-c", "ulimit -d 262144; exec \"$@\"", "sh", env!("CARGO_BIN_EXE_pinfold")]);
+    let cap = if cfg!(target_os = "linux") { "ulimit -d 262144" } else { "true" };
+    command.args(["-c", &format!("{cap}; exec \"$@\""), "sh", env!("CARGO_BIN_EXE_pinfold")]);
     command.args(args).env("PINFOLD_HOSTS", server.address()).stdin(stdin).output().unwrap()
 }
 

@@ -56,6 +56,9 @@ fn show(command: Command, end: &str) -> String {
     screen.wait_for(end);
     let shown = String::from_utf8_lossy(&screen.shown).replace("\r\n", "\n");
     assert!(!shown.contains(['\u{1b}', '\r', '\u{9b}', '\u{202e}']), "{shown:?}");
+    // On macOS, a process may be unable to exit until its output has been read from the terminal.
+    let mut rest = screen.terminal.try_clone().unwrap();
+    std::thread::spawn(move || std::io::copy(&mut rest, &mut std::io::sink()));
     screen.child.wait().unwrap();
     shown
 }

@@ -144,9 +144,11 @@ impl CappedServer {
         );
         let file = directory.path().join("zoo.cfg");
         fs::write(&file, config).unwrap();
-        let caps = format!(
-            "ulimit -d {MEMORY_CAP_KIB} && ulimit -n {OPEN_FILES} && ulimit -S -n 64 && exec \"$@\""
-        );
+        let mut caps = format!("ulimit -n {OPEN_FILES} && ulimit -S -n 64 && exec \"$@\"");
+        // macOS cannot limit the heap.
+        if cfg!(target_os = "linux") {
+            caps = format!("ulimit -d {MEMORY_CAP_KIB} && {caps}");
+        }
         let mut command = Command::new("sh");
         command.args(["-c", &caps, "sh", env!("CARGO_BIN_EXE_pinfold"), "serve", "--config"]);
         let (address, log) = (format!("127.0.0.1:{port}"), directory.path().join("server.log"));

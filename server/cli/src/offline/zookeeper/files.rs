@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use rustix::process::Pid;
+
 use crate::offline::output::{OfflineError, error_at, other_error};
 
 /// The subdirectory in which every ZooKeeper release stores its files.
@@ -32,20 +34,11 @@ impl Files {
     }
 
     /// Returns the ID of a process that is using one of the snapshots or logs.
-    pub(super) fn find_process_using(&self) -> Option<u32> {
-        let files = || self.logs.iter().chain(&self.snapshots);
-        find_process_using(|path| files().any(|(_, file)| file == path))
+    pub(super) fn find_process_using(&self) -> Option<Pid> {
+        let files = self.logs.iter().chain(&self.snapshots);
+        let paths: Vec<&Path> = files.map(|(_, path)| path.as_path()).collect();
+        pinfold_system::find_process_using(&paths)
     }
-}
-
-/// Returns the ID of a process that has a matching file open, according to `/proc`.
-pub(super) fn find_process_using(is_match: impl Fn(&Path) -> bool) -> Option<u32> {
-    let processes = fs::read_dir("/proc").ok()?.flatten();
-    let mut process_ids = processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    process_ids.find(|id: &u32| {
-        let open = fs::read_dir(format!("/proc/{id}/fd")).into_iter().flatten().flatten();
-        open.filter_map(|entry| fs::read_link(entry.path()).ok()).any(|path| is_match(&path))
-    })
 }
 
 /// Lists the files whose name is `prefix` followed by a zxid, sorted by zxid.
