@@ -52,9 +52,13 @@ async function build() {
   );
   const targets = ["-p", "pinfold-node", "-p", "pinfold", "--lib", "--bin", "pinfold"];
   const messageFormat = "--message-format=json-render-diagnostics";
+  // rustc builds shared libraries for musl only with this flag.
+  const flags = platform.endsWith("-musl")
+    ? ['--config=build.rustflags=["-Ctarget-feature=-crt-static"]']
+    : [];
   const lines = run(
     "cargo",
-    ["build", "--release", "--locked", messageFormat, ...targets],
+    ["build", "--release", "--locked", messageFormat, ...flags, ...targets],
     `cargo is required to build the native module for ${platform}, but ` +
       "is not on the PATH; install Rust 1.95 or later and a C compiler",
   );

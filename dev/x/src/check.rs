@@ -38,7 +38,7 @@ enum Check {
     Javascript,
     /// Run ktlint
     Kotlin,
-    /// Run shellcheck on scripts and hadolint on Dockerfiles
+    /// Run shellcheck on scripts, hadolint on Dockerfiles and actionlint on workflows
     Shell,
     /// Rewrite stale generated files, and fail if there were any
     Generated,

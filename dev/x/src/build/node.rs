@@ -152,6 +152,8 @@ fn test(filter: &str) -> Result<()> {
     for dir in files::list(&package().join("test"), "")?.iter().filter(|path| path.is_dir()) {
         files.extend(files::list(dir, ".test.mjs")?);
     }
+    // These tests read thread IDs from /proc.
+    files.retain(|file| cfg!(target_os = "linux") || !file.ends_with("thread.test.mjs"));
     let matches =
         |file: &PathBuf| file.file_name().unwrap_or_default().to_string_lossy().contains(filter);
     if files.iter().any(matches) {

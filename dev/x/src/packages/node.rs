@@ -84,6 +84,7 @@ fn test_tarball(job: &Job) -> Result<()> {
 
 /// Compiles the application in `examples/app` against the installed package, and runs it.
 fn test_application(dir: &Path) -> Result<()> {
+    node::dependencies()?;
     let root = workspace::root();
     let mut tsc = Command::new("node");
     tsc.arg(root.join("node/node_modules/typescript/bin/tsc"));

@@ -1,0 +1,181 @@
+# Builds the packages of every platform and tests them on real machines. For a version tag, it also
+# attaches them to a draft release, which a maintainer publishes. It uses no secrets, and uploads
+# nothing to a package or container registry. CONTRIBUTING.md describes the procedure.
+name: Release
+
+on:
+  push:
+    tags: ["v[0-9]+.[0-9]+.[0-9]+*"]
+  workflow_dispatch:
+
+permissions: {}
+
+concurrency:
+  group: release-${{ github.ref }}
+
+defaults:
+  run:
+    shell: bash
+
+env:
+  RUST_VERSION: "1.95"
+  CARGO_INCREMENTAL: "0"
+  CARGO_PROFILE_DEV_DEBUG: "false"
+
+jobs:
+  build:
+    name: Build all packages
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+        with:
+          persist-credentials: false
+      - name: Compare the tag with the version
+        if: github.ref_type == 'tag'
+        run: |
+          version=$(jq --raw-output .version package.json)
+          if [ "$GITHUB_REF_NAME" != "v$version" ]; then
+            echo "::error::the tag is $GITHUB_REF_NAME, but the version requires v$version"
+            exit 1
+          fi
+      - run: rustup default "$RUST_VERSION"
+      - run: cargo x packages --target all --no-trial --out dist
+      - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
+        with:
+          name: packages
+          path: dist
+          if-no-files-found: error
+
+  suite:
+    name: Run the complete test suite
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    permissions:
+      contents: read
+    container:
+      image: rust:1.95-bookworm
+      # The chaos tests create network namespaces. Other tests need orphans to be reaped.
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+        with:
+          # The compatibility tests build earlier releases.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-node@48b55a011bda9f5d6aeb4c2d9c7362e8dae4041e # v6.4.0
+        with:
+          node-version: 20
+          package-manager-cache: false
+      - name: Install the tools
+        run: |
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+          rustup component add clippy rustfmt
+          apt-get update
+          apt-get install --yes --no-install-recommends \
+            chromium cmake iproute2 maven openjdk-17-jdk-headless python3-dev python3-venv
+      - run: .ci/run
+
+  platform:
+    name: Test ${{ matrix.target }}
+    needs: build
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { target: x86_64-unknown-linux-gnu, runner: ubuntu-24.04 }
+          - { target: aarch64-unknown-linux-gnu, runner: ubuntu-24.04-arm }
+          - { target: x86_64-unknown-linux-musl, runner: ubuntu-24.04 }
+          - { target: aarch64-unknown-linux-musl, runner: ubuntu-24.04-arm }
+          - { target: x86_64-apple-darwin, runner: macos-15-intel }
+          - { target: aarch64-apple-darwin, runner: macos-15 }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 120
+    permissions:
+      contents: read
+    env:
+      TARGET: ${{ matrix.target }}
+    steps:
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          name: packages
+          path: dist
+      - name: Test on the runner
+        if: ${{ !endsWith(matrix.target, '-musl') }}
+        run: |
+          rustup default "$RUST_VERSION"
+          .github/test-platform.sh "$TARGET" dist
+      # This is not a container job, because JavaScript actions do not run in Alpine on ARM.
+      # The container is privileged because a test creates a user namespace.
+      - name: Test in Alpine
+        if: endsWith(matrix.target, '-musl')
+        run: |
+          docker run --rm --init --privileged --volume "$PWD:/source" --workdir /source \
+            --env CI --env CARGO_INCREMENTAL --env CARGO_PROFILE_DEV_DEBUG \
+            "rust:$RUST_VERSION-alpine" .github/test-platform.sh "$TARGET" dist
+
+  image:
+    name: Build the image for ${{ matrix.arch }}
+    strategy:
+      matrix:
+        include:
+          - { arch: amd64, runner: ubuntu-24.04 }
+          - { arch: arm64, runner: ubuntu-24.04-arm }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 60
+    permissions:
+      contents: read
+    env:
+      ARCH: ${{ matrix.arch }}
+    steps:
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+        with:
+          persist-credentials: false
+      - name: Build, test and save the image
+        run: |
+          version=$(jq --raw-output .version package.json)
+          docker build --file server/packaging/Dockerfile --tag "pinfold:$version" .
+          docker run --detach --name server "pinfold:$version"
+          docker exec server pinfold ls / --connect-timeout 60s
+          docker stop server
+          docker save "pinfold:$version" | gzip > "pinfold-$version-image-$ARCH.tar.gz"
+      - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
+        with:
+          name: image-${{ matrix.arch }}
+          path: pinfold-*-image-*.tar.gz
+          if-no-files-found: error
+
+  # This is the only job that can write to the repository. It runs none of the project's code.
+  draft:
+    name: Draft the release
+    if: github.event_name == 'push' && github.ref_type == 'tag'
+    needs: [build, suite, platform, image]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    environment: release
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          name: packages
+          path: dist
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          pattern: image-*
+          merge-multiple: true
+          path: dist
+      - name: Attach the packages, the images, the SBOM and the checksums
+        working-directory: dist
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
+        run: |
+          sha256sum --check --strict SHA256SUMS
+          sha256sum pinfold-*-image-*.tar.gz >> SHA256SUMS
+          gh release create "$GITHUB_REF_NAME" --draft --verify-tag --generate-notes ./*
