@@ -6,14 +6,14 @@
 # signals would deliver Ctrl-C twice, and `pinfold work` kills its tasks on the second signal.
 
 # Modules that NODE_OPTIONS preloads could print to stdout, or wait for a debugger.
-program=$(NODE_OPTIONS='' node -e '
+program=$(NODE_OPTIONS='' LAUNCHER=$0 node -e '
   const { join } = require("node:path");
-  const launcher = require("node:fs").realpathSync(process.argv[1]);
+  const launcher = require("node:fs").realpathSync(process.env.LAUNCHER);
   try {
     console.log(require(join(launcher, "../../dist/host/binaries.js")).platformProgram());
   } catch (error) {
     console.error(error.message);
     process.exitCode = 1;
   }
-' "$0") || exit
+') || exit
 exec "$program" "$@"

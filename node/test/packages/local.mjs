@@ -1,0 +1,91 @@
+// Tests every documented way to install without a registry. Each must include the program, and none
+// may ask the registry for a name of this project, because a stranger could own that name.
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { readdirSync, writeFileSync } from "node:fs";
+import { delimiter, join } from "node:path";
+import { test } from "node:test";
+import {
+  assertUsable,
+  bun,
+  packageDir,
+  packagesIn,
+  pnpm,
+  project,
+  publishInstalled,
+  requests,
+  tarball,
+  temporaryDir,
+} from "./registry.mjs";
+
+function assertOnlyThirdPartyRequests() {
+  assert.match(requests.join(), /undici-types/, "the installation used another registry");
+  assert.deepEqual(
+    requests.filter((path) => path.includes("pinfold")),
+    [],
+  );
+}
+
+const INSTALLATIONS = {
+  "npm, from a tarball": ["npm", "install", tarball],
+  "pnpm, from a tarball": [pnpm, "add", tarball],
+  "Bun, from a tarball": [bun, "add", tarball],
+  "npm, from a copy of a clone": ["npm", "install", "--install-links", packageDir],
+};
+
+for (const [title, command] of Object.entries(INSTALLATIONS)) {
+  test(title, async () => {
+    const shop = project();
+    await shop.run(...command);
+    await assertUsable(shop);
+    assertOnlyThirdPartyRequests();
+  });
+}
+
+test("npm, from a link to a clone", async () => {
+  const shop = project();
+  await shop.run("npm", "install", packageDir);
+  await assertUsable(shop);
+  assert.deepEqual(requests, []);
+});
+
+test("npm ci and npm update, after an installation from a tarball", async () => {
+  const shop = project();
+  await shop.run("npm", "install", tarball);
+  await shop.run("npm", "ci");
+  await shop.run("npm", "update");
+  await assertUsable(shop);
+  assertOnlyThirdPartyRequests();
+});
+
+/**
+ * Returns a directory with a `cargo` that reports the tarball's binaries as its output. This saves
+ * a build, which `cargo x packages node` tests with the real cargo.
+ */
+function prebuiltCargo() {
+  const dir = temporaryDir();
+  execFileSync("tar", ["-xzf", tarball, "-C", dir]);
+  const native = join(dir, "package/native");
+  const message = (kind, name, file) =>
+    JSON.stringify({
+      reason: "compiler-artifact",
+      target: { kind: [kind], name },
+      filenames: [join(native, file)],
+    });
+  const module = readdirSync(native).find((file) => file.endsWith(".node"));
+  const lines = [message("cdylib", "pinfold_node", module), message("bin", "pinfold", "pinfold")];
+  writeFileSync(join(dir, "cargo"), `#!/bin/sh\necho '${lines.join("\n")}'\n`, { mode: 0o755 });
+  return dir;
+}
+
+test("npm, from git", async () => {
+  const modules = join(packageDir, "node_modules");
+  await publishInstalled([
+    join(modules, "typescript"),
+    ...packagesIn(join(modules, "@typescript")),
+  ]);
+  const shop = project({ PATH: prebuiltCargo() + delimiter + process.env.PATH });
+  await shop.run("npm", "install", "--allow-git=all", `git+file://${join(packageDir, "..")}`);
+  await assertUsable(shop);
+  assertOnlyThirdPartyRequests();
+});
