@@ -85,7 +85,7 @@ test("npm, from git", async () => {
     ...packagesIn(join(modules, "@typescript")),
   ]);
   const shop = project({ PATH: prebuiltCargo() + delimiter + process.env.PATH });
-  await shop.run("npm", "install", "--allow-git=all", `git+file://${join(packageDir, "..")}`);
+  await shop.run("npm", "install", "--allow-git=root", `git+file://${join(packageDir, "..")}`);
   await assertUsable(shop);
   assertOnlyThirdPartyRequests();
 });

@@ -109,7 +109,7 @@ fn test_git(job: &Job) -> Result<()> {
     let dir = job.dir("node-git")?;
     let mut npm = sources::with_fast_build(node::npm(&dir)?)?;
     // npm 12 refuses git URLs by default. Unlike the flag, the variable suits every version.
-    npm.env("npm_config_allow_git", "all");
+    npm.env("npm_config_allow_git", "root");
     install(&dir, npm, format!("git+{}", sources::git_url()).as_ref())?;
     Trial { dir: &dir, extension: "mjs", start: &start }.run_hello()?;
     test_npx(&dir)
