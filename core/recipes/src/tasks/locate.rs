@@ -19,6 +19,7 @@ use crate::base::session::{wait_for_connection, wait_for_watch};
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
 use crate::tasks::record::{Cause, DeadHead, TaskHead, TaskId};
+use crate::tasks::retention::RecordKind;
 
 /// How many times we repeat a search that does not find the task. A search can miss a task that
 /// moves between znodes at the same time.
@@ -31,8 +32,8 @@ const MAX_IN_FLIGHT: usize = 64;
 /// sooner and need no check.
 const EXISTENCE_CHECK_DELAY: Duration = Duration::from_secs(1);
 
-/// Waits until a task has finished. Its result or dead letter may already have been deleted again
-/// when this function returns.
+/// Waits until a task has finished, and returns whether it has a result or a dead letter. That
+/// record may already have been deleted again when this function returns.
 ///
 /// # Errors
 /// Returns `NO_NODE` if the task does not exist or disappears. Also fails if the connection is lost
@@ -42,22 +43,22 @@ pub(crate) async fn wait_until_finished(
     layout: &Layout,
     task: &TaskId,
     searches: &Semaphore,
-) -> Result<(), Error> {
+) -> Result<RecordKind, Error> {
     let (done, dead) = (layout.result(task), layout.dead_letter(task));
     loop {
         let watches = (client.exists_watch(&done), client.exists_watch(&dead));
         let ((done, mut done_watch), (dead, mut dead_watch)) = (watches.0.await?, watches.1.await?);
-        if done.is_some() || dead.is_some() {
-            return Ok(());
+        if let Some(kind) = done.and(Some(RecordKind::Done)).or(dead.and(Some(RecordKind::Dead))) {
+            return Ok(kind);
         }
-        let event = tokio::select! {
+        let (event, kind) = tokio::select! {
             biased;
-            event = done_watch.next() => event,
-            event = dead_watch.next() => event,
+            event = done_watch.next() => (event, RecordKind::Done),
+            event = dead_watch.next() => (event, RecordKind::Dead),
             Err(error) = fail_when_missing(client, layout, task, searches) => return Err(error),
         };
         match event {
-            Some(event) if event.kind == EventKind::Created => return Ok(()),
+            Some(event) if event.kind == EventKind::Created => return Ok(kind),
             Some(_) => {}
             None => wait_for_connection(client).await?,
         }

@@ -137,12 +137,12 @@ impl Follower {
         loop {
             // Keep polling `ended` while the reader is slow. It may hold the permit for searches.
             let permit = tokio::select! {
-                ended = &mut ended => return ended,
+                ended = &mut ended => return ended.map(drop),
                 permit = sender.reserve() => permit,
             };
             let Ok(permit) = permit else { return Ok(()) };
             let next = tokio::select! {
-                ended = &mut ended => return ended,
+                ended = &mut ended => return ended.map(drop),
                 next = self.next_report(last_sent) => next?,
                 () = sender.closed() => return Ok(()),
             };

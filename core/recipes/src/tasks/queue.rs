@@ -28,6 +28,7 @@ use crate::tasks::pause;
 use crate::tasks::progress::{Progress, TaskProgress, read_progress};
 use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, TaskId};
 use crate::tasks::results::{Results, TaskResult, read_result};
+use crate::tasks::retention::RecordKind;
 use crate::tasks::status::{TaskStatus, WaitReason, wait_reason};
 use crate::tasks::submission::{Sequencer, Submission};
 use crate::tasks::worker::identity::generate_id;
@@ -200,14 +201,16 @@ impl TaskQueue {
     ) -> Result<(TaskResult, Option<Cause>), Error> {
         let Inner { client, layout, searches, .. } = &*self.inner();
         let (mut client, mut backoff) = (client.clone(), Backoff::new());
+        let mut expected = RecordKind::Done;
         loop {
-            let waited = match read_result(&client, layout, task).await {
+            let waited = match read_result(&client, layout, task, expected).await {
                 Ok(Some(finished)) => return Ok(finished),
                 Ok(None) => wait_until_finished(&client, layout, task, searches).await,
                 Err(error) => Err(error),
             };
-            if let Err(error) = waited {
-                backoff.retry_in_any_session(&mut client, error).await?;
+            match waited {
+                Ok(kind) => expected = kind,
+                Err(error) => backoff.retry_in_any_session(&mut client, error).await?,
             }
         }
     }

@@ -22,6 +22,7 @@ use crate::base::session::{session_ended_error, wait_for_connection};
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::layout::{Layout, QueueNode};
 use crate::tasks::record::{Cause, DeadHead, ResultHead, TaskId};
+use crate::tasks::retention::RecordKind;
 
 /// The maximum number of results that are being read, or are waiting for room in the channel.
 const MAX_IN_FLIGHT: usize = 64;
@@ -44,22 +45,24 @@ pub struct TaskResult {
 }
 
 /// Reads the result or the dead letter of a task, and the cause if the task failed. Returns `None`
-/// if it has neither.
+/// if the task has no record of that kind.
 pub(crate) async fn read_result(
     client: &Client,
     layout: &Layout,
     task: &TaskId,
+    kind: RecordKind,
 ) -> Result<Option<(TaskResult, Option<Cause>)>, Error> {
-    let done = client.get(&layout.result(task));
-    let dead = client.get(&layout.dead_letter(task));
-    if let Some((data, _)) = none_if_missing(done.await)? {
-        let result = parse_result(task.clone(), &data);
-        let cause = result.result.is_err().then_some(Cause::Unreadable);
-        return Ok(Some((result, cause)));
-    }
-    Ok(none_if_missing(dead.await)?.map(|(data, _)| {
-        let cause = decode::<DeadHead>(&data).map_or(Cause::Unreadable, |(head, _)| head.cause);
-        (parse_dead(task.clone(), &data), Some(cause))
+    let found = none_if_missing(client.get(&kind.path(layout, task)).await)?;
+    Ok(found.map(|(data, _)| match kind {
+        RecordKind::Done => {
+            let result = parse_result(task.clone(), &data);
+            let cause = result.result.is_err().then_some(Cause::Unreadable);
+            (result, cause)
+        }
+        RecordKind::Dead => {
+            let cause = decode::<DeadHead>(&data).map_or(Cause::Unreadable, |(head, _)| head.cause);
+            (parse_dead(task.clone(), &data), Some(cause))
+        }
     }))
 }
 

@@ -49,6 +49,13 @@ impl RecordKind {
             RecordKind::Dead => layout.dead(),
         }
     }
+
+    pub(crate) fn path(self, layout: &Layout, task: &TaskId) -> String {
+        match self {
+            RecordKind::Done => layout.result(task),
+            RecordKind::Dead => layout.dead_letter(task),
+        }
+    }
 }
 
 /// The header fields of a result or dead letter that identify its idempotence key.
@@ -80,7 +87,7 @@ pub(crate) struct RetentionSweep {
 impl RetentionSweep {
     /// Deletes a task's result or dead letter. Returns `false` if it does not exist.
     pub(crate) async fn forget(&self, task: &TaskId, kind: RecordKind) -> Result<bool, Error> {
-        let path = format!("{}/{task}", kind.parent_path(&self.layout));
+        let path = kind.path(&self.layout, task);
         let guard_count = usize::from(self.check.is_some());
         let mut reply_lost = false;
         let mut backoff = Backoff::new();
