@@ -22,6 +22,11 @@ mod writer;
 
 use napi_derive::napi;
 
+// The C library's allocator took a fifth of the I/O thread's CPU time in a task queue. This only
+// applies to the module's own allocations.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Returns the API table that this module was built with, as JSON.
 #[napi]
 pub fn api() -> String {

@@ -24,6 +24,11 @@ mod value;
 
 use pyo3::prelude::*;
 
+// The C library's allocator took a fifth of the I/O thread's CPU time in a task queue. This only
+// applies to the module's own allocations.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 #[pymodule(gil_used = false)]
 fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<client::Call>()?;

@@ -4,11 +4,11 @@
 //! watches, and builds the requests that restore the watches after a reconnection. Paths in this
 //! module include the chroot.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use pinfold_proto::records::SetWatches2;
 use pinfold_proto::{AddWatchMode, EventType, WatcherType, path};
+use rustc_hash::FxHashMap;
 
 use crate::shared::Config;
 use crate::{EventKind, Sink, WatchEvent, hosts};
@@ -133,7 +133,7 @@ impl WatchKind {
 /// The watch table of a session.
 pub(crate) struct Watches {
     /// The watches that the server has confirmed, indexed by kind and then by path.
-    tables: [HashMap<Arc<str>, Vec<Target>>; 5],
+    tables: [FxHashMap<Arc<str>, Vec<Target>>; 5],
     /// The watches that will be set once all requests in flight have completed. Unlike the
     /// confirmed watches, these are updated as soon as the client sends a request to set or remove
     /// a watch.
@@ -159,7 +159,7 @@ impl Watches {
         }
     }
 
-    fn table(&mut self, kind: WatchKind) -> &mut HashMap<Arc<str>, Vec<Target>> {
+    fn table(&mut self, kind: WatchKind) -> &mut FxHashMap<Arc<str>, Vec<Target>> {
         &mut self.tables[kind as usize]
     }
 
@@ -351,7 +351,7 @@ impl Watches {
         (self.active, self.merged) = Default::default();
         let tables = std::mem::take(&mut self.tables);
         let mut ended: Vec<Target> =
-            tables.into_iter().flat_map(HashMap::into_values).flatten().collect();
+            tables.into_iter().flat_map(FxHashMap::into_values).flatten().collect();
         ended.sort_unstable_by_key(Target::key);
         ended.into_iter().for_each(drop);
     }
