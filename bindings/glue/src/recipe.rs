@@ -24,7 +24,7 @@ mod task_queue;
 mod tree;
 mod worker;
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
@@ -34,6 +34,7 @@ use futures::future::{BoxFuture, join_all, ready};
 use futures::stream::{FuturesUnordered, StreamExt};
 use pinfold_client as core;
 use pinfold_recipes::{Counter, LockingQueue, PriorityQueue, TaskQueue};
+use rustc_hash::FxHashMap;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
@@ -45,6 +46,7 @@ use crate::{Error, Item, Outcome, RecipeEvent, RecipeEventKind, Value};
 use path_cache::PathCache;
 use running::{AnyRunning, Recipe, Running};
 use services::Services;
+use worker::is_task_report;
 
 /// The maximum time that a closing client waits for each recipe to shut down.
 ///
@@ -68,7 +70,7 @@ pub(crate) struct Recipes {
     session: core::Client,
     inbox: Arc<Inbox>,
     runtime: Handle,
-    running: Mutex<HashMap<u64, Box<dyn AnyRunning>>>,
+    running: Mutex<FxHashMap<u64, Box<dyn AnyRunning>>>,
     services: Services,
     counters: PathCache<Counter>,
     queues: PathCache<PriorityQueue>,
@@ -79,7 +81,7 @@ pub(crate) struct Recipes {
     /// Becomes `true` when the client closes, which aborts all pending operations.
     closing: watch::Sender<bool>,
     /// The cancellation sender of each pending operation, by ticket.
-    cancels: Mutex<HashMap<u64, oneshot::Sender<()>>>,
+    cancels: Mutex<FxHashMap<u64, oneshot::Sender<()>>>,
     /// Sends operations to the executor task. This is `None` once the client is closing.
     ops: Mutex<Option<mpsc::UnboundedSender<Submission>>>,
     /// The task that runs the operations. It exits when the channel is closed and the last
@@ -322,6 +324,7 @@ impl Recipes {
             "schedule" => self.run_schedule(verb, call).boxed(),
             "claim" => self.run_claim(ticket, call).boxed(),
             "master" => self.run_master(ticket, verb, call).boxed(),
+            "worker" if is_task_report(verb) => self.run_task_report(verb, call).boxed(),
             "worker" => self.run_worker(ticket, verb, call).boxed(),
             _ => ready(Err(not_implemented(&call))).boxed(),
         }

@@ -8,7 +8,7 @@
 //! 3. When the host drains that event, [`HostedWorker::admit`] checks that the task is still held.
 //!    If the event stays in the inbox for too long, we release the task and never deliver it.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -17,6 +17,7 @@ use futures::future::BoxFuture;
 use futures::stream::{FuturesOrdered, StreamExt};
 use pinfold_client as core;
 use pinfold_recipes::{Assignment, FailedAttempt, OFFER_TIMEOUT, TaskId, Worker, WorkerEvent};
+use rustc_hash::FxHashMap;
 use tokio::time::{Instant, sleep_until};
 
 use super::claim::revocation_reason;
@@ -32,7 +33,7 @@ pub(super) struct HostedWorker {
     pipeline: tokio::sync::Mutex<Pipeline>,
     /// The tasks whose start has been requested but which the host has not received, by fencing
     /// token. The host is not notified when one of them is revoked.
-    undelivered: Mutex<HashMap<i64, Undelivered>>,
+    undelivered: Mutex<FxHashMap<i64, Undelivered>>,
 }
 
 struct Undelivered {

@@ -50,9 +50,6 @@ impl Recipes {
                     .await;
                 Ok(Value::Done)
             }
-            "complete" | "fail" | "retry" | "release" | "progress" => {
-                self.run_task_report(verb, call).await
-            }
             _ => Err(not_implemented(&call)),
         }
     }
@@ -104,7 +101,11 @@ impl Recipes {
     }
 
     /// Completes, fails or releases an assigned task, or reports its progress.
-    async fn run_task_report(&self, verb: &str, mut call: RecipeCall) -> Result<Value, Error> {
+    pub(super) async fn run_task_report(
+        &self,
+        verb: &str,
+        mut call: RecipeCall,
+    ) -> Result<Value, Error> {
         let recipe = call.handle();
         let running = self.find::<HostedWorker>(recipe)?;
         let token = call.number("token");
@@ -136,6 +137,11 @@ impl Recipes {
         }
         Ok(Value::Done)
     }
+}
+
+/// Returns `true` for the operations of [`Recipes::run_task_report`].
+pub(super) fn is_task_report(verb: &str) -> bool {
+    matches!(verb, "complete" | "fail" | "retry" | "release" | "progress")
 }
 
 /// Identifies an assignment by its task ID and, optionally, its fencing token.

@@ -1,7 +1,9 @@
 //! Encoding and size limits for payloads and results. JSON is used because clients in every
 //! language can read it.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use std::fmt::Display;
+
+use bytes::Bytes;
 use pinfold_client::{Client, Error};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -18,6 +20,9 @@ pub const MAX_PAYLOAD: usize = 1_000_000;
 /// The part of a request that is reserved for headers, paths and ACLs, in bytes.
 const REQUEST_OVERHEAD: usize = 1_048_575 - MAX_PAYLOAD;
 
+/// The size that is enough for the header of most records, in bytes.
+const TYPICAL_HEADER_BYTES: usize = 256;
+
 /// Returns the maximum size of a payload or result for `client`, in bytes.
 ///
 /// This is [`MAX_PAYLOAD`] by default, and follows the client's `max_request` option. All clients
@@ -29,19 +34,18 @@ pub fn max_payload(client: &Client) -> usize {
 
 /// Returns `INVALID_ARGUMENT` if `data` exceeds [`max_payload`]. The message includes `what`, the
 /// size and the limit.
-pub(crate) fn check_payload(client: &Client, what: &str, data: &[u8]) -> Result<(), Error> {
+pub(crate) fn check_payload(client: &Client, what: impl Display, data: &[u8]) -> Result<(), Error> {
     check_size_limit(what, data, max_payload(client))
 }
 
 /// Encodes a record as a single-line JSON header followed by the body.
 pub(crate) fn encode<H: Serialize>(head: &H, body: &[u8]) -> Bytes {
+    let mut record = Vec::with_capacity(TYPICAL_HEADER_BYTES + body.len());
     // Headers are plain structs of numbers and strings, so serialization cannot fail.
-    let line = serde_json::to_vec(head).unwrap_or_default();
-    let mut out = BytesMut::with_capacity(line.len() + 1 + body.len());
-    out.put_slice(&line);
-    out.put_u8(b'\n');
-    out.put_slice(body);
-    out.freeze()
+    serde_json::to_writer(&mut record, head).unwrap_or_default();
+    record.push(b'\n');
+    record.extend_from_slice(body);
+    record.into()
 }
 
 /// Splits a record into its header and body, without copying the body. Returns a description of the
@@ -54,7 +58,7 @@ pub(crate) fn decode<H: DeserializeOwned>(data: &Bytes) -> Result<(H, Bytes), St
     Ok((head, data.slice(end + 1..)))
 }
 
-pub(crate) fn check_size_limit(what: &str, data: &[u8], limit: usize) -> Result<(), Error> {
+pub(crate) fn check_size_limit(what: impl Display, data: &[u8], limit: usize) -> Result<(), Error> {
     if data.len() <= limit {
         return Ok(());
     }

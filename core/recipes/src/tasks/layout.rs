@@ -21,9 +21,11 @@
 //!
 //! A task can be assigned several times, and each assignment recreates its znode. If every such
 //! znode started at version 0, a version check could not tell two assignments apart. Each task
-//! record therefore counts its assignments in `turn`, and the znode starts at version
-//! `2 * turn % 8`. The server then rejects an operation that was meant for an earlier assignment,
-//! even if the same worker holds the task again.
+//! record therefore counts its assignments in `turn`, and the znode starts at a version that is
+//! derived from it. The server then rejects an operation that was meant for one of the previous
+//! assignments, even if the same worker holds the task again.
+
+use std::sync::Arc;
 
 use pinfold_client::{Client, Error};
 
@@ -34,7 +36,7 @@ use crate::tasks::record::TaskId;
 #[derive(Clone, Debug)]
 pub(crate) struct Layout {
     /// The root path without a trailing slash. Empty if the root is `/`.
-    root: String,
+    root: Arc<str>,
 }
 
 /// The role of a znode under the queue's root.
@@ -55,7 +57,7 @@ pub(crate) enum QueueNode {
 
 impl Layout {
     pub(crate) fn new(root: &str) -> Layout {
-        Layout { root: root.trim_end_matches('/').to_owned() }
+        Layout { root: root.trim_end_matches('/').into() }
     }
 
     /// Returns the root as a valid ZooKeeper path.
@@ -63,64 +65,76 @@ impl Layout {
         if self.root.is_empty() { "/" } else { &self.root }
     }
 
+    /// Appends `names` to the root. Every task needs several paths, and this allocates only once.
+    fn path(&self, names: &[&str]) -> String {
+        let length = names.iter().map(|name| 1 + name.len()).sum::<usize>();
+        let mut path = String::with_capacity(self.root.len() + length);
+        path.push_str(&self.root);
+        for name in names {
+            path.push('/');
+            path.push_str(name);
+        }
+        path
+    }
+
     pub(crate) fn master(&self) -> String {
-        format!("{}/master", self.root)
+        self.path(&["master"])
     }
 
     pub(crate) fn workers(&self) -> String {
-        format!("{}/workers", self.root)
+        self.path(&["workers"])
     }
 
     pub(crate) fn worker(&self, worker: &str) -> String {
-        format!("{}/workers/{worker}", self.root)
+        self.path(&["workers", worker])
     }
 
     pub(crate) fn tasks(&self) -> String {
-        format!("{}/tasks", self.root)
+        self.path(&["tasks"])
     }
 
     pub(crate) fn task(&self, task: &TaskId) -> String {
-        format!("{}/tasks/{task}", self.root)
+        self.path(&["tasks", task.as_str()])
     }
 
     pub(crate) fn assign(&self) -> String {
-        format!("{}/assign", self.root)
+        self.path(&["assign"])
     }
 
     pub(crate) fn assignments(&self, worker: &str) -> String {
-        format!("{}/assign/{worker}", self.root)
+        self.path(&["assign", worker])
     }
 
     pub(crate) fn assignment(&self, worker: &str, task: &TaskId) -> String {
-        format!("{}/assign/{worker}/{task}", self.root)
+        self.path(&["assign", worker, task.as_str()])
     }
 
     pub(crate) fn results(&self) -> String {
-        format!("{}/results", self.root)
+        self.path(&["results"])
     }
 
     pub(crate) fn result(&self, task: &TaskId) -> String {
-        format!("{}/results/{task}", self.root)
+        self.path(&["results", task.as_str()])
     }
 
     pub(crate) fn dead(&self) -> String {
-        format!("{}/dead", self.root)
+        self.path(&["dead"])
     }
 
     pub(crate) fn dead_letter(&self, task: &TaskId) -> String {
-        format!("{}/dead/{task}", self.root)
+        self.path(&["dead", task.as_str()])
     }
 
     pub(crate) fn progress(&self) -> String {
-        format!("{}/progress", self.root)
+        self.path(&["progress"])
     }
 
     pub(crate) fn progress_of(&self, task: &TaskId) -> String {
-        format!("{}/progress/{task}", self.root)
+        self.path(&["progress", task.as_str()])
     }
 
     pub(crate) fn keys(&self) -> String {
-        format!("{}/keys", self.root)
+        self.path(&["keys"])
     }
 
     /// Returns the path of an idempotence key.
@@ -129,7 +143,7 @@ impl Layout {
     }
 
     pub(crate) fn limits(&self) -> String {
-        format!("{}/limits", self.root)
+        self.path(&["limits"])
     }
 
     /// Returns the path of the recent starts that count against a limit key for one period.
@@ -138,29 +152,29 @@ impl Layout {
     }
 
     pub(crate) fn schedules(&self) -> String {
-        format!("{}/schedules", self.root)
+        self.path(&["schedules"])
     }
 
     pub(crate) fn schedule(&self, name: &str) -> String {
-        format!("{}/schedules/{name}", self.root)
+        self.path(&["schedules", name])
     }
 
     pub(crate) fn paused(&self) -> String {
-        format!("{}/paused", self.root)
+        self.path(&["paused"])
     }
 
     pub(crate) fn paused_workers(&self) -> String {
-        format!("{}/resting", self.root)
+        self.path(&["resting"])
     }
 
     pub(crate) fn paused_worker(&self, worker: &str) -> String {
-        format!("{}/resting/{worker}", self.root)
+        self.path(&["resting", worker])
     }
 
     /// Returns the role of the znode at `path`, or `None` for the fixed parent znodes and for
     /// unrelated znodes.
     pub(crate) fn parse_path(&self, path: &str) -> Option<QueueNode> {
-        let rest = path.strip_prefix(self.root.as_str())?.strip_prefix('/')?;
+        let rest = path.strip_prefix(&*self.root)?.strip_prefix('/')?;
         if rest == "paused" {
             return Some(QueueNode::Paused);
         }

@@ -4,16 +4,14 @@
 //! in any ZooKeeper shell, and lets a task move between znodes without its payload being parsed.
 
 pub(crate) mod arguments;
+mod id;
 pub(crate) mod starts;
 pub(crate) mod window;
-
-use std::borrow::Borrow;
-use std::fmt;
-use std::sync::Arc;
 
 use pinfold_client::{Client, CreateMode, MultiOp};
 use serde::{Deserialize, Serialize};
 
+pub use self::id::TaskId;
 use crate::base::payload::encode;
 use crate::base::znode::create_at_version_ops;
 use crate::tasks::clock::now;
@@ -31,49 +29,6 @@ pub(crate) const MAX_REASON: usize = 4_096;
 /// trace is removed.
 const MAX_TRACE: usize = 8_192;
 const TRUNCATION_MARKER: &str = "\n[...]\n";
-
-/// The ID of a task, which is `t-` followed by a sequence number from the server.
-///
-/// A task keeps its ID in every state. Within one queue, IDs sort in order of submission.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct TaskId(Arc<str>);
-
-impl TaskId {
-    /// Parses a task ID. Returns `None` unless `name` is `t-` followed by digits.
-    pub fn parse(name: &str) -> Option<TaskId> {
-        let digits = name.strip_prefix("t-")?;
-        let is_valid = !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit());
-        is_valid.then(|| TaskId(name.into()))
-    }
-
-    /// Returns the ID as a string slice.
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-
-    /// Returns the sequence number, which orders the tasks of one queue.
-    pub(crate) fn sequence(&self) -> u64 {
-        self.0[2..].parse().unwrap_or(u64::MAX)
-    }
-}
-
-impl fmt::Display for TaskId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl AsRef<str> for TaskId {
-    fn as_ref(&self) -> &str {
-        &self.0
-    }
-}
-
-impl Borrow<str> for TaskId {
-    fn borrow(&self) -> &str {
-        &self.0
-    }
-}
 
 /// The header of a waiting or assigned task.
 ///
@@ -172,11 +127,28 @@ impl TaskHead {
     }
 }
 
-/// Returns the operations that create a task record at `path`, with an initial version derived from
-/// `head.turn`. The `layout` module explains why.
+/// Returns the operations that create a waiting task at `path`, with an initial version derived
+/// from `head.turn`. The `layout` module explains why.
 pub(crate) fn create_task_ops(path: String, head: &TaskHead, payload: &[u8]) -> Vec<MultiOp> {
     let record = encode(head, payload);
     create_at_version_ops(path, CreateMode::Persistent, record, (2 * (head.turn % 4)) as i32)
+}
+
+/// Returns the operations that create an assignment at `path`.
+pub(crate) fn create_assignment_ops(path: String, head: &TaskHead, payload: &[u8]) -> Vec<MultiOp> {
+    let record = encode(head, payload);
+    create_at_version_ops(path, CreateMode::Persistent, record, assignment_version(head.turn))
+}
+
+/// Returns the initial version of a task's assignment number `turn`.
+///
+/// Each version above 0 costs a write and a watch event, so the first assignment, which is usually
+/// the only one, starts at 0. Later assignments cycle through 4, 6, 8 and 2.
+fn assignment_version(turn: u32) -> i32 {
+    match turn {
+        0 | 1 => 0,
+        later => 2 * ((later - 1) % 4) as i32 + 2,
+    }
 }
 
 /// Returns the header to store in a new assignment of the task.
@@ -377,6 +349,10 @@ pub(crate) struct WorkerHead {
     /// The maximum number of tasks that the master may assign at once. A worker that claims its own
     /// tasks sets this to 0.
     pub(crate) capacity: u32,
+    /// The number of offers that the master may make beyond a `capacity` that is not 0. Masters of
+    /// earlier releases ignore it, as they must, because their assignments count as attempts.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) prefetch: u32,
     #[serde(default)]
     pub(crate) abilities: Vec<String>,
     /// Whether the worker writes a start record before it runs a task.
@@ -470,6 +446,20 @@ mod tests {
         let dead = Bytes::from_static(b"{\"attempt\":3,\"worker\":\"w\",\"reason\":\"r\"}\n");
         let (head, _) = decode::<DeadHead>(&dead).expect("valid record");
         assert_eq!((head.cause, head.task), (Cause::Failed, None));
+    }
+
+    #[test]
+    fn assignment_version_differs_from_the_three_before_it() {
+        let released = |turn: u32| (2 * (turn % 4)) as i32;
+        for turn in 1..20 {
+            for later in turn + 1..turn + 4 {
+                assert_ne!(assignment_version(turn), assignment_version(later), "{turn}, {later}");
+                assert_ne!(released(turn), assignment_version(later), "{turn}, {later}");
+            }
+            for later in turn + 1..turn + 3 {
+                assert_ne!(assignment_version(turn), released(later), "{turn}, {later}");
+            }
+        }
     }
 
     #[test]

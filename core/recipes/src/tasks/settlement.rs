@@ -32,7 +32,7 @@ use crate::tasks::locate::locate;
 use crate::tasks::master::isolation::{apart_ms, can_hide_crash};
 use crate::tasks::record::arguments::KeptArguments;
 use crate::tasks::record::{
-    Cause, LastFailure, ResultHead, TaskHead, TaskId, create_task_ops, truncate_reason,
+    Cause, DeadHead, LastFailure, ResultHead, TaskHead, TaskId, create_task_ops, truncate_reason,
     truncate_trace,
 };
 use crate::tasks::worker::needs::function_name;
@@ -307,23 +307,44 @@ impl HeldTask {
         self.log_failure(settlement);
         self.shared.reports.discard();
         let mut state = self.shared.state.lock().await;
+        let (ops, letter) = self.plan(client, settlement, &state);
+        // The rare paths are boxed, because this future is allocated and moved once per task.
+        let outcome = match &self.batcher {
+            Some(batcher) if letter.is_none() => batcher.multi(ops).await,
+            _ => Box::pin(commit_settlement(client, &self.layout, &self.task, ops)).await.map(drop),
+        };
+        let Err(error) = outcome else { return Ok(()) };
+        Box::pin(self.recover(client, settlement, &mut state, (error, letter))).await
+    }
+
+    /// Returns the operations of a settlement, and the dead letter that they create, if any.
+    fn plan(
+        &self,
+        client: &Client,
+        settlement: &Settlement,
+        state: &ClaimState,
+    ) -> (Vec<MultiOp>, Option<Box<DeadHead>>) {
+        let mut ops = self.ops(settlement, state, now(client));
+        if is_planted(client, Failpoint::CommitWithoutCheck) {
+            ops.retain(|op| op.path() != self.path());
+        }
+        let letter = match settlement {
+            Settlement::Failed(_) => find_dead_letter(&self.layout, &self.task, &ops),
+            _ => None,
+        };
+        (ops, letter.map(Box::new))
+    }
+
+    /// Finds out whether a settlement that failed with `error` was applied, and repeats it if not.
+    async fn recover(
+        &self,
+        client: &Client,
+        settlement: &Settlement,
+        state: &mut ClaimState,
+        (mut error, mut letter): (Error, Option<Box<DeadHead>>),
+    ) -> Result<(), Error> {
         let mut backoff = Backoff::new();
         loop {
-            let mut ops = self.ops(settlement, &state, now(client));
-            if is_planted(client, Failpoint::CommitWithoutCheck) {
-                ops.retain(|op| op.path() != self.path());
-            }
-            let letter = match settlement {
-                Settlement::Failed(_) => find_dead_letter(&self.layout, &self.task, &ops),
-                _ => None,
-            };
-            let outcome = match &self.batcher {
-                Some(batcher) if backoff.attempts() == 0 && letter.is_none() => {
-                    batcher.multi(ops).await
-                }
-                _ => commit_settlement(client, &self.layout, &self.task, ops).await.map(drop),
-            };
-            let Err(error) = outcome else { return Ok(()) };
             match classify(&error) {
                 ErrorClass::Session => return Err(error),
                 ErrorClass::Connection => {
@@ -336,7 +357,7 @@ impl HeldTask {
                     _ => return Err(error),
                 },
             }
-            match self.read_claim_status(client, settlement, &mut state).await? {
+            match self.read_claim_status(client, settlement, state).await? {
                 ClaimStatus::Settled => {
                     if let Some(letter) = letter.filter(|_| state.reply_lost) {
                         log_dead_letter(&self.layout, &self.task, &letter);
@@ -355,6 +376,12 @@ impl HeldTask {
                 ClaimStatus::Held => {}
             }
             backoff.wait().await;
+            let ops;
+            (ops, letter) = self.plan(client, settlement, state);
+            match commit_settlement(client, &self.layout, &self.task, ops).await {
+                Ok(_) => return Ok(()),
+                Err(next) => error = next,
+            }
         }
     }
 

@@ -12,7 +12,6 @@
 
 mod child;
 mod children;
-mod prefetch;
 mod respawn;
 mod runs;
 #[cfg(test)]
@@ -27,7 +26,6 @@ use tokio::time::Instant;
 
 pub(super) use self::child::ChildExit;
 use self::child::{ChildPhase, PoolChild, Verdict};
-use self::prefetch::Prefetch;
 pub(super) use self::respawn::Respawn;
 use self::runs::Offer;
 
@@ -148,7 +146,6 @@ pub(super) struct Pool {
     children: BTreeMap<ChildId, PoolChild>,
     /// The offers that wait for a child, oldest first.
     offers: VecDeque<Offer>,
-    prefetch: Prefetch,
     respawn: Respawn,
     /// The last number that was given to a child or a run.
     last_id: u64,
@@ -164,7 +161,6 @@ impl Pool {
             catalog: None,
             children: BTreeMap::new(),
             offers: VecDeque::new(),
-            prefetch: Prefetch::default(),
             respawn,
             last_id: 0,
             wake_at: now + BUSY_TICK,
@@ -205,7 +201,6 @@ impl Pool {
         let is_idle = self.offers.is_empty() && self.children.values().all(PoolChild::is_available);
         let is_resting = is_idle && self.children.len() == self.settings.processes;
         self.wake_at = now + if is_resting { IDLE_TICK } else { BUSY_TICK };
-        self.prefetch.tick(now);
         self.expire_offers(now);
         for id in self.children.keys().copied().collect::<Vec<_>>() {
             self.expire_runs(id, now);

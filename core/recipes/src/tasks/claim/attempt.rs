@@ -14,7 +14,7 @@ use crate::tasks::claim::claim::Claim;
 use crate::tasks::claim::policy::ClaimTicket;
 use crate::tasks::layout::Layout;
 use crate::tasks::master::backlog::Ready;
-use crate::tasks::record::{TaskHead, TaskId, assigned_head, create_task_ops};
+use crate::tasks::record::{TaskHead, TaskId, assigned_head, create_assignment_ops};
 use crate::tasks::settlement::batcher::Batcher;
 use crate::tasks::settlement::{HeldTask, Settlement};
 
@@ -75,7 +75,7 @@ pub(crate) fn start_claim(
         MultiOp::Check { path: layout.worker(worker), version: -1 },
         MultiOp::Delete { path: layout.task(&task), version: ready.version },
     ];
-    ops.extend(create_task_ops(layout.assignment(worker, &task), &head, &ready.payload));
+    ops.extend(create_assignment_ops(layout.assignment(worker, &task), &head, &ready.payload));
     let multi = client.multi(ops);
     let check = ClaimCheck::send(client, layout, worker, &task, None);
     let attempt = ClaimAttempt {

@@ -35,7 +35,8 @@ pub struct FreeWorker {
     pub worker: String,
     /// The number of tasks assigned to the worker, including assignments in flight.
     pub load: u32,
-    /// The maximum number of tasks that the worker runs at once. Always greater than `load`.
+    /// The maximum number of tasks that the worker runs at once. For a worker that is full and
+    /// prefetches short tasks, this includes the prefetched ones. Always greater than `load`.
     pub capacity: u32,
     /// The abilities that the worker advertises.
     pub abilities: Vec<String>,

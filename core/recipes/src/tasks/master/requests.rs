@@ -29,7 +29,7 @@ use crate::tasks::master::scheduler::Action;
 use crate::tasks::master::workers::AssignmentTerms;
 use crate::tasks::record::starts::StartRecord;
 use crate::tasks::record::{
-    Cause, DeadHead, TaskHead, TaskId, WorkerHead, assigned_head, create_task_ops,
+    Cause, DeadHead, TaskHead, TaskId, WorkerHead, assigned_head, create_assignment_ops,
 };
 use crate::tasks::settlement::{
     AttemptFailure, commit_settlement, expire_waiting_task, is_conflict_at,
@@ -197,7 +197,7 @@ impl Requests<'_> {
             MultiOp::Check { path: self.layout.worker(&worker), version: -1 },
             MultiOp::Delete { path: self.layout.task(&ready.task), version: ready.version },
         ];
-        ops.extend(create_task_ops(assignment, &head, &ready.payload));
+        ops.extend(create_assignment_ops(assignment, &head, &ready.payload));
         ops.extend(window.map(|write| self.window_op(&write)));
         let pending = self.client.multi(ops);
         Box::pin(async move {

@@ -28,7 +28,8 @@ pub struct WorkerLoad<'a> {
     pub worker: &'a str,
     /// The number of tasks assigned to the worker, including assignments in flight.
     pub load: u32,
-    /// The maximum number of tasks that the worker runs at once. Always greater than `load`.
+    /// The maximum number of tasks that the worker runs at once. For a worker that is full and
+    /// prefetches short tasks, this includes the prefetched ones. Always greater than `load`.
     pub capacity: u32,
     /// The abilities that the worker advertises.
     pub abilities: &'a [String],

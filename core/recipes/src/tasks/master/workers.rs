@@ -61,8 +61,20 @@ impl WorkerState {
     }
 
     fn has_room(&self) -> bool {
-        let capacity = self.head.as_ref().map_or(0, |head| head.capacity as usize);
-        self.reads == 0 && self.load() < capacity
+        self.reads == 0 && self.load() < self.limit() as usize
+    }
+
+    fn has_free_slot(&self) -> bool {
+        self.head.as_ref().is_some_and(|head| self.load() < head.capacity as usize)
+    }
+
+    /// Returns the capacity, plus the number of offers to prefetch once all slots are taken.
+    fn limit(&self) -> u32 {
+        match &self.head {
+            Some(head) if head.capacity == 0 || self.has_free_slot() => head.capacity,
+            Some(head) => head.capacity.saturating_add(head.prefetch),
+            None => 0,
+        }
     }
 
     fn isolates(&self) -> bool {
@@ -74,9 +86,9 @@ impl WorkerState {
     }
 
     fn as_load<'a>(&'a self, worker: &'a str) -> Option<WorkerLoad<'a>> {
-        let WorkerHead { capacity, abilities, .. } = self.head.as_ref()?;
+        let abilities = &self.head.as_ref()?.abilities;
         let load = u32::try_from(self.load()).unwrap_or(u32::MAX);
-        Some(WorkerLoad { worker, load, capacity: *capacity, abilities })
+        Some(WorkerLoad { worker, load, capacity: self.limit(), abilities })
     }
 }
 
@@ -164,6 +176,10 @@ impl Workers {
         }
         if pool.len() > 1 {
             pool.retain(|(id, _)| *id != previous);
+        }
+        // A task only waits at a busy worker if no other worker can start it at once.
+        if pool.iter().any(|(_, state)| state.has_free_slot()) {
+            pool.retain(|(_, state)| state.has_free_slot());
         }
         let free = pool.into_iter().filter_map(|(id, state)| state.as_load(id)).collect();
         Eligible { free, may_change }

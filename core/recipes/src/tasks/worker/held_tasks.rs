@@ -3,15 +3,12 @@
 use std::convert::Infallible;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
 
+use crate::tasks::worker::prefetch::TICK;
 use crate::tasks::worker::table::TaskTable;
-
-/// How often a busy worker applies the time limits of its offers and slots.
-const TICK: Duration = Duration::from_millis(250);
 
 /// The maximum number of limit keys in a registration, which must fit into one request.
 const MAX_LINGERING_KEYS: usize = 512;
@@ -24,7 +21,7 @@ pub(crate) struct HeldTasks {
     /// Signals that a start is waiting to be recorded.
     pub(crate) starting: Notify,
     /// The table's usable capacity. This also signals when the table has surplus tasks, and when
-    /// its lingering handlers change.
+    /// its prefetch depth or its lingering handlers change.
     pub(crate) usable: watch::Sender<u32>,
     /// Whether the application runs each suspect in a process of its own.
     pub(crate) isolates: AtomicBool,
@@ -64,12 +61,15 @@ impl HeldTasks {
     /// Changes the table, and signals the worker loop if the change gives it work.
     fn apply<T>(&self, update: impl FnOnce(&mut TaskTable) -> T) -> T {
         let mut table = self.lock();
-        let before = (table.usable_capacity(), table.lingering_keys().count());
+        let advertised = |table: &TaskTable| {
+            (table.usable_capacity(), table.prefetch_depth(), table.lingering_keys().count())
+        };
+        let before = advertised(&table);
         let outcome = update(&mut table);
-        if (table.usable_capacity(), table.lingering_keys().count()) != before {
+        if advertised(&table) != before {
             self.usable.send_replace(table.usable_capacity());
         }
-        if table.starting().next().is_some() {
+        if table.is_starting() {
             self.starting.notify_one();
         }
         outcome

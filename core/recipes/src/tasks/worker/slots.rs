@@ -54,8 +54,9 @@ pub(crate) struct Slots {
     limit_keys: BTreeMap<AssignmentKey, String>,
     ignored_offers: usize,
     lingering_handlers: usize,
-    /// Whether the capacity has ever been reduced, so that the master may have exceeded it.
-    was_reduced: bool,
+    /// Whether the master may have exceeded the capacity, because the worker has reduced it or has
+    /// prefetched tasks at some time.
+    may_be_exceeded: bool,
 }
 
 impl Slots {
@@ -66,13 +67,18 @@ impl Slots {
             limit_keys: BTreeMap::new(),
             ignored_offers: 0,
             lingering_handlers: 0,
-            was_reduced: false,
+            may_be_exceeded: false,
         }
     }
 
     pub(crate) fn set_capacity(&mut self, capacity: u32) {
-        self.was_reduced |= (capacity as usize) < self.capacity;
+        self.may_be_exceeded |= (capacity as usize) < self.capacity;
         self.capacity = capacity as usize;
+    }
+
+    /// Notes that the worker asks for more tasks than its capacity.
+    pub(crate) fn expect_excess(&mut self) {
+        self.may_be_exceeded = true;
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -90,7 +96,7 @@ impl Slots {
 
     /// Returns `true` if no slot is free because of a lingering handler or a reduced capacity.
     pub(crate) fn is_blocked(&self) -> bool {
-        (self.lingering_handlers > 0 || self.was_reduced) && !self.has_room()
+        (self.lingering_handlers > 0 || self.may_be_exceeded) && !self.has_room()
     }
 
     /// Returns the number of slots that are not occupied by lingering handlers.

@@ -7,6 +7,7 @@
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use pinfold_client::Client;
 use tokio::sync::oneshot;
@@ -18,6 +19,7 @@ use crate::tasks::record::TaskId;
 use crate::tasks::settlement::HeldTask;
 use crate::tasks::worker::assignment::Assignment;
 use crate::tasks::worker::needs::function_name;
+use crate::tasks::worker::prefetch::{Prefetch, TICK};
 use crate::tasks::worker::slots::{AssignmentKey, OFFER_TIMEOUT, Slots};
 
 #[derive(Debug)]
@@ -36,7 +38,7 @@ enum Stage {
 
 #[derive(Debug)]
 struct Entry {
-    held_task: HeldTask,
+    held_task: Arc<HeldTask>,
     client: Client,
     stage: Stage,
     /// The time at which the entry reached its stage.
@@ -60,7 +62,7 @@ impl Entry {
     }
 
     fn assignment(&self) -> Assignment {
-        let HeldTask { task, head, payload, czxid, .. } = &self.held_task;
+        let HeldTask { task, head, payload, czxid, .. } = &*self.held_task;
         let (task, payload, name) = (task.clone(), payload.clone(), function_name(&head.needs));
         Assignment { task, payload, attempt: head.attempt, token: *czxid, name: name.to_owned() }
     }
@@ -75,6 +77,7 @@ pub(crate) struct TaskTable {
     starting: BTreeSet<AssignmentKey>,
     recorded: BTreeSet<AssignmentKey>,
     slots: Slots,
+    prefetch: Prefetch,
     /// Whether the application has not asked for a task although one has been available for too
     /// long.
     is_unattended: bool,
@@ -88,12 +91,24 @@ impl TaskTable {
             starting: BTreeSet::new(),
             recorded: BTreeSet::new(),
             slots: Slots::new(capacity),
+            prefetch: Prefetch::default(),
             is_unattended: false,
         }
     }
 
     pub(crate) fn set_capacity(&mut self, capacity: u32) {
         self.slots.set_capacity(capacity);
+        if capacity == 0 {
+            self.stop_prefetching();
+        }
+    }
+
+    /// Stops prefetching, and marks the prefetched offers for return to the queue.
+    pub(crate) fn stop_prefetching(&mut self) {
+        if self.prefetch.depth() > 0 {
+            self.waiting.clone().iter().for_each(|(_, task)| self.refuse(task));
+        }
+        self.prefetch.reset();
     }
 
     /// Returns `true` if the worker holds no tasks. Handlers of revoked tasks may still be running.
@@ -103,7 +118,11 @@ impl TaskTable {
 
     /// Returns `true` if `tick` has nothing to watch.
     pub(crate) fn is_idle(&self) -> bool {
-        self.entries.is_empty() && self.slots.is_empty()
+        self.entries.is_empty() && self.slots.is_empty() && self.prefetch.depth() == 0
+    }
+
+    pub(crate) fn is_starting(&self) -> bool {
+        !self.starting.is_empty()
     }
 
     pub(crate) fn is_settling(&self) -> bool {
@@ -126,21 +145,30 @@ impl TaskTable {
         if self.is_stalled() { 0 } else { self.slots.usable() }
     }
 
+    /// Returns the number of offers that the worker wants in addition to its capacity.
+    pub(crate) fn prefetch_depth(&self) -> u32 {
+        self.prefetch.depth()
+    }
+
     /// Returns the limit key of each handler that is still running long after its revocation.
     pub(crate) fn lingering_keys(&self) -> impl Iterator<Item = &String> {
         self.slots.lingering_keys()
     }
 
     /// Returns a task if it is held, matches `token` and is not being settled.
-    pub(crate) fn find(&self, task: &TaskId, token: Option<i64>) -> Option<(HeldTask, Client)> {
+    pub(crate) fn find(
+        &self,
+        task: &TaskId,
+        token: Option<i64>,
+    ) -> Option<(&Arc<HeldTask>, &Client)> {
         let entry = self.entries.get(task).filter(|entry| entry.is_open(token))?;
-        Some((entry.held_task.clone(), entry.client.clone()))
+        Some((&entry.held_task, &entry.client))
     }
 
     /// Sets the `alone` flag of a task, which its settlement then stores.
     pub(crate) fn mark_alone(&mut self, task: &TaskId, token: Option<i64>) {
         if let Some(entry) = self.entries.get_mut(task).filter(|entry| entry.is_open(token)) {
-            entry.held_task.head.alone = true;
+            Arc::make_mut(&mut entry.held_task).head.alone = true;
         }
     }
 
@@ -205,7 +233,7 @@ impl TaskTable {
             return None;
         }
         let revoked = self.remove(&task);
-        let (stage, since) = (Stage::Waiting, Instant::now());
+        let (held_task, stage, since) = (Arc::new(held_task), Stage::Waiting, Instant::now());
         let entry = Entry { held_task, client, stage, since, settling: false };
         self.waiting.insert(entry.key());
         self.entries.insert(task, entry);
@@ -277,7 +305,7 @@ impl TaskTable {
 
     /// Returns the tasks whose starts must be recorded, in order of assignment.
     pub(crate) fn starting(&self) -> impl Iterator<Item = &HeldTask> {
-        self.starting.iter().filter_map(|(_, task)| Some(&self.entries.get(task)?.held_task))
+        self.starting.iter().filter_map(|(_, task)| Some(&*self.entries.get(task)?.held_task))
     }
 
     /// Lets the application run a task whose start has become durable.
@@ -313,13 +341,17 @@ impl TaskTable {
         &mut self,
         task: &TaskId,
         token: Option<i64>,
-    ) -> Option<(HeldTask, Client)> {
-        let is_known = |entry: &&Entry| !matches!(entry.stage, Stage::Waiting);
-        self.entries.get(task).filter(is_known).filter(|entry| entry.is_open(token))?;
+    ) -> Option<(Arc<HeldTask>, Client)> {
+        let entry = self.entries.get(task).filter(|entry| entry.is_open(token));
+        entry.filter(|entry| !matches!(entry.stage, Stage::Waiting))?;
         self.refuse(task);
         let entry = self.entries.get_mut(task)?;
         entry.settling = true;
-        entry.held_task.head.unstarted = !matches!(entry.stage, Stage::Running);
+        let is_running = matches!(entry.stage, Stage::Running);
+        Arc::make_mut(&mut entry.held_task).head.unstarted = !is_running;
+        if is_running {
+            self.prefetch.record_finished();
+        }
         Some((entry.held_task.clone(), entry.client.clone()))
     }
 
@@ -336,6 +368,7 @@ impl TaskTable {
 
     /// Applies the time limits, and returns the tasks whose handlers have just begun to linger.
     pub(crate) fn tick(&mut self, now: Instant) -> Vec<TaskId> {
+        self.tick_prefetch(now);
         let startable = self.slots.has_room() && self.starting.is_empty();
         let available = self.recorded.first().or(self.waiting.first().filter(|_| startable));
         let entry = available.and_then(|(_, task)| self.entries.get(task));
@@ -344,10 +377,22 @@ impl TaskTable {
         self.slots.tick(now)
     }
 
+    fn tick_prefetch(&mut self, now: Instant) {
+        let oldest = self.waiting.first().and_then(|(_, task)| self.entries.get(task));
+        if oldest.is_some_and(|entry| now.duration_since(entry.since) >= TICK) {
+            self.stop_prefetching();
+        }
+        self.prefetch.tick(self.slots.usable());
+        if self.prefetch.depth() > 0 {
+            self.slots.expect_excess();
+        }
+    }
+
     /// Returns the tasks that the worker cannot start soon, and that other workers should run.
     pub(crate) fn surplus(&self) -> Vec<TaskId> {
+        let is_blocked = self.slots.is_blocked() && self.prefetch.depth() == 0;
         let is_surplus = |entry: &Entry| match entry.stage {
-            Stage::Waiting => self.is_stalled() || self.slots.is_blocked(),
+            Stage::Waiting => self.is_stalled() || is_blocked,
             Stage::Offered | Stage::Recorded => self.is_stalled(),
             Stage::Refused => true,
             Stage::Starting(_) | Stage::Running => false,
@@ -357,7 +402,7 @@ impl TaskTable {
     }
 
     /// Marks the surplus tasks as being settled and returns them.
-    pub(crate) fn take_surplus(&mut self) -> Vec<(HeldTask, Client)> {
+    pub(crate) fn take_surplus(&mut self) -> Vec<(Arc<HeldTask>, Client)> {
         let surplus = self.surplus();
         let take = |task: TaskId| {
             self.refuse(&task);

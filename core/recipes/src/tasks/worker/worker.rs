@@ -202,8 +202,19 @@ impl Worker {
     /// Returns `true` if the worker may continue to work on the task. The session is checked
     /// against the local monotonic clock, without sending a request.
     pub fn holds(&self, held: &impl InHand) -> bool {
-        let found = self.held_tasks.read(|table| table.find(held.task(), held.token()));
-        found.is_some_and(|(_, client)| is_alive(&client))
+        self.inspect(held, |_, client| is_alive(client)).unwrap_or(false)
+    }
+
+    /// Calls `inspect` with a task that is held and not being settled, and with its session.
+    fn inspect<T>(
+        &self,
+        held: &impl InHand,
+        inspect: impl FnOnce(&Arc<HeldTask>, &Client) -> T,
+    ) -> Option<T> {
+        self.held_tasks.read(|table| {
+            let (held_task, client) = table.find(held.task(), held.token())?;
+            Some(inspect(held_task, client))
+        })
     }
 
     /// Returns how long the handler of a task may be delayed after [`Worker::begin`].
@@ -211,13 +222,13 @@ impl Worker {
     /// The task's time limits run during that delay. If the handler cannot run in time, call
     /// [`Worker::release`], so that the task does not lose an attempt.
     pub fn delivery_timeout(&self, held: &impl InHand) -> Duration {
-        let found = self.held_tasks.read(|table| table.find(held.task(), held.token()));
-        found.map_or(OFFER_TIMEOUT, |(held_task, _)| delivery_timeout(held_task.head.limits))
+        let limits = self.inspect(held, |held_task, _| held_task.head.limits);
+        limits.map_or(OFFER_TIMEOUT, delivery_timeout)
     }
 
     /// Returns `true` if the task has been neither revoked nor settled.
     pub(super) fn is_assigned(&self, held: &impl InHand) -> bool {
-        self.held_tasks.read(|table| table.find(held.task(), held.token())).is_some()
+        self.inspect(held, |_, _| ()).is_some()
     }
 
     /// Commits the result of a task. The commit continues in the background if the future is
@@ -233,7 +244,7 @@ impl Worker {
     pub async fn complete(&self, held: &impl InHand, result: Bytes) -> Result<(), Error> {
         let checked = check_payload(
             &self.current.borrow(),
-            &format!("the result of task {}", held.task()),
+            format_args!("the result of task {}", held.task()),
             &result,
         );
         if let Err(error) = checked {
@@ -312,8 +323,8 @@ impl Worker {
     /// it. Returns `INVALID_ARGUMENT` if `data` exceeds [`MAX_PROGRESS`] bytes.
     pub async fn progress(&self, held: &impl InHand, data: &[u8]) -> Result<(), Error> {
         let task = held.task();
-        check_size_limit(&format!("the progress of task {task}"), data, MAX_PROGRESS)?;
-        let found = self.held_tasks.read(|table| table.find(task, held.token()));
+        check_size_limit(format_args!("the progress of task {task}"), data, MAX_PROGRESS)?;
+        let found = self.inspect(held, |held_task, client| (held_task.clone(), client.clone()));
         let (held_task, client) = found.ok_or_else(|| self.not_held_error(task))?;
         match held_task.progress(&client, data).await {
             Err(error) if classify(&error) == ErrorClass::Session => {
@@ -510,7 +521,7 @@ async fn settle_across_sessions(
             Ok(next) => client = next.clone(),
             Err(_) => return Err(error),
         }
-        match held_task.was_committed(&client).await {
+        match Box::pin(held_task.was_committed(&client)).await {
             Err(error) if classify(&error) == ErrorClass::Session => {}
             outcome => return outcome,
         }

@@ -1,17 +1,19 @@
-//! Tests that a worker settles the task and keeps running however its handler fails.
+//! Tests that a worker settles the task and keeps running however its handler fails or hangs.
 
 use std::future::pending;
 use std::time::Duration;
 
 use bytes::Bytes;
-use pinfold_client::{Acl, CreateMode};
+use futures::FutureExt;
+use pinfold_client::{Acl, Client, CreateMode};
 use pinfold_recipes::{
-    Assignment, Cause, FailedAttempt, Failure, Functions, MAX_PAYLOAD, SubmitOptions, TaskPlace,
-    TaskQueue, Worker, WorkerOptions,
+    Assignment, Cause, FailedAttempt, Failure, Functions, MAX_PAYLOAD, MasterEvent, SubmitOptions,
+    TaskId, TaskPlace, TaskQueue, Worker, WorkerOptions,
 };
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
+use tokio::task::unconstrained;
 
-use crate::fixture::{Fixture, start_master, start_worker};
+use crate::fixture::{Fixture, children, spawn_echo_worker, start_master, start_worker};
 
 /// A handler whose behavior is selected by the payload.
 async fn run_command(task: Assignment, hung: mpsc::UnboundedSender<()>) -> Result<Bytes, Failure> {
@@ -172,4 +174,52 @@ async fn failure_is_reported_and_kept_in_dead_letter_and_replay() {
     let again = queue.replay(&task).await.expect("replay");
     let status = queue.status(&again).await.expect("send the query").expect("find a waiting task");
     assert_eq!(status.setback, Some((Cause::Cancelled, "enough".to_owned())));
+}
+
+/// Submits short tasks until the worker `w` holds more than `slots` of them, and returns them.
+async fn submit_until_prefetched(client: &Client, root: &str, slots: usize) -> Vec<TaskId> {
+    let (queue, mut tasks) = (TaskQueue::new(client.clone(), root), Vec::new());
+    while children(client, &format!("{root}/assign/w")).await.len() <= slots {
+        if queue.counts().await.expect("count the tasks").waiting < 100 {
+            tasks.extend(queue.submit_many(vec![Bytes::new(); 200]).await.expect("submit"));
+        }
+    }
+    tasks
+}
+
+#[tokio::test]
+async fn prefetched_tasks_go_to_another_worker_when_handlers_become_slow() {
+    const SLOTS: usize = 8;
+    let fixture = Fixture::start();
+    let (client, root) = (fixture.client().await, fixture.root("prefetch"));
+    let master = start_master(&client, &root, "m").await;
+    let worker = start_worker(&client, &root, "w", SLOTS as u32).await;
+    let (is_slow, slow) = watch::channel(false);
+    let (hung_tx, mut hung) = mpsc::unbounded_channel();
+    let serve = worker.serve(move |task: Assignment| {
+        let hung = slow.borrow().then(|| hung_tx.send(task.task.clone()));
+        async move { if hung.is_some() { pending().await } else { Ok(task.payload) } }
+    });
+    let drive = async {
+        let queue = TaskQueue::new(client.clone(), &root);
+        let mut tasks = submit_until_prefetched(&client, &root, SLOTS).await;
+        is_slow.send_replace(true);
+        tasks.extend(queue.submit_many(vec![Bytes::new(); 50]).await.expect("submit"));
+        for _ in 0..SLOTS {
+            let stuck = hung.recv().await.expect("the handler is alive");
+            tasks.retain(|task| *task != stuck);
+        }
+        spawn_echo_worker(start_worker(&client, &root, "other", 16).await);
+        for task in &tasks {
+            assert_eq!(queue.result(task).await.expect("result").attempt, 1, "{task}");
+        }
+    };
+    tokio::select! {
+        () = serve => panic!("the worker stopped"),
+        () = drive => {}
+    }
+    assert!(hung.try_recv().is_err(), "more handlers ran than the worker has slots");
+    while let Some(Some(event)) = unconstrained(master.next()).now_or_never() {
+        assert!(!matches!(event, MasterEvent::Reassigned { .. }), "the master stepped in");
+    }
 }

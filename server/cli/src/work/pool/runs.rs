@@ -38,7 +38,7 @@ impl Pool {
                 () if child.is_shared() => concurrency - child.slots.len(),
                 () => 0,
             };
-            child.slots.len() + room + if child.is_ready() { self.prefetch.depth() } else { 0 }
+            child.slots.len() + room
         };
         u32::try_from(self.children.values().map(capacity).sum::<usize>()).unwrap_or(u32::MAX)
     }
@@ -102,7 +102,6 @@ impl Pool {
 
     pub(super) fn expire_offers(&mut self, now: Instant) {
         if self.offers.front().is_some_and(|offer| offer.since + OFFER_PATIENCE <= now) {
-            self.prefetch.reset();
             self.refuse_offers();
         }
     }
@@ -152,7 +151,6 @@ impl Pool {
             resident.zip(self.settings.max_memory).is_some_and(|(it, max)| it > max);
         match slot.stage {
             SlotStage::Running { since } => {
-                self.prefetch.record(now - since, now);
                 self.commands.push(PoolCommand::Finish(slot.run.task, ending, now - since));
             }
             SlotStage::Starting => self.commands.push(PoolCommand::Release(slot.run.task)),

@@ -212,20 +212,12 @@ fn cancellation_does_not_extend_the_time_limit() {
 }
 
 #[test]
-fn only_short_tasks_are_prefetched() {
-    for (duration, capacity) in [(Duration::from_micros(100), 33), (SECOND / 2, 1)] {
-        let mut scene = Scene::new(settings(1, 1));
-        for task in 1..=8 {
-            scene.start(task, "sync", AttemptTerms::default());
-            scene.wait(duration);
-            scene.answer(task);
-        }
-        assert_eq!(scene.pool.capacity(), capacity);
-        scene.start(9, "sync", AttemptTerms::default());
-        scene.offer(10, "sync", AttemptTerms::default());
-        assert_eq!(scene.wait(OFFER_PATIENCE), ["FreeSlot t-10"]);
-        assert_eq!(scene.pool.capacity(), 1);
-    }
+fn offer_that_finds_no_child_returns_to_the_queue() {
+    let mut scene = Scene::new(settings(1, 1));
+    scene.start(1, "sync", AttemptTerms::default());
+    scene.offer(2, "sync", AttemptTerms::default());
+    assert_eq!(scene.wait(OFFER_PATIENCE), ["FreeSlot t-2"]);
+    assert_eq!(scene.pool.capacity(), 1);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use pinfold_client::Error;
 
 use super::Worker;
 use crate::tasks::key_limit::KeyLimit;
-use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS};
+use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, TaskHead};
 use crate::tasks::settlement::{AttemptFailure, Settlement};
 use crate::tasks::worker::assignment::{InHand, WorkerOptions};
 use crate::tasks::worker::needs::function_ability;
@@ -25,6 +25,18 @@ pub struct AttemptTerms {
     /// Whether the task has a `max_running` limit. Settling such a task lets the next task of its
     /// key start, so its handler must have stopped by then.
     pub has_running_limit: bool,
+}
+
+impl AttemptTerms {
+    fn of(head: &TaskHead) -> AttemptTerms {
+        let was_overdue = head.last.as_ref().is_some_and(|last| last.cause == Cause::Deadline);
+        AttemptTerms {
+            time_limit: (head.limits.close > 0).then(|| Duration::from_millis(head.limits.close)),
+            is_last: head.attempt >= head.max.unwrap_or(DEFAULT_MAX_ATTEMPTS),
+            is_suspect: head.alone || head.apart > 0 || was_overdue,
+            has_running_limit: KeyLimit::find(&head.needs).is_some_and(|it| it.max_running > 0),
+        }
+    }
 }
 
 impl WorkerOptions {
@@ -56,15 +68,7 @@ impl Worker {
 
     /// Returns the terms of a task's current attempt, or `None` if the worker does not hold it.
     pub fn terms(&self, held: &impl InHand) -> Option<AttemptTerms> {
-        let (held_task, _) = self.held_tasks.read(|table| table.find(held.task(), held.token()))?;
-        let head = held_task.head;
-        let was_overdue = head.last.is_some_and(|last| last.cause == Cause::Deadline);
-        Some(AttemptTerms {
-            time_limit: (head.limits.close > 0).then(|| Duration::from_millis(head.limits.close)),
-            is_last: head.attempt >= head.max.unwrap_or(DEFAULT_MAX_ATTEMPTS),
-            is_suspect: head.alone || head.apart > 0 || was_overdue,
-            has_running_limit: KeyLimit::find(&head.needs).is_some_and(|it| it.max_running > 0),
-        })
+        self.inspect(held, |held_task, _| AttemptTerms::of(&held_task.head))
     }
 
     /// Marks a task as one that may have crashed or blocked the process of its handler.

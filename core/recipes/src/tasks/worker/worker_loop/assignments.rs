@@ -1,10 +1,11 @@
 //! Follows a worker's assignments through a watch, reads each new or revoked assignment, and
 //! records the starts.
 
-use std::collections::{HashMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::pin::Pin;
 
 use bytes::Bytes;
+use futures::FutureExt;
 use futures::stream::{FuturesOrdered, FuturesUnordered, StreamExt};
 use pinfold_client::{
     AddWatchMode, Error, EventKind, MultiOp, SessionState, Stat, Watch, WatchEvent,
@@ -78,7 +79,7 @@ impl WorkerLoop {
             batcher,
             starts: StartWriter::new(starts.await?),
             fetches: Fetches::new(),
-            latest: HashMap::new(),
+            latest: BTreeMap::new(),
             revoked: VecDeque::new(),
             count: 0,
             answered: 0,
@@ -96,7 +97,7 @@ impl WorkerLoop {
             if writes.is_empty() && reads.answered >= last_listed {
                 writes.extend(reads.starts.write(self, batcher));
             }
-            let (mut fetched, mut written) = (None, None);
+            let (mut fetched, mut written) = (Vec::new(), None);
             tokio::select! {
                 biased;
                 _ = states.changed() => return Ok(()),
@@ -105,24 +106,26 @@ impl WorkerLoop {
                     None => return self.replace_watch(watch).await,
                 },
                 Some(next) = writes.next() => written = Some(next?),
-                Some(next) = reads.fetches.next() => fetched = Some(next),
+                Some(next) = reads.fetches.next() => fetched.push(next),
                 () = self.held_tasks.starting.notified(), if writes.is_empty() => {}
             }
-            // All watch events that the server sent before the reply are queued by this point.
-            // Apply them before handling the reply.
+            fetched.extend(std::iter::from_fn(|| reads.fetches.next().now_or_never().flatten()));
+            // All watch events that the server sent before the replies are queued by this point.
+            // Apply them before handling the replies.
             while let Some(event) = watch.try_next() {
                 reads.handle_event(&event);
             }
             if let Some(outcome) = written {
                 reads.on_starts_written(outcome);
             }
-            match fetched {
-                Some(Fetched::Assignment(task, count, outcome)) => {
-                    reads.on_assignment_read(task, count, outcome, registered)?;
+            for fetched in fetched {
+                match fetched {
+                    Fetched::Assignment(task, count, outcome) => {
+                        reads.on_assignment_read(task, count, outcome, registered)?;
+                    }
+                    Fetched::Revocation(cause, reason) => reads.emit_revocation(cause, reason),
+                    Fetched::Rejected(outcome) => reads.on_rejected(outcome)?,
                 }
-                Some(Fetched::Revocation(cause, reason)) => reads.emit_revocation(cause, reason),
-                Some(Fetched::Rejected(outcome)) => reads.on_rejected(outcome)?,
-                None => {}
             }
         }
     }
@@ -148,7 +151,7 @@ struct PendingReads<'a> {
     starts: StartWriter,
     fetches: Fetches,
     /// The number of the latest read for each task. The results of older reads are ignored.
-    latest: HashMap<TaskId, u64>,
+    latest: BTreeMap<TaskId, u64>,
     /// The revoked tasks and their fencing tokens, oldest first. Each task is waiting for the
     /// response to a read that fetches the reason for its revocation.
     revoked: VecDeque<(TaskId, i64)>,

@@ -23,6 +23,9 @@ impl WorkerLoop {
         let (mut demand, mut usable) = (self.demand.clone(), self.held_tasks.usable.subscribe());
         loop {
             let current = *demand.borrow_and_update();
+            if !current.accepts_tasks() {
+                self.held_tasks.update(TaskTable::stop_prefetching);
+            }
             let usable_now = *usable.borrow_and_update();
             let capacity = if current.accepts_tasks() { usable_now } else { 0 };
             let publish = || self.publish_capacity(registration, capacity);
@@ -76,6 +79,7 @@ impl WorkerLoop {
 
     fn head(&self, capacity: u32) -> WorkerHead {
         WorkerHead {
+            prefetch: self.held_tasks.read(TaskTable::prefetch_depth),
             lingering: self.held_tasks.lingering_keys(),
             isolates: self.held_tasks.isolates.load(Ordering::Relaxed),
             ..self.options.head(capacity)

@@ -307,3 +307,16 @@ fn suspect_returns_to_its_idle_worker_instead_of_joining_other_tasks() {
     scheduler.wait(ISOLATION_PATIENCE);
     assert_eq!(scheduler.step(), "2a");
 }
+
+#[test]
+fn worker_prefetches_only_when_no_other_worker_has_a_free_slot() {
+    let mut scheduler = scheduler(&[("a", 1), ("b", 2), ("paused", 0)], 0);
+    for (worker, capacity) in [("a", 1), ("paused", 0)] {
+        let head = WorkerHead { capacity, prefetch: 2, ..WorkerHead::default() };
+        scheduler.on_worker_read(worker, Some(head), &mut Vec::new());
+    }
+    scheduler.add(1..=9, |_| {});
+    let mut made: Vec<String> = scheduler.step().split(' ').map(str::to_owned).collect();
+    assert_eq!(made.split_off(3), ["4a", "5a"]);
+    assert_eq!(made.iter().filter(|made| made.ends_with('b')).count(), 2);
+}
