@@ -2,7 +2,7 @@ import * as argument from "./argument";
 import { PinfoldError } from "./error";
 import { OVERFLOW_ZXID, overflowError } from "./host/backlog";
 import { type Context, captureContext } from "./host/context";
-import { queueMicrotask, setImmediate } from "./host/timers";
+import { queueMicrotask, reportUncaught, setImmediate } from "./host/timers";
 import { jsonable } from "./json";
 import {
   ItemKind,
@@ -35,6 +35,8 @@ export interface WatchSink {
 
 /** Where the events of one running recipe go; `ended` is the last. */
 export interface RecipeSink {
+  /** Returns `true` if an event of this kind would have no effect at the moment. */
+  ignores?(kind: RecipeEvent["kind"]): boolean;
   event(event: RecipeEvent): void;
   /** The client was closed. */
   end(): void;
@@ -101,9 +103,36 @@ function reason(signal: AbortSignal): ErrorOptions {
 /** Items taken in one turn, so that a flood of replies leaves the event loop its other work. */
 const TURN = 1024;
 
+/** The time for which handlers start one after another before timers and I/O get a turn. */
+const TASK_TURN_NS = 2_000_000n;
+
+const now = process.hrtime.bigint;
+
 /** Whether an item gives a task to a worker: such a one is the last that is taken with others. */
 function isTask(item: NativeItem | undefined): boolean {
   return item?.[0] === ItemKind.Recipe && RECIPE_EVENT_KIND_NAMES[item[2] as number] === "assigned";
+}
+
+/** Passes a recipe's event to its sink. An exception does not affect the following events. */
+function deliver(sink: RecipeSink, item: NativeItem): void {
+  const kind = RECIPE_EVENT_KIND_NAMES[item[2] as number] as RecipeEvent["kind"];
+  if (sink.ignores?.(kind)) return;
+  const event: RecipeEvent = jsonable({
+    kind,
+    task: item[3] as string,
+    worker: item[4] as string,
+    payload: item[5] as Buffer,
+    attempt: item[6] as number,
+    token: item[7] as bigint,
+    reason: item[8] as string,
+    path: item[9] as string,
+    item: item[10] as string,
+  });
+  try {
+    sink.event(event);
+  } catch (error) {
+    reportUncaught(error);
+  }
 }
 
 /**
@@ -131,6 +160,10 @@ export class Inbox {
   #next = 0;
   #isClosing = false;
   #inTurn = false;
+  /** The recipe events that the last queued microtask delivers, unless it has begun to run. */
+  #events: [RecipeSink, NativeItem][] | undefined;
+  /** The end of the current turn of tasks, if a drain is scheduled for the next turn. */
+  #tasksUntil: bigint | undefined;
   readonly #endTurn = (): void => {
     this.#inTurn = false;
     this.#native.endTurn();
@@ -259,6 +292,7 @@ export class Inbox {
   attach(recipe: number, sink: RecipeSink): void {
     const context = captureContext();
     this.#recipes.set(recipe, {
+      ignores: (kind) => sink.ignores?.(kind) ?? false,
       event: (event) => context(() => sink.event(event)),
       end: () => context(() => sink.end()),
     });
@@ -286,6 +320,7 @@ export class Inbox {
       while (this.#next < this.#items.length) {
         const item = this.#items[this.#next++] as NativeItem;
         taken += 1;
+        if (item[0] !== ItemKind.Recipe) this.#events = undefined;
         if (item[0] === ItemKind.Failure) {
           // Whoever called hears of it before the others hear of what follows.
           this.#failure(item[1] as number, item[2] as NativeError, () => this.#drain(taken));
@@ -294,10 +329,30 @@ export class Inbox {
         this.#dispatch(item);
       }
       // Its handler comes first: while that blocks the loop, what is not taken can go to others.
-      if (isTask(this.#items.at(-1))) break;
+      if (isTask(this.#items.at(-1))) {
+        this.#drainAfterHandler();
+        return;
+      }
     }
     // There may be more, for which there is no second wake.
     setImmediate(() => this.#drain());
+  }
+
+  /**
+   * Drains again once a task's handler has run as far as it can without waiting.
+   *
+   * A turn of the event loop costs more than a short task, so we continue as soon as no microtask
+   * is left. The next turn drains too, because fake timers may have replaced `process.nextTick`.
+   */
+  #drainAfterHandler(): void {
+    if (this.#tasksUntil === undefined) {
+      this.#tasksUntil = now() + TASK_TURN_NS;
+      setImmediate(() => {
+        this.#tasksUntil = undefined;
+        this.#drain();
+      });
+    }
+    if (now() < this.#tasksUntil) queueMicrotask(() => process.nextTick(() => this.#drain()));
   }
 
   #dispatch(item: NativeItem): void {
@@ -399,19 +454,17 @@ export class Inbox {
     const recipe = item[1] as number;
     const sink = this.#recipes.get(recipe);
     if (!sink) return;
-    const event: RecipeEvent = jsonable({
-      kind: RECIPE_EVENT_KIND_NAMES[item[2] as number] as RecipeEvent["kind"],
-      task: item[3] as string,
-      worker: item[4] as string,
-      payload: item[5] as Buffer,
-      attempt: item[6] as number,
-      token: item[7] as bigint,
-      reason: item[8] as string,
-      path: item[9] as string,
-      item: item[10] as string,
-    });
-    if (event.kind === "ended") this.#recipes.delete(recipe);
-    queueMicrotask(() => sink.event(event));
+    if (RECIPE_EVENT_KIND_NAMES[item[2] as number] === "ended") this.#recipes.delete(recipe);
+    // Consecutive events share a microtask, which keeps their order with all other items.
+    if (!this.#events) {
+      const events: [RecipeSink, NativeItem][] = [];
+      this.#events = events;
+      queueMicrotask(() => {
+        if (this.#events === events) this.#events = undefined;
+        for (const [receiver, event] of events) deliver(receiver, event);
+      });
+    }
+    this.#events.push([sink, item]);
   }
 
   #change(state: SessionState): void {

@@ -23,6 +23,9 @@ const enum Tag {
   Stat = 9,
 }
 
+/** Stands for every empty value, because an empty buffer is slow to allocate. */
+const NO_BYTES = Buffer.allocUnsafe(1).subarray(0, 0);
+
 /** Reads values from a buffer, one after another. */
 class Reader {
   readonly #room: Buffer;
@@ -63,6 +66,7 @@ class Reader {
         return this.#long();
       case Tag.Text: {
         const length = this.#int();
+        if (length === 0) return "";
         this.#at += length;
         return this.#room.toString("utf8", this.#at - length, this.#at);
       }
@@ -105,6 +109,7 @@ class Reader {
   /** A copy: the room is written again. */
   #bytes(): Buffer {
     const length = this.#int();
+    if (length === 0) return NO_BYTES;
     const bytes = Buffer.allocUnsafe(length);
     this.#room.copy(bytes, 0, this.#at, this.#at + length);
     this.#at += length;

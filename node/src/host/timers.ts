@@ -21,10 +21,14 @@ export function queueMicrotask(callback: () => void): void {
     try {
       callback();
     } catch (error) {
-      // Report an uncaught exception, as the global function does, instead of a rejection.
-      process.nextTick(() => {
-        throw error;
-      });
+      reportUncaught(error);
     }
+  });
+}
+
+/** @internal Reports an uncaught exception, as the global `queueMicrotask` does. */
+export function reportUncaught(error: unknown): void {
+  process.nextTick(() => {
+    throw error;
   });
 }

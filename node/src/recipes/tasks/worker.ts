@@ -93,6 +93,12 @@ export type TaskFunctions = Readonly<Record<string, TaskFunction>>;
 interface Running {
   readonly token: bigint;
   readonly abort: AbortController;
+  isAborted: boolean;
+}
+
+function abortRunning(running: Running, reason: unknown): void {
+  running.isAborted = true;
+  running.abort.abort(reason);
 }
 
 const START: argument.Names<WorkerOptions> = { id: 1, capacity: 1, abilities: 1, signal: 1 };
@@ -278,7 +284,7 @@ export class Worker extends Recipe {
 
   #begin({ task, payload, attempt, token, item: name }: RecipeEvent): void {
     const abort = new AbortController();
-    const running = { token, abort };
+    const running: Running = { token, abort, isAborted: false };
     this.#running.set(task, running);
     const { native } = this.#inbox;
     const recipe = this.#recipe;
@@ -291,9 +297,12 @@ export class Worker extends Recipe {
       attempt,
       token,
       name,
-      signal: abort.signal,
+      // The controller creates its signal on first use, which takes longer than a short task.
+      get signal() {
+        return abort.signal;
+      },
       get isHeld() {
-        return !abort.signal.aborted && native.holdsTask(recipe, task, token);
+        return !running.isAborted && native.holdsTask(recipe, task, token);
       },
       json: <Value>() => JSON.parse(payload.toString()) as Value,
       progress: (data: unknown) => this.#progress(task, reports, data),
@@ -304,27 +313,28 @@ export class Worker extends Recipe {
       worker: this.id,
       isInHand: () => this.#running.get(task) === running,
     };
-    void currentTask
-      .run(context, () => this.#attempt(assignment))
-      // Not committed: the task is done again by the worker that it is given to.
-      .catch((error: PinfoldError) => abort.abort(error))
-      .finally(() => {
-        if (this.#running.get(task) === running) this.#running.delete(task);
-      });
+    void currentTask.run(context, () => this.#attempt(assignment, running));
   }
 
-  async #attempt(assignment: Assignment): Promise<void> {
+  async #attempt(assignment: Assignment, running: Running): Promise<void> {
     const { task, token, name } = assignment;
-    // The task may have been lost while this call was waiting for the event loop.
-    if (!assignment.isHeld) return this.#tell("worker_release", task, () => [token]);
-    let result: Buffer;
+    let report: Promise<void>;
     try {
+      // The task may have been lost while this call was waiting for the event loop.
+      if (!assignment.isHeld) throw new GiveBackError();
       const answer = await this.#functions.get(name)?.(assignment);
-      result = once(() => written("the result", answer ?? ""));
+      const result = once(() => written("the result", answer ?? ""));
+      report = this.#tell("worker_complete", task, () => [result, token]);
     } catch (error) {
-      return this.#fail(assignment, error);
+      report = this.#fail(assignment, error);
     }
-    return this.#tell("worker_complete", task, () => [result, token]);
+    try {
+      await report;
+    } catch (error) {
+      // Not committed: the task is done again by the worker that it is given to.
+      abortRunning(running, error);
+    }
+    if (this.#running.get(task) === running) this.#running.delete(task);
   }
 
   #fail({ task, token }: Assignment, error: unknown): Promise<void> {
@@ -358,14 +368,17 @@ export class Worker extends Recipe {
   }
 
   #tell(operation: string, task: string, args: () => unknown[]): Promise<void> {
-    return this.#inbox.recipe(operation, () => [this.#recipe, task, ...args()], record.done);
+    return this.#inbox.call(
+      (native) => native.recipe(operation, [this.#recipe, task, ...args()]),
+      record.done,
+    );
   }
 
   #abort(task: string, token: bigint, reason: string): void {
     const running = this.#running.get(task);
     if (running?.token !== token) return;
     this.#running.delete(task);
-    running.abort.abort(lost(reason));
+    abortRunning(running, lost(reason));
   }
 }
 
