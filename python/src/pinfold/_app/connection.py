@@ -6,9 +6,11 @@ import asyncio
 import os
 import threading
 import weakref
+from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from contextlib import suppress
-from typing import Any, TypeVar
+from functools import partial
+from typing import Any, TypeAlias, TypeVar
 
 from .._client.limit import LATE, seconds
 from .._native import Op
@@ -25,6 +27,8 @@ Logic that has a blocking and an asyncio form is written once, as a coroutine th
 The blocking form passes :meth:`Connection.call_blocking` and runs the coroutine with
 :func:`complete`.
 """
+
+_Reply: TypeAlias = "asyncio.Future[tuple[bool, Any]]"
 
 _FINAL_STATES = (SessionState.AUTH_FAILED, SessionState.CLOSED)
 
@@ -77,21 +81,51 @@ class Connection:
         return await call_async(self.client(), op, timeout)
 
 
+class _Replies:
+    """Carries replies from a client's thread to an event loop.
+
+    Waking the loop takes a system call and a switch of threads, so the replies that arrive before
+    the loop has responded share one wake-up.
+    """
+
+    _current = threading.local()
+
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._loop = loop
+        self._waiting: deque[tuple[_Reply, bool, Any]] = deque()
+        self._is_woken = False
+
+    @classmethod
+    def of(cls, loop: asyncio.AbstractEventLoop) -> _Replies:
+        """Returns the instance for the loop that runs on this thread."""
+        replies: _Replies | None = getattr(cls._current, "replies", None)
+        if replies is None or replies._loop is not loop:
+            replies = cls._current.replies = cls(loop)
+        return replies
+
+    def deliver(self, reply: _Reply, succeeded: bool, value: Any) -> None:
+        """Resolves ``reply`` in the loop. Any thread may call this method."""
+        self._waiting.append((reply, succeeded, value))
+        if not self._is_woken:
+            self._is_woken = True
+            # The call fails if the event loop has been closed.
+            with suppress(RuntimeError):
+                self._loop.call_soon_threadsafe(self._resolve)
+
+    def _resolve(self) -> None:
+        # Clear the flag first, so that a reply that arrives during the loop is never left behind.
+        self._is_woken = False
+        while self._waiting:
+            reply, succeeded, value = self._waiting.popleft()
+            if not reply.done():
+                reply.set_result((succeeded, value))
+
+
 async def call_async(client: Any, op: Op, timeout: float | None) -> Any:
     """Runs an operation of a recipe on a synchronous client, from any event loop."""
     limit, loop = seconds(timeout), asyncio.get_running_loop()
-    reply: asyncio.Future[tuple[bool, Any]] = loop.create_future()
-
-    def resolve(succeeded: bool, value: Any) -> None:
-        if not reply.done():
-            reply.set_result((succeeded, value))
-
-    def deliver(succeeded: bool, value: Any) -> None:
-        # The call fails if the event loop has been closed.
-        with suppress(RuntimeError):
-            loop.call_soon_threadsafe(resolve, succeeded, value)
-
-    ticket = client._dispatcher.submit(op, deliver)
+    reply: _Reply = loop.create_future()
+    ticket = client._dispatcher.submit(op, partial(_Replies.of(loop).deliver, reply))
     # A cancelled operation completes at once, and its error says whether it may have been applied.
     timer = None if limit is None else loop.call_later(limit, client._native.cancel, ticket)
     try:

@@ -143,7 +143,7 @@ class Client(Session):
         # Operations of recipes whose time limit has passed, until they complete.
         self._late: set[int] = set()
         self._in_turn = False
-        self._begins_task = False
+        self._is_delivering_task = False
         self._fd = native.fd()
         self._router.on_end(self._end)
         running = _get_running_loop()
@@ -335,20 +335,20 @@ class Client(Session):
 
     def _call(self, callback: Callable[..., object], *arguments: Any) -> None:
         """Calls what a user gave, in a turn of its own."""
-        if self._loop is None or self._loop.is_closed():
+        if self._loop is None or self._is_delivering_task or self._loop.is_closed():
             callback(*arguments)
         else:
             self._loop.call_soon(callback, *arguments)
 
     def _drain(self) -> None:
-        if self._begins_task:
-            # Its handler runs in the next turn: while that blocks the loop, what is not taken can
-            # go to others.
-            self._begins_task = False
-            return
         items = self._native.drain(_BATCH)
-        self._begins_task = _ends_with_task(items)
-        self._router.route(items)
+        # A task is delivered at once, so that its handler runs before the next drain. While that
+        # handler blocks the loop, the tasks in the inbox can still go to other workers.
+        self._is_delivering_task = _ends_with_task(items)
+        try:
+            self._router.route(items)
+        finally:
+            self._is_delivering_task = False
 
     def _settle(self, ticket: int, succeeded: bool, value: Any) -> None:
         answer, convert, abandon = self._waiting.pop(ticket)
