@@ -55,7 +55,9 @@ class RunningTask:
         """The fencing token, which increases each time the job is assigned to a worker."""
         self._send = send
         self._process = os.getpid()
-        self._cancelled = threading.Event()
+        self._is_cancelled = False
+        # Few handlers wait for a cancellation, and an event is slow to create.
+        self._waiters: list[threading.Event] = []
         self._reason = ""
         self._coroutine: asyncio.Task[Any] | None = None
 
@@ -66,11 +68,16 @@ class RunningTask:
         The result of a cancelled attempt is discarded. An ``async def`` handler also receives
         :class:`asyncio.CancelledError`.
         """
-        return self._cancelled.is_set()
+        return self._is_cancelled
 
     def wait_cancelled(self, timeout: float | None = None) -> bool:
         """Waits for up to ``timeout`` seconds, and returns ``True`` if the attempt is cancelled."""
-        return self._cancelled.wait(seconds(timeout))
+        limit, waiter = seconds(timeout), threading.Event()
+        self._waiters.append(waiter)
+        try:
+            return self._is_cancelled or waiter.wait(limit)
+        finally:
+            self._waiters.remove(waiter)
 
     def report(self, progress: object) -> None:
         """Reports progress, as any value that takes up to 16 KiB in JSON.
@@ -92,8 +99,9 @@ class RunningTask:
         self._send(data)
 
     def _cancel(self, reason: str) -> None:
-        self._reason = reason
-        self._cancelled.set()
+        self._reason, self._is_cancelled = reason, True
+        for waiter in self._waiters.copy():
+            waiter.set()
         if (coroutine := self._coroutine) is not None:
             # The call fails if the event loop has just been closed.
             with suppress(RuntimeError):
@@ -105,9 +113,9 @@ class RunningTask:
 
 def run(task: DefinedTask[..., Any], running: RunningTask, payload: str | bytes) -> bytes:
     """Runs a ``def`` handler in the calling thread, and returns its result as JSON."""
-    call = task._signature.decode_call(payload)
+    args, kwargs = task._signature.decode_call(payload)
     with _entered(running):
-        result = task._function(*call.args, **call.kwargs)
+        result = task._function(*args, **kwargs)
         if inspect.isawaitable(result):
             # A decorator has hidden that the function is a coroutine function.
             result = asyncio.run(_cancellable(running, lambda: result))
@@ -118,9 +126,9 @@ async def run_async(
     task: DefinedTask[..., Any], running: RunningTask, payload: str | bytes
 ) -> bytes:
     """Runs an ``async def`` handler in the current asyncio task, and returns its result as JSON."""
-    call = task._signature.decode_call(payload)
+    args, kwargs = task._signature.decode_call(payload)
     with _entered(running):
-        result = await _cancellable(running, lambda: task._function(*call.args, **call.kwargs))
+        result = await _cancellable(running, lambda: task._function(*args, **kwargs))
     return task._signature.encode_result(result)
 
 

@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from functools import cached_property
 from inspect import Parameter
 from types import FrameType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..._recipes.tasks.failure import Fatal
 from .reflection import read_signature
@@ -19,6 +19,13 @@ if TYPE_CHECKING:
 
 MAX_PAYLOAD_BYTES = 1_000_000
 """The size limit of the queue for a payload or a result."""
+
+
+class Arguments(NamedTuple):
+    """The arguments of one call."""
+
+    args: tuple[Any, ...]
+    kwargs: dict[str, Any]
 
 
 class Signature:
@@ -48,6 +55,13 @@ class Signature:
         return {name: self._codec(it.annotation) for name, it in parameters}
 
     @cached_property
+    def _positional(self) -> list[str] | None:
+        """The names of the parameters, if each of them takes one positional argument."""
+        parameters = self._signature.parameters
+        kinds = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
+        return list(parameters) if all(it.kind in kinds for it in parameters.values()) else None
+
+    @cached_property
     def _result(self) -> Codec:
         return self._codec(self._signature.return_annotation)
 
@@ -64,19 +78,16 @@ class Signature:
         Raises :class:`TypeError` if an argument does not fit, and :class:`ValueError` if the
         payload is too large.
         """
-        bound = self._convert(self.bind(args, kwargs), "encode")
-        keywords = bound.kwargs
-        payload = dump(
-            {"args": bound.args, "kwargs": keywords} if keywords else {"args": bound.args}
-        )
+        args, kwargs = self._convert(args, kwargs, "encode")
+        payload = dump({"args": args, "kwargs": kwargs} if kwargs else {"args": args})
         if len(payload) > MAX_PAYLOAD_BYTES:
             raise ValueError(self._too_large("the arguments take", payload))
         return payload
 
-    def decode_call(self, payload: str | bytes) -> inspect.BoundArguments:
+    def decode_call(self, payload: str | bytes) -> Arguments:
         """Returns the arguments in a payload. Raises :class:`Fatal` if they do not fit."""
         try:
-            return self._convert(self.bind(*_split_call(load(payload))), "decode")
+            return self._convert(*_split_call(load(payload)), "decode")
         except MismatchError as error:
             raise Fatal(self._describe(error, "the payload")) from None
         except TypeError as error:
@@ -100,19 +111,30 @@ class Signature:
         except MismatchError as error:
             raise TypeError(self._describe(error, "result")) from None
 
-    def _convert(self, bound: inspect.BoundArguments, direction: str) -> inspect.BoundArguments:
+    def _convert(
+        self, args: tuple[Any, ...], kwargs: Mapping[str, Any], direction: str
+    ) -> Arguments:
         """Replaces each argument with the result of its codec's method ``direction``."""
+        # Binding takes longer than a short task, and is not needed if the call is this simple.
+        if not kwargs and (names := self._positional) is not None and len(names) == len(args):
+            pairs = zip(names, args, strict=True)
+            converted = [self._convert_one(name, value, direction) for name, value in pairs]
+            return Arguments(tuple(converted), {})
+        bound = self.bind(args, kwargs)
         for name, value in bound.arguments.items():
-            parameter = self._signature.parameters[name]
-            if value is None and parameter.default is None:
-                # A default of None makes a parameter optional, whatever its annotation says.
-                continue
-            convert = getattr(self._parameters[name], direction)
-            try:
-                bound.arguments[name] = checked(_for_kind(parameter, convert), value)
-            except MismatchError as error:
-                raise TypeError(self._describe(error, f"argument {name}")) from None
-        return bound
+            bound.arguments[name] = self._convert_one(name, value, direction)
+        return Arguments(bound.args, bound.kwargs)
+
+    def _convert_one(self, name: str, value: Any, direction: str) -> Any:
+        parameter = self._signature.parameters[name]
+        if value is None and parameter.default is None:
+            # A default of None makes a parameter optional, whatever its annotation says.
+            return None
+        convert = getattr(self._parameters[name], direction)
+        try:
+            return checked(_for_kind(parameter, convert), value)
+        except MismatchError as error:
+            raise TypeError(self._describe(error, f"argument {name}")) from None
 
     def _parameter_list(self) -> str:
         parameters = self._signature.parameters.values()
