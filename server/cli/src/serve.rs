@@ -1,5 +1,7 @@
 //! `pinfold serve`, which runs a server until it receives a signal.
 
+mod pod;
+
 use std::net::ToSocketAddrs;
 use std::path::PathBuf;
 
@@ -62,6 +64,10 @@ pub(crate) struct Serve {
     /// Reads settings from this ZooKeeper configuration file (zoo.cfg).
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
+    /// Takes the server ID from the name of a StatefulSet's pod, and writes it to `myid`. The ID is
+    /// the pod's ordinal plus 1, so pinfold-0 is server 1.
+    #[arg(long, value_name = "NAME", value_parser = pod::server_id)]
+    pod_name: Option<u64>,
     /// Sets a property in Java's syntax, -Dname=value. May be repeated.
     #[arg(short = 'D', value_name = "NAME=VALUE")]
     properties: Vec<String>,
@@ -154,6 +160,9 @@ pub(crate) fn run(serve: &Serve) -> Result<(), ServerError> {
     disable_huge_pages();
     raise_open_file_limit();
     let config = load_config(serve)?;
+    if let Some(id) = serve.pod_name {
+        pod::write_id(&config.data_dir, id)?;
+    }
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()

@@ -1,0 +1,59 @@
+//! Derives the server ID from the name of a Kubernetes pod, for images that have no shell.
+
+use std::path::Path;
+use std::{fs, io};
+
+use pinfold_server::ServerError;
+
+/// Returns the ID of the server in the pod `name`. Ordinals start at 0 and IDs at 1.
+pub(super) fn server_id(name: &str) -> Result<u64, &'static str> {
+    let ordinal = name.rsplit_once('-').and_then(|(_, ordinal)| ordinal.parse::<u32>().ok());
+    let ordinal = ordinal.ok_or("the name must end with '-' and a number, such as pinfold-0")?;
+    Ok(u64::from(ordinal) + 1)
+}
+
+/// Writes `id` to the `myid` file in `data_dir`. Fails if the file contains another ID, because
+/// the volume then belongs to another server.
+pub(super) fn write_id(data_dir: &Path, id: u64) -> Result<(), ServerError> {
+    let path = data_dir.join("myid");
+    let failure = |reason: String| ServerError::Identity { path: path.clone(), reason };
+    let text = match fs::read_to_string(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
+        result => result.map_err(|error| failure(error.to_string()))?,
+    };
+    match text.lines().next().unwrap_or_default().trim() {
+        // The file is not synced. If a crash leaves it empty, the next start writes it again.
+        "" => fs::create_dir_all(data_dir)
+            .and_then(|()| fs::write(&path, format!("{id}\n")))
+            .map_err(|error| failure(error.to_string())),
+        line if line.parse() == Ok(id) => Ok(()),
+        line => Err(failure(format!(
+            "contains {line:?}, but --pod-name gives the ID {id}; mount this pod's own volume"
+        ))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn id_is_the_ordinal_plus_one() {
+        assert_eq!(server_id("pinfold-0"), Ok(1));
+        assert_eq!(server_id("zone-2-pinfold-11"), Ok(12));
+        for name in ["", "7", "pinfold", "pinfold-", "pinfold-x", "$(POD_NAME)"] {
+            assert!(server_id(name).is_err(), "{name}");
+        }
+    }
+
+    #[test]
+    fn another_servers_id_is_not_overwritten() {
+        let dir = tempfile::tempdir().unwrap();
+        let data = dir.path().join("data");
+        write_id(&data, 2).unwrap();
+        write_id(&data, 2).unwrap();
+        let error = write_id(&data, 3).unwrap_err().to_string();
+        assert!(error.contains("contains \"2\", but --pod-name gives the ID 3"), "{error}");
+        assert_eq!(fs::read_to_string(data.join("myid")).unwrap(), "2\n");
+    }
+}
