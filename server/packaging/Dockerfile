@@ -1,14 +1,33 @@
 # Build from the repository root: docker build -f server/packaging/Dockerfile -t pinfold:0.1.0 .
-FROM rust:1.95-slim-bookworm AS build
+# The first stage cross-compiles, so --platform linux/amd64,linux/arm64 needs no emulation.
+FROM --platform=$BUILDPLATFORM rust:1.95-slim-bookworm AS build
+# hadolint ignore=DL3008
+RUN apt-get update \
+    && apt-get install --yes --no-install-recommends python3-venv \
+    && rm -rf /var/lib/apt/lists/* \
+    && python3 -m venv /opt/zig \
+    && /opt/zig/bin/pip install --no-cache-dir cargo-zigbuild==0.24.0 ziglang==0.17.0
+ENV PATH=/opt/zig/bin:$PATH CARGO_PROFILE_RELEASE_STRIP=symbols
 WORKDIR /source
 COPY . .
-RUN cargo build --release --locked -p pinfold --bin pinfold
+ARG TARGETARCH
+RUN case "$TARGETARCH" in \
+        amd64) target=x86_64-unknown-linux-musl ;; \
+        arm64) target=aarch64-unknown-linux-musl ;; \
+        *) echo "cannot build for '$TARGETARCH'; allowed: amd64 and arm64" >&2; exit 1 ;; \
+    esac \
+    && rustup target add "$target" \
+    && cargo zigbuild --release --locked --target "$target" -p pinfold --bin pinfold \
+    && install -D "target/$target/release/pinfold" /image/usr/local/bin/pinfold \
+    && install -D -m 644 /etc/ssl/certs/ca-certificates.crt /image/etc/ssl/certs/ca-certificates.crt \
+    && mkdir /empty
 
-FROM debian:bookworm-slim
-COPY --from=build /source/target/release/pinfold /usr/local/bin/pinfold
-RUN useradd --system --uid 10001 --home-dir /data pinfold \
-    && install -d -o pinfold -g pinfold /data
-USER 10001
+FROM scratch
+COPY --from=build /image/ /
+COPY --from=build --chown=10001:10001 /empty /data
+COPY --from=build --chown=10001:10001 /empty /tmp
+ENV PATH=/usr/local/bin
+USER 10001:10001
 VOLUME /data
 EXPOSE 2181 2888 3888 7000 8080
 HEALTHCHECK --start-period=60s CMD ["pinfold", "ls", "/", "--connect-timeout", "3s"]

@@ -98,10 +98,10 @@ spec:
           # pull it from your registry instead, add the registry to the name.
           image: pinfold:0.1.0
           imagePullPolicy: IfNotPresent
-          # Derive the server ID from the pod's ordinal. Ordinals start at 0 and the IDs at 1.
-          command: [sh, -c]
-          args:
-            - echo $((${HOSTNAME##*-} + 1)) > /data/myid && exec pinfold serve --config /etc/pinfold/zoo.cfg
+          args: [--config, /etc/pinfold/zoo.cfg, --pod-name, $(POD_NAME)]
+          env:
+            - name: POD_NAME
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
           ports:
             - { name: client, containerPort: 2181 }
             - { name: peers, containerPort: 2888 }
