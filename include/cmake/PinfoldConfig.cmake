@@ -8,7 +8,7 @@ get_filename_component(pinfold_prefix "${CMAKE_CURRENT_LIST_DIR}/../../.." ABSOL
 if(NOT TARGET Pinfold::pinfold)
   add_library(Pinfold::pinfold SHARED IMPORTED)
   set_target_properties(Pinfold::pinfold PROPERTIES
-    IMPORTED_LOCATION "${pinfold_prefix}/lib/libpinfold.so"
+    IMPORTED_LOCATION "${pinfold_prefix}/lib/libpinfold${CMAKE_SHARED_LIBRARY_SUFFIX}"
     INTERFACE_INCLUDE_DIRECTORIES "${pinfold_prefix}/include")
   add_library(Pinfold::static STATIC IMPORTED)
   set_target_properties(Pinfold::static PROPERTIES

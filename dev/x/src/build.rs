@@ -5,6 +5,7 @@
 //! [`python::interpreter`], [`node::prepare`] or [`capi::compile`]. These functions use the
 //! development profile and return quickly if nothing has changed.
 
+pub(crate) mod binary;
 pub mod cache;
 pub mod capi;
 pub(crate) mod console;

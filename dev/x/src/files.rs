@@ -2,6 +2,9 @@
 
 use anyhow::Result;
 use fs_err as fs;
+use std::ffi::OsStr;
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 /// Returns the sorted paths of the entries in `dir` whose names end with `suffix`.
@@ -45,6 +48,14 @@ pub(crate) fn symlink(target: &Path, link: &Path) -> Result<()> {
         return Ok(());
     }
     replace(link, |temporary| Ok(fs::os::unix::fs::symlink(target, temporary)?))
+}
+
+/// Writes a shell script that runs the command `words` with the script's arguments appended.
+pub(crate) fn write_wrapper(path: &Path, words: &[impl AsRef<OsStr>]) -> Result<()> {
+    let escaped = words.iter().map(|word| word.as_ref().to_string_lossy().replace('\'', r"'\''"));
+    let command: String = escaped.map(|word| format!(" '{word}'")).collect();
+    fs::write(path, format!("#!/bin/sh\nexec{command} \"$@\"\n"))?;
+    Ok(fs::set_permissions(path, Permissions::from_mode(0o755))?)
 }
 
 /// Returns `true` if the file at `path` exists and contains exactly `text`.

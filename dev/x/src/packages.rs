@@ -1,45 +1,77 @@
 //! `cargo x packages`: builds the distributable packages, then installs and tests them.
 //!
-//! Packages target any Linux with glibc 2.17 or later, as manylinux2014 requires. Each package is
-//! tested outside of the checkout, installed both from its file and from the repository's git URL.
+//! Packages for every [`Target`] can be built on any machine. Each package is tested outside of the
+//! checkout: natively for this machine's platform, and under emulation for other Linux targets.
+//! Without `--target`, the packages are also installed from the repository's git URL.
 
+mod archive;
+mod audit;
 mod c;
 mod debian;
+mod emulator;
+mod image;
+mod interpreters;
 mod kotlin;
+mod manifest;
+mod mixed;
 mod node;
+mod program;
 mod python;
 mod rust;
 mod size;
 mod sources;
 mod toolchain;
 mod trial;
+mod wheel;
 
-use crate::build::target::Target;
-use crate::build::{cache, workspace};
-use crate::files;
+use crate::build::target::{OperatingSystem, Target};
+use crate::build::workspace;
 use crate::step::{self, Steps};
 use anyhow::{Context, Result, anyhow, ensure};
 use clap::ValueEnum;
+use clap::builder::PossibleValuesParser;
 use fs_err as fs;
 use size::Size;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::PathBuf;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use toolchain::Build;
 
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+const REQUIREMENTS: &str = "\
+Building needs rustup, Python with venv, and Node with npm. Zig and maturin are downloaded.
+
+The tests need pkg-config, and also:
+  for another Linux target    Debian, whose packages provide the C library and Python for glibc
+  for another CPU             qemu-user
+  for the wheel on musl       TRIPLE-python3 on the PATH, unless this machine uses musl
+  for free-threaded Python    python3.14t on the PATH, or TRIPLE-python3.14t for another target
+  for macOS                   a Mac with the target's CPU
+
+Tests that cannot run are listed as skipped at the end. With CI=true, they fail the command.";
+
 /// Build the distributable packages, test their installation, and report their sizes
 #[derive(clap::Args)]
+#[command(after_help = REQUIREMENTS)]
 pub(crate) struct Args {
-    /// Build only these packages [default: all; with --debug, python and node]
+    /// Build only these packages [default: all; with --target, python, node, c and program; with
+    /// only --debug, python and node]
     #[arg(value_enum)]
     packages: Vec<Package>,
-    /// Package the development build and skip installations from source; for testing only
+    /// Build for these platforms, and skip installations from source [default: this machine's]
+    #[arg(long, value_name = "TRIPLE", value_delimiter = ',', value_parser = target_names())]
+    target: Vec<String>,
+    /// Package unoptimised code and skip installations from source; for testing only
     #[arg(long)]
     debug: bool,
     /// Build the packages without testing them
     #[arg(long)]
     no_trial: bool,
+    /// Test the packages that are already in the output directory
+    #[arg(long, conflicts_with = "no_trial", requires = "target")]
+    no_build: bool,
     /// Write the packages to this directory [default: target/packages]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
@@ -48,18 +80,62 @@ pub(crate) struct Args {
     json: bool,
 }
 
-/// The name of the checksum file, which `sha256sum --check` can verify.
-const CHECKSUM_FILE: &str = "SHA256SUMS";
+fn target_names() -> PossibleValuesParser {
+    let triples = Target::ALL.map(|target| &*target.triple().leak());
+    PossibleValuesParser::new(triples.into_iter().chain(["all"]))
+}
+
+impl Args {
+    fn targets(&self) -> Vec<Target> {
+        if self.target.is_empty() {
+            return vec![Target::HOST];
+        }
+        let is_named =
+            |it: &Target| self.target.iter().any(|name| name == "all" || *name == it.triple());
+        Target::ALL.into_iter().filter(is_named).collect()
+    }
+
+    fn build(&self) -> Build {
+        match (self.debug, self.target.is_empty()) {
+            (false, _) => Build::Portable,
+            (true, true) => Build::Development,
+            (true, false) => Build::Unoptimised,
+        }
+    }
+
+    fn packages(&self) -> Result<Vec<Package>> {
+        if self.packages.is_empty() {
+            let defaults = match (self.target.is_empty(), self.debug) {
+                (false, _) => TARGET_PACKAGES,
+                (true, true) => DEBUG_PACKAGES,
+                (true, false) => Package::value_variants(),
+            };
+            return Ok(defaults.to_vec());
+        }
+        for package in self.packages.iter().filter(|it| !TARGET_PACKAGES.contains(it)) {
+            let value = package.to_possible_value().context("the package has no name")?;
+            ensure!(
+                self.target.is_empty(),
+                "cannot build {} with --target; allowed: python, node, c and program",
+                value.get_name()
+            );
+        }
+        Ok(self.packages.clone())
+    }
+}
 
 /// A kind of distributable package.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 enum Package {
-    /// A wheel and an sdist
+    /// Wheels for abi3 and free-threaded Python, and an sdist
     Python,
     /// An npm tarball
     Node,
-    /// Archives with the library, the headers and a pkg-config file
+    /// An archive with the library, the headers and a pkg-config file; without --target, also a
+    /// client-only one
     C,
+    /// An archive with the `pinfold` program
+    Program,
     /// The crates and the program, installed from git
     Rust,
     /// A jar
@@ -68,32 +144,40 @@ enum Package {
     Debian,
 }
 
+/// The packages that can be built for every target.
+const TARGET_PACKAGES: &[Package] = &[Package::Python, Package::Node, Package::C, Package::Program];
+
 /// The default packages for `--debug`. The workspace build already covers the crates, and
 /// `cargo x test c` and `cargo x test kotlin` test their own installations.
 const DEBUG_PACKAGES: &[Package] = &[Package::Python, Package::Node];
 
 impl Package {
-    fn steps(self) -> &'static [Step] {
-        match self {
-            Package::Python => python::STEPS,
-            Package::Node => node::STEPS,
-            Package::C => c::STEPS,
-            Package::Rust => rust::STEPS,
-            Package::Kotlin => kotlin::STEPS,
-            Package::Debian => debian::STEPS,
-        }
+    fn steps(self, job: &Job) -> impl Iterator<Item = &'static Step> + use<> {
+        let lists: [&[Step]; 2] = match self {
+            Package::Python if job.build == Build::Development => [python::STEPS, &[]],
+            Package::Python => [python::STEPS, python::FREE_THREADED_STEPS],
+            Package::Node => [node::STEPS, interpreters::NODE_STEPS],
+            Package::C if job.is_local => [c::STEPS, c::CLIENT_STEPS],
+            Package::C => [c::STEPS, &[]],
+            Package::Program => [program::STEPS, &[]],
+            Package::Rust => [rust::STEPS, &[]],
+            Package::Kotlin => [kotlin::STEPS, &[]],
+            Package::Debian => [debian::STEPS, &[]],
+        };
+        lists.into_iter().flatten()
     }
 
     fn sizes(self, job: &Job) -> Result<Vec<Size>> {
-        let size = match self {
-            Package::C => return c::sizes(job),
-            Package::Python => python::size(job),
-            Package::Node => node::size(job),
-            Package::Rust => rust::size(job),
-            Package::Kotlin => kotlin::size(job),
-            Package::Debian => debian::size(job),
-        };
-        Ok(vec![size?])
+        Ok(match self {
+            Package::Python => vec![python::size(job)?],
+            Package::Node => vec![node::size(job)?],
+            Package::C if job.is_local => vec![c::size(job)?, c::client_size(job)?],
+            Package::C => vec![c::size(job)?],
+            Package::Program => vec![program::size(job)?],
+            Package::Rust => Vec::new(),
+            Package::Kotlin => vec![kotlin::size(job)?],
+            Package::Debian => vec![debian::size(job)?],
+        })
     }
 }
 
@@ -104,50 +188,79 @@ struct Step {
     run: fn(&Job) -> Result<()>,
 }
 
+/// What a step does, which decides the targets that it runs for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
-    /// Builds a package file for [`Job::target`].
+    /// Builds a package file for the target.
     Build,
-    /// Builds a package file that is the same for all targets. It runs for the first target only.
+    /// Builds a package file that is the same for all targets.
     BuildOnce,
-    /// Installs a package file with this machine's tools and tests it. It runs only if
-    /// [`Job::target`] is this machine's platform.
+    /// Tests a package without running the target's code.
+    Link,
+    /// Runs the target's code, natively or under emulation.
+    Run,
+    /// Tests a package for this machine's platform with this machine's tools.
     Install,
+    /// Tests a package for another platform under emulation.
+    Emulate,
+    /// Tests the static program for this machine's CPU.
+    Static,
     /// Installs the package from source, which compiles it again, and tests it.
     FromSource,
+}
+
+impl Kind {
+    fn builds(self) -> bool {
+        matches!(self, Kind::Build | Kind::BuildOnce)
+    }
 }
 
 /// The settings that all packages of one target share.
 struct Job {
     target: Target,
     build: Build,
+    /// Whether the user named no target. Only such a job has steps that compile the code again.
+    is_local: bool,
+    /// Whether this is the first job of the run.
+    is_first: bool,
     /// The output directory for the package files.
     out: PathBuf,
     /// A temporary directory outside of the checkout, where the packages are installed.
     scratch: PathBuf,
-    is_tested: bool,
+    /// Cargo's output directory, once the native code has been built.
+    native_dir: OnceLock<Result<PathBuf>>,
 }
 
 /// Set when the user presses Ctrl-C. Any running child process receives the signal too.
 static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
 pub(crate) fn run(args: Args) -> Result<()> {
-    let out = match args.out {
+    let packages = args.packages()?;
+    let out = match &args.out {
         Some(out) => std::path::absolute(out)?,
         None => workspace::target_dir()?.join("packages"),
     };
     fs::create_dir_all(&out)?;
     let dir = tempfile::Builder::new().prefix("pinfold-packages-").tempdir()?;
-    let build = if args.debug { Build::Development } else { Build::Portable };
-    let scratch = dir.path().to_path_buf();
-    let job = Job { target: Target::HOST, build, out, scratch, is_tested: !args.no_trial };
-    let packages = match (args.packages.is_empty(), build) {
-        (true, Build::Development) => DEBUG_PACKAGES.to_vec(),
-        (true, Build::Portable) => Package::value_variants().to_vec(),
-        (false, _) => args.packages,
+    let job = |(index, target): (usize, Target)| Job {
+        target,
+        build: args.build(),
+        is_local: args.target.is_empty(),
+        is_first: index == 0,
+        out: out.clone(),
+        scratch: dir.path().join(target.triple()),
+        native_dir: OnceLock::new(),
     };
-    let sizes = until_interrupted(move || job.run(&packages))?;
-    if args.json {
+    let jobs: Vec<Job> = args.targets().into_iter().enumerate().map(job).collect();
+    let json = args.json;
+    let sizes = until_interrupted(move || {
+        run_steps(&args, &jobs, &packages)?;
+        if args.build() != Build::Development && !args.no_build {
+            manifest::write(&out)?;
+        }
+        measure(&jobs, &packages)
+    })?;
+    if json {
         println!("{}", size::json(&sizes));
     } else {
         print!("{}", size::table(&sizes));
@@ -177,70 +290,73 @@ fn until_interrupted<T: Send + 'static>(
     result
 }
 
-impl Job {
-    /// Builds and tests each package in turn. A failure does not stop the remaining packages.
-    fn run(&self, packages: &[Package]) -> Result<Vec<Size>> {
-        let selected_steps =
-            |package: &Package| package.steps().iter().filter(|step| self.includes(step.kind));
-        let mut steps =
-            Steps::new(packages.iter().map(|package| selected_steps(package).count()).sum());
-        let mut failures = Vec::new();
-        for package in packages {
-            for step in selected_steps(package) {
-                steps.next(step.description);
-                let result = (step.run)(self);
-                ensure!(!INTERRUPTED.load(Ordering::Relaxed), "interrupted");
-                let succeeded = result.is_ok();
-                step::record_result(step.description, result, &mut failures);
-                if !succeeded && matches!(step.kind, Kind::Build | Kind::BuildOnce) {
-                    break;
-                }
-            }
+/// Builds all packages and then tests them. A failure does not stop the other packages.
+fn run_steps(args: &Args, jobs: &[Job], packages: &[Package]) -> Result<()> {
+    let mut plan = Vec::new();
+    for job in jobs {
+        for &package in packages {
+            let steps = package.steps(job).filter(|step| job.includes(step.kind));
+            plan.extend(steps.map(|step| (job, package, step)));
         }
-        step::fail_if_any(&failures)?;
-        let mut sizes = Vec::new();
-        for package in packages {
-            sizes.extend(package.sizes(self)?);
+    }
+    plan.retain(|(.., step)| if step.kind.builds() { !args.no_build } else { !args.no_trial });
+    // A test may need the package of another target.
+    plan.sort_by_key(|(.., step)| !step.kind.builds());
+
+    let mut progress = Steps::new(plan.len());
+    let (mut failures, mut unbuilt) = (Vec::new(), Vec::new());
+    for (job, package, step) in plan {
+        if unbuilt.contains(&(job.target, package)) {
+            continue;
         }
-        if self.build == Build::Portable {
-            self.write_sbom_and_checksums()?;
+        let description = job.label(step.description);
+        progress.next(&description);
+        if matches!(step.kind, Kind::Run | Kind::Emulate)
+            && let Err(reason) = emulator::require(job.target)
+        {
+            step::skip(description, format!("{reason:#}"));
+            continue;
+        }
+        let result = (step.run)(job);
+        ensure!(!INTERRUPTED.load(Ordering::Relaxed), "interrupted");
+        if result.is_err() && step.kind.builds() {
+            unbuilt.push((job.target, package));
+        }
+        step::record_result(&description, result, &mut failures);
+    }
+    step::fail_if_any(&failures)
+}
+
+fn measure(jobs: &[Job], packages: &[Package]) -> Result<Vec<Size>> {
+    let mut sizes = Vec::new();
+    for job in jobs {
+        for package in packages {
+            sizes.extend(package.sizes(job)?.into_iter().map(|size| size.labelled(job)));
+        }
+        if job.is_local && job.build == Build::Portable {
             sizes.extend(size::peers());
         }
-        Ok(sizes)
     }
+    Ok(sizes)
+}
 
-    /// Writes a software bill of materials for the program, and the checksums of all output files.
-    fn write_sbom_and_checksums(&self) -> Result<()> {
-        let sbom = cache::cargo_tool("cargo-sbom", "0.10.0", &["cargo-sbom", "--locked"])?;
-        let mut sbom = Command::new(sbom);
-        sbom.current_dir(workspace::root()).args(["--cargo-package", "pinfold"]);
-        let text = step::output(sbom.args(["--output-format", "cyclone_dx_json_1_6"]))?;
-        fs::write(self.out.join("pinfold.cdx.json"), text)?;
-        let files = files::list(&self.out, "")?;
-        let names =
-            files.iter().filter_map(|file| file.file_name()).filter(|name| *name != CHECKSUM_FILE);
-        let mut sums = Command::new("sha256sum");
-        let sums = step::output(sums.current_dir(&self.out).arg("--").args(names))?;
-        Ok(fs::write(self.out.join(CHECKSUM_FILE), sums)?)
-    }
-
+impl Job {
     fn includes(&self, kind: Kind) -> bool {
         match kind {
-            Kind::Build | Kind::BuildOnce => true,
-            Kind::Install => self.is_tested,
-            Kind::FromSource => self.is_tested && self.build == Build::Portable,
+            Kind::Build | Kind::Link | Kind::Run => true,
+            Kind::BuildOnce => self.is_first,
+            Kind::Install => self.target == Target::HOST,
+            Kind::Emulate => self.target != Target::HOST,
+            Kind::Static => {
+                self.target == Target { os: OperatingSystem::LinuxMusl, ..Target::HOST }
+            }
+            Kind::FromSource => self.is_local && self.build == Build::Portable,
         }
     }
 
-    /// Builds the `pinfold` program for the target and copies it, stripped, to the file `to`.
-    fn copy_program(&self, to: &Path) -> Result<()> {
-        self.build.copy(&self.build.build(&["pinfold"])?.join("pinfold"), to)
-    }
-
-    /// Builds Node's native module for the target and copies it, stripped, to the file `to`.
-    fn copy_node_module(&self, to: &Path) -> Result<()> {
-        let name = format!("libpinfold_node.{}", self.target.library_extension());
-        self.build.copy(&self.build.build(&["pinfold-node", "pinfold"])?.join(name), to)
+    /// Returns `text`, preceded by the target if the user named one.
+    fn label(&self, text: &str) -> String {
+        if self.is_local { text.to_owned() } else { format!("{}: {text}", self.target) }
     }
 
     /// Creates a subdirectory of the temporary directory and returns its path.

@@ -3,17 +3,24 @@
 mod checks;
 mod programs;
 
+use crate::build::target::{OperatingSystem, Target};
 use crate::build::workspace;
 use crate::{files, step};
 use anyhow::Result;
 use clap::ValueEnum;
 use fs_err as fs;
 use programs::Linkage;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
-const SONAME: &str = "libpinfold.so.0";
+/// The number in the library's soname or install name. `bindings/c/build.rs` sets both.
+pub(crate) const ABI_VERSION: &str = "0";
+
+/// The options of `strip` and `objcopy` that remove debug information, local symbols and LLVM
+/// bitcode from an ELF library. A C linker does not need these parts.
+pub(crate) const STRIP_OPTIONS: &[&str] = &["--strip-unneeded", "-R", ".llvmbc", "-R", ".llvmcmd"];
 
 /// Build the C library and install it under a prefix
 #[derive(clap::Args)]
@@ -141,17 +148,43 @@ fn build_without(omitted: &[Feature], release: bool) -> Result<PathBuf> {
     Ok(target_dir.join(if release { "release" } else { "debug" }))
 }
 
-/// Installs the libraries from `built`, the headers, and the pkg-config and CMake files.
-///
-/// The installed tree contains no absolute paths, so it can be moved.
+/// Installs the libraries from `built`, and everything that [`install_interface`] installs.
 fn install(built: &Path, prefix: &Path, strip: bool) -> Result<()> {
     let lib = prefix.join("lib");
-    let versioned = format!("libpinfold.so.{VERSION}");
-    let copy = if strip && step::is_on_path("strip") { copy_stripped } else { files::copy };
-    copy(&built.join("libpinfold.so"), &lib.join(&versioned))?;
+    let strip = strip && cfg!(target_os = "linux") && step::is_on_path("strip");
+    let copy = if strip { copy_stripped } else { files::copy };
+    let host = Target::HOST;
+    copy(&built.join(shared_name(host)), &lib.join(versioned_name(host, VERSION)))?;
     copy(&built.join("libpinfold.a"), &lib.join("libpinfold.a"))?;
-    for name in [SONAME, "libpinfold.so"] {
-        files::symlink(Path::new(&versioned), &lib.join(name))?;
+    install_interface(host, prefix)
+}
+
+/// Returns the file name of the shared library that linkers look for.
+pub(crate) fn shared_name(target: Target) -> String {
+    format!("libpinfold.{}", target.library_extension())
+}
+
+/// Returns the file name of the shared library with a version in it.
+pub(crate) fn versioned_name(target: Target, version: &str) -> String {
+    match target.os {
+        OperatingSystem::MacOs => format!("libpinfold.{version}.dylib"),
+        _ => format!("libpinfold.so.{version}"),
+    }
+}
+
+/// Returns the symbols that the shared library must export.
+pub(crate) fn symbols() -> Result<BTreeSet<String>> {
+    let text = fs::read_to_string(workspace::root().join("include/pinfold.symbols"))?;
+    Ok(text.lines().map(str::to_owned).collect())
+}
+
+/// Installs the links to the shared library, the headers, and the pkg-config and CMake files.
+///
+/// The installed tree contains no absolute paths, so it can be moved.
+pub(crate) fn install_interface(target: Target, prefix: &Path) -> Result<()> {
+    let lib = prefix.join("lib");
+    for name in [versioned_name(target, ABI_VERSION), shared_name(target)] {
+        files::symlink(Path::new(&versioned_name(target, VERSION)), &lib.join(name))?;
     }
     let sources = workspace::root().join("include");
     for (from, to) in [
@@ -171,13 +204,12 @@ fn install(built: &Path, prefix: &Path, strip: bool) -> Result<()> {
     Ok(())
 }
 
-/// Copies a library and strips its debug information, local symbols and LLVM bitcode. A C linker
-/// does not need these parts.
+/// Copies an ELF library without the parts that [`STRIP_OPTIONS`] names.
 fn copy_stripped(from: &Path, to: &Path) -> Result<()> {
     if files::is_newer(to, from) {
         return Ok(());
     }
     let mut strip = Command::new("strip");
-    strip.args(["--strip-unneeded", "-R", ".llvmbc", "-R", ".llvmcmd", "-o"]);
+    strip.args(STRIP_OPTIONS).arg("-o");
     files::replace(to, |path| step::run(strip.arg(path).arg(from)))
 }

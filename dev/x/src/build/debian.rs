@@ -1,8 +1,10 @@
 //! Unpacks Debian packages into the cache without installing them.
 
 use crate::build::cache;
+use crate::build::target::{Cpu, Target};
 use crate::{files, step};
 use anyhow::Result;
+use fs_err as fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -14,6 +16,48 @@ pub fn unpack(name: &str, packages: &[&str]) -> Result<PathBuf> {
         run_apt(Command::new("apt-get").current_dir(dir).args(["-q", "download"]).args(packages))?;
         for package in files::list(dir, ".deb")? {
             step::run(Command::new("dpkg").arg("-x").arg(package).arg(dir.join("root")))?;
+        }
+        Ok(())
+    })?;
+    Ok(entry.join("root"))
+}
+
+/// Returns the root of `packages` and all their dependencies, unpacked for the CPU of `target`.
+///
+/// apt keeps its state in the cache entry, so this needs no privileges and does not change the
+/// machine's own package lists.
+pub(crate) fn system_root(target: Target, packages: &[&str]) -> Result<PathBuf> {
+    step::require(&["apt-get", "dpkg"])?;
+    let architecture = if target.cpu == Cpu::X86_64 { "amd64" } else { "arm64" };
+    let entry = cache::get_or_create(&format!("root-{target}"), &packages.join(" "), |dir| {
+        eprintln!("downloading {} for {architecture} from Debian", packages.join(", "));
+        let state = tempfile::tempdir_in(dir)?;
+        let state = state.path();
+        for subdirectory in ["lists/partial", "archives/partial"] {
+            fs::create_dir_all(state.join(subdirectory))?;
+        }
+        fs::write(state.join("status"), "")?;
+        let options = [
+            format!("APT::Architecture={architecture}"),
+            format!("APT::Architectures={architecture}"),
+            format!("Dir::State={}", state.display()),
+            format!("Dir::State::status={}/status", state.display()),
+            format!("Dir::Cache={}", state.display()),
+        ];
+        let apt = |arguments: &[&str]| {
+            let mut apt = Command::new("apt-get");
+            step::output(apt.args(options.iter().flat_map(|it| ["-o", it])).args(arguments))
+        };
+        apt(&["update"])?;
+        apt(&[&["install", "-y", "--download-only", "--no-install-recommends"], packages].concat())?;
+        for package in files::list(&state.join("archives"), ".deb")? {
+            step::run(Command::new("dpkg").arg("-x").arg(package).arg(dir.join("root")))?;
+        }
+        // Since Debian 13, packages rely on these links without containing them.
+        for name in ["lib", "lib64"] {
+            if !dir.join("root").join(name).exists() {
+                files::symlink(&Path::new("usr").join(name), &dir.join("root").join(name))?;
+            }
         }
         Ok(())
     })?;

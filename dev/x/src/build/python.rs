@@ -4,6 +4,7 @@ use crate::build::{cache, workspace};
 use crate::files;
 use crate::step::{self, Steps};
 use anyhow::Result;
+use std::env::consts::DLL_SUFFIX;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -13,6 +14,8 @@ use std::sync::OnceLock;
 pub const MYPY: &str = "mypy==2.5.0";
 /// The pip requirement for pytest.
 pub const PYTEST: &str = "pytest==9.2.0";
+/// The pip requirement for the plugin that limits the duration of each test.
+pub const PYTEST_TIMEOUT: &str = "pytest-timeout==2.4.0";
 
 /// The pip requirements of the tests. The package itself has no dependencies.
 const TEST_REQUIREMENTS: &[&str] = &[
@@ -22,7 +25,7 @@ const TEST_REQUIREMENTS: &[&str] = &[
     "gunicorn==27.0.1",
     "pydantic==2.14.4",
     PYTEST,
-    "pytest-timeout==2.4.0",
+    PYTEST_TIMEOUT,
 ];
 
 /// Build the Python package in python/ and print the path of an interpreter that can import it
@@ -80,7 +83,10 @@ fn package() -> PathBuf {
 /// directly from the sources.
 fn install(built: &Path, name: &str, requirements: &[&str]) -> Result<PathBuf> {
     let sources = package().join("src");
-    files::copy(&built.join("lib_native.so"), &sources.join("pinfold/_native.abi3.so"))?;
+    files::copy(
+        &built.join(format!("lib_native{DLL_SUFFIX}")),
+        &sources.join("pinfold/_native.abi3.so"),
+    )?;
     // An environment points to the sources of one checkout, but all checkouts share the cache. We
     // therefore include a hash of the checkout's path in the environment's name.
     let mut hasher = DefaultHasher::new();

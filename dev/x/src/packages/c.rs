@@ -1,19 +1,31 @@
 //! Packages the C library as archives that can be unpacked anywhere.
 
 use super::size::Size;
-use super::toolchain::Build;
+use super::toolchain::{self, Artifact, Build};
 use super::trial::Trial;
-use super::{Job, Kind, Step};
-use crate::build::{capi, workspace};
-use crate::step;
+use super::{Job, Kind, Step, VERSION, archive};
+use crate::build::target::{OperatingSystem, Target};
+use crate::build::{capi, languages, workspace};
+use crate::{examples, step};
 use anyhow::Result;
 use fs_err as fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 pub(super) const STEPS: &[Step] = &[
-    Step { description: "building the C archives", kind: Kind::Build, run: build_archives },
-    Step { description: "testing the full C library", kind: Kind::Install, run: test_full },
+    Step { description: "building the C archive", kind: Kind::Build, run: build_full },
+    Step { description: "linking the C examples", kind: Kind::Link, run: link_full },
+    Step { description: "running the C examples", kind: Kind::Run, run: test_full },
+];
+
+/// The steps for a smaller library for programs that only connect to existing servers. It has
+/// other features than the other packages, so it cannot share their build.
+pub(super) const CLIENT_STEPS: &[Step] = &[
+    Step {
+        description: "building the client-only C archive",
+        kind: Kind::Build,
+        run: build_client,
+    },
     Step {
         description: "testing the client-only C library",
         kind: Kind::Install,
@@ -21,108 +33,103 @@ pub(super) const STEPS: &[Step] = &[
     },
 ];
 
-/// A distributed variant of the C library.
-struct Library {
-    name: &'static str,
-    /// The omitted features, in the format of `cargo x build capi --without`.
-    without: &'static str,
+const FULL: &str = "libpinfold";
+const CLIENT: &str = "libpinfold-client";
+
+/// The features that the client-only library omits.
+const CLIENT_OMITS: &str = "server,tls,key-stores,sasl,time-zones";
+
+fn archive_name(job: &Job, library: &str) -> String {
+    format!("{library}-{VERSION}-{}", job.target)
 }
 
-const FULL: Library = Library { name: "pinfold", without: "" };
+fn build_full(job: &Job) -> Result<()> {
+    archive::pack(job, &archive_name(job, FULL), |prefix| {
+        let shared = prefix.join("lib").join(capi::versioned_name(job.target, VERSION));
+        job.copy_artifact(Artifact::SharedLibrary, &shared)?;
+        job.copy_static_library(&prefix.join("lib/libpinfold.a"))?;
+        capi::install_interface(job.target, prefix)
+    })
+}
 
-/// A smaller library for programs that only connect to existing servers.
-const CLIENT: Library =
-    Library { name: "pinfold-client", without: "server,tls,key-stores,sasl,time-zones" };
-
-impl Library {
-    /// Returns the name of the archive's top-level directory.
-    fn dir(&self) -> String {
-        let version = env!("CARGO_PKG_VERSION");
-        format!("{}-{version}-linux-{}", self.name, std::env::consts::ARCH)
-    }
-
-    fn file(&self, job: &Job) -> PathBuf {
-        job.out.join(self.dir() + ".tar.gz")
-    }
-
-    /// Installs the library with `cargo x build capi` and archives the result. The library requires
-    /// this machine's glibc version or a later one.
-    fn pack(&self, job: &Job) -> Result<()> {
-        let dir = job.dir("archive")?;
-        let prefix = dir.join(self.dir());
+/// Archives what `cargo x build capi` installs. The library requires this machine's C library or a
+/// later version.
+fn build_client(job: &Job) -> Result<()> {
+    archive::pack(job, &archive_name(job, CLIENT), |prefix| {
         let mut command = Command::new(workspace::debug_dir()?.join("xtask"));
-        command.args(["capi", "--prefix"]).arg(&prefix);
-        if !self.without.is_empty() {
-            command.args(["--without", self.without]);
-        }
-        let profile = if job.build == Build::Portable { "--release" } else { "--debug" };
-        step::run(command.arg(profile))?;
-        fs::copy(workspace::root().join("LICENSE"), prefix.join("LICENSE"))?;
-        let mut tar = Command::new("tar");
-        tar.arg("-czf").arg(self.file(job)).arg("-C").arg(&dir);
-        step::run(tar.arg(self.dir()))
-    }
-
-    /// Unpacks the archive and returns the library's prefix.
-    fn unpack(&self, job: &Job) -> Result<PathBuf> {
-        let dir = job.dir("c")?;
-        step::run(Command::new("tar").arg("-xzf").arg(self.file(job)).arg("-C").arg(&dir))?;
-        Ok(dir.join(self.dir()))
-    }
-
-    fn size(&self, job: &Job) -> Result<Size> {
-        let library = job.scratch.join("c").join(self.dir()).join("lib/libpinfold.so");
-        let library: Vec<PathBuf> = fs::canonicalize(library).into_iter().collect();
-        Size::new(&format!("Pinfold, C, lib{}", self.name), Some(&self.file(job)), &library)
-    }
+        command.args(["capi", "--without", CLIENT_OMITS, "--prefix"]).arg(prefix);
+        step::run(command.arg(if job.build == Build::Portable { "--release" } else { "--debug" }))
+    })
 }
 
-fn build_archives(job: &Job) -> Result<()> {
-    FULL.pack(job)?;
-    CLIENT.pack(job)
+/// Links each example to the shared library, and one to the static library.
+fn link_full(job: &Job) -> Result<()> {
+    let prefix = archive::unpack(job, &archive_name(job, FULL))?;
+    for (index, example) in examples::names()?.iter().enumerate() {
+        let source = languages::source(example, "c")?;
+        compile(job, &source, &prefix, false)?;
+        if index == 0 {
+            compile(job, &source, &prefix, true)?;
+        }
+    }
+    Ok(())
 }
 
 fn test_full(job: &Job) -> Result<()> {
-    let prefix = FULL.unpack(job)?;
-    let start = |source: &Path| compile(source, &prefix, &[]);
+    let prefix = archive::unpack(job, &archive_name(job, FULL))?;
     let dir = job.dir("c")?;
-    Trial { dir: &dir, extension: "c", start: &start }.run_all_examples()?;
-    if job.build == Build::Development {
-        // We skip the static linking test for the development build. In that build, other packages
-        // enable extra features. Those features need libraries that cannot be linked statically.
-        return Ok(());
-    }
-    let start = |source: &Path| compile(source, &prefix, &["--static"]);
-    Trial { dir: &dir, extension: "c", start: &start }.run_hello()
+    let shared = |source: &Path| start(job, source, &prefix, false);
+    Trial { dir: &dir, extension: "c", start: &shared }.run_all_examples()?;
+    let archived = |source: &Path| start(job, source, &prefix, true);
+    Trial { dir: &dir, extension: "c", start: &archived }.run_hello()
 }
 
 fn test_client(job: &Job) -> Result<()> {
-    let prefix = CLIENT.unpack(job)?;
-    let start = |source: &Path| compile(source, &prefix, &[]);
-    let dir = job.dir("c")?;
-    let trial = Trial { dir: &dir, extension: "c", start: &start };
+    let prefix = archive::unpack(job, &archive_name(job, CLIENT))?;
+    let shared = |source: &Path| start(job, source, &prefix, false);
+    let trial = Trial { dir: &job.dir("c")?, extension: "c", start: &shared };
     trial.run_hello_against(&workspace::server_binary()?)
 }
 
-/// Compiles a program with the flags from pkg-config, as a user would, and returns a command that
-/// runs it. `flags` is passed to both pkg-config and the compiler.
-fn compile(source: &Path, prefix: &Path, flags: &[&str]) -> Result<Command> {
+fn start(job: &Job, source: &Path, prefix: &Path, is_static: bool) -> Result<Command> {
+    Ok(Command::new(job.launcher(&compile(job, source, prefix, is_static)?)?))
+}
+
+/// Compiles a program with the flags from pkg-config, as a user would, and returns its path.
+fn compile(job: &Job, source: &Path, prefix: &Path, is_static: bool) -> Result<PathBuf> {
     let libraries = prefix.join("lib");
     let mut config = Command::new("pkg-config");
     config.env("PKG_CONFIG_PATH", libraries.join("pkgconfig"));
     config.arg(format!("--define-variable=prefix={}", prefix.display()));
-    let package_flags = step::output(config.args(flags).args(["--cflags", "--libs", "pinfold"]))?;
-    let program = source.with_extension("");
-    let mut compiler = capi::compiler();
+    config.args(is_static.then_some("--static")).args(["--cflags", "--libs", "pinfold"]);
+    let mut flags = step::output(&mut config)?;
+    if is_static {
+        flags = flags.replace("-lpinfold", &libraries.join("libpinfold.a").to_string_lossy());
+        if job.target != Target::HOST && job.target.os != OperatingSystem::MacOs {
+            // Unlike GCC and Clang, zig links an unwinder to a C program only on request.
+            flags += " -lunwind";
+        }
+    }
+    let program = job.dir("c")?.join(source.file_stem().unwrap_or_default());
+    let mut compiler = toolchain::c_compiler(job.target)?;
     // Enable the POSIX and GNU functions, which compilers do by default when no standard is given.
-    compiler.arg("-std=gnu11").args(flags).arg("-o").arg(&program).arg(source);
-    compiler.args(package_flags.split_whitespace());
-    step::output(compiler.arg("-lpthread"))?;
-    let mut command = Command::new(program);
-    command.env("LD_LIBRARY_PATH", libraries);
-    Ok(command)
+    compiler.arg("-std=gnu11").arg("-o").arg(&program).arg(source);
+    compiler.args(flags.split_whitespace()).arg("-lpthread");
+    step::output(compiler.arg(format!("-Wl,-rpath,{}", libraries.display())))?;
+    Ok(program)
 }
 
-pub(super) fn sizes(job: &Job) -> Result<Vec<Size>> {
-    [FULL, CLIENT].iter().map(|library| library.size(job)).collect()
+pub(super) fn size(job: &Job) -> Result<Size> {
+    library_size(job, FULL)
+}
+
+pub(super) fn client_size(job: &Job) -> Result<Size> {
+    library_size(job, CLIENT)
+}
+
+fn library_size(job: &Job, library: &str) -> Result<Size> {
+    let name = archive_name(job, library);
+    let shared = archive::unpack(job, &name)?.join("lib").join(capi::shared_name(job.target));
+    let file = archive::file(job, &name);
+    Size::new(&format!("Pinfold, C, {library}"), Some(&file), &[fs::canonicalize(shared)?])
 }

@@ -1,7 +1,7 @@
 //! Builds a Debian package with the program, a systemd service and its configuration.
 
 use super::size::Size;
-use super::toolchain::{self, Build};
+use super::toolchain::Build;
 use super::trial;
 use super::{Job, Kind, Step};
 use crate::build::{cache, workspace};
@@ -20,12 +20,12 @@ pub(super) const STEPS: &[Step] = &[
 fn build_package(job: &Job) -> Result<()> {
     // Without dpkg-shlibdeps, cargo-deb only prints a warning and omits the dependency on libc.
     step::require(&["dpkg-shlibdeps"])?;
-    job.build.build(&["pinfold"])?;
+    job.native_dir()?;
     let mut deb =
         Command::new(cache::cargo_tool("cargo-deb", "3.8.0", &["cargo-deb", "--locked"])?);
     deb.current_dir(workspace::root()).args(["--no-build", "--no-strip", "-p", "pinfold"]);
     match job.build {
-        Build::Portable => deb.args(["--target", &toolchain::target()]),
+        Build::Portable | Build::Unoptimised => deb.args(["--target", &job.target.triple()]),
         Build::Development => deb.args(["--profile", "dev"]),
     };
     step::run(deb.arg("--output").arg(&job.out))

@@ -1,9 +1,9 @@
-//! Builds a Python wheel with the native module and the `pinfold` program, and an sdist.
+//! Builds the Python wheels and the sdist, and tests them with this machine's Python.
 
 use super::size::Size;
-use super::toolchain::{self, Build};
+use super::toolchain::{self, PythonAbi};
 use super::trial::{self, Trial};
-use super::{Job, Kind, Step, sources};
+use super::{Job, Kind, Step, VERSION, interpreters, sources, wheel};
 use crate::build::{cache, python, workspace};
 use crate::guides::applications::check_sum;
 use crate::step;
@@ -15,14 +15,32 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 pub(super) const STEPS: &[Step] = &[
-    Step { description: "building the wheel", kind: Kind::Build, run: wheel },
+    Step { description: "building the wheel", kind: Kind::Build, run: stable_wheel },
     Step { description: "building the sdist", kind: Kind::BuildOnce, run: sdist },
     Step { description: "installing the wheel", kind: Kind::Install, run: test_wheel },
+    Step {
+        description: "running the wheel",
+        kind: Kind::Emulate,
+        run: interpreters::test_stable_wheel,
+    },
     Step { description: "installing the sdist", kind: Kind::FromSource, run: test_sdist },
     Step {
         description: "installing the Python package from git",
         kind: Kind::FromSource,
         run: test_git,
+    },
+];
+
+pub(super) const FREE_THREADED_STEPS: &[Step] = &[
+    Step {
+        description: "building the free-threaded wheel",
+        kind: Kind::Build,
+        run: free_threaded_wheel,
+    },
+    Step {
+        description: "running the free-threaded wheel",
+        kind: Kind::Run,
+        run: interpreters::test_free_threaded_wheel,
     },
 ];
 
@@ -33,21 +51,12 @@ fn package() -> PathBuf {
     workspace::root().join("python")
 }
 
-fn wheel(job: &Job) -> Result<()> {
-    let program = job.build.build(&["pinfold"])?.join("pinfold");
-    // maturin packages the files in this directory as scripts, which pip installs into `bin`.
-    let scripts = package().join("pinfold._native.data/scripts");
-    fs::create_dir_all(&scripts)?;
-    job.build.copy(&program, &scripts.join("pinfold"))?;
-    let mut maturin = toolchain::tool("maturin")?;
-    maturin.current_dir(package()).args(["build", "--locked", "--out"]).arg(&job.out);
-    match job.build {
-        Build::Development => maturin.args(["--profile", "dev"]).args(toolchain::unoptimised()?),
-        Build::Portable => maturin
-            .args(["--release", "--zig", "--compatibility", "manylinux2014", "--target"])
-            .arg(toolchain::target()),
-    };
-    step::run(maturin.env("CARGO_TARGET_DIR", workspace::target_dir()?))
+fn stable_wheel(job: &Job) -> Result<()> {
+    wheel::build(job, PythonAbi::Stable)
+}
+
+fn free_threaded_wheel(job: &Job) -> Result<()> {
+    wheel::build(job, PythonAbi::FreeThreaded)
 }
 
 /// Builds the sdist through the same backend call as `python -m build --sdist`.
@@ -61,8 +70,11 @@ fn sdist(job: &Job) -> Result<()> {
 fn test_wheel(job: &Job) -> Result<()> {
     let dir = job.dir("wheel")?;
     let python = environment(&dir)?;
-    // `--no-index` verifies that the package has no dependencies.
-    step::run(pip(&python).arg("--no-index").arg(job.package_file(".whl")?))?;
+    // `--no-index` verifies that the package has no dependencies, and the empty PATH that it needs
+    // no compiler.
+    step::run(
+        pip(&python).env("PATH", "").arg("--no-index").arg(wheel::file(job, PythonAbi::Stable)),
+    )?;
     let start = |source: &Path| Ok(command(&python, &[source.as_os_str()]));
     let trial = Trial { dir: &dir, extension: "py", start: &start };
     trial.run_all_examples()?;
@@ -91,7 +103,7 @@ fn test_application(dir: &Path, python: &Path) -> Result<()> {
 }
 
 fn test_sdist(job: &Job) -> Result<()> {
-    let sdist = job.package_file(concat!("pinfold-", env!("CARGO_PKG_VERSION"), ".tar.gz"))?;
+    let sdist = job.out.join(format!("pinfold-{VERSION}.tar.gz"));
     install_from_source(&job.dir("sdist")?, sdist.as_os_str()).map(drop)
 }
 
@@ -136,5 +148,5 @@ pub(super) fn size(job: &Job) -> Result<Size> {
         installed.push(python::site_packages(&python)?.join("pinfold"));
         installed.push(python.with_file_name("pinfold"));
     }
-    Size::new("Pinfold, Python", Some(&job.package_file(".whl")?), &installed)
+    Size::new("Pinfold, Python", Some(&wheel::file(job, PythonAbi::Stable)), &installed)
 }

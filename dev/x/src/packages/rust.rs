@@ -1,6 +1,5 @@
 //! Tests that cargo can install the crates and the program from the repository's git URL.
 
-use super::size::Size;
 use super::trial::{self, Trial};
 use super::{Job, Kind, Step, sources};
 use crate::build::workspace;
@@ -52,10 +51,4 @@ fn cargo(dir: &Path, arguments: &[&str]) -> Result<Command> {
     let mut cargo = workspace::cargo(arguments);
     cargo.current_dir(dir);
     sources::with_fast_build(cargo)
-}
-
-/// Returns the size of the program. The library crates have no installed size of their own.
-pub(super) fn size(job: &Job) -> Result<Size> {
-    let program = job.build.build(&["pinfold"])?.join("pinfold");
-    Size::new("Pinfold, the program", None, &[program])
 }

@@ -1,5 +1,6 @@
 //! Measures the sizes of Pinfold's packages and of other ZooKeeper clients.
 
+use super::Job;
 use crate::build::third_party::{self, KAZOO, NODE_ZOOKEEPER_CLIENT};
 use crate::build::{cache, node, python};
 use crate::{files, step};
@@ -23,6 +24,11 @@ impl Size {
         let sum = existing.map(|path| bytes(path)).sum::<Result<u64>>()?;
         let file = file.map(bytes).transpose()?;
         Ok(Size { name: name.to_owned(), file, installed: (sum > 0).then_some(sum) })
+    }
+
+    /// Adds the target of `job` to the name.
+    pub(super) fn labelled(self, job: &Job) -> Size {
+        Size { name: job.label(&self.name), ..self }
     }
 }
 
@@ -91,9 +97,10 @@ pub(super) fn table(sizes: &[Size]) -> String {
     let megabytes = |size: Option<u64>| {
         size.map_or("-".to_owned(), |size| format!("{:.2} MB", size as f64 / 1e6))
     };
-    let mut table = format!("{:32} {:>12} {:>12}\n", "", "download", "installed");
+    let width = sizes.iter().map(|size| size.name.len()).max().unwrap_or(0);
+    let mut table = format!("{:width$} {:>12} {:>12}\n", "", "download", "installed");
     for Size { name, file, installed } in sizes {
-        table += &format!("{name:32} {:>12} {:>12}\n", megabytes(*file), megabytes(*installed));
+        table += &format!("{name:width$} {:>12} {:>12}\n", megabytes(*file), megabytes(*installed));
     }
     table
 }

@@ -6,7 +6,7 @@ use std::process::Command;
 
 /// Overrides that make the release profile compile quickly. The tests run the same release builds
 /// as users do, but do not need optimised code.
-const PROFILE: &[(&str, &str)] = &[
+pub(super) const FAST_PROFILE: &[(&str, &str)] = &[
     ("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0"),
     ("CARGO_PROFILE_RELEASE_LTO", "off"),
     ("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", "256"),
@@ -17,7 +17,7 @@ const PROFILE: &[(&str, &str)] = &[
 /// directory to share their compiled dependencies.
 pub(super) fn with_fast_build(mut command: Command) -> Result<Command> {
     command.env("CARGO_TARGET_DIR", workspace::target_dir()?.join("sources"));
-    command.envs(PROFILE.iter().copied());
+    command.envs(FAST_PROFILE.iter().copied());
     Ok(command)
 }
 

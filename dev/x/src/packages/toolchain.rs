@@ -1,6 +1,14 @@
 //! Builds the native code for the packages.
+//!
+//! One cargo command builds the program and all libraries of a target. Separate commands would
+//! enable different features, and each would compile the dependencies again.
 
-use crate::build::{cache, workspace};
+mod apple;
+mod standard_library;
+
+use super::{Job, audit, sources};
+use crate::build::target::{OperatingSystem, Target};
+use crate::build::{cache, capi, workspace};
 use crate::step;
 use anyhow::Result;
 use fs_err as fs;
@@ -14,63 +22,168 @@ pub(super) enum Build {
     Development,
     /// An optimised build that also runs on other machines.
     Portable,
+    /// Like [`Build::Portable`], but without optimisations.
+    Unoptimised,
+}
+
+/// A linked file that goes into a package.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Artifact {
+    Program,
+    SharedLibrary,
+    NodeModule,
+    PythonModule(PythonAbi),
+}
+
+/// The binary interface between the Python module and the interpreter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PythonAbi {
+    /// abi3, which every CPython since 3.10 supports unless it is free-threaded.
+    Stable,
+    /// The interface of CPython 3.14t.
+    FreeThreaded,
+}
+
+impl PythonAbi {
+    /// Returns the version of the oldest interpreter with this interface.
+    pub(super) fn version(self) -> &'static str {
+        match self {
+            PythonAbi::Stable => "3.10",
+            PythonAbi::FreeThreaded => "3.14t",
+        }
+    }
 }
 
 /// The oldest supported glibc version. Both manylinux2014 and Rust itself require it.
-const GLIBC: &str = "2.17";
+pub(super) const GLIBC: (u32, u32) = (2, 17);
 
-/// Prebuilt tools from PyPI. Zig can link against any glibc version, and the other two tools use it
-/// to build cargo packages and wheels.
-const TOOLS: &[&str] = &["cargo-zigbuild==0.24.0", "maturin==1.16.0", "ziglang==0.17.0"];
+/// The oldest supported macOS version.
+pub(super) const MACOS: (u32, u32) = (11, 0);
 
-/// Returns Rust's target triple for this machine.
-pub(super) fn target() -> String {
-    format!("{}-unknown-linux-gnu", std::env::consts::ARCH)
-}
+/// Prebuilt tools from PyPI. Zig compiles C and links for every target, and cargo-zigbuild makes
+/// cargo use it. maturin and wheel build the Python packages.
+pub(super) const TOOLS: &[&str] =
+    &["cargo-zigbuild==0.24.0", "maturin==1.16.0", "wheel==0.48.0", "ziglang==0.17.0"];
+
+/// The crates whose outputs are the [`Artifact`]s.
+const CRATES: &[&str] = &["pinfold", "pinfold-c", "pinfold-node", "pinfold-python"];
 
 /// Returns a command that runs a program from the environment with the [`TOOLS`].
 pub(super) fn tool(name: &str) -> Result<Command> {
-    with_tools(Command::new(tools_dir()?.join(name)))
-}
-
-/// Returns the cargo arguments that turn off the optimisation of this workspace's crates in the
-/// development profile. This halves the time of a build that cannot share their compiled code.
-pub(super) fn unoptimised() -> Result<Vec<String>> {
-    let packages = workspace::packages()?.into_iter();
-    Ok(packages.map(|it| format!("--config=profile.dev.package.{}.opt-level=0", it.name)).collect())
+    let dir = tools_dir()?;
+    let mut command = Command::new(dir.join(name));
+    step::prepend_path(&mut command, &dir);
+    Ok(command)
 }
 
 fn tools_dir() -> Result<PathBuf> {
     Ok(cache::venv("packages", TOOLS)?.with_file_name(""))
 }
 
-/// Adds the [`TOOLS`] to a command's `PATH`, which is also where cargo looks for subcommands.
-fn with_tools(mut command: Command) -> Result<Command> {
-    // Published packages do not need symbols.
-    step::prepend_path(&mut command, &tools_dir()?).env("CARGO_PROFILE_RELEASE_STRIP", "symbols");
-    Ok(command)
+/// Returns a command that compiles and links C programs for `target`.
+pub(super) fn c_compiler(target: Target) -> Result<Command> {
+    if target == Target::HOST {
+        return Ok(capi::compiler());
+    }
+    let system = match target.os {
+        OperatingSystem::LinuxGnu => format!("linux-gnu.{}.{}", GLIBC.0, GLIBC.1),
+        OperatingSystem::LinuxMusl => "linux-musl".to_owned(),
+        OperatingSystem::MacOs => format!("macos.{}.{}", MACOS.0, MACOS.1),
+    };
+    let mut zig = tool("python")?;
+    zig.args(["-m", "ziglang", "cc", "-target", &format!("{}-{system}", target.arch())]);
+    Ok(zig)
 }
 
-impl Build {
-    /// Builds `packages` and returns the output directory.
-    pub(super) fn build(self, packages: &[&str]) -> Result<PathBuf> {
-        if self == Build::Development {
+impl Job {
+    /// Builds the native code on first use, and returns cargo's output directory.
+    pub(super) fn native_dir(&self) -> Result<PathBuf> {
+        step::once(&self.native_dir, || self.compile(PythonAbi::Stable))
+    }
+
+    /// Runs cargo and returns its output directory. A change of `python` recompiles only PyO3 and
+    /// the Python module, which replaces the previous module.
+    fn compile(&self, python: PythonAbi) -> Result<PathBuf> {
+        if self.build == Build::Development {
             workspace::build()?;
             return workspace::debug_dir();
         }
-        let target = target();
-        let mut build = with_tools(workspace::cargo(&["zigbuild", "--release", "--locked"]))?;
-        build.arg("--target").arg(format!("{target}.{GLIBC}"));
-        step::run(build.args(packages.iter().flat_map(|package| ["-p", package])))?;
-        Ok(workspace::target_dir()?.join(target).join("release"))
+        let target = self.target;
+        // On a Mac, Apple's own compiler and linker can build for both CPUs.
+        let is_apple = target.os == OperatingSystem::MacOs && cfg!(target_os = "macos");
+        let subcommand = if is_apple { "build" } else { "zigbuild" };
+        let mut cargo = workspace::cargo(&[subcommand, "--release", "--locked", "--target"]);
+        match target.os {
+            OperatingSystem::LinuxGnu => cargo.arg(format!("{target}.{}.{}", GLIBC.0, GLIBC.1)),
+            _ => cargo.arg(target.triple()),
+        };
+        cargo.args(CRATES.iter().flat_map(|name| ["-p", name]));
+        if target.os == OperatingSystem::MacOs && !is_apple {
+            let name = target.triple().to_uppercase().replace('-', "_");
+            cargo.env(format!("CARGO_TARGET_{name}_LINKER"), apple::linker(target)?);
+        }
+        let mut flags = standard_library::provide(target)?;
+        if target.os == OperatingSystem::LinuxMusl {
+            // rustc builds shared libraries for musl only with this flag. Zig still links the
+            // program statically, which the audit verifies.
+            flags.push("-Ctarget-feature=-crt-static".into());
+        }
+        // Cargo appends these flags to the ones in .cargo/config.toml.
+        cargo.arg("--config").arg(format!("build.rustflags={}", serde_json::to_string(&flags)?));
+        if self.build == Build::Unoptimised {
+            cargo.envs(sources::FAST_PROFILE.iter().copied());
+        }
+        cargo.env("CARGO_PROFILE_RELEASE_STRIP", "symbols");
+        cargo.env("MACOSX_DEPLOYMENT_TARGET", format!("{}.{}", MACOS.0, MACOS.1));
+        cargo.env("PYO3_CROSS_PYTHON_VERSION", python.version());
+        // Cargo looks for its subcommands on the PATH.
+        step::run(step::prepend_path(&mut cargo, &tools_dir()?))?;
+        Ok(workspace::target_dir()?.join(target.triple()).join("release"))
     }
 
-    /// Copies a built program or library. Development builds are stripped, because compressing
-    /// their symbols would take a minute.
-    pub(super) fn copy(self, from: &Path, to: &Path) -> Result<()> {
-        if self == Build::Development && step::is_on_path("strip") {
-            return step::run(Command::new("strip").arg("-o").arg(to).arg(from));
+    /// Builds `artifact`, copies it without symbols to the file `to`, and audits the copy.
+    pub(super) fn copy_artifact(&self, artifact: Artifact, to: &Path) -> Result<()> {
+        let extension = self.target.library_extension();
+        let from = match artifact {
+            Artifact::Program => self.native_dir()?.join("pinfold"),
+            Artifact::SharedLibrary => self.native_dir()?.join(capi::shared_name(self.target)),
+            Artifact::NodeModule => self.native_dir()?.join(format!("libpinfold_node.{extension}")),
+            Artifact::PythonModule(abi) => {
+                self.native_dir()?;
+                self.compile(abi)?.join(format!("lib_native.{extension}"))
+            }
+        };
+        fs::create_dir_all(to.parent().unwrap_or(to))?;
+        if self.build != Build::Development {
+            fs::copy(from, to)?;
+            return audit::check(to, artifact, self.target);
+        }
+        // Compressing the symbols of a development build would take a minute.
+        if step::is_on_path("strip") {
+            return step::run(Command::new("strip").args(["-S", "-x", "-o"]).arg(to).arg(from));
         }
         Ok(fs::copy(from, to).map(drop)?)
+    }
+
+    /// Builds the `pinfold` program for the target and copies it to the file `to`.
+    pub(super) fn copy_program(&self, to: &Path) -> Result<()> {
+        self.copy_artifact(Artifact::Program, to)
+    }
+
+    /// Builds Node's native module for the target and copies it to the file `to`.
+    pub(super) fn copy_node_module(&self, to: &Path) -> Result<()> {
+        self.copy_artifact(Artifact::NodeModule, to)
+    }
+
+    /// Builds the static C library for the target and copies it to the file `to`.
+    pub(super) fn copy_static_library(&self, to: &Path) -> Result<()> {
+        let from = self.native_dir()?.join("libpinfold.a");
+        // Unlike the system's objcopy, this one handles files for every CPU.
+        let objcopy = standard_library::bundled_program("rust-objcopy")?;
+        // Apple's linker uses the local symbols to divide an object file into functions.
+        if self.target.os == OperatingSystem::MacOs || !objcopy.is_file() {
+            return Ok(fs::copy(from, to).map(drop)?);
+        }
+        step::run(Command::new(objcopy).args(capi::STRIP_OPTIONS).arg(from).arg(to))
     }
 }

@@ -120,8 +120,7 @@ pub(super) const SIMULATION_LANE: &[Part] = &[
         .options("--debug --seeds 4..12", "--seeds 0..1000"),
 ];
 
-/// Tests the packages. This must come last, because maturin rebuilds the Python module with other
-/// features and overwrites the build output that the other parts use.
+/// Tests the packages. This must come last, because it compiles the Node package in place.
 pub(super) const LAST: &[Part] =
     &[Part::new("packages", "Install and test the packages outside of the checkout")
         .runs("packages --debug")];

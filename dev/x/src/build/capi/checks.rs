@@ -1,24 +1,19 @@
 //! Checks that the installed C library works with linkers, compilers and CMake.
 
+use crate::build::binary::Binary;
+use crate::build::target::Target;
 use crate::build::workspace;
 use crate::step;
 use anyhow::{Result, ensure};
 use fs_err as fs;
-use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
 /// Checks that the shared library exports exactly the symbols in `include/pinfold.symbols`.
 pub(super) fn symbols(prefix: &Path) -> Result<()> {
-    if step::skip_without(&["nm"], "the check of the exported C symbols") {
-        return Ok(());
-    }
-    let mut nm = Command::new("nm");
-    nm.args(["--dynamic", "--defined-only", "--format=posix"]);
-    let text = step::output(nm.arg(prefix.join("lib/libpinfold.so")))?;
-    let exported: BTreeSet<&str> = text.lines().filter_map(|line| line.split(' ').next()).collect();
-    let listed = fs::read_to_string(workspace::root().join("include/pinfold.symbols"))?;
-    let listed: BTreeSet<&str> = listed.lines().collect();
+    let exported =
+        Binary::read(&prefix.join("lib").join(super::shared_name(Target::HOST)))?.exports;
+    let listed = super::symbols()?;
     let different: Vec<_> = exported.symmetric_difference(&listed).collect();
     ensure!(different.is_empty(), "the library and pinfold.symbols disagree on {different:?}");
     Ok(())

@@ -13,6 +13,10 @@ const FLAGS: &[&str] = &["-D_GNU_SOURCE", "-g", "-Wall", "-Wextra", "-Werror"];
 /// Compiler flags that detect use after free, buffer overruns, leaks and undefined behaviour.
 const SANITIZERS: &[&str] = &["-fsanitize=address,undefined", "-fno-omit-frame-pointer"];
 
+/// The tests that use epoll or /proc.
+const LINUX_TESTS: &[&str] =
+    &["callbacks/edge_triggered.c", "process/resources.c", "session/signals.c"];
+
 /// How a program is linked to the library.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Linkage {
@@ -72,6 +76,9 @@ pub(super) fn tests() -> Result<Vec<Test>> {
             add(example, ".cpp", &[])?;
         }
     }
+    if !cfg!(target_os = "linux") {
+        tests.retain(|test| !LINUX_TESTS.iter().any(|name| test.source.ends_with(name)));
+    }
     for linkage in [Linkage::Shared, Linkage::Static] {
         tests.push(Test { source: examples.join("01-hello/hello.c"), linkage, flags: &[] });
     }
@@ -116,7 +123,7 @@ pub(super) fn compile(
     }
     let mut package = package_flags(prefix, is_static)?;
     if is_static {
-        package = package.replace("-lpinfold", "-l:libpinfold.a");
+        package = package.replace("-lpinfold", &prefix.join("lib/libpinfold.a").to_string_lossy());
     }
     let mut compiler = compiler(&source.extension().unwrap_or_default().to_string_lossy());
     compiler.args(FLAGS).args(flags).arg("-o").arg(&program).arg(&source);

@@ -1,0 +1,135 @@
+//! Checks that a native file can be loaded on every machine that its package claims to support.
+
+use super::toolchain::{Artifact, GLIBC, MACOS};
+use crate::build::binary::Binary;
+use crate::build::capi;
+use crate::build::target::{Cpu, OperatingSystem, Target};
+use anyhow::{Context, Result, ensure};
+use object::{Architecture, BinaryFormat};
+use std::path::Path;
+
+/// The libraries that are part of glibc.
+const GLIBC_LIBRARIES: &[&str] = &[
+    "ld-linux-aarch64.so.1",
+    "ld-linux-x86-64.so.2",
+    "libc.so.6",
+    "libdl.so.2",
+    "libm.so.6",
+    "libpthread.so.0",
+    "librt.so.1",
+    "libutil.so.1",
+];
+
+/// The libraries that are part of macOS and that Rust's standard library links to.
+const MACOS_LIBRARIES: &[&str] =
+    &["/usr/lib/libSystem.B.dylib", "/usr/lib/libcharset.1.dylib", "/usr/lib/libiconv.2.dylib"];
+
+/// Checks the file at `path`, and prints what it requires.
+pub(super) fn check(path: &Path, artifact: Artifact, target: Target) -> Result<()> {
+    let binary = Binary::read(path)?;
+    let name = path.file_name().unwrap_or_default().display();
+    check_platform(&binary, artifact, target)
+        .and_then(|()| check_interface(&binary, artifact, target))
+        .with_context(|| format!("{name} is not fit for {target}"))?;
+    let version = binary.minimum_version.map(|(major, minor)| format!(", needs {major}.{minor}"));
+    let (exports, libraries) = (binary.exports.len(), &binary.libraries);
+    eprintln!("  {name}: {exports} exports, loads {libraries:?}{}", version.unwrap_or_default());
+    Ok(())
+}
+
+fn check_platform(binary: &Binary, artifact: Artifact, target: Target) -> Result<()> {
+    let is_macos = target.os == OperatingSystem::MacOs;
+    let expected = (
+        if is_macos { BinaryFormat::MachO } else { BinaryFormat::Elf },
+        if target.cpu == Cpu::X86_64 { Architecture::X86_64 } else { Architecture::Aarch64 },
+    );
+    let found = (binary.format, binary.architecture);
+    ensure!(found == expected, "it is {found:?}, expected {expected:?}");
+
+    let (allowed, oldest): (&[&str], _) = match target.os {
+        OperatingSystem::LinuxGnu => (GLIBC_LIBRARIES, Some(GLIBC)),
+        OperatingSystem::LinuxMusl if artifact == Artifact::Program => (&[], None),
+        OperatingSystem::LinuxMusl => (&["libc.so"], None),
+        OperatingSystem::MacOs => (MACOS_LIBRARIES, Some(MACOS)),
+    };
+    for library in &binary.libraries {
+        ensure!(allowed.contains(&library.as_str()), "it loads {library}; allowed: {allowed:?}");
+    }
+    let needed = binary.minimum_version;
+    ensure!(
+        needed.is_some() == oldest.is_some() && needed <= oldest,
+        "it needs the system version {needed:?}, but the package promises {oldest:?}"
+    );
+    let needs_signature = is_macos && target.cpu == Cpu::Aarch64;
+    ensure!(binary.is_signed || !needs_signature, "it has no code signature, which macOS requires");
+    Ok(())
+}
+
+fn check_interface(binary: &Binary, artifact: Artifact, target: Target) -> Result<()> {
+    let require_export = |symbol: &str| {
+        ensure!(binary.exports.contains(symbol), "it does not export {symbol}");
+        Ok(())
+    };
+    match artifact {
+        Artifact::Program => Ok(()),
+        Artifact::NodeModule => require_export("napi_register_module_v1"),
+        Artifact::PythonModule(_) => require_export("PyInit__native"),
+        Artifact::SharedLibrary => {
+            let directory = if target.os == OperatingSystem::MacOs { "@rpath/" } else { "" };
+            let expected = directory.to_owned() + &capi::versioned_name(target, capi::ABI_VERSION);
+            let name = binary.name.as_deref().unwrap_or_default();
+            ensure!(name == expected, "its name is {name:?}, expected {expected:?}");
+            let listed = capi::symbols()?;
+            let different: Vec<_> = binary.exports.symmetric_difference(&listed).collect();
+            ensure!(different.is_empty(), "it and pinfold.symbols disagree on {different:?}");
+            Ok(())
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MAC: Target = Target { cpu: Cpu::Aarch64, os: OperatingSystem::MacOs };
+
+    fn mac_library() -> Binary {
+        Binary {
+            format: BinaryFormat::MachO,
+            architecture: Architecture::Aarch64,
+            exports: capi::symbols().unwrap(),
+            libraries: vec!["/usr/lib/libSystem.B.dylib".into()],
+            name: Some("@rpath/libpinfold.0.dylib".into()),
+            minimum_version: Some(MACOS),
+            is_signed: true,
+        }
+    }
+
+    fn verdict(change: fn(&mut Binary)) -> String {
+        let mut binary = mac_library();
+        change(&mut binary);
+        check_platform(&binary, Artifact::SharedLibrary, MAC)
+            .and_then(|()| check_interface(&binary, Artifact::SharedLibrary, MAC))
+            .map_or_else(|error| error.to_string(), |()| "ok".into())
+    }
+
+    #[test]
+    fn each_flaw_of_a_library_is_reported() {
+        assert_eq!(verdict(|_| {}), "ok");
+        assert!(verdict(|it| it.architecture = Architecture::X86_64).contains("X86_64"));
+        assert!(verdict(|it| it.libraries.push("/opt/libz.dylib".into())).contains("/opt/libz"));
+        assert!(verdict(|it| it.minimum_version = Some((26, 0))).contains("(26, 0)"));
+        assert!(verdict(|it| it.minimum_version = None).contains("None"));
+        assert!(verdict(|it| it.is_signed = false).contains("signature"));
+        assert!(verdict(|it| it.name = Some("/tmp/lib.dylib".into())).contains("/tmp/lib"));
+        assert!(verdict(|it| it.exports.extend(["mi_free".into()])).contains("mi_free"));
+    }
+
+    #[test]
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    fn program_that_loads_glibc_is_rejected_for_musl() {
+        let musl = Target { os: OperatingSystem::LinuxMusl, ..Target::HOST };
+        let error = check(&std::env::current_exe().unwrap(), Artifact::Program, musl).unwrap_err();
+        assert!(format!("{error:#}").contains("it loads lib"), "{error:#}");
+    }
+}

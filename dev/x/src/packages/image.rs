@@ -1,0 +1,57 @@
+//! Tests the commands of the container image without a container engine.
+
+use super::{Job, program};
+use crate::build::workspace;
+use crate::{files, step};
+use anyhow::{Context, Result, ensure};
+use fs_err as fs;
+use pinfold_testkit::ServerProcess;
+use std::process::Command;
+
+/// Runs the Dockerfile's entry point and health check in a root directory that contains only the
+/// program.
+pub(super) fn test(job: &Job) -> Result<()> {
+    let root = job.dir("image")?;
+    let dockerfile = dockerfile()?;
+    let enter = |instruction: &str| -> Result<Command> {
+        let mut unshare = Command::new(step::find_on_path("unshare").unwrap_or("unshare".into()));
+        unshare.args(["--map-root-user", "--root"]).arg(&root);
+        unshare.env_clear().env("PATH", "/usr/local/bin").args(words(&dockerfile, instruction)?);
+        Ok(unshare)
+    };
+    if let Err(reason) = step::output(Command::new("unshare").args(["--map-root-user", "true"])) {
+        step::skip("the commands of the image", format!("needs user namespaces: {reason:#}"));
+        return Ok(());
+    }
+    files::copy(&program::unpack(job, job.target)?, &root.join("usr/local/bin/pinfold"))?;
+    let mut serve = enter("ENTRYPOINT")?;
+    let server = ServerProcess::serve(serve.args(["--listen=127.0.0.1:0", "--data-dir=/data"]))?;
+    let listing = step::output(enter("HEALTHCHECK")?.env("PINFOLD_HOSTS", server.address()))?;
+    ensure!(listing.contains("zookeeper"), "the health check printed {listing:?}");
+    Ok(())
+}
+
+fn dockerfile() -> Result<String> {
+    Ok(fs::read_to_string(workspace::root().join("server/packaging/Dockerfile"))?)
+}
+
+/// Returns the command of a Dockerfile instruction. Fails if the command would need a shell.
+fn words(dockerfile: &str, instruction: &str) -> Result<Vec<String>> {
+    let line = dockerfile.lines().find(|line| line.starts_with(instruction));
+    let array = line.and_then(|line| Some(&line[line.find('[')?..]));
+    let array = array.with_context(|| format!("the Dockerfile has no {instruction} [...]"))?;
+    Ok(serde_json::from_str(array)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::toolchain::TOOLS;
+
+    #[test]
+    fn dockerfile_uses_the_same_zig_as_the_packages() {
+        let dockerfile = super::dockerfile().unwrap();
+        for tool in TOOLS.iter().filter(|tool| tool.contains("zig")) {
+            assert!(dockerfile.contains(tool), "the Dockerfile does not install {tool}");
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! Tests that the program for a target shares its data and its peers with this machine's program.
+
+use super::{Job, archive, program};
+use crate::build::target::Target;
+use crate::build::workspace;
+use crate::step;
+use anyhow::{Context, Result, ensure};
+use fs_err as fs;
+use pinfold_testkit::{ServerProcess, free_port};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// The number of znodes that [`write`] creates.
+const ZNODES: usize = 20;
+
+/// Makes the servers write snapshots and compare their digests after few records.
+const SETTINGS: &str = "snapCount=10\npinfold.digestEvery=5\n4lw.commands.whitelist=*\n\
+    clientPortAddress=127.0.0.1\nadmin.enableServer=false\n";
+
+/// Returns this machine's program and the target's. This machine's program comes from its archive
+/// if the output directory has one, and from the development build otherwise.
+fn programs(job: &Job) -> Result<[PathBuf; 2]> {
+    let local = match archive::file(job, &program::name(Target::HOST)).is_file() {
+        true => program::unpack(job, Target::HOST)?,
+        false => workspace::server_binary()?,
+    };
+    Ok([local, job.launcher(&program::unpack(job, job.target)?)?])
+}
+
+/// Runs the two programs in turn on one data directory. Each must find the digest that the other
+/// had when it was killed.
+pub(super) fn test_data_directory(job: &Job) -> Result<()> {
+    let [local, foreign] = programs(job)?;
+    let dir = job.dir("moved")?;
+    let mut previous = None;
+    for (round, program) in [&local, &foreign, &local].into_iter().enumerate() {
+        let mut server = spawn(program, &dir, "")?;
+        server.wait_until(is_serving)?;
+        let found = digest(&server)?;
+        if let Some(previous) = &previous {
+            ensure!(found == *previous, "{program:?} loaded the digest {found}, not {previous}");
+        }
+        write(&local, &server, &format!("/round-{round}"))?;
+        let written = digest(&server)?;
+        ensure!(written != found, "the digest is still {found} after {ZNODES} writes");
+        previous = Some(written);
+    }
+    for program in [&local, &foreign] {
+        for files in ["log", "snapshot"] {
+            step::output(Command::new(program).args([files, "verify"]).arg(dir.join("data")))?;
+        }
+    }
+    Ok(())
+}
+
+/// Runs an ensemble with one server of each program, so that every write needs both. Each server
+/// takes a turn as the leader.
+pub(super) fn test_ensemble(job: &Job) -> Result<()> {
+    let programs = programs(job)?;
+    let member = |id| format!("server.{id}=127.0.0.1:{}:{}\n", free_port(), free_port());
+    let members = member(1) + &member(2);
+    let mut servers = Vec::new();
+    for (program, id) in programs.iter().zip(1..) {
+        fs::write(job.dir(&format!("member-{id}/data"))?.join("myid"), format!("{id}\n"))?;
+        servers.push(spawn(program, &job.dir(&format!("member-{id}"))?, &members)?);
+    }
+    for (leader, follower) in [(0, 1), (1, 0)] {
+        servers.iter_mut().try_for_each(|server| server.wait_until(is_serving))?;
+        if is_leader(&servers[follower]) {
+            step::output(
+                Command::new(&programs[0]).args(["hand-over", servers[follower].address()]),
+            )?;
+        }
+        servers[leader].wait_until(is_leader)?;
+        write(&programs[0], &servers[follower], &format!("/leader-{leader}"))?;
+        let expected = digest(&servers[follower])?;
+        servers[leader].wait_until(|server| digest(server).is_ok_and(|it| it == expected))?;
+    }
+    Ok(())
+}
+
+/// Starts a server whose configuration, data and log are in `dir`.
+fn spawn(program: &Path, dir: &Path, members: &str) -> Result<ServerProcess> {
+    let (port, config) = (free_port(), dir.join("zoo.cfg"));
+    let data = dir.join("data");
+    fs::write(
+        &config,
+        format!("clientPort={port}\ndataDir={}\n{SETTINGS}{members}", data.display()),
+    )?;
+    let mut serve = Command::new(program);
+    serve.args(["serve", "--config"]).arg(config);
+    ServerProcess::spawn(&mut serve, &format!("127.0.0.1:{port}"), &dir.join("server.log"))
+}
+
+/// Creates [`ZNODES`] znodes whose paths start with `prefix`.
+fn write(program: &Path, server: &ServerProcess, prefix: &str) -> Result<()> {
+    for index in 0..ZNODES {
+        let mut create = Command::new(program);
+        create.args(["create", &format!("{prefix}-{index}"), &"données ".repeat(index * 50)]);
+        step::output(create.args(["--hosts", server.address()]))?;
+    }
+    Ok(())
+}
+
+fn is_serving(server: &ServerProcess) -> bool {
+    server.ask("isro").is_some_and(|reply| reply == "rw")
+}
+
+fn is_leader(server: &ServerProcess) -> bool {
+    server.ask("srvr").is_some_and(|reply| reply.contains("Mode: leader"))
+}
+
+/// Returns the digest of the server's tree, without the zxid that precedes it.
+fn digest(server: &ServerProcess) -> Result<String> {
+    let reply = server.ask("hash").context("the server did not reply to `hash`")?;
+    let digest = reply.rsplit([' ', ':']).next().unwrap_or_default().trim();
+    Ok(digest.to_owned())
+}

@@ -1,0 +1,84 @@
+//! Packs a wheel with the Python sources, the native module and the `pinfold` program.
+//!
+//! maturin writes the metadata. `maturin build` is not used, because it cannot take a module that
+//! is already built, and would compile every dependency a second time.
+
+use super::toolchain::{self, Artifact, Build, GLIBC, MACOS, PythonAbi};
+use super::{Job, VERSION};
+use crate::build::target::{Cpu, OperatingSystem};
+use crate::build::workspace;
+use crate::{files, step};
+use anyhow::Result;
+use fs_err as fs;
+use std::path::PathBuf;
+
+/// Returns the Python tag and the ABI tag of the wheel.
+pub(super) fn interpreter_tags(abi: PythonAbi) -> (&'static str, &'static str) {
+    match abi {
+        PythonAbi::Stable => ("cp310", "abi3"),
+        PythonAbi::FreeThreaded => ("cp314", "cp314t"),
+    }
+}
+
+/// Returns the platform tag of the wheel.
+pub(super) fn platform_tag(job: &Job) -> String {
+    let arch = job.target.arch();
+    match job.target.os {
+        OperatingSystem::MacOs => {
+            let arch = if job.target.cpu == Cpu::Aarch64 { "arm64" } else { arch };
+            format!("macosx_{}_{}_{arch}", MACOS.0, MACOS.1)
+        }
+        _ if job.build == Build::Development => format!("linux_{arch}"),
+        OperatingSystem::LinuxGnu => format!("manylinux_{}_{}_{arch}", GLIBC.0, GLIBC.1),
+        OperatingSystem::LinuxMusl => format!("musllinux_1_2_{arch}"),
+    }
+}
+
+fn tag(job: &Job, abi: PythonAbi) -> String {
+    let (python, abi) = interpreter_tags(abi);
+    format!("{python}-{abi}-{}", platform_tag(job))
+}
+
+/// Returns the path of the wheel in the output directory.
+pub(super) fn file(job: &Job, abi: PythonAbi) -> PathBuf {
+    job.out.join(format!("pinfold-{VERSION}-{}.whl", tag(job, abi)))
+}
+
+/// Returns the file name under which the interpreter looks for the native module.
+fn module_name(job: &Job, abi: PythonAbi) -> String {
+    let arch = job.target.arch();
+    let suffix = match (abi, job.target.os) {
+        (PythonAbi::Stable, _) => "abi3".to_owned(),
+        (_, OperatingSystem::LinuxGnu) => format!("cpython-314t-{arch}-linux-gnu"),
+        (_, OperatingSystem::LinuxMusl) => format!("cpython-314t-{arch}-linux-musl"),
+        (_, OperatingSystem::MacOs) => "cpython-314t-darwin".to_owned(),
+    };
+    format!("_native.{suffix}.so")
+}
+
+/// Builds the wheel for `abi`.
+pub(super) fn build(job: &Job, abi: PythonAbi) -> Result<()> {
+    let tag = tag(job, abi);
+    let dir = job.dir(&tag)?;
+    for source in workspace::files()? {
+        if let Ok(relative) = source.strip_prefix("python/src") {
+            files::copy(&workspace::root().join(&source), &dir.join(relative))?;
+        }
+    }
+    let module = dir.join("pinfold").join(module_name(job, abi));
+    job.copy_artifact(Artifact::PythonModule(abi), &module)?;
+    // pip installs the scripts of a wheel into the environment's `bin` directory.
+    job.copy_program(&dir.join(format!("pinfold-{VERSION}.data/scripts/pinfold")))?;
+
+    let mut maturin = toolchain::tool("maturin")?;
+    maturin.current_dir(workspace::root().join("python"));
+    step::output(maturin.args(["pep517", "write-dist-info", "--metadata-directory"]).arg(&dir))?;
+    // maturin wrote the tag of this machine.
+    let description = dir.join(format!("pinfold-{VERSION}.dist-info/WHEEL"));
+    let text = fs::read_to_string(&description)?;
+    let fields: Vec<&str> = text.lines().filter(|line| !line.starts_with("Tag:")).collect();
+    fs::write(description, format!("{}\nTag: {tag}\n", fields.join("\n")))?;
+
+    let mut wheel = toolchain::tool("wheel")?;
+    step::output(wheel.arg("pack").arg(&dir).arg("--dest-dir").arg(&job.out)).map(drop)
+}
