@@ -13,6 +13,7 @@ use crate::tasks::master::strategy::{Strategy, WaitingTask, WorkerLoad};
 use crate::tasks::master::throttle::{Throttle, avoid_workers};
 use crate::tasks::record::{Limits, TaskHead, TaskId, WorkerHead};
 use crate::tasks::worker::needs::can_run;
+use crate::tasks::worker::prefetch::MAX_PREFETCHED_PAYLOAD;
 
 /// The longest time for which a retry waits for a busy worker that has not failed the task.
 pub(crate) const RETRY_PATIENCE: Duration = Duration::from_secs(30);
@@ -134,15 +135,14 @@ impl Workers {
         heads.map(|head| head.abilities.clone()).collect()
     }
 
-    /// Returns the workers that may receive the first task of `lane`, which has been due for
-    /// `waited`. For a suspect, this also reserves a worker.
+    /// Returns the workers that may receive `ready`, the first task of `lane`, which has been due
+    /// for `waited`. For a suspect, this also reserves a worker.
     ///
-    /// `previous` is the worker that last declined the task. It is excluded unless it is the only
-    /// eligible worker.
+    /// The worker that last declined the task is excluded unless it is the only eligible worker.
     pub(crate) fn eligible(
         &mut self,
         lane: &LaneId,
-        previous: &str,
+        ready: &Ready,
         waited: Duration,
         now: Instant,
     ) -> Eligible<'_> {
@@ -175,10 +175,11 @@ impl Workers {
             }
         }
         if pool.len() > 1 {
-            pool.retain(|(id, _)| *id != previous);
+            pool.retain(|(id, _)| *id != ready.head.from);
         }
         // A task only waits at a busy worker if no other worker can start it at once.
-        if pool.iter().any(|(_, state)| state.has_free_slot()) {
+        let is_large = ready.payload.len() > MAX_PREFETCHED_PAYLOAD;
+        if is_large || pool.iter().any(|(_, state)| state.has_free_slot()) {
             pool.retain(|(_, state)| state.has_free_slot());
         }
         let free = pool.into_iter().filter_map(|(id, state)| state.as_load(id)).collect();

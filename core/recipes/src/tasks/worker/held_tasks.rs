@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
 
-use crate::tasks::worker::prefetch::TICK;
+use crate::tasks::worker::prefetch::{Prefetch, TICK};
 use crate::tasks::worker::table::TaskTable;
 
 /// The maximum number of limit keys in a registration, which must fit into one request.
@@ -28,9 +28,9 @@ pub(crate) struct HeldTasks {
 }
 
 impl HeldTasks {
-    pub(crate) fn new(capacity: u32) -> HeldTasks {
+    pub(crate) fn new(capacity: u32, prefetch: Prefetch) -> HeldTasks {
         HeldTasks {
-            table: Mutex::new(TaskTable::new(capacity)),
+            table: Mutex::new(TaskTable::new(capacity, prefetch)),
             changed: Notify::new(),
             starting: Notify::new(),
             usable: watch::Sender::new(capacity),

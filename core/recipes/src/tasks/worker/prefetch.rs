@@ -6,6 +6,8 @@
 
 use std::time::Duration;
 
+use pinfold_client::Options;
+
 /// The interval between two calls to [`Prefetch::tick`]. It is also the time for which a prefetched
 /// offer may wait for a slot.
 pub(crate) const TICK: Duration = Duration::from_millis(250);
@@ -15,16 +17,28 @@ pub(crate) const TICK: Duration = Duration::from_millis(250);
 const FRACTION: u32 = 4;
 /// The number of tasks per tick below which the worker prefetches nothing.
 const MIN_FINISHED: u32 = 32;
-const MAX_DEPTH: u32 = 1_024;
+const MAX_DEPTH: usize = 1_024;
+/// The size of the largest payload that is prefetched, in bytes. This bounds the memory of a worker
+/// whose small tasks are followed by large ones.
+pub(crate) const MAX_PREFETCHED_PAYLOAD: usize = 16 << 10;
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Prefetch {
+    max_depth: u32,
     depth: u32,
     /// The number of tasks that have finished since the last tick.
     finished: u32,
 }
 
 impl Prefetch {
+    /// Creates the state for a worker whose client has these options. Each offer takes a read and
+    /// causes watch events, so the client's limits also limit the depth.
+    pub(crate) fn new(options: &Options) -> Prefetch {
+        let limit = options.in_flight_limit.min(options.unread_event_limit);
+        let max_depth = (limit / 8).min(MAX_DEPTH) as u32;
+        Prefetch { max_depth, depth: 0, finished: 0 }
+    }
+
     /// Returns the number of extra offers.
     pub(crate) fn depth(&self) -> u32 {
         self.depth
@@ -38,16 +52,15 @@ impl Prefetch {
     pub(crate) fn tick(&mut self, slots: u32) {
         let finished = std::mem::take(&mut self.finished);
         let wanted = finished / FRACTION;
-        self.depth = match finished >= MIN_FINISHED && wanted >= slots {
-            // Rounding to a power of two keeps the depth steady, and each change costs a write.
-            true => 1 << wanted.min(MAX_DEPTH).ilog2(),
-            false => 0,
-        };
+        let is_fast = finished >= MIN_FINISHED && wanted >= slots;
+        // Rounding to a power of two keeps the depth steady, and each change costs a write.
+        let exponent = wanted.min(self.max_depth).checked_ilog2().filter(|_| is_fast);
+        self.depth = exponent.map_or(0, |exponent| 1 << exponent);
     }
 
     /// Stops prefetching until further tasks have turned out to be short.
     pub(crate) fn reset(&mut self) {
-        *self = Prefetch::default();
+        (self.depth, self.finished) = (0, 0);
     }
 }
 
@@ -56,7 +69,11 @@ mod tests {
     use super::*;
 
     fn depth_after(finished: u32, slots: u32) -> u32 {
-        let mut prefetch = Prefetch::default();
+        depth_with(&Options::new("a"), finished, slots)
+    }
+
+    fn depth_with(options: &Options, finished: u32, slots: u32) -> u32 {
+        let mut prefetch = Prefetch::new(options);
         (0..finished).for_each(|_| prefetch.record_finished());
         prefetch.tick(slots);
         let depth = prefetch.depth();
@@ -69,6 +86,14 @@ mod tests {
     fn only_short_tasks_are_prefetched() {
         assert_eq!([31, 32, 100].map(|finished| depth_after(finished, 1)), [0, 8, 16]);
         assert_eq!([399, 400].map(|finished| depth_after(finished, 100)), [0, 64]);
-        assert_eq!(depth_after(100_000, 100), MAX_DEPTH);
+        assert_eq!(depth_after(100_000, 100) as usize, MAX_DEPTH);
+    }
+
+    #[test]
+    fn depth_stays_within_the_limits_of_the_client() {
+        let options = Options { in_flight_limit: 32, ..Options::new("a") };
+        assert_eq!(depth_with(&options, 1_000, 1), 4);
+        let options = Options { unread_event_limit: 7, ..options };
+        assert_eq!(depth_with(&options, 1_000, 1), 0);
     }
 }

@@ -84,14 +84,14 @@ pub(crate) struct TaskTable {
 }
 
 impl TaskTable {
-    pub(crate) fn new(capacity: u32) -> TaskTable {
+    pub(crate) fn new(capacity: u32, prefetch: Prefetch) -> TaskTable {
         TaskTable {
             entries: BTreeMap::new(),
             waiting: BTreeSet::new(),
             starting: BTreeSet::new(),
             recorded: BTreeSet::new(),
             slots: Slots::new(capacity),
-            prefetch: Prefetch::default(),
+            prefetch,
             is_unattended: false,
         }
     }

@@ -26,6 +26,7 @@ use crate::tasks::worker::assignment::{
 };
 use crate::tasks::worker::held_tasks::HeldTasks;
 use crate::tasks::worker::identity::resolve_id;
+use crate::tasks::worker::prefetch::Prefetch;
 use crate::tasks::worker::slots::{OFFER_TIMEOUT, delivery_timeout};
 use crate::tasks::worker::table::TaskTable;
 use crate::tasks::worker::worker_loop::{Demand, Intake, Registered, WorkerLoop};
@@ -77,7 +78,8 @@ impl Worker {
         let client = &client.living();
         let registered = Registered::register(client, &layout, &options).await?;
         let events = Arc::new(EventQueue::new());
-        let held_tasks = Arc::new(HeldTasks::new(options.capacity));
+        let held_tasks =
+            Arc::new(HeldTasks::new(options.capacity, Prefetch::new(client.options())));
         let (current_tx, current) = watch::channel(client.clone());
         let (stop, stopped) = watch::channel(false);
         let (demand, demand_rx) = watch::channel(Demand::default());

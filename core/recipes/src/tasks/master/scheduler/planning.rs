@@ -126,8 +126,7 @@ impl Scheduler {
     ) -> Match {
         let Some(ready) = self.backlog.front(lane) else { return Match::Waiting };
         let waited = self.backlog.front_wait(lane, self.now);
-        let Eligible { free, may_change } =
-            self.workers.eligible(lane, &ready.head.from, waited, self.now);
+        let Eligible { free, may_change } = self.workers.eligible(lane, ready, waited, self.now);
         if free.is_empty() {
             if may_change {
                 self.replan_at = Some(self.now + RECONSIDER_INTERVAL);

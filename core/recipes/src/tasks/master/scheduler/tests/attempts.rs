@@ -320,3 +320,14 @@ fn worker_prefetches_only_when_no_other_worker_has_a_free_slot() {
     assert_eq!(made.split_off(3), ["4a", "5a"]);
     assert_eq!(made.iter().filter(|made| made.ends_with('b')).count(), 2);
 }
+
+#[test]
+fn large_task_waits_for_a_free_slot() {
+    let mut scheduler = scheduler(&[("a", 1)], 0);
+    let head = WorkerHead { capacity: 1, prefetch: 8, ..WorkerHead::default() };
+    scheduler.on_worker_read("a", Some(head), &mut Vec::new());
+    scheduler.add(1..=2, |ready| ready.payload = vec![0; 20_000].into());
+    assert_eq!(scheduler.step(), "1a");
+    scheduler.complete("a", 1);
+    assert_eq!(scheduler.step(), "2a");
+}
