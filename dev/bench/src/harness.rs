@@ -88,6 +88,9 @@ pub(crate) struct Args {
     /// --only, the other rows come from the --json file
     #[arg(long)]
     readme: bool,
+    /// Leave out the comparisons with etcd, whose server and load generator take minutes to build
+    #[arg(long)]
+    no_etcd: bool,
     /// Instead of the rows, count the instructions of the micro-benchmarks with valgrind. Fails if
     /// a count exceeds the committed baseline by more than 5%
     #[arg(long)]
@@ -174,11 +177,12 @@ pub(crate) fn run(args: Args) -> Result<()> {
         }
     }
     file_limit::raise();
-    let third_parties = match (args.quick, &args.curves) {
+    let mut third_parties = match (args.quick, &args.curves) {
         (true, _) => Vec::new(),
         (false, Some(_)) => vec![Kind::ZooKeeper],
         (false, None) => rows.iter().flat_map(|row| row.servers_to_compare()).collect(),
     };
+    third_parties.retain(|kind| !args.no_etcd || *kind != Kind::Etcd);
     let programs = Programs::prepare(args.quick, &third_parties)?;
     // The servers must write to a real disk. We use the build directory, because the system's
     // temporary directory might be in memory.

@@ -69,7 +69,7 @@ pub(super) struct Outcome {
     pub(super) series: Vec<Series>,
     pub(super) ratios: Vec<Ratio>,
     /// The baselines that were not measured.
-    missing: Vec<&'static str>,
+    pub(super) missing: Vec<&'static str>,
 }
 
 /// Returns the minimum, median and maximum of the values, or zeros if there are no values.

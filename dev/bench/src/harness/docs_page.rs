@@ -42,6 +42,9 @@ fn table(figures: &[Figure]) -> String {
             table.push_str(&format!("| {cells} | {against} | {theirs} | {median}{range} |\n"));
             cells = "|".to_owned();
         }
+        for against in &figure.outcome.missing {
+            table.push_str(&format!("| | | {against} | not measured | |\n"));
+        }
     }
     let outcomes = || figures.iter().map(|figure| figure.outcome);
     let days = join_distinct(outcomes().map(|outcome| &*outcome.day), " and ");
@@ -98,11 +101,14 @@ mod tests {
     fn table_has_a_line_per_baseline_and_names_each_source_once() {
         let mut outcomes = outcomes();
         outcomes[0].day = "Tuesday".to_owned();
+        outcomes[0].ratios.retain(|ratio| ratio.against != "etcd");
+        outcomes[0].missing.push("etcd");
         let table = table(&figures(&outcomes).unwrap());
         let drain = "\
             | Drain a backlog, Node | 3,000/s | BullMQ, Redis in memory | 1,000/s | 3.0 |\n\
             | | | BullMQ, Redis with fsync | 1,000/s | 3.0 |\n";
         assert!(table.contains(drain), "{table}");
+        assert!(table.contains("| 3.0 |\n| | | etcd | not measured | |\n| Reads"), "{table}");
         let sources = "Measured Monday and Tuesday on an abacus.\nVersions: A 1, B 2.\n";
         assert!(table.ends_with(sources), "{table}");
     }

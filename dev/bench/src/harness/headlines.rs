@@ -4,7 +4,6 @@ use anyhow::{Context, Result, ensure};
 
 use super::cluster::Kind;
 use super::comparison::{Outcome, Ratio};
-use super::rows::ROWS;
 use super::target::Baseline;
 use super::target::Metric::{self, Median, Memory, ServerCpu, SubmitRate, Throughput};
 
@@ -39,35 +38,29 @@ pub(super) fn shows(row: &str) -> bool {
     HEADLINES.iter().any(|(_, name, _)| *name == row)
 }
 
-/// Returns the page's results. Fails if one of their rows or baselines was not measured.
+/// Returns the page's results. Fails if one of their rows is missing or has no baseline.
 pub(super) fn figures(outcomes: &[Outcome]) -> Result<Vec<Figure<'_>>> {
     let figure = |&(title, name, metric): &(&'static str, &str, Metric)| {
         let outcome = outcomes.iter().find(|outcome| outcome.name == name);
         let outcome = outcome.with_context(|| format!("the row {name} was not measured"))?;
-        let targets = ROWS.iter().filter(|row| row.name == name).flat_map(|row| row.targets);
-        let mut ratios = Vec::new();
-        for (baseline, _, _) in targets.filter(|(to, of, _)| *of == metric && is_product(*to)) {
-            let against = baseline.name();
-            let is_match = |each: &&Ratio| (each.against, each.metric) == (against, metric.name());
-            let ratio = outcome.ratios.iter().find(is_match);
-            ratios.push(ratio.with_context(|| format!("{against} was not measured in {name}"))?);
-        }
-        ensure!(!ratios.is_empty(), "the row {name} has no target for {}", metric.name());
+        let is_shown = |ratio: &&Ratio| ratio.metric == metric.name() && is_product(ratio.against);
+        let ratios: Vec<&Ratio> = outcome.ratios.iter().filter(is_shown).collect();
+        ensure!(!ratios.is_empty(), "no baseline of the row {name} was measured");
         Ok(Figure { title, metric, outcome, ours: ratios[0].ours, ratios })
     };
     HEADLINES.iter().map(figure).collect::<Result<_>>().context("cannot update the page")
 }
 
 /// Returns `false` for the baselines that only show the limits of the machine.
-fn is_product(baseline: Baseline) -> bool {
-    !matches!(baseline, Baseline::Server(Kind::Null | Kind::SyncingNull) | Baseline::SyncLoop)
+fn is_product(baseline: &str) -> bool {
+    ![Kind::Null.name(), Kind::SyncingNull.name(), Baseline::SyncLoop.name()].contains(&baseline)
 }
 
 #[cfg(test)]
 pub(super) mod tests {
     use super::super::comparison::Series;
-    use super::super::rows::Row;
-    use super::{Outcome, ROWS, figures, shows};
+    use super::super::rows::{ROWS, Row};
+    use super::{Outcome, figures, shows};
     use pinfold_bench::Measurement;
 
     /// Returns the outcomes of the page's rows. Pinfold's rate is three times each baseline's.
@@ -86,11 +79,11 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_missing_row_or_baseline_is_an_error() {
+    fn each_row_needs_a_baseline_other_than_the_null_server() {
         let error = |outcomes: &[Outcome]| format!("{:#}", figures(outcomes).err().unwrap());
         let mut all = outcomes();
         assert!(error(&all[1..]).ends_with("the row set was not measured"));
-        all[0].ratios.retain(|ratio| ratio.against != "etcd");
-        assert!(error(&all).ends_with("etcd was not measured in set"));
+        all[0].ratios.retain(|ratio| ratio.against == "null server that syncs");
+        assert!(error(&all).ends_with("no baseline of the row set was measured"));
     }
 }
