@@ -131,6 +131,8 @@ enum Package {
     Python,
     /// An npm tarball
     Node,
+    /// The npm tarball, tested with npm, pnpm and Bun against a registry on loopback
+    NpmRegistry,
     /// An archive with the library, the headers and a pkg-config file; without --target, also a
     /// client-only one
     C,
@@ -157,6 +159,7 @@ impl Package {
             Package::Python if job.build == Build::Development => [python::STEPS, &[]],
             Package::Python => [python::STEPS, python::FREE_THREADED_STEPS],
             Package::Node => [node::STEPS, interpreters::NODE_STEPS],
+            Package::NpmRegistry => [node::REGISTRY_STEPS, &[]],
             Package::C if job.is_local => [c::STEPS, c::CLIENT_STEPS],
             Package::C => [c::STEPS, &[]],
             Package::Program => [program::STEPS, &[]],
@@ -174,7 +177,7 @@ impl Package {
             Package::C if job.is_local => vec![c::size(job)?, c::client_size(job)?],
             Package::C => vec![c::size(job)?],
             Package::Program => vec![program::size(job)?],
-            Package::Rust => Vec::new(),
+            Package::NpmRegistry | Package::Rust => Vec::new(),
             Package::Kotlin => vec![kotlin::size(job)?],
             Package::Debian => vec![debian::size(job)?],
         })

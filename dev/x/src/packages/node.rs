@@ -8,7 +8,7 @@ use super::size::Size;
 use super::trial::{self, Trial};
 use super::{Job, Kind, Step, sources};
 use crate::build::target::Target;
-use crate::build::{node, workspace};
+use crate::build::{node, third_party, workspace};
 use crate::guides::applications::check_sum;
 use crate::{examples, step};
 use anyhow::{Context, Result};
@@ -28,6 +28,15 @@ pub(super) const STEPS: &[Step] = &[
         run: test_git,
     },
 ];
+
+pub(super) const REGISTRY_STEPS: &[Step] = &[Step {
+    description: "installing with npm, pnpm and Bun against a local registry",
+    kind: Kind::Install,
+    run: test_registry,
+}];
+
+/// The registry and the other package managers. Later versions of Verdaccio need Node 22.
+const REGISTRY_TOOLS: &[&str] = &["bun@1.5.0", "pnpm@12.30.1", "verdaccio@6.8.0"];
 
 /// The contents of the package, apart from the native module and the program.
 const FILES: &[&str] =
@@ -113,6 +122,22 @@ fn test_git(job: &Job) -> Result<()> {
     install(&dir, npm, format!("git+{}", sources::git_url()).as_ref())?;
     Trial { dir: &dir, extension: "mjs", start: &start }.run_hello()?;
     test_npx(&dir)
+}
+
+/// Runs the tests in `node/test/packages`.
+fn test_registry(job: &Job) -> Result<()> {
+    // A tarball in the output directory may be left from an earlier run.
+    if !job.scratch.join("tarball").exists() {
+        build_tarball(job)?;
+    }
+    // Some of the tests install the package from this clone.
+    node::prepare()?;
+    let mut tests = Command::new("node");
+    tests.current_dir(workspace::root().join("node/test/packages"));
+    tests.env("PINFOLD_TARBALL", tarball(job));
+    tests.env("PINFOLD_NPM_TOOLS", third_party::node_modules("npm-registry", REGISTRY_TOOLS)?);
+    tests.args(["--test", "--test-concurrency=1", "--test-reporter=spec"]);
+    step::run(tests.args(["local.mjs", "published.mjs"]))
 }
 
 fn install(dir: &Path, mut npm: Command, package: &OsStr) -> Result<()> {
