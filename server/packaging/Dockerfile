@@ -20,12 +20,13 @@ RUN case "$TARGETARCH" in \
     && cargo zigbuild --release --locked --target "$target" -p pinfold --bin pinfold \
     && install -D "target/$target/release/pinfold" /image/usr/local/bin/pinfold \
     && install -D -m 644 /etc/ssl/certs/ca-certificates.crt /image/etc/ssl/certs/ca-certificates.crt \
+    && echo 'pinfold:x:10001:10001::/data:' > /image/etc/passwd \
+    && install -d -m 1777 /image/tmp \
     && mkdir /empty
 
 FROM scratch
 COPY --from=build /image/ /
 COPY --from=build --chown=10001:10001 /empty /data
-COPY --from=build --chown=10001:10001 /empty /tmp
 ENV PATH=/usr/local/bin
 USER 10001:10001
 VOLUME /data
