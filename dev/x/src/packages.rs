@@ -32,6 +32,7 @@ use clap::ValueEnum;
 use clap::builder::PossibleValuesParser;
 use fs_err as fs;
 use size::Size;
+use std::fmt;
 use std::path::PathBuf;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -41,7 +42,9 @@ use toolchain::Build;
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 const REQUIREMENTS: &str = "\
-Building needs rustup, Python with venv, and Node with npm. Zig and maturin are downloaded.
+Building needs rustup, a C compiler, Python with venv, and Node with npm. The first run downloads \
+zig and maturin, and compiles cargo-sbom. If rustup cannot provide a target's standard library, \
+micromamba fetches it from conda-forge.
 
 The tests need pkg-config, and also:
   for another Linux target    Debian, whose packages provide the C library and Python for glibc
@@ -191,6 +194,16 @@ struct Step {
     run: fn(&Job) -> Result<()>,
 }
 
+/// The context of an error that skips a step, because this machine lacks something that it needs.
+#[derive(Debug)]
+struct Unavailable;
+
+impl fmt::Display for Unavailable {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("not run")
+    }
+}
+
 /// What a step does, which decides the targets that it runs for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
@@ -314,14 +327,14 @@ fn run_steps(args: &Args, jobs: &[Job], packages: &[Package]) -> Result<()> {
         }
         let description = job.label(step.description);
         progress.next(&description);
-        if matches!(step.kind, Kind::Run | Kind::Emulate)
-            && let Err(reason) = emulator::require(job.target)
+        let result = job.run(step);
+        ensure!(!INTERRUPTED.load(Ordering::Relaxed), "interrupted");
+        if let Err(error) = &result
+            && error.is::<Unavailable>()
         {
-            step::skip(description, format!("{reason:#}"));
+            step::skip(description, format!("{error:#}"));
             continue;
         }
-        let result = (step.run)(job);
-        ensure!(!INTERRUPTED.load(Ordering::Relaxed), "interrupted");
         if result.is_err() && step.kind.builds() {
             unbuilt.push((job.target, package));
         }
@@ -344,6 +357,13 @@ fn measure(jobs: &[Job], packages: &[Package]) -> Result<Vec<Size>> {
 }
 
 impl Job {
+    fn run(&self, step: &Step) -> Result<()> {
+        if matches!(step.kind, Kind::Run | Kind::Emulate) {
+            emulator::require(self.target).context(Unavailable)?;
+        }
+        (step.run)(self)
+    }
+
     fn includes(&self, kind: Kind) -> bool {
         match kind {
             Kind::Build | Kind::Link | Kind::Run => true,

@@ -3,10 +3,13 @@
 use crate::build::cache;
 use crate::build::target::{Cpu, Target};
 use crate::{files, step};
-use anyhow::Result;
+use anyhow::{Context, Result};
 use fs_err as fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+/// The release that [`system_root`] uses. Debian 12's musl cannot load Alpine's programs.
+const RELEASE: &str = "trixie";
 
 /// Returns the root of the unpacked `packages`, downloading them on first use.
 pub fn unpack(name: &str, packages: &[&str]) -> Result<PathBuf> {
@@ -29,7 +32,8 @@ pub fn unpack(name: &str, packages: &[&str]) -> Result<PathBuf> {
 pub(crate) fn system_root(target: Target, packages: &[&str]) -> Result<PathBuf> {
     step::require(&["apt-get", "dpkg"])?;
     let architecture = if target.cpu == Cpu::X86_64 { "amd64" } else { "arm64" };
-    let entry = cache::get_or_create(&format!("root-{target}"), &packages.join(" "), |dir| {
+    let key = format!("{RELEASE} {}", packages.join(" "));
+    let entry = cache::get_or_create(&format!("root-{target}"), &key, |dir| {
         eprintln!("downloading {} for {architecture} from Debian", packages.join(", "));
         let state = tempfile::tempdir_in(dir)?;
         let state = state.path();
@@ -37,7 +41,10 @@ pub(crate) fn system_root(target: Target, packages: &[&str]) -> Result<PathBuf> 
             fs::create_dir_all(state.join(subdirectory))?;
         }
         fs::write(state.join("status"), "")?;
+        fs::write(state.join("sources.list"), format!("deb {} {RELEASE} main\n", mirror()?))?;
         let options = [
+            format!("Dir::Etc::SourceList={}/sources.list", state.display()),
+            "Dir::Etc::SourceParts=-".to_owned(),
             format!("APT::Architecture={architecture}"),
             format!("APT::Architectures={architecture}"),
             format!("Dir::State={}", state.display()),
@@ -49,19 +56,25 @@ pub(crate) fn system_root(target: Target, packages: &[&str]) -> Result<PathBuf> 
             step::output(apt.args(options.iter().flat_map(|it| ["-o", it])).args(arguments))
         };
         apt(&["update"])?;
-        apt(&[&["install", "-y", "--download-only", "--no-install-recommends"], packages].concat())?;
+        let download = ["install", "-y", "--download-only", "--no-install-recommends"];
+        apt(&[&download[..], packages].concat())?;
         for package in files::list(&state.join("archives"), ".deb")? {
             step::run(Command::new("dpkg").arg("-x").arg(package).arg(dir.join("root")))?;
         }
-        // Since Debian 13, packages rely on these links without containing them.
-        for name in ["lib", "lib64"] {
-            if !dir.join("root").join(name).exists() {
-                files::symlink(&Path::new("usr").join(name), &dir.join("root").join(name))?;
-            }
-        }
+        // The packages rely on these links without containing them.
+        files::symlink(Path::new("usr/lib"), &dir.join("root/lib"))?;
+        files::symlink(Path::new("usr/lib64"), &dir.join("root/lib64"))?;
         Ok(())
     })?;
     Ok(entry.join("root"))
+}
+
+/// Returns the address of the Debian mirror that this machine uses.
+pub(crate) fn mirror() -> Result<String> {
+    let list = ["indextargets", "--no-release-info", "--format", "$(REPO_URI)"];
+    let addresses = step::output(Command::new("apt-get").args(list))?;
+    let mirror = addresses.lines().find(|address| address.ends_with("/debian/"));
+    Ok(mirror.context("apt's sources contain no Debian mirror")?.to_owned())
 }
 
 /// Runs an `apt-get` command. If it fails, updates the package lists and retries once, because a

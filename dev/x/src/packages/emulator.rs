@@ -15,7 +15,7 @@ pub(super) fn require(target: Target) -> Result<()> {
     }
     ensure!(target.os != OperatingSystem::MacOs, "needs a Mac with that CPU");
     ensure!(cfg!(target_os = "linux"), "needs Linux");
-    step::require(&["apt-get", "dpkg"]).context("needs Debian or a derivative")?;
+    debian::mirror().context("needs Debian")?;
     if let Some(qemu) = qemu(target) {
         step::require(&[&qemu]).context("needs the package qemu-user")?;
     }

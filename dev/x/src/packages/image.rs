@@ -1,6 +1,6 @@
 //! Tests the commands of the container image without a container engine.
 
-use super::{Job, program};
+use super::{Job, Unavailable, program};
 use crate::build::workspace;
 use crate::{files, step};
 use anyhow::{Context, Result, ensure};
@@ -13,16 +13,16 @@ use std::process::Command;
 pub(super) fn test(job: &Job) -> Result<()> {
     let root = job.dir("image")?;
     let dockerfile = dockerfile()?;
+    // Root can change the root directory without a user namespace, which containers forbid.
+    let namespace = (!rustix::process::geteuid().is_root()).then_some("--map-root-user");
+    step::output(Command::new("unshare").args(namespace).args(["--root=/", "true"]))
+        .context(Unavailable)?;
     let enter = |instruction: &str| -> Result<Command> {
-        let mut unshare = Command::new(step::find_on_path("unshare").unwrap_or("unshare".into()));
-        unshare.args(["--map-root-user", "--root"]).arg(&root);
-        unshare.env_clear().env("PATH", "/usr/local/bin").args(words(&dockerfile, instruction)?);
+        let mut unshare = Command::new(step::find_on_path("unshare").unwrap_or_default());
+        unshare.args(namespace).arg("--root").arg(&root).args(words(&dockerfile, instruction)?);
+        unshare.env_clear().env("PATH", "/usr/local/bin");
         Ok(unshare)
     };
-    if let Err(reason) = step::output(Command::new("unshare").args(["--map-root-user", "true"])) {
-        step::skip("the commands of the image", format!("needs user namespaces: {reason:#}"));
-        return Ok(());
-    }
     files::copy(&program::unpack(job, job.target)?, &root.join("usr/local/bin/pinfold"))?;
     let mut serve = enter("ENTRYPOINT")?;
     let server = ServerProcess::serve(serve.args(["--listen=127.0.0.1:0", "--data-dir=/data"]))?;

@@ -3,11 +3,11 @@
 
 use super::toolchain::{self, PythonAbi};
 use super::trial::Trial;
-use super::{Job, Kind, Step, emulator, node, wheel};
+use super::{Job, Kind, Step, Unavailable, emulator, node, wheel};
 use crate::build::target::{OperatingSystem, Target};
 use crate::build::{self, cache, python, workspace};
 use crate::step;
-use anyhow::Result;
+use anyhow::{Context, Result};
 use fs_err as fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -31,9 +31,8 @@ pub(super) fn test_stable_wheel(job: &Job) -> Result<()> {
     let name = name_on_path(job, "python3");
     let python = if job.target.os == OperatingSystem::LinuxGnu && !step::is_on_path(&name) {
         job.launcher(&emulator::system_root(job.target)?.join("usr/bin/python3"))?
-    } else if step::skip_without(&[&name], format!("the wheel on {}", job.target)) {
-        return Ok(());
     } else {
+        step::require(&[&name]).context(Unavailable)?;
         name.into()
     };
     test_wheel(job, PythonAbi::Stable, &python).map(drop)
@@ -41,16 +40,16 @@ pub(super) fn test_stable_wheel(job: &Job) -> Result<()> {
 
 pub(super) fn test_free_threaded_wheel(job: &Job) -> Result<()> {
     let python = name_on_path(job, "python3.14t");
-    if step::skip_without(&[&python], format!("the free-threaded wheel on {}", job.target)) {
-        return Ok(());
-    }
+    step::require(&[&python]).context(Unavailable)?;
     let packages = test_wheel(job, PythonAbi::FreeThreaded, python.as_ref())?;
-    step::run(pip_install(&packages)?.args([python::PYTEST, python::PYTEST_TIMEOUT]))?;
+    let tools = job.dir("pytest")?;
+    step::run(pip_install(&tools)?.args([python::PYTEST, python::PYTEST_TIMEOUT]))?;
     let mut pytest = Command::new(python);
     pytest.args(["-B", "-m", "pytest", "--quiet", "-p", "no:cacheprovider"]);
     // conftest.py loads Pinfold's plugin, and pytest refuses to load a plugin twice.
     pytest.env("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1").args(["-p", "pytest_timeout"]);
-    step::run(pytest.arg(workspace::root().join(FREE_THREADING_TESTS)).env("PYTHONPATH", packages))
+    pytest.env("PYTHONPATH", std::env::join_paths([packages, tools])?);
+    step::run(pytest.arg(workspace::root().join(FREE_THREADING_TESTS)))
 }
 
 /// Installs the wheel, runs the examples with `python`, and returns the installation's directory.

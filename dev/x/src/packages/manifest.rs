@@ -1,5 +1,6 @@
-//! Describes the output directory with a software bill of materials and checksums.
+//! Describes the output directory with software bills of materials and checksums.
 
+use super::toolchain;
 use crate::build::{cache, workspace};
 use crate::{files, step};
 use anyhow::Result;
@@ -11,14 +12,17 @@ use std::process::Command;
 /// The name of the checksum file, which `sha256sum --check` can verify.
 const CHECKSUM_FILE: &str = "SHA256SUMS";
 
-/// Writes the program's bill of materials to `dir`, and then the checksums of all files there.
+/// Writes the bills of materials of the program and of each library to `dir`, and then the
+/// checksums of all files there.
 pub(super) fn write(dir: &Path) -> Result<()> {
     // The tool runs for a second, so optimising it would only add minutes of compilation.
     let sbom = cache::cargo_tool("cargo-sbom", "0.10.0", &["cargo-sbom", "--locked", "--debug"])?;
-    let mut sbom = Command::new(sbom);
-    sbom.current_dir(workspace::root()).args(["--cargo-package", "pinfold"]);
-    let text = step::output(sbom.args(["--output-format", "cyclone_dx_json_1_6"]))?;
-    fs::write(dir.join("pinfold.cdx.json"), text)?;
+    for name in toolchain::CRATES {
+        let mut command = Command::new(&sbom);
+        command.current_dir(workspace::root()).args(["--cargo-package", name]);
+        let text = step::output(command.args(["--output-format", "cyclone_dx_json_1_6"]))?;
+        fs::write(dir.join(format!("{name}.cdx.json")), text)?;
+    }
 
     let mut sums = String::new();
     for file in files::list(dir, "")? {

@@ -143,7 +143,7 @@ fn test_registry(job: &Job) -> Result<()> {
 fn install(dir: &Path, mut npm: Command, package: &OsStr) -> Result<()> {
     fs::write(dir.join("package.json"), "{\"private\":true,\"type\":\"module\"}\n")?;
     npm.args(["install", "--foreground-scripts", "--no-audit", "--no-fund", "--loglevel=error"]);
-    step::run(npm.arg(package))
+    trial::install(npm.arg(package))
 }
 
 fn start(source: &Path) -> Result<Command> {

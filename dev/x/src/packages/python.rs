@@ -72,7 +72,7 @@ fn test_wheel(job: &Job) -> Result<()> {
     let python = environment(&dir)?;
     // `--no-index` verifies that the package has no dependencies, and the empty PATH that it needs
     // no compiler.
-    step::run(
+    trial::install(
         pip(&python).env("PATH", "").arg("--no-index").arg(wheel::file(job, PythonAbi::Stable)),
     )?;
     let start = |source: &Path| Ok(command(&python, &[source.as_os_str()]));

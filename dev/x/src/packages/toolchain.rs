@@ -66,7 +66,7 @@ pub(super) const TOOLS: &[&str] =
     &["cargo-zigbuild==0.24.0", "maturin==1.16.0", "wheel==0.48.0", "ziglang==0.17.0"];
 
 /// The crates whose outputs are the [`Artifact`]s.
-const CRATES: &[&str] = &["pinfold", "pinfold-c", "pinfold-node", "pinfold-python"];
+pub(super) const CRATES: &[&str] = &["pinfold", "pinfold-c", "pinfold-node", "pinfold-python"];
 
 /// Returns a command that runs a program from the environment with the [`TOOLS`].
 pub(super) fn tool(name: &str) -> Result<Command> {
@@ -105,7 +105,9 @@ impl Job {
     /// the Python module, which replaces the previous module.
     fn compile(&self, python: PythonAbi) -> Result<PathBuf> {
         if self.build == Build::Development {
-            workspace::build()?;
+            for name in CRATES.iter().filter(|name| **name != "pinfold") {
+                workspace::library(name)?;
+            }
             return workspace::debug_dir();
         }
         let target = self.target;

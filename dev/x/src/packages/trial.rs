@@ -7,6 +7,7 @@ use fs_err as fs;
 use pinfold_testkit::ServerProcess;
 use std::path::Path;
 use std::process::Command;
+use std::time::Instant;
 
 /// The example that serves as a smoke test.
 const HELLO: &str = "01-hello";
@@ -54,6 +55,14 @@ impl Trial<'_> {
         let mut command = (self.start)(&copy)?;
         examples::check(command.current_dir(self.dir).args(address), example)
     }
+}
+
+/// Runs a command that installs a package, and prints how long it took.
+pub(super) fn install(command: &mut Command) -> Result<()> {
+    let started = Instant::now();
+    step::run(command)?;
+    println!("  installed in {:.1?}", started.elapsed());
+    Ok(())
 }
 
 /// Runs a `--version` command and checks that it prints the version of this workspace.

@@ -56,7 +56,7 @@ impl Test {
 pub(super) fn tests() -> Result<Vec<Test>> {
     let dir = workspace::root().join("bindings/c/tests");
     let examples = workspace::root().join("examples");
-    let sanitizers = if has_sanitizers()? { SANITIZERS } else { &[] };
+    let sanitizers = if !cfg!(target_env = "musl") && has_sanitizers()? { SANITIZERS } else { &[] };
     let mut tests = Vec::new();
     let mut add = |dir: PathBuf, suffix, flags| {
         let test = |source| Test { source, linkage: Linkage::Shared, flags };
@@ -78,6 +78,10 @@ pub(super) fn tests() -> Result<Vec<Test>> {
     }
     if !cfg!(target_os = "linux") {
         tests.retain(|test| !LINUX_TESTS.iter().any(|name| test.source.ends_with(name)));
+    }
+    if cfg!(target_env = "musl") {
+        // This test needs glibc's mallinfo2.
+        tests.retain(|test| !test.source.ends_with("process/resources.c"));
     }
     for linkage in [Linkage::Shared, Linkage::Static] {
         tests.push(Test { source: examples.join("01-hello/hello.c"), linkage, flags: &[] });

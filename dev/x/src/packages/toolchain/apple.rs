@@ -18,7 +18,7 @@ pub(super) fn linker(target: Target) -> Result<PathBuf> {
     let lld = standard_library::bundled_program("gcc-ld/ld64.lld")?;
     let key = format!("{} {:?}", lld.display(), super::TOOLS);
     let entry = cache::get_or_create(&format!("linker-{target}"), &key, |dir| {
-        // This file lists the symbols of libSystem. LLD rejects a CPU variant that it does not know.
+        // This file lists the symbols of libSystem. LLD rejects CPU variants that it lacks.
         let stub = fs::read_to_string(zig.join("lib/libc/darwin/libSystem.tbd"))?;
         fs::write(dir.join("libSystem.tbd"), stub.replace("arm64e.x1-", "arm64e-"))?;
         // rustc also names these libraries. libSystem contains the first two, and we call nothing
