@@ -3,7 +3,12 @@
 pub(crate) mod attempt;
 pub(crate) mod claim;
 pub(crate) mod claimants;
+mod crowd;
 pub(crate) mod dispatcher;
+mod hints;
+mod mailbox;
 pub(crate) mod orphans;
 pub(crate) mod policy;
+mod scout;
+mod seat;
 mod watches;

@@ -36,6 +36,7 @@ mod tasks {
     mod cancellation;
     mod claim;
     mod clock;
+    mod crowd;
     mod dead_letter;
     mod declared;
     mod handler;

@@ -34,11 +34,11 @@ struct ClaimAttempt {
 pub(crate) enum ClaimOutcome {
     Claimed(Box<Claim>),
     /// The claim was not applied, and the task may still be waiting.
-    NotApplied(TaskId),
+    NotApplied,
     /// Another worker claimed the task first, or the task's znode cannot be deleted.
     Unavailable,
     /// The worker is not registered. The task is still waiting.
-    Unregistered(TaskId),
+    Unregistered,
     /// The claim succeeded, but the worker's registration has been deleted or replaced. A worker
     /// needs its registration to hold a task, so we returned the task to the queue.
     RegistrationLost,
@@ -117,7 +117,7 @@ impl ClaimAttempt {
             }
             check = recheck();
         };
-        let Some(stat) = claim else { return Ok(ClaimOutcome::NotApplied(self.task)) };
+        let Some(stat) = claim else { return Ok(ClaimOutcome::NotApplied) };
         let held_task = HeldTask::new(layout, &self.worker, &self.task, self.record, &stat);
         if registration.is_none_or(|found| found.czxid != self.registration.czxid()) {
             // Our registration is gone, so return the task to the queue. Another worker may have
@@ -133,7 +133,7 @@ impl ClaimAttempt {
     /// Interprets the error with which the server rejected the claim.
     async fn handle_rejection(self, error: Error) -> Result<ClaimOutcome, Error> {
         match (error.op_index(), error.kind()) {
-            (Some(0), Protocol(NoNode)) => Ok(ClaimOutcome::Unregistered(self.task)),
+            (Some(0), Protocol(NoNode)) => Ok(ClaimOutcome::Unregistered),
             (Some(1), Protocol(NoNode | BadVersion)) => Ok(ClaimOutcome::Unavailable),
             (Some(1), Protocol(NotEmpty)) => {
                 tracing::warn!(%error, task = %self.task, "skipping a task that has children");
@@ -144,7 +144,7 @@ impl ClaimAttempt {
                 let (client, layout) = (&self.client, &self.layout);
                 retry_on_disconnect(client, || layout.prepare_assignments(client, &self.worker))
                     .await?;
-                Ok(ClaimOutcome::NotApplied(self.task))
+                Ok(ClaimOutcome::NotApplied)
             }
             _ => Err(error),
         }

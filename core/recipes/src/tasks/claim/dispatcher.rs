@@ -3,19 +3,23 @@
 //! All claims on a `TaskQueue` share one dispatcher. It watches the queue, keeps a backlog of the
 //! waiting tasks, and claims a suitable task for each pending request. It also reclaims the tasks
 //! of workers that have vanished.
+//!
+//! If the queue has many workers, only one dispatcher watches it. See [`roles`].
+
+mod reading;
+mod roles;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::future::{BoxFuture, join_all};
 use futures::stream::{FuturesUnordered, StreamExt};
-use pinfold_client::ErrorCode::NoAuth;
-use pinfold_client::{Client, Error, EventKind, MultiOp, SessionState, Stat, WatchEvent};
+use pinfold_client::{Client, Error, EventKind, SessionState, WatchEvent};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
+use self::roles::ClaimRole;
 use crate::base::payload::encode;
 use crate::base::registration::Registration;
 use crate::base::retry::Backoff;
@@ -23,21 +27,18 @@ use crate::base::session::{ErrorClass, classify, has_ended, session_ended_error}
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::claim::attempt::{ClaimOutcome, start_claim};
 use crate::tasks::claim::claim::Claim;
+use crate::tasks::claim::crowd::{Crowd, random};
 use crate::tasks::claim::orphans::Orphans;
 use crate::tasks::claim::policy::{Admission, ClaimPolicy};
+use crate::tasks::claim::seat::Seat;
 use crate::tasks::claim::watches::Watches;
 use crate::tasks::clock::poller::{ClockPoller, ClockReadings};
 use crate::tasks::clock::refresh_server_time;
-use crate::tasks::dead_letter::unreadable_letter_op;
-use crate::tasks::key_limit::KeyLimit;
 use crate::tasks::layout::{Layout, QueueNode};
-use crate::tasks::master::backlog::{
-    AbilitySets, Backlog, Expired, PROMOTION_INTERVAL, Ready, decode_ready,
-};
+use crate::tasks::master::backlog::{AbilitySets, Backlog, PROMOTION_INTERVAL, Ready};
 use crate::tasks::master::requests::worker_head;
 use crate::tasks::record::{TaskId, WorkerHead};
 use crate::tasks::settlement::batcher::Batcher;
-use crate::tasks::settlement::{commit_settlement, expire_waiting_task};
 use crate::tasks::worker::needs::can_run;
 
 /// The maximum number of concurrent task reads. This also limits how many vanished workers are
@@ -45,11 +46,6 @@ use crate::tasks::worker::needs::can_run;
 const MAX_IN_FLIGHT: usize = 64;
 /// The maximum total size of cached task records, in bytes.
 const CACHE_BYTES: usize = 4 << 20;
-/// The number of claimable tasks to read before picking one. The dispatcher reads fewer tasks if
-/// their total size exceeds `LOOKAHEAD_BYTES`. Note that it only compares the priorities of the
-/// tasks that it has read.
-const LOOKAHEAD: usize = 1_024;
-const LOOKAHEAD_BYTES: usize = 64 << 20;
 /// The maximum delay before reclaiming the tasks of a vanished worker, in milliseconds. The actual
 /// delay is random.
 const MAX_RECLAIM_DELAY_MS: u64 = 500;
@@ -68,6 +64,9 @@ pub(crate) struct ClaimRequest {
     pub(crate) reply: oneshot::Sender<Result<Option<Claim>, Error>>,
 }
 
+/// A claim attempt that has ended, with its request and its task.
+type EndedAttempt = (ClaimRequest, TaskId, Result<ClaimOutcome, Error>);
+
 /// The background task that watches a queue and serves claim requests until the request channel
 /// closes.
 pub(crate) struct Dispatcher {
@@ -77,7 +76,15 @@ pub(crate) struct Dispatcher {
     inbox: mpsc::UnboundedReceiver<ClaimRequest>,
     /// The pending requests, in order of arrival.
     requests: Vec<ClaimRequest>,
-    attempts: FuturesUnordered<BoxFuture<'static, (ClaimRequest, Result<ClaimOutcome, Error>)>>,
+    attempts: FuturesUnordered<BoxFuture<'static, EndedAttempt>>,
+    /// The tasks of `attempts`.
+    claiming: BTreeSet<TaskId>,
+    crowd: Crowd,
+    /// The candidacy for the scout's seat, while the dispatcher is part of a crowd.
+    seat: Option<Seat>,
+    role: ClaimRole,
+    /// The error of a mailbox request that failed between two passes.
+    mail_error: Option<Error>,
     watches: Option<Watches>,
     states: watch::Receiver<SessionState>,
     /// Whether the queue must be listed again. Set at startup and after every disconnect.
@@ -116,6 +123,11 @@ impl Dispatcher {
             inbox,
             requests: Vec::new(),
             attempts: FuturesUnordered::new(),
+            claiming: BTreeSet::new(),
+            crowd: Crowd::default(),
+            seat: None,
+            role: ClaimRole::Independent,
+            mail_error: None,
             watches: None,
             states: orphans.client.states(),
             batcher: Batcher::start(&orphans.client),
@@ -143,6 +155,10 @@ impl Dispatcher {
                     self.stale = true;
                     match backoff.retry_on_disconnect(&self.client, error).await {
                         Ok(()) => continue,
+                        Err(error) if self.seat.is_some() => {
+                            self.leave_crowd(&error);
+                            continue;
+                        }
                         Err(error) => self.fail_requests(&error),
                     }
                 }
@@ -151,6 +167,7 @@ impl Dispatcher {
                 break;
             }
         }
+        (self.seat, self.role) = (None, ClaimRole::Independent);
         // Let the claims in flight finish. If a claim succeeds but its caller has gone, the task
         // returns to the queue.
         while self.attempts.next().await.is_some() {}
@@ -163,16 +180,33 @@ impl Dispatcher {
         }
     }
 
-    /// Starts a claim for each pending request that has a suitable task.
+    /// Starts a claim for each pending request that has a suitable task, and exchanges mail with
+    /// the other dispatchers of a crowd.
     async fn serve(&mut self) -> Result<(), Error> {
         while let Ok(request) = self.inbox.try_recv() {
             self.requests.push(request);
         }
         self.requests.retain(|request| !request.reply.is_closed());
-        if self.requests.is_empty() {
+        self.mail_error.take().map_or(Ok(()), Err)?;
+        if self.requests.is_empty() && self.seat.is_none() && !self.is_crowded() {
             return Ok(());
         }
         self.refresh().await?;
+        self.read_mail().await?;
+        if self.has_demand() {
+            self.dispatch().await?;
+        }
+        self.post_wants();
+        Ok(())
+    }
+
+    /// Returns `true` if a local worker or a standby is waiting for a task.
+    fn has_demand(&self) -> bool {
+        !self.requests.is_empty() || self.role.scout().is_some_and(|scout| scout.planner.is_asked())
+    }
+
+    /// Matches the waiting tasks with the local requests, and then with the wants of the standbys.
+    async fn dispatch(&mut self) -> Result<(), Error> {
         for request in &self.requests {
             if !self.abilities.contains(&request.abilities) {
                 self.abilities.insert(request.abilities.clone());
@@ -200,6 +234,7 @@ impl Dispatcher {
             }
         }
         self.policy.finish_pass();
+        self.send_hints();
         Ok(())
     }
 
@@ -225,8 +260,8 @@ impl Dispatcher {
         Ok(())
     }
 
-    /// Waits for a request, a claim outcome, a watch event, a session state change or a timer.
-    /// Returns `false` if the request channel has closed.
+    /// Waits for a request, a claim outcome, a watch event, mail, a change of role or session
+    /// state, or a timer. Returns `false` if the request channel has closed.
     async fn wait(&mut self) -> bool {
         let state = self.client.state();
         let is_alive = !has_ended(state);
@@ -235,17 +270,23 @@ impl Dispatcher {
         }
         let vanished = self.vanished.first().map(|(at, _)| *at);
         let timers = [self.backlog.next_timer(), vanished, self.policy.take_timer()];
-        let timer = timers.into_iter().flatten().min().filter(|_| !self.requests.is_empty());
+        let timer = timers.into_iter().flatten().min().filter(|_| self.has_demand());
         let timer_expired = async {
             match timer {
                 Some(at) => sleep_until(at).await,
                 None => std::future::pending().await,
             }
         };
-        let needs_clock = self.backlog.needs_clock() && !self.requests.is_empty();
+        let needs_clock = self.backlog.needs_clock() && self.has_demand();
         let event = async {
             match &mut self.watches {
                 Some(watches) => watches.next().await,
+                None => std::future::pending().await,
+            }
+        };
+        let seat_changed = async {
+            match &mut self.seat {
+                Some(seat) => seat.changed().await,
                 None => std::future::pending().await,
             }
         };
@@ -254,9 +295,9 @@ impl Dispatcher {
                 Some(request) => self.requests.push(request),
                 None => return false,
             },
-            Some((request, outcome)) = self.attempts.next() => {
-                self.on_claim_outcome(request, outcome);
-            }
+            Some(ended) = self.attempts.next() => self.on_claim_outcome(ended),
+            () = seat_changed => {}
+            mail = self.role.next(&mut self.backlog) => self.mail_error = mail.err(),
             event = event, if is_alive => match event {
                 Some(event) => self.handle_event(event),
                 None => self.watches = None,
@@ -275,15 +316,17 @@ impl Dispatcher {
             self.states.mark_unchanged();
             self.stale = true;
         }
+        self.update_role().await?;
         if self.watches.is_none() {
-            self.watches = Some(Watches::open(&self.client, &self.layout).await?);
+            let paths = self.role.watched_paths(&self.layout);
+            self.watches = Some(Watches::open(&self.client, &self.layout, &paths).await?);
             self.stale = true;
         }
         if self.stale {
             // Finish the claims in flight before listing the waiting tasks. Otherwise, the list
             // could include a task that we are in the middle of claiming.
-            while let Some((request, outcome)) = self.attempts.next().await {
-                self.on_claim_outcome(request, outcome);
+            while let Some(ended) = self.attempts.next().await {
+                self.on_claim_outcome(ended);
             }
             // The first listing follows a registration, which has revealed the servers' time.
             if std::mem::replace(&mut self.has_listed, true) {
@@ -340,25 +383,33 @@ impl Dispatcher {
         let (client, layout) = (&self.client, &self.layout);
         let paused = client.exists(&layout.paused());
         let paused_workers = client.get_children(&layout.paused_workers());
-        let tasks = client.get_children(&layout.tasks());
+        let is_standby = matches!(self.role, ClaimRole::Standby(_));
+        let tasks = (!is_standby).then(|| client.get_children(&layout.tasks()));
         let parents = client.get_children(&layout.assign());
         let workers = client.get_children(&layout.workers());
         self.is_paused = paused.await?.is_some();
         let paused_workers = none_if_missing(paused_workers.await)?.unwrap_or_default().0;
         self.paused_workers = paused_workers.into_iter().collect();
-        let since_promotion = 1 + self.random() as u32 % PROMOTION_INTERVAL;
+        let since_promotion = 1 + random(&self.client) as u32 % PROMOTION_INTERVAL;
         self.backlog = Backlog::new(MAX_IN_FLIGHT, CACHE_BYTES, since_promotion);
-        self.backlog.insert_listing(&tasks.await?.0).await;
+        if let Some(tasks) = tasks {
+            self.backlog.insert_listing(&tasks.await?.0).await;
+        }
         let (parents, workers) = (parents.await?.0, BTreeSet::from_iter(workers.await?.0));
         let now = Instant::now();
         let orphaned = parents.into_iter().filter(|name| !workers.contains(name));
         self.vanished = orphaned.map(|name| (now, name)).collect();
+        self.crowd.workers.clone_from(&workers);
         self.policy.set_peers(workers);
-        Ok(())
+        self.role.restart().await
     }
 
     fn handle_event(&mut self, event: WatchEvent) {
-        match (self.layout.parse_path(&event.path), event.kind) {
+        let node = self.layout.parse_path(&event.path);
+        if let ClaimRole::Scout(scout) = &mut self.role {
+            scout.on_event(&event, node.as_ref(), &mut self.backlog);
+        }
+        match (node, event.kind) {
             (Some(QueueNode::Task(task)), EventKind::Created | EventKind::DataChanged) => {
                 self.backlog.insert(task, Some(Instant::now()));
             }
@@ -383,101 +434,18 @@ impl Dispatcher {
                 // Every claiming worker receives this event at the same time, so each one waits for
                 // a random delay. Usually, the first worker reclaims all the tasks before the
                 // others start.
-                let wait = Duration::from_millis(self.random() as u64 % MAX_RECLAIM_DELAY_MS);
+                let wait =
+                    Duration::from_millis(random(&self.client) as u64 % MAX_RECLAIM_DELAY_MS);
                 self.policy.on_peer_left(&worker);
+                self.crowd.workers.remove(&worker);
                 self.vanished.insert((Instant::now() + wait, worker));
             }
-            (Some(QueueNode::Worker(worker)), _) => self.policy.on_peer_changed(worker),
+            (Some(QueueNode::Worker(worker)), _) => {
+                self.crowd.workers.insert(worker.clone());
+                self.policy.on_peer_changed(worker);
+            }
             _ => {}
         }
-    }
-
-    /// Expires overdue tasks, then reads enough waiting tasks to claim them in priority order.
-    async fn read_ahead(&mut self) -> Result<(), Error> {
-        loop {
-            for expired in self.backlog.tick(Instant::now()) {
-                let Expired { task, generation, version } = &expired;
-                match expire_waiting_task(&self.client, &self.layout, None, (task, *version)).await
-                {
-                    Ok(()) => self.backlog.on_task_read(task, *generation, None, Instant::now()),
-                    Err(error) if classify(&error) == ErrorClass::Rejected => {
-                        tracing::warn!(%error, %task, "cannot expire an overdue task; retrying");
-                    }
-                    Err(error) => return Err(error),
-                }
-            }
-            let ahead = LOOKAHEAD.min(LOOKAHEAD_BYTES / self.backlog.average_size().max(1));
-            let needs_more = |request: &ClaimRequest| {
-                self.backlog.count(|needs| can_run(&request.abilities, needs)) < ahead.max(1)
-            };
-            let unread = if self.requests.iter().any(needs_more) { CACHE_BYTES } else { 0 };
-            let wanted = self.backlog.next_reads(unread);
-            if wanted.is_empty() {
-                return Ok(());
-            }
-            let (client, layout) = (&self.client, &self.layout);
-            let reads: Vec<_> = wanted
-                .into_iter()
-                .map(|(task, generation)| (client.get(&layout.task(&task)), task, generation))
-                .map(|(pending, task, generation)| async move { (task, generation, pending.await) })
-                .collect();
-            // Wait for the whole batch before sending further requests.
-            let mut failure = None;
-            for (task, generation, outcome) in join_all(reads).await {
-                match none_if_missing(outcome) {
-                    Ok(found) => self.on_task_read(&task, generation, found).await?,
-                    Err(error) if error.is(NoAuth) => {
-                        tracing::warn!(%error, %task, "no permission to read a task; skipping it");
-                        self.backlog.on_task_read(&task, generation, None, Instant::now());
-                    }
-                    Err(error) => failure = Some(error),
-                }
-            }
-            if let Some(error) = failure {
-                return Err(error);
-            }
-        }
-    }
-
-    async fn on_task_read(
-        &mut self,
-        task: &TaskId,
-        generation: u64,
-        found: Option<(Bytes, Stat)>,
-    ) -> Result<(), Error> {
-        let (client, layout) = (&self.client, &self.layout);
-        let mut known = None;
-        if let Some((data, stat)) = found {
-            match decode_ready(client, task, generation, &data, &stat) {
-                Ok(ready) => {
-                    if !self.has_warned_of_limit && KeyLimit::find(&ready.head.needs).is_some() {
-                        self.has_warned_of_limit = true;
-                        tracing::warn!(
-                            %task,
-                            root = layout.root(),
-                            "tasks with a limit cannot be claimed; they wait for a master to \
-                             assign them to a worker"
-                        );
-                    }
-                    known = Some(ready);
-                }
-                Err(reason) => {
-                    let delete = MultiOp::Delete { path: layout.task(task), version: stat.version };
-                    let dead = unreadable_letter_op(client, layout, task, &data, reason);
-                    match commit_settlement(client, layout, task, vec![delete, dead]).await {
-                        Err(error) if classify(&error) != ErrorClass::Rejected => {
-                            return Err(error);
-                        }
-                        Err(error) => {
-                            tracing::warn!(%error, %task, "cannot dead-letter an invalid task");
-                        }
-                        Ok(_) => {}
-                    }
-                }
-            }
-        }
-        self.backlog.on_task_read(task, generation, known, Instant::now());
-        Ok(())
     }
 
     /// Takes a task from the front of the backlog. Only tasks that the requesting worker can and
@@ -485,7 +453,7 @@ impl Dispatcher {
     fn pick_task(&mut self, request: &ClaimRequest) -> Option<Ready> {
         let ahead = match self.spread {
             1 => 0,
-            spread => self.random() % spread,
+            spread => random(&self.client) % spread,
         };
         let (mut lanes, now) = (self.backlog.lanes_by_rank(), Instant::now());
         lanes.retain(|lane| can_run(&request.abilities, &lane.needs));
@@ -504,13 +472,6 @@ impl Dispatcher {
         None
     }
 
-    /// Returns a random number, or 0 if no source of randomness is available.
-    fn random(&self) -> usize {
-        let mut bytes = [0; 4];
-        let _ = self.client.fill_random(&mut bytes);
-        u32::from_ne_bytes(bytes) as usize
-    }
-
     /// Starts claiming a task and removes it from the backlog. If the task returns to the queue
     /// later, the watch adds it again.
     fn begin_claim(&mut self, request: ClaimRequest, ready: &Ready) {
@@ -519,21 +480,24 @@ impl Dispatcher {
         let ticket = self.policy.issue_ticket(&request.worker, ready, Instant::now());
         let (client, layout) = (&self.client, &self.layout);
         let outcome = start_claim(client, layout, &self.batcher, registered, ready, ticket);
-        self.attempts.push(Box::pin(async move { (request, outcome.await) }));
+        let task = ready.task.clone();
+        self.claiming.insert(task.clone());
+        self.attempts.push(Box::pin(async move { (request, task, outcome.await) }));
     }
 
     /// Handles the outcome of a claim by answering or requeueing its request.
-    fn on_claim_outcome(&mut self, request: ClaimRequest, outcome: Result<ClaimOutcome, Error>) {
+    fn on_claim_outcome(&mut self, (request, task, outcome): EndedAttempt) {
+        self.claiming.remove(&task);
         let response = match outcome {
             Ok(ClaimOutcome::Claimed(claim)) => {
                 self.spread = (self.spread - 1).max(1);
                 Ok(Some(*claim))
             }
-            Ok(ClaimOutcome::Unregistered(task)) => {
+            Ok(ClaimOutcome::Unregistered) => {
                 self.backlog.insert(task, None);
                 Ok(None)
             }
-            Ok(ClaimOutcome::NotApplied(task)) => {
+            Ok(ClaimOutcome::NotApplied) => {
                 self.backlog.insert(task, None);
                 return self.requests.insert(0, request);
             }

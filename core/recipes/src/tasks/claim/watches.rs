@@ -1,46 +1,59 @@
 //! The watches through which a dispatcher follows a queue.
 
+use std::future::poll_fn;
+use std::task::Poll;
+
+use futures::future::{FutureExt, try_join, try_join_all};
+use futures::stream::{FuturesUnordered, StreamExt, StreamFuture};
 use pinfold_client::{AddWatchMode, Client, Error, Watch, WatchEvent};
 
 use crate::tasks::layout::Layout;
 
-/// The dispatcher's persistent watches.
+/// The dispatcher's watches.
 pub(super) struct Watches {
-    tasks: Watch,
-    workers: Watch,
-    paused: Watch,
-    paused_workers: Watch,
+    persistent: Vec<Watch>,
+    /// The one-shot watches on the tasks that a standby has read.
+    hinted: FuturesUnordered<StreamFuture<Watch>>,
 }
 
 impl Watches {
-    pub(super) async fn open(client: &Client, layout: &Layout) -> Result<Watches, Error> {
-        let recursive = AddWatchMode::PersistentRecursive;
-        let tasks = client.add_watch(&layout.tasks(), recursive);
-        let workers = client.add_watch(&layout.workers(), recursive);
+    /// Watches the workers, the pause markers and everything under `paths`.
+    pub(super) async fn open(
+        client: &Client,
+        layout: &Layout,
+        paths: &[String],
+    ) -> Result<Watches, Error> {
+        let common = [layout.workers(), layout.paused_workers()];
+        let watch = |path: &String| client.add_watch(path, AddWatchMode::PersistentRecursive);
+        let trees: Vec<_> = paths.iter().chain(&common).map(watch).collect();
         let paused = client.add_watch(&layout.paused(), AddWatchMode::Persistent);
-        let paused_workers = client.add_watch(&layout.paused_workers(), recursive);
-        let (tasks, workers, paused, paused_workers) =
-            tokio::join!(tasks, workers, paused, paused_workers);
-        Ok(Watches {
-            tasks: tasks?,
-            workers: workers?,
-            paused: paused?,
-            paused_workers: paused_workers?,
-        })
+        let (mut persistent, paused) = try_join(try_join_all(trees), paused).await?;
+        persistent.push(paused);
+        Ok(Watches { persistent, hinted: FuturesUnordered::new() })
+    }
+
+    pub(super) fn add_hinted(&mut self, watch: Watch) {
+        self.hinted.push(watch.into_future());
     }
 
     pub(super) fn try_next(&mut self) -> Option<WatchEvent> {
-        let event = self.tasks.try_next().or_else(|| self.workers.try_next());
-        event.or_else(|| self.paused.try_next()).or_else(|| self.paused_workers.try_next())
+        let event = self.persistent.iter_mut().find_map(Watch::try_next);
+        event.or_else(|| self.hinted.next().now_or_never()??.0)
     }
 
     /// Returns the next event from any of the watches, or `None` if the session has ended.
     pub(super) async fn next(&mut self) -> Option<WatchEvent> {
-        tokio::select! {
-            event = self.tasks.next() => event,
-            event = self.workers.next() => event,
-            event = self.paused.next() => event,
-            event = self.paused_workers.next() => event,
-        }
+        poll_fn(|context| {
+            for watch in &mut self.persistent {
+                if let Poll::Ready(event) = watch.poll_next_unpin(context) {
+                    return Poll::Ready(event);
+                }
+            }
+            match self.hinted.poll_next_unpin(context) {
+                Poll::Ready(Some((event, _))) => Poll::Ready(event),
+                _ => Poll::Pending,
+            }
+        })
+        .await
     }
 }
