@@ -162,7 +162,7 @@ export class Inbox {
   #inTurn = false;
   /** The recipe events that the last queued microtask delivers, unless it has begun to run. */
   #events: [RecipeSink, NativeItem][] | undefined;
-  /** The end of the current turn of tasks, if a drain is scheduled for the next turn. */
+  /** The time until which handlers may start without yielding to the event loop. */
   #tasksUntil: bigint | undefined;
   readonly #endTurn = (): void => {
     this.#inTurn = false;

@@ -349,8 +349,8 @@ pub(crate) struct WorkerHead {
     /// The maximum number of tasks that the master may assign at once. A worker that claims its own
     /// tasks sets this to 0.
     pub(crate) capacity: u32,
-    /// The number of offers that the master may make beyond a `capacity` that is not 0. Masters of
-    /// earlier releases ignore it, as they must, because their assignments count as attempts.
+    /// The number of offers that the master may make in addition to `capacity`. It has no effect if
+    /// `capacity` is 0. Masters of earlier releases, whose assignments are attempts, ignore it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) prefetch: u32,
     #[serde(default)]

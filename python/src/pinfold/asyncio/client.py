@@ -334,7 +334,7 @@ class Client(Session):
             self._native.cancel(ticket)
 
     def _call(self, callback: Callable[..., object], *arguments: Any) -> None:
-        """Calls what a user gave, in a turn of its own."""
+        """Schedules a callback on the loop, or calls it at once if it delivers a task."""
         if self._loop is None or self._is_delivering_task or self._loop.is_closed():
             callback(*arguments)
         else:
@@ -342,8 +342,9 @@ class Client(Session):
 
     def _drain(self) -> None:
         items = self._native.drain(_BATCH)
-        # A task is delivered at once, so that its handler runs before the next drain. While that
-        # handler blocks the loop, the tasks in the inbox can still go to other workers.
+        # A task is always alone in its batch. It is delivered at once, so that its handler runs
+        # before the next drain. If that handler blocks the loop, the worker can still return the
+        # tasks in the inbox.
         self._is_delivering_task = _ends_with_task(items)
         try:
             self._router.route(items)

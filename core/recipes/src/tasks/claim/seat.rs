@@ -103,7 +103,7 @@ impl SeatContender {
         }
     }
 
-    /// Plays the part of the scout or of a standby until the znode is deleted.
+    /// Acts as the scout or as a standby until the znode is deleted.
     async fn follow(&self, mut deleted: Watch) -> Result<(), Error> {
         let (owner, stat) = self.client.get(&self.path).await?;
         // The application may keep a znode of its own here, which we must not replace.
@@ -142,7 +142,8 @@ impl SeatContender {
         let (client, path) = (&self.client, &self.path);
         loop {
             let standbys = self.count_children(&self.layout.mailboxes()).await?.max(1);
-            let percent = 50 + random(client) as u32 % 100;
+            // The delay can be short, so that one of the standbys soon checks a new scout.
+            let percent = 1 + random(client) as u32 % 200;
             sleep(CHECK_INTERVAL * standbys * percent / 100).await;
             if self.count_children(&self.layout.tasks()).await? == 0 {
                 continue;

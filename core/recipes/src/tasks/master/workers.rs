@@ -123,6 +123,9 @@ pub(crate) struct Workers {
     pub(crate) states: BTreeMap<String, WorkerState>,
     /// The worker that is reserved for each lane of suspects.
     pub(crate) reservations: BTreeMap<LaneId, Reservation>,
+    /// Whether the current planning pass has found a task that is too large to prefetch and has no
+    /// slot. Later tasks are then not prefetched, because they would keep every slot taken.
+    pub(crate) awaits_slot: bool,
 }
 
 impl Workers {
@@ -146,7 +149,7 @@ impl Workers {
         waited: Duration,
         now: Instant,
     ) -> Eligible<'_> {
-        let Workers { states, reservations } = self;
+        let Workers { states, reservations, awaits_slot } = self;
         let capable = states.iter().filter(|(_, state)| state.is_capable(&lane.needs));
         let mut pool: WorkerList<'_> = capable.map(|(id, state)| (id.as_str(), state)).collect();
         let may_change = lane.is_suspect || pool.iter().any(|(_, state)| state.has_room());
@@ -174,13 +177,15 @@ impl Workers {
                 pool.retain(|(_, state)| state.load() == 0 && state.throttle.admits_probe(now));
             }
         }
+        // A task only waits at a busy worker if no other worker can start it at once.
+        if pool.iter().any(|(_, state)| state.has_free_slot()) {
+            pool.retain(|(_, state)| state.has_free_slot());
+        } else if !pool.is_empty() {
+            *awaits_slot |= ready.payload.len() > MAX_PREFETCHED_PAYLOAD;
+            pool.retain(|_| !*awaits_slot);
+        }
         if pool.len() > 1 {
             pool.retain(|(id, _)| *id != ready.head.from);
-        }
-        // A task only waits at a busy worker if no other worker can start it at once.
-        let is_large = ready.payload.len() > MAX_PREFETCHED_PAYLOAD;
-        if is_large || pool.iter().any(|(_, state)| state.has_free_slot()) {
-            pool.retain(|(_, state)| state.has_free_slot());
         }
         let free = pool.into_iter().filter_map(|(id, state)| state.as_load(id)).collect();
         Eligible { free, may_change }

@@ -18,6 +18,8 @@ const FRACTION: u32 = 4;
 /// The number of tasks per tick below which the worker prefetches nothing.
 const MIN_FINISHED: u32 = 32;
 const MAX_DEPTH: usize = 1_024;
+/// The number of consecutive failed attempts that ends prefetching.
+const MAX_FAILURES: u32 = 5;
 /// The size of the largest payload that is prefetched, in bytes. This bounds the memory of a worker
 /// whose small tasks are followed by large ones.
 pub(crate) const MAX_PREFETCHED_PAYLOAD: usize = 16 << 10;
@@ -26,8 +28,10 @@ pub(crate) const MAX_PREFETCHED_PAYLOAD: usize = 16 << 10;
 pub(crate) struct Prefetch {
     max_depth: u32,
     depth: u32,
-    /// The number of tasks that have finished since the last tick.
+    /// The number of tasks that have completed since the last tick.
     finished: u32,
+    /// The number of attempts that have failed since a task last completed.
+    failures: u32,
 }
 
 impl Prefetch {
@@ -36,7 +40,7 @@ impl Prefetch {
     pub(crate) fn new(options: &Options) -> Prefetch {
         let limit = options.in_flight_limit.min(options.unread_event_limit);
         let max_depth = (limit / 8).min(MAX_DEPTH) as u32;
-        Prefetch { max_depth, depth: 0, finished: 0 }
+        Prefetch { max_depth, depth: 0, finished: 0, failures: 0 }
     }
 
     /// Returns the number of extra offers.
@@ -45,7 +49,14 @@ impl Prefetch {
     }
 
     pub(crate) fn record_finished(&mut self) {
-        self.finished = self.finished.saturating_add(1);
+        (self.finished, self.failures) = (self.finished.saturating_add(1), 0);
+    }
+
+    /// Counts a failed attempt. Returns `true` if the worker seems to be broken, in which case it
+    /// would use up an attempt of every prefetched task.
+    pub(crate) fn record_failure(&mut self) -> bool {
+        self.failures = self.failures.saturating_add(1);
+        self.failures >= MAX_FAILURES
     }
 
     /// Computes the depth from the tasks that `slots` slots have finished since the last tick.
@@ -87,6 +98,16 @@ mod tests {
         assert_eq!([31, 32, 100].map(|finished| depth_after(finished, 1)), [0, 8, 16]);
         assert_eq!([399, 400].map(|finished| depth_after(finished, 100)), [0, 64]);
         assert_eq!(depth_after(100_000, 100) as usize, MAX_DEPTH);
+    }
+
+    #[test]
+    fn only_consecutive_failures_end_prefetching() {
+        let mut prefetch = Prefetch::new(&Options::new("a"));
+        for _ in 0..3 {
+            prefetch.record_finished();
+            assert!((1..MAX_FAILURES).all(|_| !prefetch.record_failure()));
+        }
+        assert!(prefetch.record_failure());
     }
 
     #[test]

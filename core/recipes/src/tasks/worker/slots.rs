@@ -54,8 +54,8 @@ pub(crate) struct Slots {
     limit_keys: BTreeMap<AssignmentKey, String>,
     ignored_offers: usize,
     lingering_handlers: usize,
-    /// Whether the master may have exceeded the capacity, because the worker has reduced it or has
-    /// prefetched tasks at some time.
+    /// Whether the master may have assigned more tasks than `capacity`. This is set when the worker
+    /// reduces its capacity or starts to prefetch, and is never cleared.
     may_be_exceeded: bool,
 }
 

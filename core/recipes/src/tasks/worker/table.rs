@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::tasks::key_limit::KeyLimit;
 use crate::tasks::record::TaskId;
-use crate::tasks::settlement::HeldTask;
+use crate::tasks::settlement::{HeldTask, Settlement};
 use crate::tasks::worker::assignment::Assignment;
 use crate::tasks::worker::needs::function_name;
 use crate::tasks::worker::prefetch::{Prefetch, TICK};
@@ -100,6 +100,15 @@ impl TaskTable {
         self.slots.set_capacity(capacity);
         if capacity == 0 {
             self.stop_prefetching();
+        }
+    }
+
+    /// Adapts prefetching to the way in which an attempt has ended.
+    pub(crate) fn record_outcome(&mut self, settlement: &Settlement) {
+        match settlement {
+            Settlement::Done(_) => self.prefetch.record_finished(),
+            Settlement::Failed(_) if self.prefetch.record_failure() => self.stop_prefetching(),
+            _ => {}
         }
     }
 
@@ -349,9 +358,6 @@ impl TaskTable {
         entry.settling = true;
         let is_running = matches!(entry.stage, Stage::Running);
         Arc::make_mut(&mut entry.held_task).head.unstarted = !is_running;
-        if is_running {
-            self.prefetch.record_finished();
-        }
         Some((entry.held_task.clone(), entry.client.clone()))
     }
 

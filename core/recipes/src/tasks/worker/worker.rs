@@ -358,7 +358,9 @@ impl Worker {
         let task = held.task();
         let (held_task, client) = self.held_tasks.update(|table| {
             table.free_slot(task, held.token());
-            table.begin_settlement(task, held.token())
+            table
+                .begin_settlement(task, held.token())
+                .inspect(|_| table.record_outcome(&settlement))
         })?;
         if let (Settlement::Failed(AttemptFailure { reason, trace, .. }), Some(failures)) =
             (&settlement, self.failures.get())

@@ -11,12 +11,14 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NotEmpty};
 use pinfold_client::ErrorKind::{Closed, Protocol};
 use pinfold_client::{AddWatchMode, Client, Error, MultiOp, SessionState, Watch};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use crate::base::bulk::window;
 use crate::base::events::EventQueue;
 use crate::base::guard::{wait_for_removal, wait_for_session_lapse};
 use crate::base::payload::decode;
@@ -37,6 +39,9 @@ use crate::tasks::worker::table::TaskTable;
 /// The delay before warning that no master is running. Workers and masters can start in any order,
 /// so the master may need a moment.
 const MASTER_CHECK_DELAY: Duration = Duration::from_secs(3);
+
+/// The maximum number of tasks that a stopping worker returns concurrently.
+const MAX_RETURNS_IN_FLIGHT: usize = 128;
 
 /// A worker's registration and the watch on its assignments.
 #[derive(Debug)]
@@ -289,6 +294,21 @@ impl WorkerLoop {
         }
     }
 
+    /// Returns one task to the queue. Returns `false` if its assignment is invalid or older than
+    /// the zxid `registered`, in which case the master must reclaim it.
+    async fn return_task(&self, task: &TaskId, registered: i64) -> Result<bool, Error> {
+        let id = &self.options.id;
+        let read = self.client.get(&self.layout.assignment(id, task));
+        let Some((data, stat)) = none_if_unreadable(read.await)? else { return Ok(true) };
+        match decode::<TaskHead>(&data) {
+            Ok(record) if stat.czxid > registered => {
+                let held_task = HeldTask::new(&self.layout, id, task, record, &stat);
+                held_task.settle(&self.client, &Settlement::Returned).await.map(|()| true)
+            }
+            _ => Ok(false),
+        }
+    }
+
     /// Returns all assigned tasks to the queue and unregisters the worker. Returns `false` if
     /// another task was assigned in the meantime.
     ///
@@ -303,20 +323,11 @@ impl WorkerLoop {
         };
         let names = none_if_missing(self.client.get_children(&parent).await)?.unwrap_or_default().0;
         let mut has_foreign = names.iter().any(|name| TaskId::parse(name).is_none());
-        for task in names.iter().filter_map(|name| TaskId::parse(name)) {
-            let path = self.layout.assignment(&self.options.id, &task);
-            let Some((data, stat)) = none_if_unreadable(self.client.get(&path).await)? else {
-                continue;
-            };
-            match decode::<TaskHead>(&data) {
-                Ok(record) if stat.czxid > registered.registration.czxid() => {
-                    let id = &self.options.id;
-                    let held_task = HeldTask::new(&self.layout, id, &task, record, &stat);
-                    held_task.settle(&self.client, &Settlement::Returned).await?;
-                }
-                // The assignment belongs to a previous worker or is invalid, so leave it for the
-                // master to reclaim.
-                _ => has_foreign = true,
+        let tasks: Vec<TaskId> = names.iter().filter_map(|name| TaskId::parse(name)).collect();
+        let since = registered.registration.czxid();
+        for tasks in tasks.chunks(window(&self.client, MAX_RETURNS_IN_FLIGHT)) {
+            for is_own in join_all(tasks.iter().map(|task| self.return_task(task, since))).await {
+                has_foreign |= !is_own?;
             }
         }
         if has_foreign {

@@ -68,6 +68,7 @@ impl Scheduler {
     /// Visits the lanes in the order of their first tasks. If no worker can take the first task of
     /// a lane, that lane is skipped and the other lanes continue.
     fn assign_ready(&mut self, strategy: Option<&dyn Strategy>, out: &mut Vec<Action>) {
+        self.workers.awaits_slot = false;
         // A suspect reserves a worker even if no worker has room.
         let mut has_capacity = self.workers.has_capacity();
         if has_capacity {

@@ -322,12 +322,16 @@ fn worker_prefetches_only_when_no_other_worker_has_a_free_slot() {
 }
 
 #[test]
-fn large_task_waits_for_a_free_slot() {
+fn large_task_waits_for_a_free_slot_and_is_not_overtaken() {
     let mut scheduler = scheduler(&[("a", 1)], 0);
-    let head = WorkerHead { capacity: 1, prefetch: 8, ..WorkerHead::default() };
+    let abilities = vec!["gpu".to_owned()];
+    let head = WorkerHead { capacity: 1, prefetch: 2, abilities, ..WorkerHead::default() };
     scheduler.on_worker_read("a", Some(head), &mut Vec::new());
-    scheduler.add(1..=2, |ready| ready.payload = vec![0; 20_000].into());
+    scheduler.add(1..=2, |ready| {
+        (ready.payload, ready.head.needs) = (vec![0; 20_000].into(), vec!["gpu".to_owned()]);
+    });
+    scheduler.add(3..=9, |_| {});
     assert_eq!(scheduler.step(), "1a");
     scheduler.complete("a", 1);
-    assert_eq!(scheduler.step(), "2a");
+    assert_eq!(scheduler.step(), "2a 3a 4a");
 }
