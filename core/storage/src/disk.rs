@@ -148,6 +148,10 @@ impl File for OsFile {
             return Ok(());
         }
         self.is_dirty.store(true, Ordering::Relaxed);
+        // On macOS, each call would reserve the whole size again, after the file's last block.
+        if cfg!(target_os = "macos") {
+            return self.file.set_len(size);
+        }
         let (file, flags) = (&self.file, FallocateFlags::empty());
         preallocate(file, size, || {
             rustix::fs::fallocate(file, flags, current_size, size - current_size)
@@ -208,10 +212,8 @@ fn preallocate(
     match retry_on_intr(allocate) {
         Ok(()) => Ok(()),
         // Some file systems cannot preallocate space. Extending the file is sufficient in that
-        // case. `NOTSUP` and `OPNOTSUPP` are different errors on macOS.
-        Err(errno) if [Errno::NOTSUP, Errno::OPNOTSUPP, Errno::NOSYS].contains(&errno) => {
-            file.set_len(size)
-        }
+        // case.
+        Err(Errno::OPNOTSUPP | Errno::NOSYS) => file.set_len(size),
         Err(errno) => Err(errno.into()),
     }
 }
