@@ -7,8 +7,6 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use hdrhistogram::Histogram;
-use nix::time::{clock_getcpuclockid, clock_gettime};
-use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -57,9 +55,22 @@ pub struct Latency {
 ///
 /// # Errors
 /// Returns an error if the process does not exist.
+#[cfg(target_os = "linux")]
 pub fn processor_time(pid: u32) -> Result<Duration> {
+    use nix::time::{clock_getcpuclockid, clock_gettime};
+    use nix::unistd::Pid;
+
     let time = clock_getcpuclockid(Pid::from_raw(pid as i32)).and_then(clock_gettime);
     Ok(time.with_context(|| format!("cannot read the CPU time of process {pid}"))?.into())
+}
+
+/// Stands in for the Linux function, so that the workspace builds on every platform.
+///
+/// # Errors
+/// Always returns an error.
+#[cfg(not(target_os = "linux"))]
+pub fn processor_time(pid: u32) -> Result<Duration> {
+    anyhow::bail!("cannot read the CPU time of process {pid}: the benchmarks need Linux")
 }
 
 /// Returns the resident memory of a process in bytes.

@@ -4,11 +4,10 @@
 //! anonymous, so the kernel removes them with their last process even if the harness is killed.
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
-use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use std::fs::File;
 use std::io::{Read, Write};
 use std::ops::RangeInclusive;
-use std::os::fd::{AsFd, AsRawFd};
+use std::os::fd::AsRawFd;
 use std::process::{Command, Stdio};
 use std::thread;
 use xtask::step;
@@ -106,7 +105,16 @@ fn create_namespace() -> Result<File> {
     namespace.context("cannot open a network namespace")
 }
 
+#[cfg(not(target_os = "linux"))]
+fn enter(_: &File) -> Result<()> {
+    bail!("network namespaces need Linux")
+}
+
+#[cfg(target_os = "linux")]
 fn enter(namespace: &File) -> Result<()> {
+    use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+    use std::os::fd::AsFd;
+
     move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))
         .context("cannot enter a network namespace")
 }

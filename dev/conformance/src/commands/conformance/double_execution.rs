@@ -13,12 +13,12 @@ use crate::servers::{Server, temp_dir};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use pinfold_client::{Client, Options};
 use pinfold_recipes::{TaskId, TaskQueue, TaskResult, submit};
-use rustix::fs::{FileType, Mode, OFlags};
+use rustix::fs::OFlags;
 use std::fs::{self, File};
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::{sleep, timeout};
@@ -112,8 +112,7 @@ impl Cluster {
 
     async fn execute_twice(&mut self, roles: &Roles<'_>) -> Result<()> {
         let path = self.dir.path().join("contents");
-        rustix::fs::mknodat(rustix::fs::CWD, &path, FileType::Fifo, Mode::RWXU, 0)
-            .context("cannot create a FIFO")?;
+        step::run(Command::new("mkfifo").arg(&path))?;
         let mut workers = with_names("w", &roles.workers);
         let (_, late) = workers.remove(0);
         self.processes.start(late, "worker", "w1")?;
