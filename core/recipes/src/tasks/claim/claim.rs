@@ -294,7 +294,7 @@ impl Claim {
     /// Returns `CLAIM_LOST` if the worker has lost the task, and `INVALID_ARGUMENT` if `data`
     /// exceeds [`MAX_PROGRESS`] bytes. Also fails if the session ends.
     pub async fn progress(&self, data: &[u8]) -> Result<(), Error> {
-        check_size_limit(&format!("the progress of task {}", self.task), data, MAX_PROGRESS)?;
+        check_size_limit(format_args!("the progress of task {}", self.task), data, MAX_PROGRESS)?;
         if !self.is_open() {
             return Err(self.held_task.claim_lost_error());
         }
@@ -316,7 +316,7 @@ impl Claim {
     /// committed just before the session ended.
     pub async fn complete(&self, result: Bytes) -> Result<(), Error> {
         let checked =
-            check_payload(&self.client, &format!("the result of task {}", self.task), &result);
+            check_payload(&self.client, format_args!("the result of task {}", self.task), &result);
         checked.map_err(|error| self.record_error(error.with_path(self.held_task.path())))?;
         self.settle(Settlement::Done(result)).await
     }
