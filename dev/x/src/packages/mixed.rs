@@ -14,7 +14,7 @@ use std::process::Command;
 const ZNODES: usize = 20;
 
 /// Makes the servers write snapshots and compare their digests after few records.
-const SETTINGS: &str = "snapCount=10\npinfold.digestEvery=5\n4lw.commands.whitelist=*\n\
+const SETTINGS: &str = "snapCount=10\npinfold.digestEvery=5\n4lw.commands.whitelist=*,hand\n\
     clientPortAddress=127.0.0.1\nadmin.enableServer=false\n";
 
 /// Returns this machine's program and the target's. This machine's program comes from its archive

@@ -92,6 +92,8 @@ pub(super) fn c_compiler(target: Target) -> Result<Command> {
     };
     let mut zig = tool("python")?;
     zig.args(["-m", "ziglang", "cc", "-target", &format!("{}-{system}", target.arch())]);
+    // By default, zig compiles its sanitizer's runtime and links it into an unoptimised program.
+    zig.arg("-fno-sanitize=all");
     Ok(zig)
 }
 
