@@ -36,7 +36,6 @@ mod tasks {
     mod cancellation;
     mod claim;
     mod clock;
-    mod crowd;
     mod dead_letter;
     mod declared;
     mod handler;

@@ -1,5 +1,7 @@
 //! Tests of claims, including dropping them before and after they reach the caller.
 
+mod crowd;
+
 use bytes::Bytes;
 use futures::FutureExt;
 use pinfold_client::WatcherType;
