@@ -6,12 +6,16 @@ operations, and both speak to Pinfold and to Apache ZooKeeper.
 
 # `X as X` is how a typed package says that X is part of it. There is no `__all__` beside it, as
 # type checkers would not see the generated part of a computed one.
+from importlib import import_module as _import_module
+
 try:
-    from ._native import VERSION as _VERSION
+    # `from . import _native` would report a missing module as a circular import.
+    _import_module("._native", __name__)
 except ImportError as _error:
     from ._client.load_failure import explain as _explain
 
     raise ImportError(_explain(_error), name=_error.name, path=_error.path) from _error
+from . import _native
 from . import asyncio as asyncio
 from . import errors as errors
 from ._app.app import App as App
@@ -73,4 +77,4 @@ from .recipes import to_json as to_json
 from .recipes import tree_cache as tree_cache
 from .server import Server as Server
 
-__version__: str = _VERSION
+__version__: str = _native.VERSION

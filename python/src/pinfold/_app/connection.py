@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from contextlib import suppress
 from functools import partial
-from typing import Any, TypeAlias, TypeVar
+from typing import Any, TypeVar
 
 from .._client.limit import LATE, seconds
 from .._native import Op
@@ -28,7 +28,7 @@ The blocking form passes :meth:`Connection.call_blocking` and runs the coroutine
 :func:`complete`.
 """
 
-_Reply: TypeAlias = "asyncio.Future[tuple[bool, Any]]"
+_Reply = asyncio.Future[tuple[bool, Any]]
 
 _FINAL_STATES = (SessionState.AUTH_FAILED, SessionState.CLOSED)
 
