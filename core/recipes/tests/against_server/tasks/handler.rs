@@ -13,7 +13,7 @@ use pinfold_recipes::{
 use tokio::sync::{mpsc, watch};
 use tokio::task::unconstrained;
 
-use crate::fixture::{Fixture, children, spawn_echo_worker, start_master, start_worker};
+use crate::fixture::{Fixture, spawn_echo_worker, start_master, start_worker};
 
 /// A handler whose behavior is selected by the payload.
 async fn run_command(task: Assignment, hung: mpsc::UnboundedSender<()>) -> Result<Bytes, Failure> {
@@ -176,15 +176,18 @@ async fn failure_is_reported_and_kept_in_dead_letter_and_replay() {
     assert_eq!(status.setback, Some((Cause::Cancelled, "enough".to_owned())));
 }
 
-/// Submits short tasks until the worker `w` holds more than `slots` of them, and returns them.
+/// Submits short tasks until more than `slots` of them are assigned at once, and returns them.
 async fn submit_until_prefetched(client: &Client, root: &str, slots: usize) -> Vec<TaskId> {
     let (queue, mut tasks) = (TaskQueue::new(client.clone(), root), Vec::new());
-    while children(client, &format!("{root}/assign/w")).await.len() <= slots {
-        if queue.counts().await.expect("count the tasks").waiting < 100 {
+    loop {
+        let counts = queue.counts().await.expect("count the tasks");
+        if counts.assigned > slots as u64 {
+            return tasks;
+        }
+        if counts.waiting < 100 {
             tasks.extend(queue.submit_many(vec![Bytes::new(); 200]).await.expect("submit"));
         }
     }
-    tasks
 }
 
 #[tokio::test]
