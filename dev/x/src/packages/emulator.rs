@@ -3,7 +3,7 @@
 use super::Job;
 use crate::build::binary::Binary;
 use crate::build::debian;
-use crate::build::target::{OperatingSystem, Target};
+use crate::build::target::{Cpu, OperatingSystem, Target};
 use crate::{files, step};
 use anyhow::{Context, Result, ensure};
 use std::path::{Path, PathBuf};
@@ -44,6 +44,10 @@ impl Job {
             return Ok(program.to_owned());
         }
         let mut words: Vec<PathBuf> = qemu(target).into_iter().map(PathBuf::from).collect();
+        if !words.is_empty() && target.cpu == Cpu::Aarch64 {
+            // qemu's default CPU has pointer authentication, which is very slow to emulate.
+            words.extend(["-cpu".into(), "cortex-a72".into()]);
+        }
         if !Binary::read(program)?.libraries.is_empty() {
             let root = system_root(target)?;
             if target.os == OperatingSystem::LinuxMusl {
