@@ -204,7 +204,7 @@ impl fmt::Display for Unavailable {
     }
 }
 
-/// What a step does, which decides the targets that it runs for.
+/// The kind of a step, which determines the targets that it runs for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     /// Builds a package file for the target.

@@ -8,7 +8,7 @@ use object::{Architecture, BinaryFormat, File, ImportFlags, Object, elf, macho};
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// What a program or shared library offers to the dynamic linker and requires from it.
+/// The exports and run-time requirements of a program or shared library.
 #[derive(Clone, Debug)]
 pub(crate) struct Binary {
     pub(crate) format: BinaryFormat,

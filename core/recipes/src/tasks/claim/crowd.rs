@@ -1,5 +1,5 @@
-//! Decides whether a queue has so many workers that they should share a scout. This module reads no
-//! clock.
+//! Decides whether a dispatcher joins the crowd, which is the set of claiming clients that share
+//! one scout. This module reads no clock.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,7 +16,7 @@ const LEAVE_AT: usize = 6;
 /// How long a dispatcher stays out of the crowd after the server has rejected one of its requests.
 const ABSENCE: Duration = Duration::from_secs(60);
 
-/// What a dispatcher knows about the number of workers.
+/// The registered workers, from which a dispatcher decides whether to share a scout.
 #[derive(Debug, Default)]
 pub(super) struct Crowd {
     /// The IDs of the registered workers.

@@ -62,7 +62,7 @@ enum TaskKind {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Script {
     are_claiming: bool,
-    /// Whether claiming workers register so many IDs that they share a scout.
+    /// Whether claiming workers register enough IDs to share a scout.
     are_crowded: bool,
     has_poison: bool,
     /// Whether every task has a time limit, which passes before a crashed worker's session ends.

@@ -1,4 +1,4 @@
-//! Tests of queues with so many claiming workers that they share a scout.
+//! Tests of queues with nine or more claiming workers, which share a scout.
 
 use std::time::Duration;
 
