@@ -150,6 +150,8 @@ impl Dispatcher {
         let mut backoff = Backoff::new();
         loop {
             match self.serve().await {
+                // A pass can learn of workers after it has chosen its role, and no event follows.
+                Ok(()) if self.is_crowded() != self.seat.is_some() => continue,
                 Ok(()) => backoff.reset(),
                 Err(error) => {
                     self.stale = true;

@@ -125,7 +125,7 @@ async fn packets_per_task(workers: usize) -> [usize; 3] {
         });
     }
     let client = connect(&address).await;
-    wait_until(async || count_children(&client, "/q/workers").await == workers).await;
+    wait_until(async || count_children(&client, "/q/standby").await == workers - 1).await;
     let packets = || -> usize {
         let report = ask(&address, "srvr");
         let lines = report.lines().filter_map(|line| line.split_once(": "));
@@ -133,8 +133,8 @@ async fn packets_per_task(workers: usize) -> [usize; 3] {
         counts.map(|(_, count)| count.parse::<usize>().expect("a count")).sum()
     };
     let (queue, mut costs) = (TaskQueue::new(client, "/q"), Vec::new());
-    // The first rounds only let the workers finish starting, and join the crowd.
-    for (rounds, batch) in [(3, workers), (30, 1), (8, 8), (1, 200)] {
+    // The first round only lets the workers finish starting.
+    for (rounds, batch) in [(1, workers), (30, 1), (8, 8), (1, 200)] {
         let before = packets();
         for _ in 0..rounds {
             for task in queue.submit_many(vec![Bytes::new(); batch]).await.expect("submit") {
