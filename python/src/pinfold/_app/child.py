@@ -2,7 +2,8 @@
 
 The supervisor starts this module with a socket as descriptor 3. Each message is a line of JSON.
 Handlers run on the main thread, where libraries expect to run. A second thread reads the socket, so
-that a cancellation or the end of the supervisor is noticed while a handler runs.
+that a cancellation or the end of the supervisor is noticed while a handler runs. Switching threads
+takes longer than a short task, so the main thread also reads the socket between two tasks.
 """
 
 from __future__ import annotations
@@ -35,6 +36,8 @@ _SOCKET = 3
 _PROTOCOL = 1
 _EXIT_SECONDS = 2.0
 """How long exit handlers and threads of the application can delay the exit of an idle process."""
+_PAUSE_SECONDS = 0.05
+"""How long the second thread pauses between reads, and so how late it can see a cancellation."""
 
 Frame = dict[str, Any]
 
@@ -47,6 +50,9 @@ class _Channel:
         os.set_blocking(_SOCKET, True)
         self._process = os.getpid()
         self._sending = threading.Lock()
+        self._input = bytearray()
+        # The application may replace this function later, as gevent does.
+        self._read = os.read
         self._is_open = True
         os.register_at_fork(after_in_child=self._close)
 
@@ -65,16 +71,18 @@ class _Channel:
             while data:
                 data = data[os.write(_SOCKET, data) :]
 
-    def frames(self) -> Iterator[Frame]:
-        """Yields the supervisor's frames until the socket closes."""
+    def receive(self) -> list[Frame] | None:
+        """Waits for input, and returns its complete frames. Returns ``None`` at the end."""
         # A buffered file has a lock, which a daemon thread must not hold at interpreter exit.
-        read, buffer = os.read, bytearray()
-        with suppress(ConnectionError):
-            while chunk := read(_SOCKET, 1 << 16):
-                buffer += chunk
-                if b"\n" in chunk:
-                    *lines, buffer = buffer.split(b"\n")
-                    yield from map(json.loads, lines)
+        try:
+            chunk = self._read(_SOCKET, 1 << 16)
+        except ConnectionError:
+            return None
+        self._input += chunk
+        if b"\n" not in chunk:
+            return [] if chunk else None
+        *lines, self._input = self._input.split(b"\n")
+        return [json.loads(line.decode()) for line in lines]
 
 
 class _Child:
@@ -82,6 +90,7 @@ class _Child:
 
     def __init__(self, channel: _Channel) -> None:
         self._channel = channel
+        self._reading = threading.Lock()
         self._app: App | None = None
         self._running: dict[int, RunningTask] = {}
         # The starts of `def` handlers. `None` ends the process.
@@ -98,11 +107,12 @@ class _Child:
         # The application may replace this function later, as gevent does.
         sleep = time.sleep
         try:
-            for frame in self._channel.frames():
-                if frame["type"] == "start":
-                    self._start(frame)
-                elif frame["type"] == "cancel" and (running := self._running.get(frame["run"])):
-                    running._cancel(frame.get("reason", ""))
+            while True:
+                with self._reading:
+                    if not self._handle_frames():
+                        break
+                if self._loop is None:
+                    sleep(_PAUSE_SECONDS)
         except BaseException as error:
             print(trace(error), file=sys.stderr, flush=True)
             os._exit(1)
@@ -110,6 +120,16 @@ class _Child:
             self._wake_main_thread(None)
             sleep(_EXIT_SECONDS)
         os._exit(0)
+
+    def _handle_frames(self) -> bool:
+        """Waits for frames and handles them. Returns ``False`` if the socket has closed."""
+        frames = self._channel.receive()
+        for frame in frames or ():
+            if frame["type"] == "start":
+                self._start(frame)
+            elif frame["type"] == "cancel" and (running := self._running.get(frame["run"])):
+                running._cancel(frame.get("reason", ""))
+        return frames is not None
 
     def serve(self, app: App, ready: Frame) -> None:
         """Sends the ``ready`` frame, and runs handlers until the socket closes."""
@@ -121,10 +141,15 @@ class _Child:
             self._context.copy().run(self._run, app, start)
 
     def _next_start(self) -> Frame | None:
-        """Runs the event loop, if there is one, until the main thread is needed."""
-        while self._loop is not None and self._starts.empty():
-            self._interrupted = self._loop.create_future()
-            attempt.run_loop_until(self._loop, self._interrupted)
+        """Runs the event loop or reads the socket until the main thread is needed."""
+        while self._starts.empty():
+            if self._loop is not None:
+                self._interrupted = self._loop.create_future()
+                attempt.run_loop_until(self._loop, self._interrupted)
+                continue
+            with self._reading:
+                if self._starts.empty() and not self._handle_frames():
+                    return None
         return self._starts.get()
 
     def _wake_main_thread(self, start: Frame | None) -> None:
