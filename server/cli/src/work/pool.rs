@@ -8,10 +8,14 @@
 //!                                           Abandoned <--revoked or overdue--'
 //! ```
 //!
-//! `children` handles the life of the processes, and `runs` the life of the tasks.
+//! `children` handles the life of the processes, `offers` the tasks that wait for a child, and
+//! `runs` the tasks in a child. While tasks are short, an offer's start can be recorded before a
+//! child has room. See `pace`.
 
 mod child;
 mod children;
+mod offers;
+mod pace;
 mod respawn;
 mod runs;
 #[cfg(test)]
@@ -26,8 +30,9 @@ use tokio::time::Instant;
 
 pub(super) use self::child::ChildExit;
 use self::child::{ChildPhase, PoolChild, Verdict};
+use self::offers::Offer;
+use self::pace::Pace;
 pub(super) use self::respawn::Respawn;
-use self::runs::Offer;
 
 /// The interval between ticks while any child is loading or working. It bounds the time for which
 /// a child can exceed the memory limit.
@@ -91,7 +96,7 @@ pub(super) enum PoolCommand {
     Resign,
     /// Logs why a replacement cannot load the application.
     ReportLoadError(String),
-    RecordStart(ChildId, Run),
+    RecordStart(Run),
     Start(ChildId, Run),
     /// Asks the handler of a run to stop, for the given reason.
     Cancel(ChildId, u64, String),
@@ -146,6 +151,7 @@ pub(super) struct Pool {
     children: BTreeMap<ChildId, PoolChild>,
     /// The offers that wait for a child, oldest first.
     offers: VecDeque<Offer>,
+    pace: Pace,
     respawn: Respawn,
     /// The last number that was given to a child or a run.
     last_id: u64,
@@ -156,6 +162,7 @@ pub(super) struct Pool {
 impl Pool {
     pub(super) fn new(settings: PoolSettings, respawn: Respawn, now: Instant) -> Pool {
         Pool {
+            pace: Pace::new(&settings, now),
             settings,
             phase: PoolPhase::Loading,
             catalog: None,
@@ -188,7 +195,8 @@ impl Pool {
             self.refuse_offers();
         } else {
             self.replenish(now);
-            self.place_offers();
+            self.place_offers(now);
+            self.start_early();
         }
         if !self.commands.is_empty() || !self.offers.is_empty() {
             self.wake_at = self.wake_at.min(now + BUSY_TICK);
@@ -198,10 +206,11 @@ impl Pool {
 
     /// Applies all time limits.
     pub(super) fn tick(&mut self, now: Instant) {
-        let is_idle = self.offers.is_empty() && self.children.values().all(PoolChild::is_available);
-        let is_resting = is_idle && self.children.len() == self.settings.processes;
-        self.wake_at = now + if is_resting { IDLE_TICK } else { BUSY_TICK };
         self.expire_offers(now);
+        let is_idle = self.offers.is_empty() && self.children.values().all(PoolChild::is_available);
+        let is_complete = self.children.len() == self.settings.processes;
+        let is_resting = is_idle && is_complete && self.pace.early_starts() == 0;
+        self.wake_at = now + if is_resting { IDLE_TICK } else { BUSY_TICK };
         for id in self.children.keys().copied().collect::<Vec<_>>() {
             self.expire_runs(id, now);
             self.expire_child(id, now);

@@ -52,7 +52,7 @@ pub(super) struct Supervisor<'a> {
     /// The capacity that the worker advertises.
     capacity: u32,
     /// The starts that are being recorded. Each yields whether its handler may run.
-    starts: FuturesUnordered<LocalBoxFuture<'static, (ChildId, u64, bool)>>,
+    starts: FuturesUnordered<LocalBoxFuture<'static, (u64, bool)>>,
     /// The outcomes and progress reports that are being recorded.
     writes: FuturesUnordered<LocalBoxFuture<'static, ()>>,
     descendants_measured_at: Instant,
@@ -105,8 +105,8 @@ impl<'a> Supervisor<'a> {
                 biased;
                 _ = signals.next() => self.pool.on_signal(Instant::now()),
                 () = &mut timer => self.tick(),
-                Some((child, run, may_run)) = self.starts.next() => {
-                    self.pool.on_start_recorded(child, run, may_run, Instant::now());
+                Some((run, may_run)) = self.starts.next() => {
+                    self.pool.on_start_recorded(run, may_run, Instant::now());
                 }
                 Some(()) = self.writes.next() => {}
                 Some(event) = offer => self.on_worker_event(event),
@@ -317,7 +317,7 @@ impl<'a> Supervisor<'a> {
                 tracing::error!(reason, "cannot replace a process; retrying until it loads");
                 log_details(trace);
             }
-            PoolCommand::RecordStart(child, run) => self.record_start(child, run),
+            PoolCommand::RecordStart(run) => self.record_start(run),
             PoolCommand::FreeSlot(task) => {
                 self.connection.iter().for_each(|it| it.worker.free_slot(&*task));
             }
@@ -331,12 +331,11 @@ impl<'a> Supervisor<'a> {
         }
     }
 
-    fn record_start(&mut self, child: ChildId, Run { id, task }: Run) {
+    fn record_start(&mut self, Run { id, task }: Run) {
         let Some(worker) = self.connection.as_ref().map(|it| Rc::clone(&it.worker)) else { return };
         let started = worker.begin(&*task);
-        self.starts.push(Box::pin(async move {
-            (child, id, started.await.is_ok() && worker.holds(&*task))
-        }));
+        self.starts
+            .push(Box::pin(async move { (id, started.await.is_ok() && worker.holds(&*task)) }));
     }
 
     /// Records the ending of a task, or returns the task to the queue if it never ran.

@@ -1,135 +1,18 @@
-//! Places tasks in children, and decides how each run ends.
+//! Decides how each run ends.
 
 use std::rc::Rc;
 use std::time::Duration;
 
-use pinfold_recipes::{Assignment, AttemptTerms, Cause, TaskId};
+use pinfold_recipes::{Assignment, Cause, TaskId};
 use tokio::time::Instant;
 
-use super::child::{ChildPhase, PoolChild, Slot, SlotStage, Verdict};
+use super::child::{Slot, SlotStage, Verdict};
 use super::{ChildId, Ending, Pool, PoolCommand, Run, after};
 
-/// How long an offer waits for a child before it returns to the queue, for other workers.
-pub(super) const OFFER_PATIENCE: Duration = Duration::from_millis(250);
 /// How long an overdue handler that shares its child has to return before the child is killed.
 pub(super) const OVERDUE_GRACE: Duration = Duration::from_secs(1);
 
-/// A task that the master has offered, and that no child has taken yet.
-#[derive(Debug)]
-pub(super) struct Offer {
-    slot: Slot,
-    since: Instant,
-}
-
 impl Pool {
-    /// Returns the number of tasks that the worker should hold.
-    pub(in crate::work) fn capacity(&self) -> u32 {
-        if self.is_ending() {
-            return 0;
-        }
-        let concurrency = self.settings.concurrency;
-        // If the next task may need a whole child, an idle child must not ask for more than one.
-        let is_all_async =
-            || self.catalog.iter().all(|catalog| catalog.tasks.values().all(|is_async| *is_async));
-        let idle_slots = if concurrency > 1 && is_all_async() { concurrency } else { 1 };
-        let capacity = |child: &PoolChild| {
-            let room = match () {
-                () if child.is_available() => idle_slots,
-                () if child.is_shared() => concurrency - child.slots.len(),
-                () => 0,
-            };
-            child.slots.len() + room
-        };
-        u32::try_from(self.children.values().map(capacity).sum::<usize>()).unwrap_or(u32::MAX)
-    }
-
-    pub(in crate::work) fn on_offer(
-        &mut self,
-        task: Assignment,
-        terms: AttemptTerms,
-        now: Instant,
-    ) {
-        let is_async = self.catalog.as_ref().and_then(|catalog| catalog.tasks.get(&task.name));
-        // A last attempt runs alone, so that a neighbour can neither make the task a dead letter
-        // nor make it start again despite `max_attempts=1`.
-        let is_exclusive = self.settings.concurrency == 1
-            || is_async != Some(&true)
-            || terms.is_last
-            || terms.is_suspect;
-        let run = Run { id: self.next_id(), task: Rc::new(task) };
-        let AttemptTerms { time_limit, has_running_limit, .. } = terms;
-        let stage = SlotStage::Starting;
-        let slot = Slot { run, time_limit, is_exclusive, has_running_limit, stage };
-        self.offers.push_back(Offer { slot, since: now });
-    }
-
-    /// Gives the waiting offers to the least loaded children that have room.
-    pub(super) fn place_offers(&mut self) {
-        let (concurrency, mut index) = (self.settings.concurrency, 0);
-        while let Some(Offer { slot, .. }) = self.offers.get(index) {
-            let can_share =
-                |child: &PoolChild| child.is_shared() && child.slots.len() < concurrency;
-            let has_room = |child: &PoolChild| {
-                child.is_available() || (!slot.is_exclusive && can_share(child))
-            };
-            let candidates = self.children.iter_mut().filter(|(_, child)| has_room(child));
-            if let Some((id, child)) = candidates.min_by_key(|(_, child)| child.slots.len()) {
-                self.commands.push(PoolCommand::RecordStart(*id, slot.run.clone()));
-                child.slots.extend(self.offers.remove(index).map(|offer| offer.slot));
-                child.tasks += 1;
-                child.is_retiring = self.settings.max_tasks.is_some_and(|max| child.tasks >= max);
-                continue;
-            }
-            if slot.is_exclusive {
-                self.drain_a_child();
-            }
-            if !self.children.values().any(can_share) {
-                return;
-            }
-            index += 1;
-        }
-    }
-
-    /// Makes sure that a child becomes idle, so that async tasks cannot starve the other tasks.
-    fn drain_a_child(&mut self) {
-        if self.children.values().all(|child| !child.is_draining) {
-            let shared = self.children.values_mut().filter(|child| child.is_shared());
-            if let Some(child) = shared.min_by_key(|child| child.slots.len()) {
-                child.is_draining = true;
-            }
-        }
-    }
-
-    pub(super) fn expire_offers(&mut self, now: Instant) {
-        if self.offers.front().is_some_and(|offer| offer.since + OFFER_PATIENCE <= now) {
-            self.refuse_offers();
-        }
-    }
-
-    pub(super) fn refuse_offers(&mut self) {
-        let refused = self.offers.drain(..).map(|offer| PoolCommand::FreeSlot(offer.slot.run.task));
-        self.commands.extend(refused);
-    }
-
-    /// Handles the outcome of recording a start.
-    pub(in crate::work) fn on_start_recorded(
-        &mut self,
-        id: ChildId,
-        run: u64,
-        may_run: bool,
-        now: Instant,
-    ) {
-        let Some(child) = self.children.get_mut(&id) else { return };
-        let Some(slot) = child.slots.iter_mut().find(|slot| slot.run.id == run) else { return };
-        if may_run && matches!(child.phase, ChildPhase::Ready) {
-            slot.stage = SlotStage::Running { since: now };
-            self.wake_at = slot.deadline().map_or(self.wake_at, |at| at.min(self.wake_at));
-            self.commands.push(PoolCommand::Start(id, slot.run.clone()));
-        } else {
-            self.commands.extend(child.take_slot(run).map(|it| PoolCommand::Release(it.run.task)));
-        }
-    }
-
     /// Returns the task of a run, unless its attempt has ended.
     pub(in crate::work) fn running(&self, id: ChildId, run: u64) -> Option<Rc<Assignment>> {
         let slot = self.children.get(&id)?.slots.iter().find(|slot| slot.run.id == run)?;
@@ -151,6 +34,9 @@ impl Pool {
             resident.zip(self.settings.max_memory).is_some_and(|(it, max)| it > max);
         match slot.stage {
             SlotStage::Running { since } => {
+                if matches!(ending, Ending::Done(_)) {
+                    self.pace.record_finished();
+                }
                 self.commands.push(PoolCommand::Finish(slot.run.task, ending, now - since));
             }
             SlotStage::Starting => self.commands.push(PoolCommand::Release(slot.run.task)),
@@ -171,6 +57,7 @@ impl Pool {
         now: Instant,
     ) -> bool {
         let is_revoked = |slot: &&Slot| slot.run.task.token == token && slot.run.task.task == *task;
+        self.offers.retain(|offer| !is_revoked(&&offer.slot));
         let mut children = self.children.iter();
         let found = children
             .find_map(|(id, child)| Some((*id, child.slots.iter().find(is_revoked)?.run.id)));

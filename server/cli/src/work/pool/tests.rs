@@ -6,8 +6,10 @@ use bytes::Bytes;
 use pinfold_recipes::{Assignment, AttemptTerms, Cause, TaskId};
 use tokio::time::Instant;
 
+use super::offers::OFFER_PATIENCE;
+use super::pace::PERIOD;
 use super::respawn::FIRST_DELAY;
-use super::runs::{OFFER_PATIENCE, OVERDUE_GRACE};
+use super::runs::OVERDUE_GRACE;
 use super::{ChildExit, ChildId, Ending, Pool, PoolCommand, PoolEnd, PoolSettings, Respawn};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -40,8 +42,8 @@ fn limited(limit: Duration) -> AttemptTerms {
 struct Scene {
     pool: Pool,
     now: Instant,
-    /// The child, the run and the task of every start that the pool has asked to record.
-    runs: Vec<(ChildId, u64, TaskId)>,
+    /// The run and the task of every start that the pool has asked to record.
+    runs: Vec<(u64, TaskId)>,
     last_child: ChildId,
 }
 
@@ -67,9 +69,12 @@ impl Scene {
                 self.last_child = child;
                 "Spawn".to_owned()
             }
-            PoolCommand::RecordStart(child, run) => {
-                self.runs.push((child, run.id, run.task.task.clone()));
-                format!("RecordStart {} in {child}", run.task.task)
+            PoolCommand::RecordStart(run) => {
+                self.runs.push((run.id, run.task.task.clone()));
+                match self.child_of(run.id) {
+                    Some(child) => format!("RecordStart {} in {child}", run.task.task),
+                    None => format!("RecordStart {} early", run.task.task),
+                }
             }
             PoolCommand::Start(_, run) => format!("Start {}", run.task.task),
             PoolCommand::Cancel(..) => "Cancel".to_owned(),
@@ -85,9 +90,13 @@ impl Scene {
         }
     }
 
-    fn find(&self, task: u32) -> (ChildId, u64) {
-        let (child, run, _) = self.runs.iter().rfind(|(.., id)| *id == task_id(task)).unwrap();
-        (*child, *run)
+    fn run_of(&self, task: u32) -> u64 {
+        self.runs.iter().rfind(|(_, id)| *id == task_id(task)).unwrap().0
+    }
+
+    fn child_of(&self, run: u64) -> Option<ChildId> {
+        let mut children = self.pool.children.iter();
+        children.find(|(_, child)| child.slots.iter().any(|it| it.run.id == run)).map(|it| *it.0)
     }
 
     fn ready(&mut self, child: ChildId) -> Vec<String> {
@@ -109,13 +118,17 @@ impl Scene {
     /// Offers a task that a child has room for, and confirms its start.
     fn start(&mut self, task: u32, name: &str, terms: AttemptTerms) {
         self.offer(task, name, terms);
-        let (child, run) = self.find(task);
-        self.pool.on_start_recorded(child, run, true, self.now);
-        assert_eq!(self.plan(), [format!("Start t-{task}")]);
+        assert_eq!(self.confirm(task), [format!("Start t-{task}")]);
+    }
+
+    fn confirm(&mut self, task: u32) -> Vec<String> {
+        self.pool.on_start_recorded(self.run_of(task), true, self.now);
+        self.plan()
     }
 
     fn answer(&mut self, task: u32) -> Vec<String> {
-        let (child, run) = self.find(task);
+        let run = self.run_of(task);
+        let child = self.child_of(run).unwrap();
         self.pool.on_answer(child, run, Ending::Done(String::new()), None, self.now);
         self.plan()
     }
@@ -274,4 +287,70 @@ fn signal_returns_offers_at_once_and_running_tasks_after_the_grace_period() {
     assert_eq!(scene.wait(SECOND), ["Kill(1)"]);
     assert_eq!(scene.crash(1), ["Interrupted t-1"]);
     assert!(scene.pool.has_ended());
+}
+
+fn early() -> AttemptTerms {
+    let mut terms = AttemptTerms::default();
+    terms.may_start_early = true;
+    terms
+}
+
+/// Returns a pool of one child that has just completed `count` tasks in a period, and runs task 1.
+fn after_short_tasks(count: u32) -> Scene {
+    let mut scene = Scene::new(settings(1, 1));
+    for task in 100..100 + count {
+        scene.start(task, "sync", early());
+        scene.answer(task);
+    }
+    scene.wait(PERIOD);
+    scene.start(1, "sync", early());
+    scene
+}
+
+#[test]
+fn starts_are_recorded_early_only_for_short_tasks_that_allow_it() {
+    let mut scene = after_short_tasks(15);
+    assert_eq!((scene.offer(2, "sync", early()), scene.pool.capacity()), (Vec::new(), 1));
+    let mut scene = after_short_tasks(16);
+    assert_eq!(scene.pool.capacity(), 3);
+    assert_eq!(scene.offer(2, "sync", early()), ["RecordStart t-2 early"]);
+    assert_eq!(scene.offer(3, "sync", AttemptTerms::default()), NOTHING);
+    assert_eq!(scene.confirm(2), NOTHING);
+    assert_eq!(scene.answer(1), ["Done t-1", "Start t-2"]);
+    assert_eq!(scene.answer(2), ["Done t-2", "RecordStart t-3 in 1"]);
+}
+
+#[test]
+fn early_start_reaches_a_child_only_once_it_is_durable() {
+    let mut scene = after_short_tasks(16);
+    scene.offer(2, "sync", early());
+    assert_eq!(scene.answer(1), ["Done t-1"]);
+    assert_eq!(scene.confirm(2), ["Start t-2"]);
+}
+
+#[test]
+fn early_starts_return_to_the_queue_after_a_slow_task_a_crash_or_a_signal() {
+    let with_early_start = || {
+        let mut scene = after_short_tasks(16);
+        scene.offer(2, "sync", early());
+        scene.confirm(2);
+        scene
+    };
+    let mut scene = with_early_start();
+    assert_eq!((scene.wait(PERIOD), scene.pool.capacity()), (vec!["Release t-2".to_owned()], 1));
+    let mut scene = with_early_start();
+    assert_eq!(scene.crash(1), ["Suspect t-1", "Failed t-1", "Spawn"]);
+    assert_eq!(scene.wait(PERIOD), ["Release t-2"]);
+    let mut scene = with_early_start();
+    scene.pool.on_signal(scene.now);
+    assert_eq!(scene.plan(), ["Resign", "Release t-2"]);
+}
+
+#[test]
+fn revoked_early_start_never_runs() {
+    let mut scene = after_short_tasks(16);
+    scene.offer(2, "sync", early());
+    scene.confirm(2);
+    assert!(!scene.pool.on_revoked(&task_id(2), 1, Cause::Cancelled, String::new(), scene.now));
+    assert_eq!(scene.answer(1), ["Done t-1"]);
 }

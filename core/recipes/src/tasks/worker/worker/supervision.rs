@@ -11,6 +11,7 @@ use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, TaskHead};
 use crate::tasks::settlement::{AttemptFailure, Settlement};
 use crate::tasks::worker::assignment::{InHand, WorkerOptions};
 use crate::tasks::worker::needs::function_ability;
+use crate::tasks::worker::slots::{OFFER_TIMEOUT, delivery_timeout};
 
 /// The conditions under which one attempt of a task runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -25,16 +26,25 @@ pub struct AttemptTerms {
     /// Whether the task has a `max_running` limit. Settling such a task lets the next task of its
     /// key start, so its handler must have stopped by then.
     pub has_running_limit: bool,
+    /// Whether the start may be recorded a moment before a handler is free. This is `false` if a
+    /// delay or the loss of the attempt would matter: for a last attempt, a suspect, and a task with
+    /// a limit key or a short time limit.
+    pub may_start_early: bool,
 }
 
 impl AttemptTerms {
     fn of(head: &TaskHead) -> AttemptTerms {
         let was_overdue = head.last.as_ref().is_some_and(|last| last.cause == Cause::Deadline);
+        let is_last = head.attempt >= head.max.unwrap_or(DEFAULT_MAX_ATTEMPTS);
+        let is_suspect = head.alone || head.apart > 0 || was_overdue;
+        let limit = KeyLimit::find(&head.needs);
+        let has_slack = delivery_timeout(head.limits) == OFFER_TIMEOUT;
         AttemptTerms {
             time_limit: (head.limits.close > 0).then(|| Duration::from_millis(head.limits.close)),
-            is_last: head.attempt >= head.max.unwrap_or(DEFAULT_MAX_ATTEMPTS),
-            is_suspect: head.alone || head.apart > 0 || was_overdue,
-            has_running_limit: KeyLimit::find(&head.needs).is_some_and(|it| it.max_running > 0),
+            is_last,
+            is_suspect,
+            has_running_limit: limit.as_ref().is_some_and(|it| it.max_running > 0),
+            may_start_early: !is_last && !is_suspect && limit.is_none() && has_slack,
         }
     }
 }
