@@ -13,6 +13,7 @@ import { currentTask, refuseOwnEnd } from "./context";
 import { FatalError, failureReason, GiveBackError, once, RetryError, trace } from "./failure";
 import { ownName } from "./identity";
 import { ProgressReports } from "./progress";
+import { Running } from "./running";
 
 /** Options of `Worker.start`. */
 export interface WorkerOptions {
@@ -88,18 +89,6 @@ export type TaskFunction = (assignment: Assignment) => unknown;
 
 /** A function for each name that tasks are submitted with; `""` is for those without one. */
 export type TaskFunctions = Readonly<Record<string, TaskFunction>>;
-
-/** A task in hand. */
-interface Running {
-  readonly token: bigint;
-  readonly abort: AbortController;
-  isAborted: boolean;
-}
-
-function abortRunning(running: Running, reason: unknown): void {
-  running.isAborted = true;
-  running.abort.abort(reason);
-}
 
 const START: argument.Names<WorkerOptions> = { id: 1, capacity: 1, abilities: 1, signal: 1 };
 
@@ -283,30 +272,25 @@ export class Worker extends Recipe {
   }
 
   #begin({ task, payload, attempt, token, item: name }: RecipeEvent): void {
-    const abort = new AbortController();
-    const running: Running = { token, abort, isAborted: false };
-    this.#running.set(task, running);
-    const { native } = this.#inbox;
-    const recipe = this.#recipe;
-    const reports = new ProgressReports((data) =>
-      this.#tell("worker_progress", task, () => [data, token]),
+    const running = new Running(token, () =>
+      this.#inbox.native.holdsTask(this.#recipe, task, token),
     );
-    const assignment: Assignment = {
+    this.#running.set(task, running);
+    let reports: ProgressReports | undefined;
+    const assignment: Assignment = running.expose({
       task,
       payload,
       attempt,
       token,
       name,
-      // The controller creates its signal on first use, which takes longer than a short task.
-      get signal() {
-        return abort.signal;
-      },
-      get isHeld() {
-        return !running.isAborted && native.holdsTask(recipe, task, token);
-      },
       json: <Value>() => JSON.parse(payload.toString()) as Value,
-      progress: (data: unknown) => this.#progress(task, reports, data),
-    };
+      progress: (data: unknown) => {
+        reports ??= new ProgressReports((report) =>
+          this.#tell("worker_progress", task, () => [report, token]),
+        );
+        return this.#progress(task, reports, data);
+      },
+    });
     const context = {
       inbox: this.#inbox,
       root: this.#root,
@@ -332,7 +316,7 @@ export class Worker extends Recipe {
       await report;
     } catch (error) {
       // Not committed: the task is done again by the worker that it is given to.
-      abortRunning(running, error);
+      running.abort(error);
     }
     if (this.#running.get(task) === running) this.#running.delete(task);
   }
@@ -378,7 +362,7 @@ export class Worker extends Recipe {
     const running = this.#running.get(task);
     if (running?.token !== token) return;
     this.#running.delete(task);
-    abortRunning(running, lost(reason));
+    running.abort(lost(reason));
   }
 }
 
