@@ -35,8 +35,6 @@ export interface WatchSink {
 
 /** Where the events of one running recipe go; `ended` is the last. */
 export interface RecipeSink {
-  /** Returns `true` if an event of this kind would have no effect at the moment. */
-  ignores?(kind: RecipeEvent["kind"]): boolean;
   event(event: RecipeEvent): void;
   /** The client was closed. */
   end(): void;
@@ -116,7 +114,6 @@ function isTask(item: NativeItem | undefined): boolean {
 /** Passes a recipe's event to its sink. An exception does not affect the following events. */
 function deliver(sink: RecipeSink, item: NativeItem): void {
   const kind = RECIPE_EVENT_KIND_NAMES[item[2] as number] as RecipeEvent["kind"];
-  if (sink.ignores?.(kind)) return;
   const event: RecipeEvent = jsonable({
     kind,
     task: item[3] as string,
@@ -292,7 +289,6 @@ export class Inbox {
   attach(recipe: number, sink: RecipeSink): void {
     const context = captureContext();
     this.#recipes.set(recipe, {
-      ignores: (kind) => sink.ignores?.(kind) ?? false,
       event: (event) => context(() => sink.event(event)),
       end: () => context(() => sink.end()),
     });

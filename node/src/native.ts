@@ -138,6 +138,8 @@ export interface NativeClient {
   holds(recipe: number): boolean;
   /** The same of a task that a worker was given. */
   holdsTask(worker: number, task: string, token: bigint): boolean;
+  /** Sets whether the events that a master reports for every task are discarded. */
+  muteTaskEvents(master: number, isMuted: boolean): void;
 }
 
 type Text = string | null;

@@ -303,6 +303,14 @@ impl Client {
         }
     }
 
+    /// Sets whether a master's `TaskAssigned` and `TaskCompleted` events are discarded. This saves
+    /// two items per task if the application does not listen to them.
+    pub fn mute_task_events(&self, master: u64, is_muted: bool) {
+        if self.0.owner.is_here() {
+            self.0.inbox.mute_task_events(master, is_muted);
+        }
+    }
+
     /// Blocks until the inbox needs to be drained.
     ///
     /// Returns `false` if `timeout` elapses first. Once [`Item::Closed`] has been drained, this

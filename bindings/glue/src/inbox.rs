@@ -10,7 +10,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use pinfold_client::{self as client, Response, SessionState, Sink, WatchEvent};
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 use tokio::sync::Notify;
 
 use crate::liveness::Liveness;
@@ -20,6 +20,9 @@ use crate::{Error, Item, RecipeEventKind, Value, runtime};
 
 /// How often to check whether a blocking call has resumed its wait.
 const CALLER_CHECK_INTERVAL: Duration = Duration::from_millis(5);
+
+/// The number of tasks that a binding must drain in a row to show that they do not block it.
+const TASKS_PER_RESPONSE: u32 = 32;
 
 /// A queue of items that the session task pushes and the binding drains.
 #[derive(Default)]
@@ -56,6 +59,10 @@ struct Queue {
     probed: bool,
     /// See [`Inbox::responses`].
     responses: u64,
+    /// The number of tasks that the binding has drained since its last response.
+    tasks_since_response: u32,
+    /// The handles of the masters whose events about single tasks are discarded.
+    muted: FxHashSet<u64>,
     /// The number of threads that are blocked on the `filled` condition variable. We skip the
     /// notification if this count is 0, because a notification always costs a system call.
     sleepers: usize,
@@ -67,6 +74,19 @@ impl Queue {
     /// Returns `true` if the queue is not empty and the binding has not been woken yet.
     fn needs_wakeup(&self) -> bool {
         !self.woken && !self.items.is_empty()
+    }
+
+    fn is_muted(&self, item: &Item) -> bool {
+        use RecipeEventKind::{TaskAssigned, TaskCompleted};
+        matches!(item, Item::Recipe { recipe, event }
+            if matches!(event.kind, TaskAssigned | TaskCompleted) && self.muted.contains(recipe))
+    }
+
+    fn count_drain(&mut self, is_task: bool) {
+        self.tasks_since_response += 1;
+        if !is_task || self.tasks_since_response == TASKS_PER_RESPONSE {
+            (self.responses, self.tasks_since_response) = (self.responses + 1, 0);
+        }
     }
 }
 
@@ -92,7 +112,7 @@ impl Inbox {
     /// of the batch.
     fn push_without_wake(&self, item: Item) {
         let mut queue = lock(&self.queue);
-        if queue.closed {
+        if queue.closed || queue.is_muted(&item) {
             return;
         }
         queue.closed = matches!(item, Item::Closed);
@@ -104,6 +124,12 @@ impl Inbox {
         if queue.closed {
             self.filled.notify_all();
         }
+    }
+
+    /// Sets whether the events that a master reports for every task are discarded.
+    pub(crate) fn mute_task_events(&self, master: u64, is_muted: bool) {
+        let muted = &mut lock(&self.queue).muted;
+        _ = if is_muted { muted.insert(master) } else { muted.remove(&master) };
     }
 
     /// Returns the counter of unread events that `item` belongs to, and how much it counts.
@@ -214,10 +240,11 @@ impl Inbox {
         self.drained.notified()
     }
 
-    /// Returns the number of times that the binding has drained the queue without receiving a task.
+    /// Returns the number of times that the host has shown that it is responsive.
     ///
-    /// A drain that receives a task does not show that the host is responsive, because the task's
-    /// handler may be about to block it.
+    /// A drain that receives a task does not show that, because the task's handler may be about to
+    /// block the host. A long series of them does, so a worker with a large capacity can record the
+    /// next starts while the host is still running the previous tasks.
     pub(crate) fn responses(&self) -> u64 {
         lock(&self.queue).responses
     }
@@ -267,7 +294,7 @@ impl Inbox {
         };
         let limit = queue.items.len().min(max);
         let first_task = queue.items.iter().take(limit).position(is_task);
-        queue.responses += u64::from(first_task != Some(0));
+        queue.count_drain(first_task == Some(0));
         let count = first_task.map_or(limit, |index| index.max(1));
         if count == queue.items.len() {
             // We only need to reset the fd if we have signaled it. The fd is not signaled if the
@@ -419,121 +446,4 @@ impl Sink for SessionSink {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn reply(ticket: u64) -> Item {
-        Item::Reply { ticket, result: Ok(Value::Done) }
-    }
-
-    #[test]
-    fn waker_fires_once_until_the_queue_is_emptied() {
-        let inbox = Inbox::default();
-        let wakes = Arc::new(AtomicUsize::new(0));
-        let count = wakes.clone();
-        inbox.set_waker(Waker::callback(move || {
-            count.fetch_add(1, Ordering::SeqCst);
-        }));
-        (1..=3).for_each(|ticket| inbox.complete(ticket, Ok(Value::Done)));
-        assert_eq!(wakes.load(Ordering::SeqCst), 1);
-        assert_eq!(inbox.drain(2), [reply(1), reply(2)]);
-        assert_eq!(inbox.drain(usize::MAX), [reply(3)]);
-        inbox.complete(4, Ok(Value::Done));
-        assert_eq!(wakes.load(Ordering::SeqCst), 2);
-    }
-
-    #[test]
-    fn batch_wakes_once_and_drained_items_do_not_wake() {
-        let inbox = Inbox::default();
-        let wakes = Arc::new(AtomicUsize::new(0));
-        let count = wakes.clone();
-        inbox.set_waker(Waker::callback(move || {
-            count.fetch_add(1, Ordering::SeqCst);
-        }));
-        (1..=2).for_each(|ticket| inbox.push_without_wake(reply(ticket)));
-        assert_eq!(wakes.load(Ordering::SeqCst), 0);
-        inbox.wake();
-        inbox.push_without_wake(reply(3));
-        inbox.wake();
-        assert_eq!(wakes.load(Ordering::SeqCst), 1);
-        inbox.drain(usize::MAX);
-        inbox.push_without_wake(reply(4));
-        assert_eq!(inbox.drain(usize::MAX), [reply(4)]);
-        inbox.wake();
-        assert_eq!(wakes.load(Ordering::SeqCst), 1);
-    }
-
-    #[test]
-    fn task_assignment_is_drained_alone() {
-        let inbox = Inbox::default();
-        let event = crate::RecipeEvent::of(RecipeEventKind::Assigned);
-        let task = Item::Recipe { recipe: 1, event };
-        let items = [reply(1), task.clone(), task.clone(), reply(2)];
-        items.into_iter().for_each(|item| inbox.push(item));
-        assert_eq!(inbox.drain(usize::MAX), [reply(1)]);
-        for _ in 0..2 {
-            assert_eq!(inbox.drain(usize::MAX), std::slice::from_ref(&task));
-        }
-        assert_eq!(inbox.responses(), 1);
-        assert_eq!(inbox.drain(usize::MAX), [reply(2)]);
-    }
-
-    #[test]
-    fn recipe_waits_for_room_until_its_events_are_drained() {
-        use futures::FutureExt;
-        let inbox = Inbox::default();
-        let mut event = crate::RecipeEvent::of(RecipeEventKind::NodeChanged);
-        event.payload = vec![0; 2_048].into();
-        inbox.push(Item::Recipe { recipe: 1, event });
-        assert!(inbox.wait_for_room(4).now_or_never().is_some());
-        let mut waiting = std::pin::pin!(inbox.wait_for_room(3));
-        assert!(waiting.as_mut().now_or_never().is_none());
-        inbox.drain(usize::MAX);
-        assert!(waiting.now_or_never().is_some());
-    }
-
-    #[test]
-    fn reply_to_a_blocking_call_bypasses_the_queue() {
-        let inbox = Inbox::default();
-        let slot = inbox.register_waiter(7);
-        inbox.complete(8, Ok(Value::Done));
-        inbox.complete(7, Ok(Value::Recipe(1)));
-        assert_eq!(slot.wait(None), Some(Ok(Value::Recipe(1))));
-        assert_eq!(inbox.drain(usize::MAX), [reply(8)]);
-    }
-
-    #[test]
-    fn items_pushed_after_closed_are_discarded() {
-        let inbox = Inbox::default();
-        inbox.push(Item::Closed);
-        inbox.push(reply(1));
-        assert!(inbox.wait(None));
-        assert_eq!(inbox.drain(usize::MAX), [Item::Closed]);
-        assert!(!inbox.wait(None));
-    }
-
-    #[test]
-    fn liveness_probe_wakes_the_host_with_an_empty_queue() {
-        let inbox = Inbox::default();
-        let fd = inbox.fd().unwrap();
-        inbox.probe_host();
-        assert!(fd.is_set() && inbox.wait(None));
-        assert_eq!(inbox.drain(usize::MAX), []);
-        assert!(!fd.is_set() && !inbox.wait(Some(Duration::ZERO)));
-    }
-
-    #[test]
-    fn fd_is_readable_while_items_are_queued() {
-        let inbox = Inbox::default();
-        inbox.complete(1, Ok(Value::Done));
-        let fd = inbox.fd().unwrap();
-        assert!(fd.is_set());
-        inbox.complete(2, Ok(Value::Done));
-        inbox.drain(1);
-        assert!(fd.is_set());
-        inbox.drain(1);
-        assert!(!fd.is_set());
-        inbox.complete(3, Ok(Value::Done));
-        assert!(fd.is_set());
-    }
-}
+mod tests;

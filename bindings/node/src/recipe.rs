@@ -46,6 +46,12 @@ impl NativeClient {
     pub fn holds_task(&self, worker: f64, task: String, token: BigInt) -> bool {
         self.inner().holds_task(worker as u64, &task, token.get_i64().0)
     }
+
+    /// Sets whether the events that a master reports for every task are discarded.
+    #[napi]
+    pub fn mute_task_events(&self, master: f64, is_muted: bool) {
+        self.inner().mute_task_events(master as u64, is_muted);
+    }
 }
 
 /// Converts a JavaScript value to the argument type that the API table specifies.

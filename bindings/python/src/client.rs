@@ -131,6 +131,11 @@ impl Client {
         self.inner.holds_task(worker, task, token)
     }
 
+    /// Discards the events that a master reports for every task.
+    fn mute_task_events(&self, master: u64) {
+        self.inner.mute_task_events(master, true);
+    }
+
     /// Submits an operation and waits up to `timeout` seconds for its result.
     #[pyo3(signature = (op, timeout=None))]
     fn call<'py>(

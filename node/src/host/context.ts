@@ -17,14 +17,22 @@ export function captureContext(): Context {
     captured.runInAsyncScope(() => new AsyncResource(RESOURCE_TYPE).runInAsyncScope(callback));
 }
 
+/**
+ * @internal The key of a method that is called when a listener is added. Unlike a `newListener`
+ * listener, it is not affected by `removeAllListeners`.
+ */
+export const LISTENER_ADDED = Symbol("listenerAdded");
+
+type Emitter = EventEmitter & { [LISTENER_ADDED]?(): void };
 type Listener = (...args: unknown[]) => unknown;
-type AddListener = (this: EventEmitter, event: string | symbol, listener: Listener) => EventEmitter;
+type AddListener = (this: Emitter, event: string | symbol, listener: Listener) => EventEmitter;
 
 /** Returns a version of `add` that binds the listener to the caller's context. */
 function withContext(add: AddListener, isOnce: boolean): AddListener {
   return function (event, listener) {
     // Let `EventEmitter` reject the argument with its usual error.
     if (typeof listener !== "function") return add.call(this, event, listener);
+    this[LISTENER_ADDED]?.();
     const context = captureContext();
     let hasFired = false;
     const bound = (...args: unknown[]): unknown => {

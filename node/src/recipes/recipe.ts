@@ -36,9 +36,6 @@ export abstract class Recipe extends EventEmitter<RecipeEvents> {
 
   /** @internal */
   readonly sink: RecipeSink = {
-    // A master reports these two for every task, and only listeners need them.
-    ignores: (kind) =>
-      (kind === "task_assigned" || kind === "task_completed") && this.listenerCount("event") === 0,
     event: (event) => {
       try {
         this.handle(event);

@@ -28,7 +28,6 @@ Callback = Callable[[Any], object]
 _EVENT_KINDS = {kind.value: kind for kind in EventKind}
 _RECIPE_EVENT_KINDS = {kind.value: kind for kind in RecipeEventKind}
 _STATES = {state.value: state for state in SessionState}
-_TASK_EVENTS = (RecipeEventKind.TASK_ASSIGNED.value, RecipeEventKind.TASK_COMPLETED.value)
 REMOVALS = frozenset(
     (
         EventKind.DATA_WATCH_REMOVED,
@@ -79,8 +78,6 @@ class Router:
         self._recipes: dict[int, tuple[Callback, Callable[[], object]]] = {}
         # Events of a recipe that came before the answer that tells its number.
         self._early: dict[int, list[RecipeEvent]] = {}
-        self.quiet_masters: set[int] = set()
-        """The masters without a listener, whose events about single tasks are dropped."""
         self._states: list[Callback] = []
         self._over = False
         # What ends lasting watches, by their ticket.
@@ -98,7 +95,6 @@ class Router:
         self._lasting.pop(ticket, None)
         self._watch_endings.pop(ticket, None)
         self._recipes.pop(ticket, None)
-        self.quiet_masters.discard(ticket)
 
     def follow(
         self, recipe: int, callback: Callback, end: Callable[[], object] = lambda: None
@@ -169,8 +165,6 @@ class Router:
             self._run(callback, event)
 
     def _recipe(self, number: int, value: tuple[Any, ...]) -> None:
-        if value[0] in _TASK_EVENTS and number in self.quiet_masters:
-            return
         event = recipe_event(value)
         with self._lock:
             follower = self._recipes.get(number)
@@ -179,7 +173,6 @@ class Router:
                 return
             if event.kind is RecipeEventKind.ENDED:
                 self._recipes.pop(number, None)
-                self.quiet_masters.discard(number)
         self._run(follower[0], event)
 
     def _state(self, state: SessionState) -> None:

@@ -1,5 +1,6 @@
 import * as argument from "../../argument";
 import type { Client } from "../../client";
+import { LISTENER_ADDED } from "../../host/context";
 import { runUntilSignal } from "../../host/signals";
 import { Inbox } from "../../inbox";
 import * as record from "../../record";
@@ -128,7 +129,16 @@ export class Master extends Recipe {
   }
 
   /** @internal */
+  [LISTENER_ADDED](): void {
+    this.#inbox.native.muteTaskEvents(this.#recipe, false);
+  }
+
+  /** @internal */
   protected override handle(event: RecipeEvent): void {
+    // Muting any earlier would lose events for a listener that is added right after the start.
+    if (event.kind === "task_assigned" && this.listenerCount("event") === 0) {
+      this.#inbox.native.muteTaskEvents(this.#recipe, true);
+    }
     if (event.kind === "worker_wanted" && this.#strategy) {
       void this.#choose(this.#strategy, event.payload);
     }

@@ -77,7 +77,7 @@ class Master(Recipe):
             configured if isinstance(configured, AssignmentStrategy) else AssignmentStrategy.OWN
         )
         if self._on_event is None:
-            self._client._router.quiet_masters.add(self._recipe)
+            self._client._native.mute_task_events(self._recipe)
         retention = (self.keep_results_ms, self.keep_dead_ms)
         return Op.recipe(
             "master_start", self.root, self.id, self.max_attempts, strategy.value, *retention
