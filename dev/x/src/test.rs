@@ -11,7 +11,7 @@ pub mod tally;
 use crate::build::{cache, workspace};
 use crate::step::{self, Report};
 use anyhow::{Result, bail, ensure};
-use parts::{FIRST, LANGUAGE_LANE, LAST, Part, SERVER_LANE, SIMULATION_LANE};
+use parts::{COMPUTE_LANE, CROSS_LANGUAGE_LANE, FIRST, LAST, PACKAGE_LANE, Part, SERVER_LANE};
 use std::fs::{self, File};
 use std::path::Path;
 use std::process::Command;
@@ -90,9 +90,12 @@ pub(crate) fn run(args: Args) -> Result<()> {
     let server_parts = || std::iter::from_fn(|| SERVER_LANE.get(next.fetch_add(1, Relaxed)));
     std::thread::scope(|scope| {
         let server_lane = scope.spawn(|| runner.run_lane(server_parts()));
-        let simulation_lane = scope.spawn(|| runner.run_lane(SIMULATION_LANE));
-        outcomes.extend(runner.run_lane(LANGUAGE_LANE.iter().chain(server_parts())));
-        for lane in [server_lane, simulation_lane] {
+        let compute_lane = scope.spawn(|| runner.run_lane(COMPUTE_LANE));
+        outcomes.extend(runner.run_lane(PACKAGE_LANE));
+        outcomes.extend(compute_lane.join().expect("a lane does not panic"));
+        let second_server_lane = scope.spawn(|| runner.run_lane(server_parts()));
+        outcomes.extend(runner.run_lane(CROSS_LANGUAGE_LANE.iter().chain(server_parts())));
+        for lane in [server_lane, second_server_lane] {
             outcomes.extend(lane.join().expect("a lane does not panic"));
         }
     });

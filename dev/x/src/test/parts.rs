@@ -1,8 +1,15 @@
 //! The parts of `cargo x test`.
 //!
-//! [`FIRST`] runs alone. [`LANGUAGE_LANE`], [`SERVER_LANE`] and [`SIMULATION_LANE`] then run in
-//! parallel, and [`LAST`] runs alone again. Each lane lists its slowest parts first. Once the
-//! language lane has finished, it takes parts from the server lane, so that both end together.
+//! [`FIRST`] and [`LAST`] run alone. In between, three parts run at a time, because many of them
+//! mostly wait for timeouts:
+//!
+//! ```text
+//! PACKAGE_LANE     \  CROSS_LANGUAGE_LANE, then SERVER_LANE
+//! COMPUTE_LANE     /  SERVER_LANE
+//! SERVER_LANE
+//! ```
+//!
+//! Each lane lists its slowest parts first. All threads share the server lane and end together.
 
 /// A test suite, which is run as a `cargo x` command.
 pub(super) struct Part {
@@ -22,19 +29,20 @@ pub(super) struct Part {
 pub(super) const FIRST: &[Part] =
     &[Part::new("check", "Run the formatters, linters and type checkers").runs("check")];
 
-/// The parts that use the language packages. The packages are built in place, so no two of these
-/// parts may run at the same time.
-pub(super) const LANGUAGE_LANE: &[Part] = &[
+/// The parts that each build and test the package of one language.
+pub(super) const PACKAGE_LANE: &[Part] = &[
     Part::new("python", "Test the Python package")
         .runs("build python --test")
         .arguments_after("--"),
     Part::new("node", "Test the Node package").runs("build node --test").arguments_after("--only"),
-    Part::new("c", "Test the C library, its headers and its installation")
-        .runs("build capi --test")
-        .arguments_after("--only"),
     Part::new("kotlin", "Test the Kotlin package on Pinfold and on Apache ZooKeeper")
         .runs("build kotlin --test")
         .arguments_after("--only"),
+];
+
+/// The parts that use several language packages. The packages are built in place, so no other part
+/// that uses one may run at the same time.
+pub(super) const CROSS_LANGUAGE_LANE: &[Part] = &[
     Part::new("released", "Check that the APIs and data of released versions still work")
         .runs("conformance released")
         .options("--quick", ""),
@@ -100,9 +108,12 @@ pub(super) const SERVER_LANE: &[Part] = &[
     Part::new("deny", "Check the licences and sources of the dependencies").runs("check deny"),
 ];
 
-/// The simulations. They run in virtual time, so they can use the processor time that the other
-/// lanes leave idle. One seed takes several seconds, so the normal run has only a few.
-pub(super) const SIMULATION_LANE: &[Part] = &[
+/// The C library and the simulations, which mostly compile and compute. One seed takes several
+/// seconds, so the normal run has only a few.
+pub(super) const COMPUTE_LANE: &[Part] = &[
+    Part::new("c", "Test the C library, its headers and its installation")
+        .runs("build capi --test")
+        .arguments_after("--only"),
     Part::new("sim", "Simulate ensembles and clients under faults")
         .runs("sim")
         .options("--debug --seeds 2..12", "--seeds 0..1000"),
@@ -127,7 +138,9 @@ pub(super) const LAST: &[Part] =
 
 /// Returns all parts in display order.
 pub(super) fn all() -> impl Iterator<Item = &'static Part> {
-    [FIRST, LANGUAGE_LANE, SERVER_LANE, SIMULATION_LANE, LAST].into_iter().flatten()
+    [FIRST, PACKAGE_LANE, COMPUTE_LANE, CROSS_LANGUAGE_LANE, SERVER_LANE, LAST]
+        .into_iter()
+        .flatten()
 }
 
 impl Part {
