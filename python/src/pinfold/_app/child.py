@@ -63,7 +63,7 @@ class _Channel:
             os.close(_SOCKET)
 
     def send(self, frame: Frame) -> None:
-        """Sends a frame. If the supervisor has gone, the reading thread ends the process."""
+        """Sends a frame. If the supervisor has gone, the second thread ends the process."""
         if os.getpid() != self._process:
             return
         data = memoryview(f"{json.dumps(frame)}\n".encode())
@@ -109,7 +109,9 @@ class _Child:
         try:
             while True:
                 with self._reading:
-                    if not self._handle_frames():
+                    # Without a loop, the main thread needs the lock before it takes a start.
+                    may_read = self._loop is not None or self._starts.empty()
+                    if may_read and not self._handle_frames():
                         break
                 if self._loop is None:
                     sleep(_PAUSE_SECONDS)
