@@ -51,7 +51,7 @@ pub(super) struct Supervisor<'a> {
     has_worker_stopped: bool,
     /// The capacity that the worker advertises.
     capacity: u32,
-    /// The starts that are being recorded. Each yields whether its handler may run.
+    /// The starts that are being recorded. Each yields its run, and whether it succeeded.
     starts: FuturesUnordered<LocalBoxFuture<'static, (u64, bool)>>,
     /// The outcomes and progress reports that are being recorded.
     writes: FuturesUnordered<LocalBoxFuture<'static, ()>>,
@@ -294,6 +294,10 @@ impl<'a> Supervisor<'a> {
                 let handle = ProcessHandle::spawn(child, self.spec, self.events.0.clone());
                 self.children.insert(child, Supervised { handle, ids: None });
             }
+            // The worker has lost the task since its start was recorded. The revocation follows.
+            PoolCommand::Start(_, run) if !self.holds(&run.task) => {
+                self.pool.on_start_recorded(run.id, false, Instant::now());
+            }
             PoolCommand::Start(child, Run { id, task }) => {
                 handle(child).inspect(|it| it.send(&SupervisorMessage::start(id, &task)));
             }
@@ -332,10 +336,13 @@ impl<'a> Supervisor<'a> {
     }
 
     fn record_start(&mut self, Run { id, task }: Run) {
-        let Some(worker) = self.connection.as_ref().map(|it| Rc::clone(&it.worker)) else { return };
-        let started = worker.begin(&*task);
-        self.starts
-            .push(Box::pin(async move { (id, started.await.is_ok() && worker.holds(&*task)) }));
+        let Some(connection) = &self.connection else { return };
+        let started = connection.worker.begin(&*task);
+        self.starts.push(Box::pin(async move { (id, started.await.is_ok()) }));
+    }
+
+    fn holds(&self, task: &Assignment) -> bool {
+        self.connection.as_ref().is_some_and(|it| it.worker.holds(task))
     }
 
     /// Records the ending of a task, or returns the task to the queue if it never ran.

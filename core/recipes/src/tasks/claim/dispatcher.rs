@@ -150,7 +150,8 @@ impl Dispatcher {
         let mut backoff = Backoff::new();
         loop {
             match self.serve().await {
-                // A pass can learn of workers after it has chosen its role, and no event follows.
+                // A pass can learn of more workers after it has chosen its role. There may be no
+                // further event to cause another pass.
                 Ok(()) if self.is_crowded() != self.seat.is_some() => continue,
                 Ok(()) => backoff.reset(),
                 Err(error) => {

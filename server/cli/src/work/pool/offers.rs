@@ -10,7 +10,8 @@ use super::child::{ChildPhase, PoolChild, Slot, SlotStage};
 use super::pace::PERIOD;
 use super::{ChildId, Pool, PoolCommand, Run};
 
-/// How long an offer waits for a child before it returns to the queue, for other workers.
+/// How long an offer waits for a child before it returns to the queue, for other workers. With
+/// an early start, it waits for only one [`PERIOD`].
 pub(super) const OFFER_PATIENCE: Duration = Duration::from_millis(250);
 
 /// A task that the master has offered, and that no child has taken yet.
@@ -31,13 +32,13 @@ enum EarlyStart {
 }
 
 impl Offer {
-    fn is_started(&self) -> bool {
+    fn has_early_start(&self) -> bool {
         matches!(self.start, EarlyStart::Requested | EarlyStart::Durable)
     }
 
     /// Returns the command that returns the task to the queue.
     fn refuse(self) -> PoolCommand {
-        match self.is_started() {
+        match self.has_early_start() {
             true => PoolCommand::Release(self.slot.run.task),
             false => PoolCommand::FreeSlot(self.slot.run.task),
         }
@@ -153,9 +154,10 @@ impl Pool {
     pub(super) fn expire_offers(&mut self, now: Instant) {
         let has_slowed = self.pace.tick(now);
         let is_overdue = |offer: &Offer| {
-            offer.since + if offer.is_started() { PERIOD } else { OFFER_PATIENCE } <= now
+            offer.since + if offer.has_early_start() { PERIOD } else { OFFER_PATIENCE } <= now
         };
         if has_slowed || self.offers.iter().any(is_overdue) {
+            self.pace.reset(now);
             self.refuse_offers();
         }
     }

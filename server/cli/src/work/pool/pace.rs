@@ -1,8 +1,8 @@
 //! Decides how many starts the pool records before a child is free. This module reads no clock.
 //!
 //! A child otherwise waits for a durable write before each task, which takes longer than a short
-//! task. If the supervisor is killed, a recorded start uses an attempt even though its handler never
-//! ran. The pool therefore only records starts early while children take them almost at once.
+//! task. If the supervisor is killed, a recorded start uses an attempt even though its handler has
+//! not run. The pool therefore records starts early only while children take them almost at once.
 
 use std::time::Duration;
 
@@ -10,49 +10,62 @@ use tokio::time::Instant;
 
 use super::PoolSettings;
 
-/// The period over which finished tasks are counted.
+/// The period over which completed tasks are counted.
 pub(super) const PERIOD: Duration = Duration::from_millis(50);
 /// The number of early starts for each child.
 const EARLY_STARTS_PER_CHILD: usize = 2;
-/// The number of tasks per period below which no start is recorded early.
-const MIN_FINISHED: usize = 16;
+/// The number of tasks per child and period at which early starts begin.
+const BEGIN_AT: usize = 6;
+/// The number of tasks per child and period below which early starts end. At this rate, an early
+/// start waits for half a period. The gap to `BEGIN_AT` keeps the pool from alternating.
+const END_BELOW: usize = 4;
+/// The lowest number of tasks per period at which early starts begin, even in a small pool.
+const MIN_COMPLETED: usize = 16;
 
-/// The rate at which a pool finishes tasks.
+/// The rate at which a pool completes tasks.
 #[derive(Debug)]
 pub(super) struct Pace {
-    /// The number of early starts while tasks are short.
-    limit: usize,
+    /// The number of children that would wait for starts.
+    children: usize,
     is_fast: bool,
     /// The number of tasks that have completed since `since`.
-    finished: usize,
+    completed: usize,
     since: Instant,
 }
 
 impl Pace {
     pub(super) fn new(settings: &PoolSettings, now: Instant) -> Pace {
         // A child with several slots has other work while it waits for a start.
-        let waiting = if settings.concurrency == 1 { settings.processes } else { 0 };
-        Pace { limit: EARLY_STARTS_PER_CHILD * waiting, is_fast: false, finished: 0, since: now }
+        let children = if settings.concurrency == 1 { settings.processes } else { 0 };
+        Pace { children, is_fast: false, completed: 0, since: now }
     }
 
     /// Returns the number of tasks whose starts may be recorded early.
     pub(super) fn early_starts(&self) -> usize {
-        if self.is_fast { self.limit } else { 0 }
+        if self.is_fast { EARLY_STARTS_PER_CHILD * self.children } else { 0 }
     }
 
-    pub(super) fn record_finished(&mut self) {
-        self.finished += 1;
+    pub(super) fn record_completed(&mut self) {
+        self.completed += 1;
     }
 
     /// Ends the current period if it has elapsed. Returns `true` if this ends the early starts.
     pub(super) fn tick(&mut self, now: Instant) -> bool {
-        let elapsed = now - self.since;
-        if elapsed < PERIOD {
+        let (periods, before) = ((now - self.since).div_duration_f64(PERIOD), self.early_starts());
+        if periods < 1.0 {
             return false;
         }
-        let (before, periods) = (self.early_starts(), elapsed.div_duration_f64(PERIOD));
-        self.is_fast = self.finished as f64 / periods >= self.limit.max(MIN_FINISHED) as f64;
-        (self.finished, self.since) = (0, now);
+        let required = match self.is_fast {
+            true => END_BELOW * self.children,
+            false => MIN_COMPLETED.max(BEGIN_AT * self.children),
+        };
+        self.is_fast = self.completed as f64 / periods >= required as f64;
+        (self.completed, self.since) = (0, now);
         self.early_starts() < before
+    }
+
+    /// Ends the early starts until a whole period has been fast again.
+    pub(super) fn reset(&mut self, now: Instant) {
+        (self.is_fast, self.completed, self.since) = (false, 0, now);
     }
 }

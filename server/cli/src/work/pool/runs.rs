@@ -35,7 +35,7 @@ impl Pool {
         match slot.stage {
             SlotStage::Running { since } => {
                 if matches!(ending, Ending::Done(_)) {
-                    self.pace.record_finished();
+                    self.pace.record_completed();
                 }
                 self.commands.push(PoolCommand::Finish(slot.run.task, ending, now - since));
             }

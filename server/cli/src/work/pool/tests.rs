@@ -321,6 +321,19 @@ fn starts_are_recorded_early_only_for_short_tasks_that_allow_it() {
 }
 
 #[test]
+fn early_starts_continue_at_a_rate_that_would_not_begin_them() {
+    for (count, capacity) in [(3, 1), (4, 3)] {
+        let mut scene = after_short_tasks(16);
+        for task in 1..=count {
+            scene.answer(task);
+            scene.start(task + 1, "sync", early());
+        }
+        scene.wait(PERIOD);
+        assert_eq!(scene.pool.capacity(), capacity);
+    }
+}
+
+#[test]
 fn early_start_reaches_a_child_only_once_it_is_durable() {
     let mut scene = after_short_tasks(16);
     scene.offer(2, "sync", early());

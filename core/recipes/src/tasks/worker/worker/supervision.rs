@@ -27,8 +27,8 @@ pub struct AttemptTerms {
     /// key start, so its handler must have stopped by then.
     pub has_running_limit: bool,
     /// Whether the start may be recorded a moment before a handler is free. This is `false` if a
-    /// delay or the loss of the attempt would matter: for a last attempt, a suspect, and a task with
-    /// a limit key or a short time limit.
+    /// delay or the loss of the attempt would matter: for a last attempt, a suspect, and a task
+    /// with a limit key or a short time limit.
     pub may_start_early: bool,
 }
 
