@@ -52,6 +52,12 @@ pub(super) const CROSS_LANGUAGE_LANE: &[Part] = &[
         .options("--quick", ""),
     Part::new("conformance", "Test every language and the wire protocol on both servers")
         .runs("conformance"),
+    Part::new("older", "Test the client on older Apache ZooKeeper releases")
+        .runs("conformance")
+        .options(
+            "--languages rust --quick --zookeeper 3.4.14,3.5.10,3.6.4,3.8.6",
+            "--zookeeper all",
+        ),
     Part::new("demo", "Run masters and workers in four languages and kill some of them")
         .runs("demo")
         .options("--tasks 600", "--tasks 600"),
@@ -90,12 +96,6 @@ pub(super) const SERVER_LANE: &[Part] = &[
         .runs("conformance configurations")
         .options("--quick", ""),
     Part::new("recipes", "Run the recipe tests on Apache ZooKeeper").runs("conformance recipes"),
-    Part::new("older", "Test the client on older Apache ZooKeeper releases")
-        .runs("conformance")
-        .options(
-            "--languages rust --quick --zookeeper 3.4.14,3.5.10,3.6.4,3.8.6",
-            "--zookeeper all",
-        ),
     Part::new("older-recipes", "Test caches on releases with and without persistent watches")
         .runs("conformance recipes")
         .options("--zookeeper 3.4.14,3.6.4 -- data::cache", "--zookeeper all"),

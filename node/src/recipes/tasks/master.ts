@@ -135,7 +135,7 @@ export class Master extends Recipe {
 
   /** @internal */
   protected override handle(event: RecipeEvent): void {
-    // Muting any earlier would lose events for a listener that is added right after the start.
+    // Muting in `start` would lose events before the caller has had a chance to add a listener.
     if (event.kind === "task_assigned" && this.listenerCount("event") === 0) {
       this.#inbox.native.muteTaskEvents(this.#recipe, true);
     }
