@@ -19,6 +19,8 @@ use crate::checks::recipes::exclusion::Share;
 /// The capacity used to model the read-write lock. It exceeds the number of readers in any run.
 const READERS: u32 = 100;
 const PERMITS: u32 = 2;
+/// The time that it usually takes to create a znode with a fixed name, in milliseconds.
+const CREATE_MS: u64 = 12;
 
 /// A resource that users contend for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -120,6 +122,9 @@ pub(super) async fn contend((mut user, mut random): (User, Random)) {
         let resource = *random.pick(&resources);
         let max_wait = Duration::from_millis(200 + random.below(6000));
         let acquiring = user.acquiring(resource, &mut random);
+        if matches!(resource, Resource::Name(_) | Resource::Node(_)) && random.one_in(2) {
+            user.reset_connection_after(Duration::from_millis(random.below(CREATE_MS)));
+        }
         // Cancelling an acquisition must not leak a znode or a watch.
         let held = tokio::select! {
             held = timeout(max_wait, acquiring) => held.unwrap_or(Ok(None)),
@@ -147,6 +152,18 @@ pub(super) async fn contend((mut user, mut random): (User, Random)) {
 }
 
 impl User {
+    /// Drops the replies that are in flight after `delay`.
+    ///
+    /// A client that loses the reply to a create must find out which session owns the znode. The
+    /// scheduled faults rarely hit that moment.
+    fn reset_connection_after(&self, delay: Duration) {
+        let host = self.host.clone();
+        tokio::spawn(async move {
+            sleep(delay).await;
+            host.network.reset(host.id);
+        });
+    }
+
     fn acquiring(&self, resource: Resource, random: &mut Random) -> Acquiring {
         let (client, path, data) =
             (self.client.clone(), resource.path(), Bytes::from_static(b"sim"));
