@@ -65,8 +65,8 @@ struct ClientConnection {
     sent: BytesMut,
     received: BytesMut,
     session: Option<i64>,
-    /// Whether the client has sent its connect request.
-    sent_handshake: bool,
+    /// The time at which the client sent its connect request, if it has.
+    handshake_sent_ms: Option<u64>,
     is_open: bool,
     requests: VecDeque<Request>,
     watches: Watches,
@@ -144,8 +144,8 @@ impl Recorder {
         let connection = connections.entry(connection).or_default();
         connection.sent.extend_from_slice(bytes);
         while let Ok(Some(frame)) = FRAMES.decode(&mut connection.sent) {
-            if !connection.sent_handshake {
-                connection.sent_handshake = true;
+            if connection.handshake_sent_ms.is_none() {
+                connection.handshake_sent_ms = Some(now_ms);
                 if let Ok(ConnectRequest { session_id, .. }) = ConnectRequest::decode(&frame) {
                     connection.session = (session_id != 0).then_some(session_id);
                 }
@@ -264,7 +264,9 @@ impl History {
         connection.session = Some(response.session_id);
         connection.is_open = true;
         self.last_zxids.entry(response.session_id).or_insert(0);
-        self.checks.sessions.on_contact(response.session_id, now_ms, now_ms);
+        // A paused client can read the response long after the server has seen the request.
+        let sent_ms = connection.handshake_sent_ms.unwrap_or(now_ms);
+        self.checks.sessions.on_contact(response.session_id, sent_ms, now_ms);
         Ok(())
     }
 }
