@@ -528,7 +528,7 @@ fn bind(address: &str) -> Result<std::net::TcpListener, ServerError> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Environment, Listener, Socket, sockopt};
+    use super::{Environment, Socket, sockopt};
 
     // Only Linux can shut down a listening socket. Elsewhere, the child keeps the port until it
     // exits or calls `exec`.
@@ -536,6 +536,8 @@ mod tests {
     #[tokio::test]
     async fn port_is_released_even_if_a_child_holds_the_socket() {
         use std::os::fd::AsFd;
+
+        use super::Listener;
 
         let environment = Environment::default();
         for host in ["127.0.0.1", "0.0.0.0"] {
