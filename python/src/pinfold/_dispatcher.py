@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import Any
 
 from . import _native
-from ._client.limit import LATE, SERVED, TRIES, seconds
+from ._client.limit import BACKLOG_TRIES, LATE, SERVED, TRIES, seconds
 from ._router import Router
 from ._vocabulary import CallTimeoutError, Outcome, WouldDeadlockError
 from .errors import Error
@@ -51,10 +51,11 @@ class Dispatcher:
         ticket: int = 0,
         timeout: float | None = None,
         abandon: Abandon = None,
+        backlog: str | None = None,
     ) -> Any:
         """Submits an operation and waits for its answer."""
         if timeout is not None and seconds(timeout) == 0:
-            return self._try(self.begin(ticket or self._native.reserve(), op, abandon))
+            return self._try(self.begin(ticket or self._native.reserve(), op, abandon), backlog)
         return self._wait(ticket, op, timeout, abandon)
 
     def submit(self, op: _native.Op, receive: Callable[[bool, Any], object]) -> int:
@@ -79,15 +80,17 @@ class Dispatcher:
             return self._native.call(op, timeout)
         return self._native.call_as(ticket, op, timeout)
 
-    def _try(self, call: _native.Call) -> Any:
+    def _try(self, call: _native.Call, backlog: str | None) -> Any:
         """Lets an operation go on for as long as the servers take to answer a few times."""
         self._native.end_turn()
-        for _ in range(TRIES):
-            if call.is_ready() or self._native.state() not in SERVED:
-                break
+        left = TRIES
+        while left > 0 and not call.is_ready() and self._native.state() in SERVED:
+            path, backlog, left = backlog, None, left - 1
             # What went wrong is told by the operation itself.
             with suppress(Error):
-                self.call(_native.Op.exists("/", False))
+                stat = self.call(_native.Op.exists(path or "/", False))
+                if path and stat and stat.num_children:
+                    left = BACKLOG_TRIES
         return call.answer(0)
 
     def start(self) -> None:

@@ -180,6 +180,7 @@ class Client(Session):
         ticket: int = 0,
         abandon: Callable[[Any], object] | None = None,
         timeout: float | None = None,
+        backlog: str | None = None,
     ) -> Any:
         if watch is not None:
             is_lasting = ticket != 0
@@ -187,7 +188,7 @@ class Client(Session):
             self._router.arm(ticket, watch, is_lasting)
             self._listen()
         try:
-            value = self._dispatcher.call(op, ticket, timeout, abandon)
+            value = self._dispatcher.call(op, ticket, timeout, abandon, backlog)
         except BaseException:
             if watch is not None:
                 self._router.disarm(ticket)

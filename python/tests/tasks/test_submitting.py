@@ -91,3 +91,18 @@ def test_dead_letter_is_logged_as_a_warning(hosts: str, monkeypatch: pytest.Monk
             pass
     assert record.levelno == logging.WARNING
     assert task in record.getMessage()
+
+
+async def test_claim_without_waiting_finds_a_task_among_many_workers(
+    flavour: Flavour, hosts: str
+) -> None:
+    async with flavour.open(hosts) as other, flavour.open(hosts) as client:
+        crowd = flavour.module.TaskQueue(other, "/app")
+        await settle(crowd.submit_many([b""] * 10))
+        claims = [await settle(crowd.claim(f"w{number}")) for number in range(10)]
+        queue = flavour.module.TaskQueue(client, "/app")
+        for _ in range(5):
+            task = await settle(queue.submit(b""))
+            claims.append(await settle(queue.claim("late", timeout=0)))
+            assert claims[-1].task == task
+        await refused(lambda: queue.claim("late", timeout=0), pinfold.CallTimeoutError)

@@ -13,6 +13,11 @@ TRIES = 20
 Such an operation makes a single attempt and does not wait for other clients, but even one attempt
 takes several consecutive requests.
 """
+BACKLOG_TRIES = 200
+"""The number of round trips allowed for a claim with a timeout of 0 while tasks are waiting.
+
+In a queue with many workers, a claim needs several durable writes and the help of another client.
+"""
 LATE = "the call timed out"
 """The error message for a call that timed out."""
 SERVED = (SessionState.CONNECTED, SessionState.READ_ONLY)

@@ -195,12 +195,14 @@ def acquire(
     timeout_message: str | None,
     *call: object,
     timeout: float | None = None,
+    backlog: str | None = None,
 ) -> Any:
     """Submits an operation that acquires a resource, and wraps the resource in ``kind``.
 
     If the operation acquires nothing, raises :class:`CallTimeoutError` with ``timeout_message``.
     For a non-blocking attempt, pass ``None`` as ``timeout_message``. The result is then ``None`` if
-    the operation acquires nothing.
+    the operation acquires nothing. If the znode ``backlog`` has children, an operation with a
+    timeout of 0 gets more time.
     """
     if timeout_message is not None:
         client._guard()
@@ -224,7 +226,7 @@ def acquire(
             client._submit(Op.recipe(release, fields(value)[0]))
 
     op = Op.recipe(*call)  # type: ignore[arg-type]
-    return client._submit(op, acquired, abandon=abandon, timeout=timeout)
+    return client._submit(op, acquired, abandon=abandon, timeout=timeout, backlog=backlog)
 
 
 def wait(

@@ -15,7 +15,7 @@ from typing import Any
 from .. import _conversion as to
 from .. import _native
 from .. import _vocabulary as vocabulary
-from .._client.limit import LATE, SERVED, TRIES, seconds
+from .._client.limit import BACKLOG_TRIES, LATE, SERVED, TRIES, seconds
 from .._client.log import LOG
 from .._client.options import documented
 from .._client.signatures import tell_types
@@ -235,6 +235,7 @@ class Client(Session):
         ticket: int = 0,
         abandon: Callable[[Any], object] | None = None,
         timeout: float | None = None,
+        backlog: str | None = None,
     ) -> Answer[Any]:
         """Submits an operation; without one it is the first connection that is waited for."""
         running = _get_running_loop()
@@ -269,7 +270,7 @@ class Client(Session):
             self._begin_turn(loop)
         if limit is not None:
             start = loop.call_soon if running is loop else loop.call_soon_threadsafe
-            start(self._limit, ticket, answer, limit)
+            start(self._limit, ticket, answer, limit, backlog)
         return answer
 
     def _ask(
@@ -294,15 +295,15 @@ class Client(Session):
         self._in_turn = False
         self._native.end_turn()
 
-    def _limit(self, ticket: int, answer: Answer[Any], limit: float) -> None:
+    def _limit(self, ticket: int, answer: Answer[Any], limit: float, backlog: str | None) -> None:
         """Sees to it that an operation ends in time."""
         if limit == 0:
-            self._try(ticket, answer, TRIES)
+            self._try(ticket, answer, TRIES, backlog)
             return
         timer = answer.get_loop().call_later(limit, self._expire, ticket, answer)
         answer.add_done_callback(lambda _: timer.cancel())
 
-    def _try(self, ticket: int, answer: Answer[Any], left: int) -> None:
+    def _try(self, ticket: int, answer: Answer[Any], left: int, backlog: str | None = None) -> None:
         """Lets an operation go on for as long as the servers take to answer so many times."""
         if answer.done():
             return
@@ -312,11 +313,12 @@ class Client(Session):
 
         def looked(look: asyncio.Future[Any]) -> None:
             # What went wrong is told by the operation itself.
-            look.cancelled() or look.exception()
-            self._try(ticket, answer, left - 1)
+            stat = None if look.cancelled() or look.exception() else look.result()
+            has_backlog = backlog and stat and stat.num_children
+            self._try(ticket, answer, BACKLOG_TRIES if has_backlog else left - 1)
 
         try:
-            self._submit(_native.Op.exists("/", False)).add_done_callback(looked)
+            self._submit(_native.Op.exists(backlog or "/", False)).add_done_callback(looked)
         except Error:
             self._expire(ticket, answer)
 

@@ -274,7 +274,8 @@ class TaskQueue:
         seconds.
         """
         call = ("task_queue_claim", self.root, worker or "", to.words("abilities", abilities))
-        return acquire(self._client, self._claim, "", *call, timeout=timeout)
+        backlog = f"{self.root.rstrip('/')}/tasks"
+        return acquire(self._client, self._claim, "", *call, timeout=timeout, backlog=backlog)
 
 
 def submit(
