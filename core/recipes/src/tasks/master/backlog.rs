@@ -381,6 +381,13 @@ impl Backlog {
         Some(Arc::clone(id))
     }
 
+    /// Continues the count of an earlier backlog. Otherwise, a master that often reconnects would
+    /// never promote a task.
+    pub(crate) fn resume_promotions(&mut self, before: &Backlog) {
+        let is_pending = before.lanes.served.values().any(|lane| lane.has_promoted());
+        self.since_promotion = if is_pending { PROMOTION_INTERVAL } else { before.since_promotion };
+    }
+
     /// Returns the promoted task of a lane to its normal position and resets its waiting time. This
     /// is used when the task is declined.
     ///
@@ -532,7 +539,9 @@ impl Metadata {
             now.checked_sub(age.min(limit.max(MIN_WAIT_FOR_PROMOTION))).unwrap_or(now)
         };
         let begin = due.or(seen).unwrap_or_else(|| ago(ready.age));
-        let since = due.unwrap_or_else(|| ago(ready.waited));
+        // Every listing delays a declined task again, which must not restart its waiting time.
+        let has_waited = seen.is_none() && !ready.waited.is_zero();
+        let since = due.filter(|_| !has_waited).unwrap_or_else(|| ago(ready.waited));
         let expires = (!limit.is_zero()).then(|| begin.checked_add(limit));
         let class = Class::Priority(Reverse(ready.head.priority));
         Metadata {

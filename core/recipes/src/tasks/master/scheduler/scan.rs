@@ -65,6 +65,7 @@ impl Scheduler {
     ) -> Scheduler {
         let mut scheduler =
             Scheduler { backlog: scan.backlog, is_paused: scan.is_paused, ..Scheduler::new(now) };
+        scheduler.backlog.resume_promotions(&before.backlog);
         for (worker, task, found) in &scan.assignments {
             if let Some(FoundAssignment { terms, .. }) = found
                 && let Some(limit) = &terms.key_limit
