@@ -281,7 +281,14 @@ impl Backlog {
         if metadata.rank.class != Class::Promoted {
             lane.ages.insert((metadata.since, ready.task.clone()));
         }
-        lane.evicted.remove(&metadata.rank);
+        // A record that comes after evicted ones would take the room that is needed to read them.
+        if !lane.evicted.remove(&metadata.rank)
+            && !lane.cached.contains_key(&metadata.rank)
+            && lane.evicted.first().is_some_and(|first| *first < metadata.rank)
+        {
+            lane.evicted.insert(metadata.rank);
+            return;
+        }
         self.bytes += size(&ready);
         if let Some(before) = lane.cached.insert(metadata.rank, ready) {
             self.bytes -= size(&before);

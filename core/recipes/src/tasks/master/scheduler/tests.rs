@@ -1,6 +1,7 @@
 //! Tests of the scheduler's decisions that do not need a server.
 
 mod attempts;
+mod backlog;
 mod limits;
 mod old_zookeeper;
 mod questions;

@@ -335,21 +335,3 @@ fn large_task_waits_for_a_free_slot_and_is_not_overtaken() {
     scheduler.complete("a", 1);
     assert_eq!(scheduler.step(), "2a 3a 4a");
 }
-
-#[test]
-fn declined_task_is_promoted_although_the_master_keeps_reconnecting() {
-    let (mut scheduler, mut order) = (Scheduler::new(Instant::now()), Vec::new());
-    for _ in 0..2 {
-        let mut scan = Scan { backlog: listed(1..=40), ..Scan::default() };
-        scan.workers.insert("a".to_owned(), (1, head(10)));
-        scheduler = Scheduler::from_scan(scan, &scheduler, scheduler.now, &mut Vec::new());
-        scheduler.fetch_all(|ready| match ready.task.sequence() {
-            1 => (ready.waited, ready.due_in) = (APART, Duration::from_millis(100)),
-            _ => ready.head.priority = 9,
-        });
-        scheduler.set_now(scheduler.now + Duration::from_millis(100));
-        scheduler.tick(&mut Vec::new());
-        order.extend(scheduler.assigned());
-    }
-    assert_eq!(order.iter().position(|n| *n == 1), Some(16));
-}
