@@ -14,9 +14,9 @@ test(
   "the work stops when leadership is lost",
   withServer(async ({ server, client }) => {
     const leadership = await new LeaderElection(client, "/service").campaign();
-    const working = work(leadership.signal);
+    const stopped = assert.rejects(work(leadership.signal), { name: "AbortError" });
     await server.expireSession(client.sessionId);
-    await assert.rejects(working, { name: "AbortError" });
+    await stopped;
   }),
 );
 // readme]
