@@ -8,6 +8,7 @@
 //!
 //! The backlog performs no I/O. Its owner reads the tasks and passes them in.
 
+mod cache;
 mod gate;
 mod lanes;
 mod ready;
@@ -213,7 +214,7 @@ impl Backlog {
         let lane = self.lanes.get_mut(&metadata.lane)?;
         lane.ages.remove(&(metadata.since, metadata.rank.task.clone()));
         lane.evicted.remove(&metadata.rank);
-        let ready = lane.cached.remove(&metadata.rank);
+        let ready = lane.uncache(&metadata.rank);
         self.bytes -= ready.as_ref().map_or(0, size);
         if lane.first().is_none() {
             self.lanes.remove(&metadata.lane);
@@ -272,36 +273,6 @@ impl Backlog {
         }
     }
 
-    fn cache(&mut self, metadata: Metadata, ready: Ready) {
-        if metadata.limit.is_some() && self.gate.is_held(&ready.task) {
-            return self.gate.cache(ready, self.budget);
-        }
-        self.gate.insert(&metadata);
-        let (lane, is_served) = self.lanes.entry(&metadata.lane);
-        if metadata.rank.class != Class::Promoted {
-            lane.ages.insert((metadata.since, ready.task.clone()));
-        }
-        // A record that comes after evicted ones would take the room that is needed to read them.
-        if !lane.evicted.remove(&metadata.rank)
-            && !lane.cached.contains_key(&metadata.rank)
-            && lane.evicted.first().is_some_and(|first| *first < metadata.rank)
-        {
-            lane.evicted.insert(metadata.rank);
-            return;
-        }
-        self.bytes += size(&ready);
-        if let Some(before) = lane.cached.insert(metadata.rank, ready) {
-            self.bytes -= size(&before);
-        }
-        // Tasks that no worker can run must leave room for the others.
-        let (budget, kept) = if is_served { (self.budget, 1) } else { (self.budget / 4, 0) };
-        while self.bytes > budget && lane.cached.len() > kept {
-            let Some((rank, ready)) = lane.cached.pop_last() else { break };
-            self.bytes -= size(&ready);
-            lane.evicted.insert(rank);
-        }
-    }
-
     /// Returns the lanes that a worker can run, each with the rank of its first task.
     pub(crate) fn fronts(&self) -> impl Iterator<Item = (&Rank, &LaneId)> {
         self.lanes.served.iter().filter_map(|(id, lane)| Some((lane.first()?, id)))
@@ -351,7 +322,7 @@ impl Backlog {
             rank.class == first.class && evicted.is_none_or(|evicted| *rank < evicted)
         });
         let rank = eligible.by_ref().take(skip.saturating_add(1)).last()?.clone();
-        let ready = lane.cached.remove(&rank)?;
+        let ready = lane.uncache(&rank)?;
         self.bytes -= size(&ready);
         if let Some(metadata) = self.slots.get(&ready.task).and_then(|slot| slot.metadata.as_ref())
         {
@@ -449,45 +420,6 @@ impl Backlog {
     /// Returns the moving average of recent record sizes, in bytes.
     pub(crate) fn average_size(&self) -> usize {
         self.average_size
-    }
-
-    /// Returns the tasks to read next, with their generations, and marks them as in flight.
-    ///
-    /// Evicted tasks at the front of a lane come first. Unread tasks follow, as long as the
-    /// expected size of all reads in flight stays within `max_bytes`.
-    pub(crate) fn next_reads(&mut self, max_bytes: usize) -> Vec<(TaskId, u64)> {
-        let mut wanted = Vec::new();
-        for lane in self.lanes.served.values() {
-            let first = lane.cached.first_key_value().map(|(rank, _)| rank);
-            for (at, rank) in lane.evicted.iter().enumerate() {
-                // The first task of a lane is fetched even if the cache is full.
-                let is_next = at == 0 && first.is_none_or(|first| rank < first);
-                let has_room = self.bytes + self.bytes_in_flight < self.budget / 2;
-                if self.reading.len() >= self.window || !(is_next || has_room) {
-                    break;
-                }
-                let Some(slot) = self.slots.get(&rank.task) else { continue };
-                let key = (rank.task.clone(), slot.generation);
-                if !self.reading.contains_key(&key) {
-                    let size =
-                        slot.metadata.as_ref().map_or(self.average_size, |metadata| metadata.size);
-                    self.bytes_in_flight += size;
-                    self.reading.insert(key.clone(), size);
-                    wanted.push(key);
-                }
-            }
-        }
-        while self.reading.len() < self.window
-            && self.bytes_in_flight + self.average_size <= max_bytes
-        {
-            let Some(task) = self.unread.pop_first() else { break };
-            let Some(slot) = self.slots.get(&task) else { continue };
-            let key = (task, slot.generation);
-            self.bytes_in_flight += self.average_size;
-            self.reading.insert(key.clone(), self.average_size);
-            wanted.push(key);
-        }
-        wanted
     }
 
     /// Returns the number of due tasks that the backlog knows about. A lane is only counted if

@@ -58,6 +58,8 @@ pub(crate) type LaneId = Arc<Placement>;
 pub(super) struct Lane {
     /// The tasks whose payload is cached.
     pub(super) cached: BTreeMap<Rank, Ready>,
+    /// The total size of the records in `cached`, in bytes.
+    pub(super) bytes: usize,
     /// The tasks whose payload must be fetched again.
     pub(super) evicted: BTreeSet<Rank>,
     /// The lane's tasks, ordered by the time at which they started waiting. A promoted task is not
@@ -71,6 +73,29 @@ impl Lane {
             (Some((cached, _)), Some(evicted)) => Some(cached.min(evicted)),
             (cached, evicted) => cached.map(|(rank, _)| rank).or(evicted),
         }
+    }
+
+    pub(super) fn cache(&mut self, rank: Rank, ready: Ready) {
+        self.bytes += size(&ready);
+        self.bytes -= self.cached.insert(rank, ready).as_ref().map_or(0, size);
+    }
+
+    pub(super) fn uncache(&mut self, rank: &Rank) -> Option<Ready> {
+        self.cached.remove(rank).inspect(|ready| self.bytes -= size(ready))
+    }
+
+    /// Evicts the last records until at most `max_bytes` or `min_records` remain. Returns the
+    /// number of bytes freed.
+    pub(super) fn evict_beyond(&mut self, max_bytes: usize, min_records: usize) -> usize {
+        let before = self.bytes;
+        while self.bytes > max_bytes
+            && self.cached.len() > min_records
+            && let Some((rank, ready)) = self.cached.pop_last()
+        {
+            self.bytes -= size(&ready);
+            self.evicted.insert(rank);
+        }
+        before - self.bytes
     }
 
     pub(super) fn change_rank(&mut self, before: Rank, rank: Rank) {
@@ -134,10 +159,7 @@ impl Lanes {
         };
         let mut freed = 0;
         for (id, mut lane) in self.served.extract_if(.., is_deserted) {
-            for (rank, ready) in std::mem::take(&mut lane.cached) {
-                freed += size(&ready);
-                lane.evicted.insert(rank);
-            }
+            freed += lane.evict_beyond(0, 0);
             self.unserved.insert(id, lane);
         }
         let gains_worker = |id: &LaneId, _: &mut Lane| is_runnable(id, added.iter().copied());

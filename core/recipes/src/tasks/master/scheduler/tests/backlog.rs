@@ -51,3 +51,70 @@ fn declined_task_is_promoted_although_the_master_keeps_reconnecting() {
     }
     assert_eq!(order.iter().position(|n| *n == 1), Some(16));
 }
+
+/// Lets the scheduler plan until it has assigned `count` tasks, and returns how often it had to
+/// wait for reads. `edit` describes the tasks that it reads.
+fn round_trips_to_assign(
+    scheduler: &mut Scheduler,
+    count: usize,
+    edit: impl Fn(&mut Ready),
+) -> usize {
+    let mut assigned = 0;
+    for round_trips in 0..=count {
+        for action in scheduler.planned() {
+            match action {
+                Action::Assign { .. } => assigned += 1,
+                Action::Fetch { task, generation } => {
+                    let mut item = ready(task.sequence() as u32, generation);
+                    edit(&mut item);
+                    scheduler.on_task_read(&task, generation, Some(item));
+                }
+                other => panic!("{other:?}"),
+            }
+        }
+        if assigned >= count {
+            return round_trips;
+        }
+    }
+    panic!("only {assigned} of {count} tasks were assigned");
+}
+
+#[test]
+fn due_tasks_are_read_together_although_later_tasks_fill_the_cache() {
+    let (mut scheduler, delay) = (scheduler(&[("a", 200)], 0), Duration::from_secs(1));
+    scheduler.add(1..=200, |ready| ready.due_in = delay);
+    let large = Bytes::from(vec![0; READY_BYTES / 100]);
+    scheduler.add(201..=400, |ready| ready.payload = large.clone());
+    scheduler.wait(delay);
+    assert_eq!(round_trips_to_assign(&mut scheduler, 200, |_| {}), 1);
+}
+
+#[test]
+fn lane_with_busy_workers_leaves_room_for_other_lanes() {
+    let mut scheduler = scheduler(&[("a", 200), ("b", 0)], 0);
+    let needs = vec!["gpu".to_owned()];
+    let busy = WorkerHead { abilities: needs.clone(), ..WorkerHead::default() };
+    scheduler.on_worker_read("b", Some(busy), &mut Vec::new());
+    let payload = Bytes::from(vec![0; READY_BYTES / 200]);
+    let large = |ready: &mut Ready| ready.payload = payload.clone();
+    scheduler.add(1..=300, |ready| {
+        large(ready);
+        ready.head.needs.clone_from(&needs);
+    });
+    scheduler.add(301..=500, large);
+    let round_trips = round_trips_to_assign(&mut scheduler, 200, large);
+    assert!(round_trips <= 8, "{round_trips} round trips");
+}
+
+#[test]
+fn records_larger_than_the_cache_are_read() {
+    let mut scheduler = scheduler(&[("a", 9)], 0);
+    let huge = Bytes::from(vec![0; 2 * READY_BYTES]);
+    let edit = |ready: &mut Ready| {
+        if ready.task != task(1) {
+            ready.payload = huge.clone();
+        }
+    };
+    scheduler.add(1..=5, edit);
+    assert_eq!(round_trips_to_assign(&mut scheduler, 5, edit), 4);
+}

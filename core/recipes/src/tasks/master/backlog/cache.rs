@@ -1,0 +1,97 @@
+//! Decides which task records the backlog keeps in memory, and which it reads next.
+//!
+//! A lane can use the whole budget while the others do not need it. Once the budget is exceeded,
+//! each lane is cut back to an equal share. A lane may always read ahead by half of its share, so a
+//! lane whose workers are busy cannot slow down the others.
+
+use super::lanes::Class;
+use super::{Backlog, Metadata, Ready};
+use crate::tasks::record::TaskId;
+
+impl Backlog {
+    /// Adds a task whose record has been read to its lane.
+    pub(super) fn cache(&mut self, metadata: Metadata, ready: Ready) {
+        if metadata.limit.is_some() && self.gate.is_held(&ready.task) {
+            return self.gate.cache(ready, self.budget);
+        }
+        self.gate.insert(&metadata);
+        let (lane, is_served) = self.lanes.entry(&metadata.lane);
+        if metadata.rank.class != Class::Promoted {
+            lane.ages.insert((metadata.since, ready.task.clone()));
+        }
+        // A record that comes after evicted ones would take the room that is needed to read them.
+        if !lane.evicted.remove(&metadata.rank)
+            && !lane.cached.contains_key(&metadata.rank)
+            && lane.evicted.first().is_some_and(|first| *first < metadata.rank)
+        {
+            lane.evicted.insert(metadata.rank);
+            return;
+        }
+        self.bytes -= lane.bytes;
+        lane.cache(metadata.rank, ready);
+        if !is_served {
+            // Tasks that no worker can run must leave room for the others.
+            lane.evict_beyond((self.budget / 4).saturating_sub(self.bytes), 0);
+        }
+        self.bytes += lane.bytes;
+    }
+
+    /// Returns the tasks to read next, with their generations, and marks them as in flight.
+    ///
+    /// Evicted tasks at the front of a lane come first. Unread tasks follow, as long as the
+    /// expected size of all reads in flight stays within `max_bytes`. One record may exceed that
+    /// limit, unless the limit is 0.
+    pub(crate) fn next_reads(&mut self, max_bytes: usize) -> Vec<(TaskId, u64)> {
+        let share = self.budget / self.lanes.served.len().max(1);
+        if self.bytes > self.budget {
+            for lane in self.lanes.served.values_mut() {
+                self.bytes -= lane.evict_beyond(share, 1);
+            }
+        }
+        let mut wanted = self.refill_lanes(share / 2);
+        while self.reading.len() < self.window
+            && self.bytes_in_flight + self.average_size.min(max_bytes).max(1) <= max_bytes
+        {
+            let Some(task) = self.unread.pop_first() else { break };
+            let Some(slot) = self.slots.get(&task) else { continue };
+            let key = (task, slot.generation);
+            self.bytes_in_flight += self.average_size;
+            self.reading.insert(key.clone(), self.average_size);
+            wanted.push(key);
+        }
+        wanted
+    }
+
+    /// Marks the next evicted tasks of each lane as in flight, and returns them. Even if the cache
+    /// is full, each lane receives its first task and up to `read_ahead` bytes.
+    fn refill_lanes(&mut self, read_ahead: usize) -> Vec<(TaskId, u64)> {
+        let mut wanted = Vec::new();
+        for lane in self.lanes.served.values() {
+            let first_cached = lane.cached.first_key_value().map(|(rank, _)| rank);
+            let mut lane_reads = 0;
+            for (at, rank) in lane.evicted.iter().enumerate() {
+                if self.reading.len() >= self.window {
+                    return wanted;
+                }
+                let Some(slot) = self.slots.get(&rank.task) else { continue };
+                let size = slot.metadata.as_ref().map_or(self.average_size, |known| known.size);
+                lane_reads += size;
+                // If every cached record has to wait for this task, those records do not count.
+                let is_needed = match first_cached.is_none_or(|first| rank < first) {
+                    true => at == 0 || lane_reads <= read_ahead,
+                    false => lane.bytes + lane_reads <= read_ahead,
+                };
+                if !is_needed && self.bytes + self.bytes_in_flight + size > self.budget / 2 {
+                    break;
+                }
+                let key = (rank.task.clone(), slot.generation);
+                if !self.reading.contains_key(&key) {
+                    self.bytes_in_flight += size;
+                    self.reading.insert(key.clone(), size);
+                    wanted.push(key);
+                }
+            }
+        }
+        wanted
+    }
+}
