@@ -73,6 +73,34 @@ async fn master_scans_more_workers_than_its_in_flight_limit() {
 }
 
 #[tokio::test]
+async fn master_and_worker_handle_more_tasks_than_their_in_flight_limit() {
+    let fixture = Fixture::start();
+    let root = fixture.root("backlog");
+    let queue = TaskQueue::new(fixture.client().await, &root);
+    let tasks = queue.submit_many(vec![Bytes::from("x"); 300]).await.unwrap();
+    let limited = async || {
+        let options = Options { in_flight_limit: 32, ..Options::new(&fixture.hosts) };
+        Client::connect(options).await.unwrap()
+    };
+    spawn_echo_worker(start_worker(&limited().await, &root, "w", 300).await);
+    let _master = start_master(&limited().await, &root, "m").await;
+    assert_eq!(all_results(&queue, &tasks).await, ["x"; 300]);
+}
+
+#[tokio::test]
+async fn claims_continue_after_payloads_larger_than_their_cache() {
+    let server = Server::builder().property("jute.maxbuffer", "16777216").unwrap().start().unwrap();
+    let options = Options { max_request: 16 << 20, ..Options::new(server.address()) };
+    let queue = TaskQueue::new(Client::connect(options).await.unwrap(), "/jobs");
+    for size in [10 << 20, 1] {
+        queue.submit(vec![7; size].into(), SubmitOptions::default()).await.unwrap();
+        let claim = queue.claim("w").await.unwrap();
+        assert_eq!(claim.payload.len(), size);
+        claim.complete(Bytes::new()).await.unwrap();
+    }
+}
+
+#[tokio::test]
 async fn payload_limit_follows_max_request() {
     let server = Server::builder().property("jute.maxbuffer", "2097152").unwrap().start().unwrap();
     let options = Options { max_request: 2 << 20, ..Options::new(server.address()) };

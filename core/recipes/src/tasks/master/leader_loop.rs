@@ -5,6 +5,7 @@
 
 mod scan;
 
+use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ use pinfold_client::{AddWatchMode, Client, Error, SessionState, Watch, WatchEven
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
+use crate::base::bulk::window;
 use crate::base::events::EventQueue;
 use crate::base::retry::Backoff;
 use crate::base::session::{ErrorClass, classify};
@@ -169,7 +171,9 @@ impl LeaderLoop<'_> {
             check: self.leadership.check(),
             max_attempts: self.max_attempts,
         };
-        let mut in_flight = InFlight::new();
+        // If the client refused a request because of its limit, we would have to scan again.
+        let max_in_flight = window(self.client, usize::MAX);
+        let (mut unsent, mut in_flight) = (VecDeque::new(), InFlight::new());
         let mut clock = self.clock.subscribe();
         let (mut disconnected, mut ended, mut work) = (false, false, 0);
         loop {
@@ -180,10 +184,12 @@ impl LeaderLoop<'_> {
             for action in out.drain(..) {
                 match action {
                     Action::Emit(event) => self.events.push(event),
-                    _ if disconnected => {}
-                    action => in_flight.extend(requests.send(action)),
+                    action => unsent.push_back(action),
                 }
             }
+            let room = if disconnected { 0 } else { max_in_flight - in_flight.len() };
+            let sendable = unsent.drain(..room.min(unsent.len()));
+            in_flight.extend(sendable.filter_map(|action| requests.send(action)));
             if disconnected && in_flight.is_empty() {
                 return Ok(ended);
             }
@@ -193,12 +199,7 @@ impl LeaderLoop<'_> {
             }
             let (mut first, mut replies) = (None, Vec::new());
             let timer = scheduler.next_timer();
-            let timer_expired = async {
-                match timer {
-                    Some(at) => sleep_until(at).await,
-                    None => std::future::pending().await,
-                }
-            };
+            let timer_expired = async { sleep_until(timer?).map(Some).await };
             tokio::select! {
                 biased;
                 _ = states.changed(), if !disconnected => disconnected = true,
@@ -211,7 +212,7 @@ impl LeaderLoop<'_> {
                     scheduler.on_answer(&task, worker);
                 }
                 reading = clock.next(scheduler.needs_clock()) => scheduler.follow_clock(&reading),
-                () = timer_expired, if !disconnected => {}
+                Some(()) = timer_expired, if !disconnected => {}
             }
             // Take the other replies that have arrived, so that one plan serves them all.
             let arrived = std::iter::from_fn(|| in_flight.next().now_or_never().flatten());
@@ -276,7 +277,7 @@ impl LeaderLoop<'_> {
             }
             Reply::StartsRead { worker, outcome } => {
                 let (found, disconnected) = self.classify_outcome(outcome, &worker)?;
-                scheduler.on_starts_read(&worker, found.unwrap_or_default(), out);
+                scheduler.on_starts_read(&worker, found, out);
                 Ok(disconnected)
             }
             Reply::DeadRead { task, outcome } => self.handle_dead_letter(scheduler, task, outcome),

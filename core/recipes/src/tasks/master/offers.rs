@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::tasks::record::starts::StartRecord;
 use crate::tasks::record::{Limits, TaskId};
 use crate::tasks::worker::slots::OFFER_TIMEOUT;
 
@@ -16,9 +17,19 @@ use crate::tasks::worker::slots::OFFER_TIMEOUT;
 /// the chance to return the offer itself.
 pub(crate) const WITHDRAWAL_DELAY: Duration = OFFER_TIMEOUT.saturating_add(Duration::from_secs(1));
 
+/// A worker's start record, and the czxids that were read after it.
+#[derive(Debug)]
+pub(crate) struct FoundStarts {
+    pub(crate) record: StartRecord,
+    pub(crate) czxids: Vec<(TaskId, i64)>,
+}
+
 #[derive(Debug)]
 struct Offer {
     worker: String,
+    /// The czxid of the assignment, once it has been read. It is kept because a prefetched offer
+    /// is compared with many start records before it starts.
+    czxid: Option<i64>,
     limits: Limits,
     /// How long the task has been running if it was started before this master took over.
     age: Duration,
@@ -58,7 +69,8 @@ impl Offers {
             self.watched.entry(worker.clone()).or_default().insert(task.clone());
         }
         self.timers.insert((timer, task.clone()));
-        let offer = Offer { worker, limits, age, timer, is_overdue: false, watch_at: None };
+        let offer =
+            Offer { worker, czxid: None, limits, age, timer, is_overdue: false, watch_at: None };
         self.open.insert(task.clone(), offer);
     }
 
@@ -124,13 +136,17 @@ impl Offers {
         self.timers.first().into_iter().chain(self.watch_timers.first()).map(|(at, _)| *at).min()
     }
 
-    /// Returns the workers whose start records must be read next, each with the offers to look up.
-    /// A worker is not returned again until `finish_read` is called.
+    /// Returns the workers whose start records must be read next, each with the offers whose czxid
+    /// is unknown. A worker is not returned again until `finish_read` is called.
     pub(crate) fn next_reads(&mut self) -> Vec<(String, Vec<TaskId>)> {
         let due = self.outdated.extract_if(.., |worker| !self.reading.contains(worker));
         let reads: Vec<_> = due
             .filter_map(|worker| {
-                let tasks = self.watched.get(&worker)?.iter().cloned().collect();
+                let watched = self.watched.get(&worker)?.iter();
+                let is_unknown = |task: &&TaskId| {
+                    self.open.get(*task).is_some_and(|offer| offer.czxid.is_none())
+                };
+                let tasks = watched.filter(is_unknown).cloned().collect();
                 Some((worker, tasks))
             })
             .collect();
@@ -138,7 +154,22 @@ impl Offers {
         reads
     }
 
-    pub(crate) fn finish_read(&mut self, worker: &str) {
+    /// Returns each watched offer of a worker whose czxid is known, and whether it has been started.
+    /// `found` is `None` if the read failed.
+    pub(crate) fn finish_read(
+        &mut self,
+        worker: &str,
+        found: Option<FoundStarts>,
+    ) -> Vec<(TaskId, bool)> {
         self.reading.remove(worker);
+        let Some(FoundStarts { record, czxids }) = found else { return Vec::new() };
+        for (task, czxid) in czxids {
+            if let Some(offer) = self.open.get_mut(&task).filter(|offer| offer.worker == worker) {
+                offer.czxid = Some(czxid);
+            }
+        }
+        let compare =
+            |task: &TaskId| Some((task.clone(), record.covers(task, self.open.get(task)?.czxid?)));
+        self.watched.get(worker).into_iter().flatten().filter_map(compare).collect()
     }
 }

@@ -13,6 +13,7 @@ use futures::stream::{self, FuturesUnordered, StreamExt};
 use pinfold_client::ErrorCode::NodeExists;
 use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp};
 
+use crate::base::bulk::window;
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::{decode, encode};
 use crate::base::session::{ErrorClass, classify};
@@ -24,6 +25,7 @@ use crate::tasks::master::backlog::{Expired, Ready, decode_ready};
 use crate::tasks::master::deadlines::Overdue;
 use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::limiter::{WindowWrite, WriteKind};
+use crate::tasks::master::offers::FoundStarts;
 use crate::tasks::master::reclaim::{Keep, Reclaim, Reclaimed, vanished_failure};
 use crate::tasks::master::scheduler::Action;
 use crate::tasks::master::workers::AssignmentTerms;
@@ -69,10 +71,9 @@ pub(crate) enum Reply {
         task: TaskId,
         outcome: Result<Option<AssignmentTerms>, Error>,
     },
-    /// Tells for each offer that still exists whether it has been started.
     StartsRead {
         worker: String,
-        outcome: Result<Vec<(TaskId, bool)>, Error>,
+        outcome: Result<FoundStarts, Error>,
     },
     DeadRead {
         task: TaskId,
@@ -235,15 +236,15 @@ impl Requests<'_> {
         let starts = StartRecord::read(&client, &layout, &worker);
         Box::pin(async move {
             let outcome = async {
-                let ((starts, _), mut found) = (starts.await?, Vec::new());
-                for tasks in tasks.chunks(MAX_CONCURRENT_LOOKUPS) {
+                let ((record, _), mut czxids) = (starts.await?, Vec::new());
+                for tasks in tasks.chunks(window(&client, MAX_CONCURRENT_LOOKUPS)) {
                     let stats =
                         tasks.iter().map(|task| client.exists(&layout.assignment(&worker, task)));
                     for (task, stat) in tasks.iter().zip(try_join_all(stats).await?) {
-                        found.extend(stat.map(|at| (task.clone(), starts.covers(task, at.czxid))));
+                        czxids.extend(stat.map(|stat| (task.clone(), stat.czxid)));
                     }
                 }
-                Ok(found)
+                Ok(FoundStarts { record, czxids })
             };
             let outcome = outcome.await;
             Reply::StartsRead { worker, outcome }
@@ -388,8 +389,8 @@ impl Requests<'_> {
                     _ => Ok(()),
                 }
             };
-            let mut deletes =
-                stream::iter(workers).map(delete_one).buffer_unordered(MAX_CONCURRENT_DELETES);
+            let concurrency = window(&client, MAX_CONCURRENT_DELETES);
+            let mut deletes = stream::iter(workers).map(delete_one).buffer_unordered(concurrency);
             while let Some(deleted) = deletes.next().await {
                 if let Err(error) = deleted {
                     return Reply::Event(Err(error));

@@ -27,7 +27,7 @@ use crate::tasks::master::backlog::{Backlog, Ready};
 use crate::tasks::master::deadlines::{Deadlines, Overdue};
 use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::limiter::{Limiter, WindowWrite};
-use crate::tasks::master::offers::Offers;
+use crate::tasks::master::offers::{FoundStarts, Offers};
 use crate::tasks::master::workers::{AssignmentTerms, Workers};
 use crate::tasks::record::{Cause, TaskId, WorkerHead};
 
@@ -356,16 +356,15 @@ impl Scheduler {
     }
 
     /// Starts the deadlines of the offers that a worker has started, and withdraws those that are
-    /// overdue. `found` tells for each task whether it has been started.
+    /// overdue. `found` is `None` if the read failed.
     pub(crate) fn on_starts_read(
         &mut self,
         worker: &str,
-        found: Vec<(TaskId, bool)>,
+        found: Option<FoundStarts>,
         out: &mut Vec<Action>,
     ) {
-        self.offers.finish_read(worker);
         let mut overdue = Vec::new();
-        for (task, is_started) in found {
+        for (task, is_started) in self.offers.finish_read(worker, found) {
             if !self.is_owner(worker, &task) {
                 continue;
             }

@@ -31,7 +31,7 @@ pub(crate) enum Action {
     SuspendWorker {
         worker: String,
     },
-    /// Finds out which of a worker's offers have been started.
+    /// Reads a worker's start record, and then the czxids of the offers for `tasks`.
     ReadStarts {
         worker: String,
         tasks: Vec<TaskId>,

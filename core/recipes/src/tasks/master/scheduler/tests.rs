@@ -11,6 +11,7 @@ use bytes::Bytes;
 use super::*;
 use crate::tasks::master::backlog::Expired;
 use crate::tasks::master::strategy::{LeastLoaded, RoundRobin, Strategy, WaitingTask, WorkerLoad};
+use crate::tasks::record::starts::StartRecord;
 use crate::tasks::record::{Limits, TaskHead};
 
 fn task(n: u32) -> TaskId {
@@ -40,6 +41,12 @@ fn listed(tasks: impl IntoIterator<Item = u32>) -> Backlog {
     let mut backlog = Scan::default().backlog;
     tasks.into_iter().for_each(|n| backlog.insert(task(n), None));
     backlog
+}
+
+/// Returns a start record, and the czxids of `tasks`. Task `n` was assigned at zxid `n`.
+fn started_through(through: i64, tasks: &[u32]) -> Option<FoundStarts> {
+    let czxids = tasks.iter().map(|n| (task(*n), i64::from(*n))).collect();
+    Some(FoundStarts { record: StartRecord { through, ..StartRecord::default() }, czxids })
 }
 
 fn found() -> FoundAssignment {

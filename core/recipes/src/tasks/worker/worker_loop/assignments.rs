@@ -14,6 +14,7 @@ use tokio::sync::watch;
 
 use super::WorkerLoop;
 use super::starts::{StartOutcome, StartWriter};
+use crate::base::bulk::window;
 use crate::base::payload::decode;
 use crate::base::retry::Backoff;
 use crate::base::session::{ErrorClass, classify, wait_for_connection};
@@ -79,6 +80,7 @@ impl WorkerLoop {
             batcher,
             starts: StartWriter::new(starts.await?),
             fetches: Fetches::new(),
+            unsent: VecDeque::new(),
             latest: BTreeMap::new(),
             revoked: VecDeque::new(),
             count: 0,
@@ -93,6 +95,7 @@ impl WorkerLoop {
         listed.into_iter().for_each(|task| reads.read_assignment(task));
         let (last_listed, mut writes) = (reads.count, FuturesUnordered::new());
         loop {
+            reads.send_reads();
             // A start record describes every older assignment, so they must all have been read.
             if writes.is_empty() && reads.answered >= last_listed {
                 writes.extend(reads.starts.write(self, batcher));
@@ -150,12 +153,14 @@ struct PendingReads<'a> {
     batcher: &'a Batcher,
     starts: StartWriter,
     fetches: Fetches,
+    /// The reads that wait for room within the client's `in_flight_limit`, with their numbers.
+    unsent: VecDeque<(TaskId, u64)>,
     /// The number of the latest read for each task. The results of older reads are ignored.
     latest: BTreeMap<TaskId, u64>,
     /// The revoked tasks and their fencing tokens, oldest first. Each task is waiting for the
     /// response to a read that fetches the reason for its revocation.
     revoked: VecDeque<(TaskId, i64)>,
-    /// The number of the last read that was sent.
+    /// The number of the last read that was queued.
     count: u64,
     /// The number of the last read that was answered.
     answered: u64,
@@ -264,13 +269,20 @@ impl PendingReads<'_> {
 
     fn read_assignment(&mut self, task: TaskId) {
         self.count += 1;
-        let count = self.count;
-        self.latest.insert(task.clone(), count);
-        let path = self.worker.layout.assignment(&self.worker.options.id, &task);
-        let pending = self.worker.client.get(&path);
-        self.fetches.push_back(Box::pin(async move {
-            Fetched::Assignment(task, count, none_if_unreadable(pending.await))
-        }));
+        self.latest.insert(task.clone(), self.count);
+        self.unsent.push_back((task, self.count));
+    }
+
+    fn send_reads(&mut self) {
+        let WorkerLoop { client, layout, options, .. } = self.worker;
+        while self.fetches.len() < window(client, usize::MAX)
+            && let Some((task, count)) = self.unsent.pop_front()
+        {
+            let pending = client.get(&layout.assignment(&options.id, &task));
+            self.fetches.push_back(Box::pin(async move {
+                Fetched::Assignment(task, count, none_if_unreadable(pending.await))
+            }));
+        }
     }
 
     fn on_assignment_read(

@@ -81,7 +81,7 @@ fn only_the_unstarted_offer_is_withdrawn() {
     scheduler.wait(WITHDRAWAL_DELAY);
     let read = Action::ReadStarts { worker: worker.clone(), tasks: vec![task(1), task(2)] };
     assert_eq!(scheduler.planned(), [read]);
-    scheduler.on_starts_read("a", vec![(task(1), true), (task(2), false)], &mut out);
+    scheduler.on_starts_read("a", started_through(1, &[1, 2]), &mut out);
     let suspend = Action::SuspendWorker { worker: worker.clone() };
     assert_eq!(out, [suspend, Action::Withdraw { worker, task: task(2) }]);
     scheduler.add([3], |_| {});
@@ -96,9 +96,25 @@ fn deadline_runs_from_the_start_of_the_attempt() {
     assert_eq!(scheduler.wait(Duration::from_secs(2)), []);
     scheduler.on_event(QueueNode::Assignments("a".into()), EventKind::DataChanged, &mut Vec::new());
     assert!(matches!(scheduler.planned()[..], [Action::ReadStarts { .. }]));
-    scheduler.on_starts_read("a", vec![(task(1), true)], &mut Vec::new());
+    scheduler.on_starts_read("a", started_through(1, &[1]), &mut Vec::new());
     assert_eq!(scheduler.wait(Duration::from_millis(999)), []);
     assert!(matches!(scheduler.wait(Duration::from_millis(1))[..], [Action::ReclaimOverdue(_)]));
+}
+
+#[test]
+fn offer_is_looked_up_only_once() {
+    let mut scheduler = scheduler_with_offers();
+    scheduler.add(1..=2, |ready| ready.head.limits.close = 1_000);
+    assert_eq!(scheduler.step(), "1a 2a");
+    for (through, unknown) in [(1, &[1, 2][..]), (2, &[])] {
+        let written = QueueNode::Assignments("a".into());
+        scheduler.on_event(written, EventKind::DataChanged, &mut Vec::new());
+        let tasks = unknown.iter().copied().map(task).collect();
+        assert_eq!(scheduler.planned(), [Action::ReadStarts { worker: "a".into(), tasks }]);
+        scheduler.on_starts_read("a", started_through(through, unknown), &mut Vec::new());
+        let overdue = scheduler.wait(Duration::from_secs(1));
+        assert!(matches!(overdue[..], [Action::ReclaimOverdue(_)]), "{overdue:?}");
+    }
 }
 
 #[test]

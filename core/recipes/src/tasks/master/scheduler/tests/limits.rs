@@ -185,7 +185,7 @@ fn late_start_counts_from_when_the_master_learns_of_it() {
     scheduler.wait(3 * SECOND);
     let read = Action::ReadStarts { worker: "a".into(), tasks: vec![task(1)] };
     assert_eq!(scheduler.planned(), [read]);
-    scheduler.on_starts_read("a", vec![(task(1), true)], &mut Vec::new());
+    scheduler.on_starts_read("a", started_through(1, &[1]), &mut Vec::new());
     scheduler.wait(MINUTE - Duration::from_millis(1));
     assert_eq!(scheduler.step(), "");
     scheduler.wait(Duration::from_millis(1));
