@@ -243,7 +243,7 @@ impl Recipes {
         let is_requeuing = lock(&self.is_requeuing);
         let result = match result {
             Ok(item) if *is_requeuing && item.is_dequeued() => {
-                self.put_back(item);
+                self.release_unobserved(item);
                 Err(Error::closed())
             }
             result => result,
@@ -251,16 +251,18 @@ impl Recipes {
         self.inbox.complete(ticket, result);
     }
 
-    /// Returns undelivered items to their queues. An item is undelivered if an operation has taken
-    /// it but the binding has not received it. Items that are taken after this call are returned
-    /// too.
+    /// Returns undelivered items and claimed tasks to their queues. An item is undelivered if an
+    /// operation has taken it but the binding has not received it. Items that are taken after this
+    /// call are returned too.
     ///
     /// This method is called when the client closes. A closing client accepts no new operations, so
     /// the binding could not put these items back itself.
     pub(crate) fn requeue_undelivered(self: &Arc<Self>) {
         let mut is_requeuing = lock(&self.is_requeuing);
         *is_requeuing = true;
-        self.inbox.withdraw(Value::is_dequeued).into_iter().for_each(|item| self.put_back(item));
+        for item in self.inbox.withdraw(Value::is_dequeued) {
+            self.release_unobserved(item);
+        }
     }
 
     /// Returns a receiver whose value becomes `true` when the client closes.
@@ -289,7 +291,11 @@ impl Recipes {
             let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, running.abandon()).await;
             self.emit_ended(recipe, String::new());
         });
-        join_all(ends).await;
+        // An aborted `claim` operation may also have taken a task that only this session can return
+        // without using an attempt.
+        let task_queues = self.task_queues.all();
+        let returns = join_all(task_queues.iter().map(|queue| queue.settled()));
+        let _ = tokio::join!(join_all(ends), tokio::time::timeout(SHUTDOWN_TIMEOUT, returns));
     }
 
     async fn run_catching_panics(

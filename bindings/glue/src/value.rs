@@ -81,8 +81,8 @@ impl Value {
         }
     }
 
-    /// Returns `true` if this value holds an item that an operation has removed from a queue. The
-    /// value is the only copy of the item, so dropping the value would lose the item.
+    /// Returns `true` if this value holds an item or a claimed task that an operation has taken
+    /// from a queue. Dropping the value would lose the item, or use an attempt of the task.
     pub(crate) fn is_dequeued(&self) -> bool {
         matches!(self, Value::Record(record) if record.is_dequeued)
     }
@@ -92,7 +92,7 @@ impl Value {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Record {
     fields: Vec<(&'static str, Field)>,
-    /// Whether this record is the only copy of an item that was removed from a queue.
+    /// Whether this record holds an item or a claimed task that was taken from a queue.
     is_dequeued: bool,
 }
 

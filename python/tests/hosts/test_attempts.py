@@ -104,6 +104,23 @@ def test_base_exception_in_a_claim_block_fails_the_attempt(hosts: str) -> None:
         assert queue.status(task).place == "dead"
 
 
+async def test_closing_the_client_during_a_claim_uses_no_attempt(hosts: str) -> None:
+    with pinfold.Client(hosts) as observer:
+        queue = pinfold.TaskQueue(observer, "/app")
+        task = queue.submit(b"", max_attempts=1)
+        is_assigned = threading.Event()
+        observer.exists(f"/app/assign/w/{task}", watch=lambda _: is_assigned.set())
+        async with pinfold.asyncio.Client(hosts) as client:
+            claiming = asyncio.ensure_future(pinfold.asyncio.TaskQueue(client, "/app").claim("w"))
+            await asyncio.sleep(0)
+            # The event loop is blocked here, so the caller cannot receive the claim.
+            assert is_assigned.wait(30)
+            claiming.cancel()
+        with queue.claim("other", timeout=30) as claim:
+            assert (claim.task, claim.attempt) == (task, 1)
+            claim.complete(b"")
+
+
 async def test_handler_that_closes_its_client_uses_an_attempt(
     flavour: Flavour, hosts: str, queue: pinfold.TaskQueue
 ) -> None:

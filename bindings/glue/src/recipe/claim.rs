@@ -76,7 +76,7 @@ impl Recipes {
                     ("name", Field::Text(claim.name.clone())),
                 ]);
                 self.register(ticket, claim);
-                Ok(Value::Record(record))
+                Ok(Value::Record(record.mark_dequeued()))
             }
             "claim_complete" => {
                 let result = call.bytes("result");

@@ -411,7 +411,8 @@ impl TaskQueue {
     /// workers reclaim its tasks.
     ///
     /// This method is cancel safe. If the future is dropped just after claiming a task, the task is
-    /// returned in the background and the attempt is not counted.
+    /// returned in the background and the attempt is not counted. Wait for [`TaskQueue::settled`]
+    /// before closing the client, so that the return is not cut short.
     ///
     /// # Errors
     /// Returns `INVALID_ARGUMENT` if the ID is not a valid znode name. Also fails if the session
@@ -437,6 +438,16 @@ impl TaskQueue {
             Claimants::start(client, layout, DEFAULT_MAX_ATTEMPTS)
         };
         inner.claimants.get_or_init(start).claim(worker, abilities).await
+    }
+
+    /// Waits until every [`Claim`] of this handle and its clones has been dropped, and the tasks of
+    /// dropped claims and cancelled calls have been settled.
+    ///
+    /// If the client is closed earlier, such a task uses an attempt as if its worker had crashed.
+    pub async fn settled(&self) {
+        if let Some(claimants) = self.inner().claimants.get() {
+            claimants.settled().await;
+        }
     }
 }
 

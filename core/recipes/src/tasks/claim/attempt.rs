@@ -6,6 +6,7 @@ use bytes::Bytes;
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NotEmpty};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp, MultiResult, Pending, Stat};
+use tokio::sync::watch;
 
 use crate::base::registration::Registration;
 use crate::base::retry::{Backoff, retry_on_disconnect};
@@ -28,6 +29,7 @@ struct ClaimAttempt {
     record: (TaskHead, Bytes),
     batcher: Batcher,
     ticket: ClaimTicket,
+    open_claim: watch::Receiver<()>,
 }
 
 /// The outcome of an attempt to claim a task.
@@ -69,6 +71,7 @@ pub(crate) fn start_claim(
     (worker, registration): (&str, Arc<Registration>),
     ready: &Ready,
     ticket: ClaimTicket,
+    open_claim: watch::Receiver<()>,
 ) -> impl Future<Output = Result<ClaimOutcome, Error>> + Send + use<> {
     let (task, head) = (ready.task.clone(), assigned_head(client, &ready.head));
     let mut ops = vec![
@@ -87,6 +90,7 @@ pub(crate) fn start_claim(
         record: (head, ready.payload.clone()),
         batcher: batcher.clone(),
         ticket,
+        open_claim,
     };
     attempt.finish(multi, check)
 }
@@ -126,7 +130,7 @@ impl ClaimAttempt {
             return Ok(ClaimOutcome::RegistrationLost);
         }
         let held_task = held_task.batched(&self.batcher);
-        let claim = Claim::new(client, held_task, self.registration, self.ticket);
+        let claim = Claim::new(client, held_task, self.registration, self.ticket, self.open_claim);
         Ok(ClaimOutcome::Claimed(Box::new(claim)))
     }
 

@@ -68,6 +68,8 @@ pub struct Claim {
     heartbeats: watch::Sender<()>,
     /// Tells the dispatcher when and how the claim ends.
     ticket: ClaimTicket,
+    /// Keeps [`crate::TaskQueue::settled`] from returning.
+    open_claim: watch::Receiver<()>,
 }
 
 /// Fails the attempt when one of the task's deadlines passes. Returns early if the claim is
@@ -123,6 +125,7 @@ impl Claim {
         held_task: HeldTask,
         registration: Arc<Registration>,
         ticket: ClaimTicket,
+        open_claim: watch::Receiver<()>,
     ) -> Claim {
         let (heartbeats, receiver) = watch::channel(());
         let (settled, lost) = (Arc::default(), Arc::default());
@@ -143,6 +146,7 @@ impl Claim {
             runtime: Handle::current(),
             heartbeats,
             ticket,
+            open_claim,
         }
     }
 
@@ -355,7 +359,7 @@ impl Drop for Claim {
         let Some(settlement) = self.drop_settlement() else { return };
         self.ticket.record(&settlement);
         let (held_task, client) = (self.held_task.clone(), self.client.clone());
-        let registration = Arc::clone(&self.registration);
+        let guards = (Arc::clone(&self.registration), self.open_claim.clone());
         // A runtime that is shutting down never runs this future. In that case, the task is
         // reclaimed after the session ends.
         self.runtime.spawn(async move {
@@ -363,7 +367,7 @@ impl Drop for Claim {
                 let task = &held_task.task;
                 tracing::warn!(%error, %task, "cannot settle a dropped claim");
             }
-            drop(registration);
+            drop(guards);
         });
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use pinfold_client::{Client, Error, SessionState};
-use tokio::sync::{OnceCell, mpsc, oneshot};
+use tokio::sync::{OnceCell, mpsc, oneshot, watch};
 
 use crate::base::registration::Registration;
 use crate::base::retry::retry_on_disconnect;
@@ -28,6 +28,8 @@ pub(crate) struct Claimants {
     layout: Layout,
     orphans: Orphans,
     requests: mpsc::UnboundedSender<ClaimRequest>,
+    /// Has one receiver for each claim that is in flight, held or being returned.
+    open_claims: watch::Sender<()>,
     /// The registrations, keyed by worker ID. A worker is unregistered once this map has been
     /// dropped and none of the worker's claims remain.
     registered: Mutex<BTreeMap<String, Slot>>,
@@ -37,8 +39,14 @@ impl Claimants {
     pub(crate) fn start(client: Client, layout: Layout, max_attempts: u32) -> Claimants {
         let (requests, inbox) = mpsc::unbounded_channel();
         let orphans = Orphans { client: client.clone(), layout: layout.clone(), max_attempts };
-        tokio::spawn(Dispatcher::new(orphans.clone(), inbox).run());
-        Claimants { client, layout, orphans, requests, registered: Mutex::default() }
+        let open_claims = watch::Sender::new(());
+        tokio::spawn(Dispatcher::new(orphans.clone(), inbox, open_claims.clone()).run());
+        Claimants { client, layout, orphans, requests, open_claims, registered: Mutex::default() }
+    }
+
+    /// Waits until no claim is in flight, held or being returned.
+    pub(crate) async fn settled(&self) {
+        self.open_claims.closed().await;
     }
 
     /// Waits for a task that the worker can run, and claims it.

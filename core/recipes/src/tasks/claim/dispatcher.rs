@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use futures::stream::{FuturesUnordered, StreamExt};
 use pinfold_client::{Client, Error, EventKind, SessionState, WatchEvent};
@@ -20,6 +21,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
 use self::roles::ClaimRole;
+use crate::base::bulk::window;
 use crate::base::payload::encode;
 use crate::base::registration::Registration;
 use crate::base::retry::Backoff;
@@ -79,6 +81,8 @@ pub(crate) struct Dispatcher {
     attempts: FuturesUnordered<BoxFuture<'static, EndedAttempt>>,
     /// The tasks of `attempts`.
     claiming: BTreeSet<TaskId>,
+    /// Has one receiver for each claim that is in flight, held or being returned.
+    open_claims: watch::Sender<()>,
     crowd: Crowd,
     /// The candidacy for the scout's seat, while the dispatcher is part of a crowd.
     seat: Option<Seat>,
@@ -89,6 +93,8 @@ pub(crate) struct Dispatcher {
     states: watch::Receiver<SessionState>,
     /// Whether the queue must be listed again. Set at startup and after every disconnect.
     stale: bool,
+    /// Whether the last pass stopped reading early, in which case the next pass is due at once.
+    has_more_to_read: bool,
     /// Whether the queue has been listed before.
     has_listed: bool,
     /// Whether the dispatcher has warned that it skips tasks with a limit.
@@ -116,6 +122,7 @@ impl Dispatcher {
     pub(crate) fn new(
         orphans: Orphans,
         inbox: mpsc::UnboundedReceiver<ClaimRequest>,
+        open_claims: watch::Sender<()>,
     ) -> Dispatcher {
         Dispatcher {
             client: orphans.client.clone(),
@@ -124,6 +131,7 @@ impl Dispatcher {
             requests: Vec::new(),
             attempts: FuturesUnordered::new(),
             claiming: BTreeSet::new(),
+            open_claims,
             crowd: Crowd::default(),
             seat: None,
             role: ClaimRole::Independent,
@@ -136,6 +144,7 @@ impl Dispatcher {
             clock: ClockPoller::for_claims(&orphans.client, &orphans.layout).subscribe(),
             orphans,
             stale: true,
+            has_more_to_read: false,
             has_listed: false,
             has_warned_of_limit: false,
             backlog: Backlog::new(MAX_IN_FLIGHT, CACHE_BYTES, 0),
@@ -189,6 +198,9 @@ impl Dispatcher {
         while let Ok(request) = self.inbox.try_recv() {
             self.requests.push(request);
         }
+        while let Some(ended) = self.attempts.next().now_or_never().flatten() {
+            self.on_claim_outcome(ended);
+        }
         self.requests.retain(|request| !request.reply.is_closed());
         self.mail_error.take().map_or(Ok(()), Err)?;
         if self.requests.is_empty() && self.seat.is_none() && !self.is_crowded() {
@@ -226,6 +238,10 @@ impl Dispatcher {
             return Ok(());
         }
         self.exchange_registrations().await?;
+        // A caller that has gone may be waiting for the open claims, so none may start for it. We
+        // count as an open claim before we check, because the caller may run on another thread.
+        let _open_claim = self.open_claims.subscribe();
+        self.requests.retain(|request| !request.reply.is_closed());
         for request in std::mem::take(&mut self.requests) {
             let ready = match self.paused_workers.contains(&request.worker) {
                 false => self.pick_task(&request),
@@ -272,14 +288,10 @@ impl Dispatcher {
             self.fail_requests(&session_ended_error(state));
         }
         let vanished = self.vanished.first().map(|(at, _)| *at);
-        let timers = [self.backlog.next_timer(), vanished, self.policy.take_timer()];
+        let resume = std::mem::take(&mut self.has_more_to_read).then(Instant::now);
+        let timers = [self.backlog.next_timer(), vanished, self.policy.take_timer(), resume];
         let timer = timers.into_iter().flatten().min().filter(|_| self.has_demand());
-        let timer_expired = async {
-            match timer {
-                Some(at) => sleep_until(at).await,
-                None => std::future::pending().await,
-            }
-        };
+        let timer_expired = async { sleep_until(timer?).map(Some).await };
         let needs_clock = self.backlog.needs_clock() && self.has_demand();
         let event = async {
             match &mut self.watches {
@@ -308,7 +320,7 @@ impl Dispatcher {
             _ = self.states.changed(), if is_alive => self.stale = true,
             () = self.policy.claim_ended() => {}
             reading = self.clock.next(needs_clock) => self.backlog.follow_clock(&reading),
-            () = timer_expired => {}
+            Some(()) = timer_expired => {}
         }
         true
     }
@@ -394,7 +406,7 @@ impl Dispatcher {
         let paused_workers = none_if_missing(paused_workers.await)?.unwrap_or_default().0;
         self.paused_workers = paused_workers.into_iter().collect();
         let since_promotion = 1 + random(&self.client) as u32 % PROMOTION_INTERVAL;
-        self.backlog = Backlog::new(MAX_IN_FLIGHT, CACHE_BYTES, since_promotion);
+        self.backlog = Backlog::new(window(client, MAX_IN_FLIGHT), CACHE_BYTES, since_promotion);
         if let Some(tasks) = tasks {
             self.backlog.insert_listing(&tasks.await?.0).await;
         }
@@ -482,7 +494,9 @@ impl Dispatcher {
         let registered = (request.worker.as_str(), Arc::clone(&request.registration));
         let ticket = self.policy.issue_ticket(&request.worker, ready, Instant::now());
         let (client, layout) = (&self.client, &self.layout);
-        let outcome = start_claim(client, layout, &self.batcher, registered, ready, ticket);
+        let open_claim = self.open_claims.subscribe();
+        let outcome =
+            start_claim(client, layout, &self.batcher, registered, ready, ticket, open_claim);
         let task = ready.task.clone();
         self.claiming.insert(task.clone());
         self.attempts.push(Box::pin(async move { (request, task, outcome.await) }));

@@ -8,6 +8,7 @@ use pinfold_client::ErrorCode::{BadVersion, NoNode};
 use pinfold_client::{Client, Error, EventKind, Stat, WatchEvent};
 use tokio::time::Instant;
 
+use crate::base::bulk::window;
 use crate::base::payload::encode;
 use crate::base::znode::none_if_missing;
 use crate::tasks::claim::hints::{HintAnswer, HintPlanner};
@@ -72,7 +73,7 @@ impl Scout {
         mut on_want: impl FnMut(&Want),
     ) -> Result<(), Error> {
         let unread = Vec::from_iter(std::mem::take(&mut self.unread));
-        for mailboxes in unread.chunks(MAX_READS) {
+        for mailboxes in unread.chunks(window(&self.client, MAX_READS)) {
             let reads = mailboxes.iter().map(|name| self.client.get(&self.layout.mailbox(name)));
             for (mailbox, read) in mailboxes.iter().zip(join_all(reads).await) {
                 let Some((data, stat)) = none_if_missing(read)? else { continue };

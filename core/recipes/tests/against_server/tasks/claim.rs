@@ -40,6 +40,17 @@ async fn dropping_the_claim_future_returns_the_task() {
     assert_eq!((&claim.task, claim.attempt), (&second, 1));
 }
 
+/// The dispatcher needs several passes to find the only task that the worker can run.
+#[tokio::test]
+async fn claim_finds_its_task_after_many_unsuitable_ones() {
+    let fixture = Fixture::start();
+    let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
+    let options = SubmitOptions { needs: vec!["gpu".to_owned()], ..SubmitOptions::default() };
+    queue.submit_batch(vec![(Bytes::new(), options); 2_200]).await.expect("submit");
+    let last = submitted(&queue, no_backoff()).await;
+    assert_eq!(queue.claim("w").await.expect("claim a task").task, last);
+}
+
 #[tokio::test]
 async fn claim_future_can_be_dropped_at_any_point() {
     let fixture = Fixture::start();

@@ -25,7 +25,11 @@ const LOOKAHEAD_BYTES: usize = 64 << 20;
 
 impl Dispatcher {
     /// Expires overdue tasks, then reads enough waiting tasks to claim them in priority order.
+    ///
+    /// If a worker can run none of the tasks, that means all of them. One pass reads only twice the
+    /// lookahead, so that the other workers are served in the meantime.
     pub(super) async fn read_ahead(&mut self) -> Result<(), Error> {
+        let mut read_count = 0;
         loop {
             for expired in self.backlog.tick(Instant::now()) {
                 let Expired { task, generation, version } = &expired;
@@ -38,11 +42,15 @@ impl Dispatcher {
                     Err(error) => return Err(error),
                 }
             }
-            let unread = if self.needs_more_tasks() { CACHE_BYTES } else { 0 };
+            let (needs_more, may_read) =
+                (self.needs_more_tasks(), read_count < 2 * self.lookahead());
+            let unread = if needs_more && may_read { CACHE_BYTES } else { 0 };
             let wanted = self.backlog.next_reads(unread);
             if wanted.is_empty() {
+                self.has_more_to_read = needs_more && !may_read;
                 return Ok(());
             }
+            read_count += wanted.len();
             let reads: Vec<_> = wanted
                 .into_iter()
                 .map(|(task, generation)| (self.read_task(&task), task, generation))
@@ -73,14 +81,19 @@ impl Dispatcher {
         }
     }
 
+    /// Returns the number of claimable tasks to read before picking one.
+    fn lookahead(&self) -> usize {
+        (LOOKAHEAD_BYTES / self.backlog.average_size().max(1)).clamp(1, LOOKAHEAD)
+    }
+
     /// Returns `true` if a waiting worker can run too few of the tasks that have been read.
     fn needs_more_tasks(&self) -> bool {
-        let ahead = LOOKAHEAD.min(LOOKAHEAD_BYTES / self.backlog.average_size().max(1));
+        let ahead = self.lookahead();
         let local = self.requests.iter().map(|request| &request.abilities);
         let remote = self.role.scout().into_iter().flat_map(|scout| scout.planner.abilities());
         local
             .chain(remote)
-            .any(|abilities| self.backlog.count(|needs| can_run(abilities, needs)) < ahead.max(1))
+            .any(|abilities| self.backlog.count(|needs| can_run(abilities, needs)) < ahead)
     }
 
     /// Reads a task. A standby does not watch the queue, so it sets a watch on the task.
