@@ -55,6 +55,13 @@ use xtask::step::{self, Steps};
 ///   resident memory  Memory of the server processes at the end of the run.
 ///   memory added     Growth of the resident memory since the first session was opened.
 ///
+/// Baselines other than third-party systems:
+///   null server             Stores nothing and sends constant replies.
+///   null server that syncs  Also syncs each write to disk before it replies.
+///   fdatasync loop          Writes and syncs one record at a time, without networking.
+///   Pinfold, undisturbed    The same steady load without the background work. A steady load is
+///                           20,000 requests per second that alternate between getData and setData.
+///
 /// The load generator and the servers share the CPUs, so CPU/op is more meaningful than
 /// operations/s. If a request fails or a reply is lost, the row has no result, and the command
 /// fails after it has run the remaining rows.
@@ -184,6 +191,9 @@ pub(crate) fn run(args: Args) -> Result<()> {
     };
     third_parties.retain(|kind| !args.no_etcd || *kind != Kind::Etcd);
     let programs = Programs::prepare(args.quick, &third_parties)?;
+    if args.readme && third_parties.contains(&Kind::ZooKeeper) && !programs.has(Kind::ZooKeeper) {
+        bail!("--readme needs Apache ZooKeeper, which is not available; install Java and Maven");
+    }
     // The servers must write to a real disk. We use the build directory, because the system's
     // temporary directory might be in memory.
     let dir = tempfile::tempdir_in(workspace::target_dir()?);

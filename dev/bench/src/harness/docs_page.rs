@@ -31,7 +31,8 @@ pub(super) fn update(outcomes: &[Outcome]) -> Result<()> {
 fn table(figures: &[Figure]) -> String {
     let mut table = format!(
         "![Bar charts of the results in the following table]({CHART})\n\n\
-         | Work | Pinfold | Compared with | Result | Ratio (range) |\n|---|--:|---|--:|--:|\n"
+         | Work | Pinfold | Compared with | Their value | Ratio (range) |\n\
+         |---|--:|---|--:|--:|\n"
     );
     for figure in figures {
         let mut cells = format!("{} | {}", figure.title, figure.metric.format(figure.ours));

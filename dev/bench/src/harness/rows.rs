@@ -408,7 +408,7 @@ pub(super) const ROWS: &[Row] = &[
     },
     Row {
         name: "tasks-python",
-        description: "Python, a backlog of 50,000 tasks, one worker with concurrency 100",
+        description: "Python, a backlog of 50,000 tasks (Celery: 3,000), concurrency 100",
         method: Method::Backlog(Library::PythonTasks),
         targets: &[
             (Client(Library::Celery), Throughput, AtLeast(15.0)),
