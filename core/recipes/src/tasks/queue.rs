@@ -445,7 +445,9 @@ impl TaskQueue {
     ///
     /// If the client is closed earlier, such a task uses an attempt as if its worker had crashed.
     pub async fn settled(&self) {
-        if let Some(claimants) = self.inner().claimants.get() {
+        // `Self::inner` would open a new session if this one has expired.
+        let inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        if let Some(claimants) = inner.claimants.get() {
             claimants.settled().await;
         }
     }

@@ -9,7 +9,7 @@ use pinfold_recipes::{
 use pinfold_server::embedded::Server;
 
 use crate::fixture::{
-    Fixture, all_results, children, spawn_echo_worker, start_master, start_worker,
+    Fixture, all_results, children, next_assignment, spawn_echo_worker, start_master, start_worker,
 };
 
 #[tokio::test]
@@ -75,16 +75,20 @@ async fn master_scans_more_workers_than_its_in_flight_limit() {
 #[tokio::test]
 async fn master_and_worker_handle_more_tasks_than_their_in_flight_limit() {
     let fixture = Fixture::start();
-    let root = fixture.root("backlog");
-    let queue = TaskQueue::new(fixture.client().await, &root);
-    let tasks = queue.submit_many(vec![Bytes::from("x"); 300]).await.unwrap();
-    let limited = async || {
-        let options = Options { in_flight_limit: 32, ..Options::new(&fixture.hosts) };
-        Client::connect(options).await.unwrap()
-    };
-    spawn_echo_worker(start_worker(&limited().await, &root, "w", 300).await);
-    let _master = start_master(&limited().await, &root, "m").await;
-    assert_eq!(all_results(&queue, &tasks).await, ["x"; 300]);
+    let client = fixture.client().await;
+    let options = Options { in_flight_limit: 32, ..Options::new(&fixture.hosts) };
+    let limited = Client::connect(options).await.unwrap();
+    for (master_client, worker_client) in [(&limited, &client), (&client, &limited)] {
+        let root = fixture.root("backlog");
+        let queue = TaskQueue::new(client.clone(), &root);
+        queue.submit_many(vec![Bytes::new(); 300]).await.unwrap();
+        let worker = start_worker(worker_client, &root, "w", 300).await;
+        let _master = start_master(master_client, &root, "m").await;
+        for _ in 0..300 {
+            next_assignment(&worker).await;
+        }
+        assert_eq!(queue.counts().await.unwrap().assigned, 300);
+    }
 }
 
 #[tokio::test]

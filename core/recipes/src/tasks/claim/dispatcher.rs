@@ -238,8 +238,8 @@ impl Dispatcher {
             return Ok(());
         }
         self.exchange_registrations().await?;
-        // A caller that has gone may be waiting for the open claims, so none may start for it. We
-        // count as an open claim before we check, because the caller may run on another thread.
+        // Start no claim for a cancelled call, because its caller may already be in `settled`.
+        // Subscribe first, so that `settled` cannot return between the check and the claim.
         let _open_claim = self.open_claims.subscribe();
         self.requests.retain(|request| !request.reply.is_closed());
         for request in std::mem::take(&mut self.requests) {

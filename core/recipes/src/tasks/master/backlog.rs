@@ -255,8 +255,10 @@ impl Backlog {
         };
         let known = slot.metadata.is_some();
         self.unranked_listed -= usize::from(!known && slot.seen.is_none());
-        let metadata =
-            slot.metadata.get_or_insert_with(|| Metadata::new(&ready, slot.seen, now)).clone();
+        let metadata = slot.metadata.get_or_insert_with(|| Metadata::new(&ready, slot.seen, now));
+        // The record may have changed since the first read, in which case an event will follow.
+        metadata.size = size(&ready);
+        let metadata = metadata.clone();
         if let Some(expires) = metadata.expires.filter(|_| !known) {
             self.expiring.insert((expires, task.clone()));
         }

@@ -165,13 +165,9 @@ impl LeaderLoop<'_> {
         states: &mut watch::Receiver<SessionState>,
         mut out: Vec<Action>,
     ) -> Result<bool, TermEnd> {
-        let requests = Requests {
-            client: self.client,
-            layout: self.layout,
-            check: self.leadership.check(),
-            max_attempts: self.max_attempts,
-        };
-        // If the client refused a request because of its limit, we would have to scan again.
+        let requests =
+            Requests::new(self.client, self.layout, self.leadership.check(), self.max_attempts);
+        // Requests beyond this window are queued, because `IN_FLIGHT_FULL` would force a new scan.
         let max_in_flight = window(self.client, usize::MAX);
         let (mut unsent, mut in_flight) = (VecDeque::new(), InFlight::new());
         let mut clock = self.clock.subscribe();

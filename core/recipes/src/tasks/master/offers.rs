@@ -17,7 +17,7 @@ use crate::tasks::worker::slots::OFFER_TIMEOUT;
 /// the chance to return the offer itself.
 pub(crate) const WITHDRAWAL_DELAY: Duration = OFFER_TIMEOUT.saturating_add(Duration::from_secs(1));
 
-/// A worker's start record, and the czxids that were read after it.
+/// A worker's start record, and the czxids of its offers, which were read afterwards.
 #[derive(Debug)]
 pub(crate) struct FoundStarts {
     pub(crate) record: StartRecord,
@@ -30,6 +30,8 @@ struct Offer {
     /// The czxid of the assignment, once it has been read. It is kept because a prefetched offer
     /// is compared with many start records before it starts.
     czxid: Option<i64>,
+    /// Whether the czxid has been requested. If not, a reply is about an earlier offer of the task.
+    is_looked_up: bool,
     limits: Limits,
     /// How long the task has been running if it was started before this master took over.
     age: Duration,
@@ -69,8 +71,16 @@ impl Offers {
             self.watched.entry(worker.clone()).or_default().insert(task.clone());
         }
         self.timers.insert((timer, task.clone()));
-        let offer =
-            Offer { worker, czxid: None, limits, age, timer, is_overdue: false, watch_at: None };
+        let offer = Offer {
+            worker,
+            czxid: None,
+            is_looked_up: false,
+            limits,
+            age,
+            timer,
+            is_overdue: false,
+            watch_at: None,
+        };
         self.open.insert(task.clone(), offer);
     }
 
@@ -140,16 +150,18 @@ impl Offers {
     /// is unknown. A worker is not returned again until `finish_read` is called.
     pub(crate) fn next_reads(&mut self) -> Vec<(String, Vec<TaskId>)> {
         let due = self.outdated.extract_if(.., |worker| !self.reading.contains(worker));
-        let reads: Vec<_> = due
-            .filter_map(|worker| {
-                let watched = self.watched.get(&worker)?.iter();
-                let is_unknown = |task: &&TaskId| {
-                    self.open.get(*task).is_some_and(|offer| offer.czxid.is_none())
-                };
-                let tasks = watched.filter(is_unknown).cloned().collect();
-                Some((worker, tasks))
-            })
-            .collect();
+        let mut reads = Vec::new();
+        for worker in due {
+            let Some(watched) = self.watched.get(&worker) else { continue };
+            let mut unknown = Vec::new();
+            for task in watched {
+                if let Some(offer) = self.open.get_mut(task).filter(|offer| offer.czxid.is_none()) {
+                    offer.is_looked_up = true;
+                    unknown.push(task.clone());
+                }
+            }
+            reads.push((worker, unknown));
+        }
         self.reading.extend(reads.iter().map(|(worker, _)| worker.clone()));
         reads
     }
@@ -164,7 +176,11 @@ impl Offers {
         self.reading.remove(worker);
         let Some(FoundStarts { record, czxids }) = found else { return Vec::new() };
         for (task, czxid) in czxids {
-            if let Some(offer) = self.open.get_mut(&task).filter(|offer| offer.worker == worker) {
+            if let Some(offer) = self
+                .open
+                .get_mut(&task)
+                .filter(|offer| offer.is_looked_up && offer.worker == worker)
+            {
                 offer.czxid = Some(czxid);
             }
         }

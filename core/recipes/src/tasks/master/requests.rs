@@ -12,6 +12,7 @@ use futures::future::try_join_all;
 use futures::stream::{self, FuturesUnordered, StreamExt};
 use pinfold_client::ErrorCode::NodeExists;
 use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp};
+use tokio::sync::Semaphore;
 
 use crate::base::bulk::window;
 use crate::base::failpoint::{Failpoint, is_planted};
@@ -43,7 +44,7 @@ const REASSIGN_DELAY: Duration = Duration::from_millis(100);
 /// The maximum number of `assign/<id>` znodes that are deleted concurrently. Vanished workers may
 /// have left thousands.
 const MAX_CONCURRENT_DELETES: usize = 64;
-/// The maximum number of one worker's offers that are looked up concurrently.
+/// The maximum number of offers that are looked up concurrently.
 const MAX_CONCURRENT_LOOKUPS: usize = 256;
 
 /// The result of executing an action.
@@ -103,14 +104,26 @@ pub(crate) type InFlight = FuturesUnordered<Request>;
 
 /// Sends requests on behalf of the leading master.
 pub(crate) struct Requests<'a> {
-    pub(crate) client: &'a Client,
-    pub(crate) layout: &'a Layout,
+    client: &'a Client,
+    layout: &'a Layout,
     /// The operation that checks that this master still leads.
-    pub(crate) check: MultiOp,
-    pub(crate) max_attempts: u32,
+    check: MultiOp,
+    max_attempts: u32,
+    /// Limits the concurrent lookups of the offers of all workers together.
+    lookups: Arc<Semaphore>,
 }
 
-impl Requests<'_> {
+impl<'a> Requests<'a> {
+    pub(crate) fn new(
+        client: &'a Client,
+        layout: &'a Layout,
+        check: MultiOp,
+        max_attempts: u32,
+    ) -> Requests<'a> {
+        let lookups = Arc::new(Semaphore::new(window(client, MAX_CONCURRENT_LOOKUPS)));
+        Requests { client, layout, check, max_attempts, lookups }
+    }
+
     /// Starts executing an action. Assignments and writes of windows are sent before this method
     /// returns, so the server applies them in the order in which they were planned.
     pub(crate) fn send(&self, action: Action) -> Option<Request> {
@@ -234,10 +247,12 @@ impl Requests<'_> {
     fn read_starts(&self, worker: String, tasks: Vec<TaskId>) -> Request {
         let (client, layout) = (self.client.clone(), self.layout.clone());
         let starts = StartRecord::read(&client, &layout, &worker);
+        let lookups = Arc::clone(&self.lookups);
         Box::pin(async move {
             let outcome = async {
                 let ((record, _), mut czxids) = (starts.await?, Vec::new());
                 for tasks in tasks.chunks(window(&client, MAX_CONCURRENT_LOOKUPS)) {
+                    let _permits = lookups.acquire_many(tasks.len() as u32).await;
                     let stats =
                         tasks.iter().map(|task| client.exists(&layout.assignment(&worker, task)));
                     for (task, stat) in tasks.iter().zip(try_join_all(stats).await?) {

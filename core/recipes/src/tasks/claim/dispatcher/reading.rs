@@ -26,8 +26,8 @@ const LOOKAHEAD_BYTES: usize = 64 << 20;
 impl Dispatcher {
     /// Expires overdue tasks, then reads enough waiting tasks to claim them in priority order.
     ///
-    /// If a worker can run none of the tasks, that means all of them. One pass reads only twice the
-    /// lookahead, so that the other workers are served in the meantime.
+    /// If a worker can run none of the tasks, the whole queue must be read. One pass reads only
+    /// twice the lookahead, so that the other workers are served in the meantime.
     pub(super) async fn read_ahead(&mut self) -> Result<(), Error> {
         let mut read_count = 0;
         loop {
@@ -89,7 +89,11 @@ impl Dispatcher {
     /// Returns `true` if a waiting worker can run too few of the tasks that have been read.
     fn needs_more_tasks(&self) -> bool {
         let ahead = self.lookahead();
-        let local = self.requests.iter().map(|request| &request.abilities);
+        let local = self
+            .requests
+            .iter()
+            .filter(|request| !request.reply.is_closed())
+            .map(|request| &request.abilities);
         let remote = self.role.scout().into_iter().flat_map(|scout| scout.planner.abilities());
         local
             .chain(remote)

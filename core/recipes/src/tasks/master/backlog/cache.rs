@@ -76,7 +76,7 @@ impl Backlog {
                 let Some(slot) = self.slots.get(&rank.task) else { continue };
                 let size = slot.metadata.as_ref().map_or(self.average_size, |known| known.size);
                 lane_reads += size;
-                // If every cached record has to wait for this task, those records do not count.
+                // Records that are all waiting for this task do not count toward `read_ahead`.
                 let is_needed = match first_cached.is_none_or(|first| rank < first) {
                     true => at == 0 || lane_reads <= read_ahead,
                     false => lane.bytes + lane_reads <= read_ahead,

@@ -118,6 +118,23 @@ fn offer_is_looked_up_only_once() {
 }
 
 #[test]
+fn lookup_of_an_earlier_offer_does_not_start_the_deadline() {
+    let mut scheduler = scheduler_with_offers();
+    let offer = |scheduler: &mut Scheduler| {
+        scheduler.add([1], |ready| ready.head.limits.close = 1_000);
+        assert_eq!(scheduler.step(), "1a");
+    };
+    offer(&mut scheduler);
+    scheduler.on_event(QueueNode::Assignments("a".into()), EventKind::DataChanged, &mut Vec::new());
+    assert!(matches!(scheduler.planned()[..], [Action::ReadStarts { .. }]));
+    let returned = QueueNode::Assignment("a".into(), task(1));
+    scheduler.on_event(returned, EventKind::Deleted, &mut Vec::new());
+    offer(&mut scheduler);
+    scheduler.on_starts_read("a", started_through(1, &[1]), &mut Vec::new());
+    assert_eq!(scheduler.wait(Duration::from_secs(2)), []);
+}
+
+#[test]
 fn worker_of_an_earlier_release_keeps_its_tasks() {
     let mut scheduler = scheduler(&[("a", 1)], 1);
     let (_, worker, ready) = scheduler.assignments().remove(0);
