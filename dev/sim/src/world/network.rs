@@ -2,8 +2,9 @@
 //!
 //! Bytes arrive after a delay, in the order in which they were written to the connection. If a
 //! direction is cut, its bytes are held until the partition heals, which mimics TCP retransmission.
-//! Consensus frames between servers may also be dropped, duplicated or reordered. All other traffic
-//! is reliable.
+//! A server's connection to a peer fails instead if only its own direction stays cut. Consensus
+//! frames between servers may also be dropped, duplicated or reordered. All other traffic is
+//! reliable.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -26,6 +27,9 @@ const WINDOW: usize = 256 << 10;
 /// The size of the length and checksum at the start of a peer frame. The frame kind follows them.
 const FRAME_HEADER_BYTES: usize = 8;
 const CONSENSUS_FRAME: u8 = 1;
+/// The time after which the kernel fails a server's connection to a peer if sent data has not been
+/// acknowledged. This is how a follower that still hears its leader learns that it is cut off.
+const ACK_TIMEOUT_MS: u64 = 1_000;
 /// The port on which servers accept connections from their peers.
 pub(crate) const PEER_PORT: u16 = 2888;
 
@@ -235,6 +239,15 @@ impl Network {
                     connection.reset();
                 }
                 continue;
+            }
+            // If both directions are cut, we keep the bytes, so that very old frames still arrive.
+            let is_one_way = cuts.contains(&(a, b)) && !cuts.contains(&(b, a));
+            let oldest = connection.pipes[0].in_flight.front();
+            if is_one_way
+                && connection.port == PEER_PORT
+                && oldest.is_some_and(|(due_ms, _)| due_ms + ACK_TIMEOUT_MS <= now_ms)
+            {
+                connection.reset();
             }
             for (pipe, direction) in connection.pipes.iter_mut().zip([(a, b), (b, a)]) {
                 if !cuts.contains(&direction) {
