@@ -166,7 +166,7 @@ impl Offers {
         reads
     }
 
-    /// Returns each watched offer of a worker whose czxid is known, and whether it has been started.
+    /// Returns each watched offer of a worker whose czxid is known, and whether it has started.
     /// `found` is `None` if the read failed.
     pub(crate) fn finish_read(
         &mut self,
