@@ -98,8 +98,8 @@ pub(crate) struct Backlog {
     bytes: usize,
     /// The maximum number of concurrent reads.
     window: usize,
-    /// The maximum total size of cached records, in bytes. For other tasks, only the scheduling
-    /// data is kept.
+    /// The total size of cached records above which `next_reads` evicts some, in bytes. For an
+    /// evicted task, only the scheduling data is kept.
     budget: usize,
     /// The number of tasks taken since the last promotion.
     since_promotion: u32,

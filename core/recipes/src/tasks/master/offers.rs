@@ -30,7 +30,8 @@ struct Offer {
     /// The czxid of the assignment, once it has been read. It is kept because a prefetched offer
     /// is compared with many start records before it starts.
     czxid: Option<i64>,
-    /// Whether the czxid has been requested. If not, a reply is about an earlier offer of the task.
+    /// Whether this offer's czxid has been requested. A czxid that arrives before then belongs to
+    /// an earlier offer of the same task, and is ignored.
     is_looked_up: bool,
     limits: Limits,
     /// How long the task has been running if it was started before this master took over.

@@ -2,7 +2,7 @@
 //!
 //! A lane can use the whole budget while the others do not need it. Once the budget is exceeded,
 //! each lane is cut back to an equal share. A lane may always read ahead by half of its share, so a
-//! lane whose workers are busy cannot slow down the others.
+//! lane whose workers are busy cannot keep the other lanes out of the cache.
 
 use super::lanes::Class;
 use super::{Backlog, Metadata, Ready};
@@ -76,7 +76,8 @@ impl Backlog {
                 let Some(slot) = self.slots.get(&rank.task) else { continue };
                 let size = slot.metadata.as_ref().map_or(self.average_size, |known| known.size);
                 lane_reads += size;
-                // Records that are all waiting for this task do not count toward `read_ahead`.
+                // If this task comes before every cached record, none of them can be assigned yet.
+                // They then do not count toward `read_ahead`.
                 let is_needed = match first_cached.is_none_or(|first| rank < first) {
                     true => at == 0 || lane_reads <= read_ahead,
                     false => lane.bytes + lane_reads <= read_ahead,
