@@ -25,7 +25,7 @@ pub use workers::WorkerView;
 use crate::base::session::invalid_argument;
 use crate::tasks::layout::Layout;
 use crate::tasks::record::TaskId;
-use crate::tasks::status::TaskPlace;
+use crate::tasks::status::TaskState;
 
 /// The maximum number of children that one call to [`TreeReader::children`] returns.
 const BATCH: usize = 256;
@@ -102,13 +102,13 @@ impl<'a> Inspector<'a> {
         Ok(Inspector { tree, layout, created })
     }
 
-    /// Returns the path of the znode under which the tasks in `place` are stored.
-    pub fn parent_path(&self, place: TaskPlace) -> String {
-        match place {
-            TaskPlace::Waiting => self.layout.tasks(),
-            TaskPlace::Assigned => self.layout.assign(),
-            TaskPlace::Done => self.layout.results(),
-            TaskPlace::Dead => self.layout.dead(),
+    /// Returns the path of the znode under which the tasks in `state` are stored.
+    pub fn parent_path(&self, state: TaskState) -> String {
+        match state {
+            TaskState::Waiting => self.layout.tasks(),
+            TaskState::Assigned => self.layout.assign(),
+            TaskState::Done => self.layout.results(),
+            TaskState::Dead => self.layout.dead(),
         }
     }
 

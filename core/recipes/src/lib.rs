@@ -112,7 +112,9 @@ pub use tasks::schedule::record::{MAX_SCHEDULED_PAYLOAD, Schedule, ScheduleStatu
 pub use tasks::schedule::schedules::Schedules;
 #[doc(hidden)]
 pub use tasks::settlement::FAILED_ATTEMPT;
-pub use tasks::status::{TaskPlace, TaskStatus};
+#[doc(hidden)]
+pub use tasks::status::TaskState as TaskPlace;
+pub use tasks::status::{TaskState, TaskStatus};
 pub use tasks::worker::assignment::{
     Assignment, FailedAttempt, Failure, InHand, WorkerEvent, WorkerOptions,
 };

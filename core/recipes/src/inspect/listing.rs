@@ -7,7 +7,7 @@ use super::excerpt::PREVIEW;
 use super::task::{FoundTask, TaskRow};
 use super::{BATCH, Inspector, ListedChild};
 use crate::tasks::record::TaskId;
-use crate::tasks::status::TaskPlace;
+use crate::tasks::status::TaskState;
 
 /// The maximum number of tasks that one call examines. A filter that matches few tasks can
 /// therefore return a short page that is not the last one.
@@ -17,7 +17,7 @@ const MAX_EXAMINED: usize = 10_000;
 #[derive(Clone, Debug)]
 pub struct TaskFilter {
     /// The state of the tasks.
-    pub place: TaskPlace,
+    pub place: TaskState,
     /// The name of the tasks' function, or `None` for all functions.
     pub function: Option<String>,
     /// Whether to list only waiting tasks that are not due yet.
@@ -80,7 +80,7 @@ impl Inspector<'_> {
     ) -> Result<(Vec<Candidate>, bool), Error> {
         let parent = self.parent_path(filter.place);
         let read = |path: &str| self.tree.children(path, after, filter.is_descending, BATCH);
-        if filter.place != TaskPlace::Assigned {
+        if filter.place != TaskState::Assigned {
             let batch = read(&parent)?;
             let is_last = batch.len() < BATCH;
             return Ok((batch.into_iter().map(|child| (child, String::new())).collect(), is_last));

@@ -14,16 +14,16 @@ use crate::tasks::layout::Layout;
 use crate::tasks::record::{
     Cause, DeadHead, LastFailure, Limits, ProgressHead, ResultHead, TaskHead, TaskId,
 };
-use crate::tasks::status::{TaskPlace, WaitReason};
+use crate::tasks::status::{TaskState, WaitReason};
 use crate::tasks::worker::needs::{function_ability, function_name, split_functions};
 
-/// How often the places of a task are searched. A search can miss a task that is moving.
+/// How often the locations of a task are searched. A search can miss a task that is moving.
 const SEARCHES: usize = 3;
 
 /// The decoded record of a task, in one form for all states.
 pub(super) struct FoundTask {
     pub(super) id: TaskId,
-    pub(super) place: TaskPlace,
+    pub(super) state: TaskState,
     pub(super) worker: String,
     pub(super) stat: Stat,
     /// The header. For a result, it has only the fields that the result keeps.
@@ -35,13 +35,13 @@ pub(super) struct FoundTask {
 }
 
 impl FoundTask {
-    pub(super) fn new(id: TaskId, place: TaskPlace, worker: String, znode: StoredZnode) -> Self {
+    pub(super) fn new(id: TaskId, state: TaskState, worker: String, znode: StoredZnode) -> Self {
         let StoredZnode { data, stat } = znode;
-        let is_finished = matches!(place, TaskPlace::Done | TaskPlace::Dead);
+        let is_finished = matches!(state, TaskState::Done | TaskState::Dead);
         let limits = Limits { start: 0, close: 0, beat: 0 };
         let head = TaskHead { limits, ..TaskHead::default() };
         let (payload, result, ended_ms) = (None, None, is_finished.then_some(stat.ctime));
-        let mut found = FoundTask { id, place, worker, stat, head, payload, result, ended_ms };
+        let mut found = FoundTask { id, state, worker, stat, head, payload, result, ended_ms };
         if let Err(reason) = found.read_record(&data) {
             let (cause, trace) = (Cause::Unreadable, String::new());
             found.head.last = Some(LastFailure { cause, reason, trace });
@@ -51,17 +51,17 @@ impl FoundTask {
     }
 
     fn read_record(&mut self, data: &Bytes) -> Result<(), String> {
-        let payload = match self.place {
-            TaskPlace::Waiting | TaskPlace::Assigned => {
+        let payload = match self.state {
+            TaskState::Waiting | TaskState::Assigned => {
                 let (head, payload) = decode(data)?;
                 self.head = head;
                 // A client that has not learned the servers' time yet records no submission time.
-                if self.place == TaskPlace::Waiting && self.head.submitted == 0 {
+                if self.state == TaskState::Waiting && self.head.submitted == 0 {
                     self.head.submitted = self.stat.ctime;
                 }
                 payload
             }
-            TaskPlace::Dead => {
+            TaskState::Dead => {
                 let (dead, payload) = decode::<DeadHead>(data)?;
                 self.record_end(dead.ended);
                 let DeadHead { attempt, worker, cause, reason, trace, task, .. } = dead;
@@ -70,7 +70,7 @@ impl FoundTask {
                 (self.head, self.worker) = (TaskHead { attempt, last, ..task }, worker);
                 payload
             }
-            TaskPlace::Done => {
+            TaskState::Done => {
                 let (done, result) = decode::<ResultHead>(data)?;
                 self.record_end(done.ended);
                 let ResultHead { attempt, key, submitted, started, name, args, .. } = done;
@@ -98,16 +98,16 @@ impl FoundTask {
     }
 
     pub(super) fn due_ms(&self) -> Option<i64> {
-        let due = DueTime::of(&self.head, &self.stat).filter(|_| self.place == TaskPlace::Waiting);
+        let due = DueTime::of(&self.head, &self.stat).filter(|_| self.state == TaskState::Waiting);
         due.map(|due| due.at_ms)
     }
 
     pub(super) fn path(&self, layout: &Layout) -> String {
-        match self.place {
-            TaskPlace::Waiting => layout.task(&self.id),
-            TaskPlace::Assigned => layout.assignment(&self.worker, &self.id),
-            TaskPlace::Done => layout.result(&self.id),
-            TaskPlace::Dead => layout.dead_letter(&self.id),
+        match self.state {
+            TaskState::Waiting => layout.task(&self.id),
+            TaskState::Assigned => layout.assignment(&self.worker, &self.id),
+            TaskState::Done => layout.result(&self.id),
+            TaskState::Dead => layout.dead_letter(&self.id),
         }
     }
 }
@@ -169,7 +169,7 @@ impl Inspector<'_> {
         let mut needs = head.needs.clone();
         let limit = KeyLimit::take_from(&mut needs);
         Ok(TaskDetails {
-            row: self.row(&found, &self.wait_context(found.place)?, FULL),
+            row: self.row(&found, &self.wait_context(found.state)?, FULL),
             path: found.path(&self.layout),
             trace: head.last.as_ref().map(|last| shorten(&last.trace, FULL)).unwrap_or_default(),
             failed_on: labels(head.failed_on.iter().map(String::as_str)),
@@ -194,7 +194,7 @@ impl Inspector<'_> {
         let progress = self.progress(found);
         TaskRow {
             id: found.id.to_string(),
-            state: found.place.as_str(),
+            state: found.state.as_str(),
             function: label(found.function()),
             attempt: head.attempt,
             max_attempts: head.max,
@@ -219,7 +219,7 @@ impl Inspector<'_> {
 
     /// Returns the latest progress report of the current attempt, if the user may read it.
     fn progress(&self, found: &FoundTask) -> Option<(ProgressHead, Bytes)> {
-        if found.place != TaskPlace::Assigned {
+        if found.state != TaskState::Assigned {
             return None;
         }
         let znode = self.tree.get(&self.layout.progress_of(&found.id)).ok()??;
@@ -232,16 +232,16 @@ impl Inspector<'_> {
         for _ in 0..SEARCHES {
             let workers = self.all_children(&layout.assign())?.into_iter();
             let assignments = workers
-                .map(|(worker, _)| (TaskPlace::Assigned, layout.assignment(&worker, task), worker));
-            // The places are visited in the order in which a task moves through them.
-            let places = [(TaskPlace::Waiting, layout.task(task), String::new())]
+                .map(|(worker, _)| (TaskState::Assigned, layout.assignment(&worker, task), worker));
+            // The locations are visited in the order in which a task moves through them.
+            let locations = [(TaskState::Waiting, layout.task(task), String::new())]
                 .into_iter()
                 .chain(assignments)
-                .chain([(TaskPlace::Done, layout.result(task), String::new())])
-                .chain([(TaskPlace::Dead, layout.dead_letter(task), String::new())]);
-            for (place, path, worker) in places {
+                .chain([(TaskState::Done, layout.result(task), String::new())])
+                .chain([(TaskState::Dead, layout.dead_letter(task), String::new())]);
+            for (state, path, worker) in locations {
                 if let Some(znode) = self.tree.get(&path)? {
-                    return Ok(FoundTask::new(task.clone(), place, worker, znode));
+                    return Ok(FoundTask::new(task.clone(), state, worker, znode));
                 }
             }
         }

@@ -16,7 +16,7 @@ use crate::tasks::record::starts::StartRecord;
 use crate::tasks::record::window::WindowRecord;
 use crate::tasks::status::limit::{LimitUsage, MAX_ASSIGNMENTS_READ};
 use crate::tasks::status::{
-    MAX_WORKERS_READ, NOT_DUE, NOT_STARTED, QUEUE_PAUSED, TaskPlace, WaitReason, Workforce,
+    MAX_WORKERS_READ, NOT_DUE, NOT_STARTED, QUEUE_PAUSED, TaskState, WaitReason, Workforce,
 };
 use crate::tasks::worker::needs::can_run;
 
@@ -43,10 +43,10 @@ enum Occupation {
 }
 
 impl Inspector<'_> {
-    /// Reads the facts that are needed to explain the tasks in `place`.
-    pub(super) fn wait_context(&self, place: TaskPlace) -> Result<WaitContext, Error> {
+    /// Reads the facts that are needed to explain the tasks in `state`.
+    pub(super) fn wait_context(&self, state: TaskState) -> Result<WaitContext, Error> {
         let mut context = WaitContext::default();
-        if place != TaskPlace::Waiting {
+        if state != TaskState::Waiting {
             return Ok(context);
         }
         context.is_paused = self.has_marker(&self.layout.paused());
@@ -73,9 +73,9 @@ impl Inspector<'_> {
         task: &FoundTask,
         context: &WaitContext,
     ) -> Option<WaitReason> {
-        let wait = match task.place {
-            TaskPlace::Waiting => self.explain_waiting(task, context),
-            TaskPlace::Assigned if task.head.offer => {
+        let wait = match task.state {
+            TaskState::Waiting => self.explain_waiting(task, context),
+            TaskState::Assigned if task.head.offer => {
                 let parent = self.tree.get(&self.layout.assignments(&task.worker)).ok()??;
                 let starts = StartRecord::decode(&parent.data, &parent.stat);
                 (!starts.covers(&task.id, task.stat.czxid))

@@ -2,11 +2,17 @@
 //!
 //! A record is a one-line JSON header followed by the caller's bytes. This keeps records readable
 //! in any ZooKeeper shell, and lets a task move between znodes without its payload being parsed.
+//!
+//! Programs of different releases share a queue, so a header that is rewritten keeps the fields
+//! that this release does not know. That applies to its top level only. The nested objects
+//! (`backoff`, `limits` and `last`) are frozen and must not gain fields.
 
 pub(crate) mod arguments;
 mod id;
 pub(crate) mod starts;
 pub(crate) mod window;
+
+use std::collections::BTreeMap;
 
 use pinfold_client::{Client, CreateMode, MultiOp};
 use serde::{Deserialize, Serialize};
@@ -29,6 +35,10 @@ pub(crate) const MAX_REASON: usize = 4_096;
 /// trace is removed.
 const MAX_TRACE: usize = 8_192;
 const TRUNCATION_MARKER: &str = "\n[...]\n";
+
+/// The fields of a header that a later release has added. A header without such fields is decoded
+/// without buffering or extra allocation.
+pub(crate) type UnknownFields = BTreeMap<String, serde_json::Value>;
 
 /// The header of a waiting or assigned task.
 ///
@@ -109,6 +119,8 @@ pub(crate) struct TaskHead {
     /// processes gives such a task one to itself.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) alone: bool,
+    #[serde(flatten)]
+    pub(crate) unknown: UnknownFields,
 }
 
 impl TaskHead {

@@ -23,7 +23,7 @@ use crate::tasks::worker::needs::{can_run, function_name};
 
 /// The state of a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum TaskPlace {
+pub enum TaskState {
     /// The task is waiting for a worker or is not due yet.
     Waiting,
     /// The task is assigned to a worker. [`TaskStatus::waits_for`] is empty if it has started.
@@ -34,14 +34,14 @@ pub enum TaskPlace {
     Dead,
 }
 
-impl TaskPlace {
+impl TaskState {
     /// Returns the name of the state: `waiting`, `assigned`, `done` or `dead`.
     pub fn as_str(self) -> &'static str {
         match self {
-            TaskPlace::Waiting => "waiting",
-            TaskPlace::Assigned => "assigned",
-            TaskPlace::Done => "done",
-            TaskPlace::Dead => "dead",
+            TaskState::Waiting => "waiting",
+            TaskState::Assigned => "assigned",
+            TaskState::Done => "done",
+            TaskState::Dead => "dead",
         }
     }
 }
@@ -51,8 +51,9 @@ impl TaskPlace {
 pub struct TaskStatus {
     /// The ID of the task.
     pub task: TaskId,
-    /// The current state of the task.
-    pub place: TaskPlace,
+    /// The released name of [`TaskStatus::state`].
+    #[doc(hidden)]
+    pub place: TaskState,
     /// The attempt number, starting at 1, or 0 if unknown. It refers to the next attempt of a
     /// waiting task, the current attempt of an assigned task, and the last attempt of a finished
     /// task.
@@ -206,35 +207,40 @@ fn describe_unmet_needs(needs: &[String]) -> String {
 }
 
 impl TaskStatus {
+    /// Returns the current state of the task.
+    pub fn state(&self) -> TaskState {
+        self.place
+    }
+
     pub(crate) fn new(task: TaskId, found: Location, waits_for: String) -> TaskStatus {
         match found {
             Location::Waiting(data, _) => {
-                let status = unfinished_status(task, TaskPlace::Waiting, "", &data);
+                let status = unfinished_status(task, TaskState::Waiting, "", &data);
                 TaskStatus { waits_for, ..status }
             }
             Location::Assigned { worker, data, .. } => {
-                let status = unfinished_status(task, TaskPlace::Assigned, &worker, &data);
+                let status = unfinished_status(task, TaskState::Assigned, &worker, &data);
                 TaskStatus { waits_for, ..status }
             }
             Location::Done(data, _) => {
                 let done = parse_result(task, &data);
                 let setback = done.result.err().map(|reason| (Cause::Unreadable, reason));
                 let (task, attempt, worker) = (done.task, done.attempt, done.worker);
-                TaskStatus { task, place: TaskPlace::Done, attempt, worker, setback, waits_for }
+                TaskStatus { task, place: TaskState::Done, attempt, worker, setback, waits_for }
             }
             Location::Dead(data, _) => {
                 let cause = decode::<DeadHead>(&data).map_or(Cause::Unreadable, |(it, _)| it.cause);
                 let dead = parse_dead(task, &data);
                 let setback = dead.result.err().map(|reason| (cause, reason));
                 let (task, attempt, worker) = (dead.task, dead.attempt, dead.worker);
-                TaskStatus { task, place: TaskPlace::Dead, attempt, worker, setback, waits_for }
+                TaskStatus { task, place: TaskState::Dead, attempt, worker, setback, waits_for }
             }
         }
     }
 }
 
 /// Returns the status of a waiting or assigned task.
-fn unfinished_status(task: TaskId, place: TaskPlace, worker: &str, data: &Bytes) -> TaskStatus {
+fn unfinished_status(task: TaskId, place: TaskState, worker: &str, data: &Bytes) -> TaskStatus {
     let (attempt, last) = match decode::<TaskHead>(data) {
         Ok((head, _)) => (head.attempt, head.last),
         Err(reason) => {

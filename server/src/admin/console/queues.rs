@@ -12,7 +12,7 @@ use hyper::StatusCode;
 use pinfold_client::{Error, ErrorKind, Outcome};
 use pinfold_proto::{ErrorCode, Id};
 use pinfold_recipes::inspect::{Inspector, TaskFilter, TreeReader};
-use pinfold_recipes::{TaskId, TaskPlace};
+use pinfold_recipes::{TaskId, TaskState};
 use serde_json::{Value, json};
 
 pub(in crate::admin) use local_client::ServeLocal;
@@ -58,9 +58,9 @@ pub(super) fn queue(console: &Console, query: &Query, ids: &[Id]) -> Result<Valu
 
 /// Returns a page of the tasks in one state.
 pub(super) fn tasks(console: &Console, query: &Query, ids: &[Id]) -> Result<Value, HttpError> {
-    let places = [TaskPlace::Waiting, TaskPlace::Assigned, TaskPlace::Done, TaskPlace::Dead];
+    let states = [TaskState::Waiting, TaskState::Assigned, TaskState::Done, TaskState::Dead];
     let state = required(query, "state")?;
-    let place = places.into_iter().find(|place| place.as_str() == state).ok_or_else(|| {
+    let place = states.into_iter().find(|known| known.as_str() == state).ok_or_else(|| {
         bad_request(format!("unknown state {state:?}: use waiting, assigned, done or dead"))
     })?;
     let filter = TaskFilter {

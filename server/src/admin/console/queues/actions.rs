@@ -8,7 +8,7 @@ use hyper::StatusCode;
 use pinfold_client::{Client, Error};
 use pinfold_proto::{Acl, ErrorCode, Id};
 use pinfold_recipes::inspect::Inspector;
-use pinfold_recipes::{Schedules, TaskId, TaskPlace, TaskQueue};
+use pinfold_recipes::{Schedules, TaskId, TaskQueue, TaskState};
 use pinfold_state::acl::SUPER_SCHEME;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -205,7 +205,7 @@ impl ActionRun<'_> {
         let choose = || {
             let queue = Inspector::open(&tree, &self.request.path)?;
             let own = acl_of(shared, &source(&queue)?)?;
-            let queue_wide = acl_of(shared, &queue.parent_path(TaskPlace::Waiting))?;
+            let queue_wide = acl_of(shared, &queue.parent_path(TaskState::Waiting))?;
             let is_more_open = world_perms(&own) & !world_perms(&queue_wide) != 0;
             Ok(if is_more_open { queue_wide } else { own })
         };
