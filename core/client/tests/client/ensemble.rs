@@ -2,7 +2,7 @@
 
 use pinfold_server::Config;
 use pinfold_server::embedded::Server;
-use pinfold_testkit::ensemble::free_port;
+use pinfold_testkit::free_port;
 use tempfile::TempDir;
 
 /// Returns the configurations for an ensemble of `count` servers. Each one includes `settings`.

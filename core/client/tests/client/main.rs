@@ -11,6 +11,8 @@ mod rejections;
 mod renewal;
 mod requests;
 mod rolling;
+mod sasl;
+mod tls;
 mod watches;
 
 use std::time::Duration;
@@ -25,6 +27,11 @@ fn server() -> Server {
 /// Returns options with a connect timeout that is long enough for a heavily loaded machine.
 fn options(hosts: impl Into<String>) -> Options {
     Options { connect_timeout: Duration::from_secs(60), ..Options::new(hosts) }
+}
+
+/// Returns options with a short connect timeout, for connections that are expected to fail.
+fn short_timeout_options(hosts: impl Into<String>) -> Options {
+    Options { connect_timeout: Duration::from_secs(1), ..Options::new(hosts) }
 }
 
 /// Connects a new client directly to `server`.

@@ -1,10 +1,7 @@
 //! Tests for the data directory, registers and snapshots.
 
-#[path = "directory/backup.rs"]
 mod backup;
-#[path = "support/interrupted.rs"]
 mod interrupted;
-#[path = "support/observed.rs"]
 mod observed;
 
 use std::fs;

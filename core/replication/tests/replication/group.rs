@@ -1,12 +1,9 @@
 //! Tests for groups of several nodes that exchange messages in memory.
 
-#[path = "support/memory.rs"]
-mod memory;
-
 use std::collections::{BTreeMap, VecDeque};
 
+use crate::memory::MemoryLog;
 use bytes::Bytes;
-use memory::MemoryLog;
 use pinfold_replication::{
     Committed, Consensus, Error, HardState, MembershipChange, MembershipStep, NodeConfig, NodeId,
     Outgoing, RaftNode, Role,

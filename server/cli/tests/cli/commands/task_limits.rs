@@ -1,6 +1,6 @@
 //! Tests of the flags that limit the tasks of a key.
 
-use crate::{run, server, text};
+use crate::commands::{run, server, text};
 
 #[test]
 fn limit_flags_apply_to_tasks_and_schedules() {

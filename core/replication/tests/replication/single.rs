@@ -1,10 +1,7 @@
 //! Tests for a group with a single voter, which is how a standalone server runs.
 
-#[path = "support/memory.rs"]
-mod memory;
-
+use crate::memory::MemoryLog;
 use bytes::Bytes;
-use memory::MemoryLog;
 use pinfold_replication::{
     Committed, Consensus, Error, LogStore, Membership, MembershipChange, MembershipStep,
     NodeConfig, RaftNode, Role, SnapshotMeta,

@@ -3,7 +3,8 @@
 use std::process::{Command, Output};
 
 use pinfold_testkit::certificates::{Authority, write};
-use pinfold_testkit::ensemble::{Ensemble, free_port};
+use pinfold_testkit::ensemble::Ensemble;
+use pinfold_testkit::free_port;
 use serde_json::Value;
 
 use super::text;

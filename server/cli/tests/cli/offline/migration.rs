@@ -2,7 +2,6 @@
 //!
 //! `cargo x conformance migration` covers files written by a real ZooKeeper server.
 
-#[path = "migration/zookeeper_files.rs"]
 mod zookeeper_files;
 
 use std::fs;

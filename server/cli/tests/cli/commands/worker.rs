@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;
 
-use crate::{Running, pinfold, run, server, text};
+use crate::commands::{Running, pinfold, run, server, text};
 
 #[test]
 fn stderr_is_streamed_with_bounded_memory() {

@@ -1,8 +1,6 @@
 //! Tests of the offline commands on intact, damaged and live data directories.
 
-#[path = "offline/backup.rs"]
 mod backup;
-#[path = "offline/migration.rs"]
 mod migration;
 
 use std::fs;

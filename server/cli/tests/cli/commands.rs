@@ -4,38 +4,23 @@
 
 // Only Linux can find daemons. The unit tests in `orphans.rs` cover the other platforms.
 #[cfg(target_os = "linux")]
-#[path = "commands/cleanup.rs"]
 mod cleanup;
-#[path = "commands/copying.rs"]
 mod copying;
-#[path = "commands/credentials.rs"]
 mod credentials;
-#[path = "commands/discovery.rs"]
 mod discovery;
-#[path = "commands/inspection.rs"]
 mod inspection;
-#[path = "commands/limits.rs"]
 mod limits;
-#[path = "commands/options.rs"]
 mod options;
-#[path = "commands/screen.rs"]
 mod screen;
-#[path = "commands/submission.rs"]
 mod submission;
-#[path = "commands/task_limits.rs"]
 mod task_limits;
 // These tests need `/proc`, GNU env and the script program of util-linux.
 #[cfg(target_os = "linux")]
-#[path = "commands/terminal.rs"]
 mod terminal;
-#[path = "commands/timeouts.rs"]
 mod timeouts;
-#[path = "commands/worker.rs"]
 mod worker;
 
-#[path = "commands/schedules.rs"]
 mod schedules;
-#[path = "commands/znodes.rs"]
 mod znodes;
 
 use std::io::{BufRead, BufReader, Read, Write};

@@ -6,7 +6,7 @@ use std::process::{Output, Stdio};
 use pinfold_server::Server;
 use serde_json::Value;
 
-use crate::{pinfold, run, server, text};
+use crate::commands::{pinfold, run, server, text};
 
 fn submit_keyed(server: &Server, input: &str) -> Output {
     let mut command = pinfold(server, &["queue", "submit", "/q", "--lines", "--keyed"]);

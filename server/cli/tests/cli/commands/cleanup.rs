@@ -4,7 +4,7 @@ use std::process::Command;
 
 use pinfold_testkit::RawClient;
 
-use crate::{Running, pinfold, run, server, text};
+use crate::commands::{Running, pinfold, run, server, text};
 
 /// A script that starts three `sleep` processes and prints their IDs. The first stays in the
 /// program's process group, the second has its own session, and the third is an orphaned daemon.

@@ -9,7 +9,7 @@ use pinfold_server::Server;
 use pinfold_testkit::ask;
 use pinfold_testkit::wire::Connection;
 
-use crate::{Running, pinfold, run, server, text};
+use crate::commands::{Running, pinfold, run, server, text};
 
 #[test]
 fn free_lock_is_acquired_with_any_timeout() {

@@ -6,7 +6,7 @@ use pinfold_proto::records::{CreateRequest, CreateResponse};
 use pinfold_proto::{Acl, OpCode};
 use pinfold_testkit::{RawClient, wire};
 
-use crate::{pinfold, run, server, text};
+use crate::commands::{pinfold, run, server, text};
 
 #[test]
 fn credentials_are_read_from_a_variable_or_a_file() {

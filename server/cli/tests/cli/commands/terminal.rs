@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 
 use pinfold_server::Server;
 
-use crate::{Running, run, server};
+use crate::commands::{Running, run, server};
 
 /// A shell script that runs as a job of an outer shell. Both run on a pseudo-terminal that
 /// script(1) creates. The word `PINFOLD` in the script is replaced with the path of the executable.

@@ -1,6 +1,5 @@
 //! Tests of `pinfold serve`: startup errors, configuration, shutdown, and durability across kills.
 
-#[path = "durability/limits.rs"]
 mod limits;
 
 use std::path::Path;

@@ -1,0 +1,4 @@
+//! Tests the data directory, backups and crash recovery.
+
+mod directory;
+mod recovery;

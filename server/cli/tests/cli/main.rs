@@ -1,0 +1,5 @@
+//! Tests the `pinfold` program as a child process.
+
+mod commands;
+mod durability;
+mod offline;
