@@ -17,6 +17,9 @@ use report::Report;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+/// The number of files to sample from the default directories, which hold over 20,000.
+const DEFAULT_TASKS: usize = 3000;
+
 /// Count the words in a directory tree with a Python and a Node master and workers in four
 /// languages. Halfway through, kill -9 the leading master, a worker and the server. Then compare
 /// the result with a direct count
@@ -27,7 +30,7 @@ struct Args {
     /// of its dependencies]
     #[arg(long)]
     dir: Vec<PathBuf>,
-    /// Count at most this many files, sampled evenly [default: all]
+    /// Count at most this many files, sampled evenly [default: 3000, or all with --dir]
     #[arg(long)]
     tasks: Option<usize>,
     /// Do not kill any process
@@ -48,7 +51,8 @@ fn main() -> ExitCode {
 fn run(args: &Args) -> Result<()> {
     let programs = Programs::build()?;
     eprintln!("counting the files directly, for comparison");
-    let corpus = Corpus::collect(&args.dir, args.tasks)?;
+    let limit = args.tasks.or(args.dir.is_empty().then_some(DEFAULT_TASKS));
+    let corpus = Corpus::collect(&args.dir, limit)?;
     let total = corpus.files.len();
     eprintln!("{total} files, {} bytes", corpus.total.bytes);
     let kept = args.keep.then(|| tempfile::tempdir().map(|dir| dir.keep())).transpose()?;

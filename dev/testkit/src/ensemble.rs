@@ -1,7 +1,5 @@
 //! Runs an ensemble of servers inside the test process, on free ports and temporary directories.
 
-use std::net::TcpListener;
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::thread::JoinHandle;
 
 use pinfold_proto::records::ConnectRequest;
@@ -9,23 +7,7 @@ use pinfold_server::{Config, Server};
 use tempfile::TempDir;
 
 use crate::wire::handshake;
-use crate::{RawClient, ask};
-
-/// Returns an unused loopback port between 20000 and 31999.
-///
-/// The kernel picks ephemeral ports from a higher range, so it never assigns this port to another
-/// socket. Only another caller of this function can take the port before the test binds it.
-pub fn free_port() -> u16 {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let start = (std::process::id() as u16).rotate_left(7);
-    loop {
-        let number = NEXT.fetch_add(1, Ordering::Relaxed).wrapping_add(start);
-        let port = 20_000 + number % 12_000;
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
-            return port;
-        }
-    }
-}
+use crate::{RawClient, ask, free_port};
 
 /// An in-process ensemble. Servers are indexed from 0, and each server's `myid` is its index plus
 /// 1.

@@ -7,13 +7,11 @@
 pub mod certificates;
 pub mod ensemble;
 pub mod http;
-pub mod process;
 pub mod raw_client;
 pub mod relay;
 pub mod target;
 pub mod wire;
 
-pub use ensemble::free_port;
-pub use process::ServerProcess;
+pub use pinfold_process::{self as process, ServerProcess, free_port};
 pub use raw_client::{RawClient, ask};
 pub use target::Target;

@@ -8,6 +8,7 @@ mod connection;
 mod requests;
 mod session;
 
-pub use connection::{Connection, ConnectionError, Stream, ask};
+pub use connection::{Connection, ConnectionError, Stream};
+pub use pinfold_process::ask;
 pub use requests::{create, create_ttl, credentials, delete, handshake, multi, read, set};
 pub use session::{Reply, Session, encode};

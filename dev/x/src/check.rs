@@ -4,7 +4,7 @@ mod linters;
 
 use crate::build::{cache, workspace};
 use crate::step::{self, Steps};
-use crate::{generate, tidy};
+use crate::{tidy, tools};
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
 use std::io::{BufRead, BufReader};
@@ -19,6 +19,9 @@ pub(crate) struct Args {
     /// Fix the problems that the tools can fix, and report the rest
     #[arg(long)]
     fix: bool,
+    /// Do not run clippy on the test harnesses and the Kotlin library
+    #[arg(long)]
+    no_harnesses: bool,
     /// Run deny and include known vulnerabilities; downloads the RustSec database from GitHub
     #[arg(long)]
     advisories: bool,
@@ -72,7 +75,7 @@ pub(crate) fn run(args: Args) -> Result<()> {
     Ok(())
 }
 
-fn run_check(check: Check, &Args { fix, advisories, .. }: &Args) -> Result<()> {
+fn run_check(check: Check, &Args { fix, advisories, no_harnesses, .. }: &Args) -> Result<()> {
     match check {
         Check::Rustfmt => {
             step::run(workspace::cargo(&["fmt", "--all"]).args((!fix).then_some("--check")))
@@ -81,25 +84,24 @@ fn run_check(check: Check, &Args { fix, advisories, .. }: &Args) -> Result<()> {
         Check::Javascript => linters::javascript(fix),
         Check::Kotlin => linters::kotlin(fix),
         Check::Shell => linters::shell(),
-        Check::Generated if fix => generate::run(),
-        Check::Generated => generate::check(),
+        Check::Generated => tools::generate(!fix),
         Check::Tidy => tidy::check(),
-        // Inside `cargo x test` clippy is the compiler, so the shared build reports its lints.
-        Check::Clippy if workspace::uses_clippy_wrapper() => build_without_warnings(),
-        Check::Clippy => clippy(),
+        Check::Clippy => clippy(no_harnesses),
         Check::Deny => deny(advisories),
     }
 }
 
-fn clippy() -> Result<()> {
-    // `--all-targets` would also select the unit tests of crates that set `test = false`.
-    let mut clippy = workspace::cargo(&["clippy", "--workspace"]);
-    step::run(clippy.args(["--lib", "--bins", "--tests", "--examples", "--", "-D", "warnings"]))
-}
-
-/// Builds everything and fails on any warning. Cargo replays the warnings of up-to-date crates.
-fn build_without_warnings() -> Result<()> {
-    let build = workspace::build_everything().stderr(Stdio::piped()).spawn();
+/// Builds the crates with their tests, and fails on any warning. Clippy is the compiler, and cargo
+/// replays the warnings of up-to-date crates.
+fn clippy(no_harnesses: bool) -> Result<()> {
+    ensure!(workspace::has_clippy(), "clippy is not installed: run `rustup component add clippy`");
+    let mut build = workspace::development("build", &[]);
+    // `--all-targets` would also select the unit tests of targets that set `test = false`.
+    build.args(["--lib", "--bins", "--tests", "--examples"]);
+    if no_harnesses {
+        build.args(workspace::HARNESSES.iter().flat_map(|name| ["--exclude", name]));
+    }
+    let build = build.stderr(Stdio::piped()).spawn();
     let mut child = build.context("cannot start cargo build")?;
     let mut warnings = 0;
     for line in BufReader::new(child.stderr.take().expect("stderr is piped")).lines() {

@@ -1,7 +1,7 @@
 //! The command line of `cargo x`.
 
 use crate::build::{capi, console, kotlin, node, python};
-use crate::{check, examples, fuzz, generate, guides, packages, test, tools};
+use crate::{check, examples, fuzz, guides, packages, test, tools};
 use anyhow::Result;
 use clap::{Parser, Subcommand};
 
@@ -65,7 +65,7 @@ enum Part {
 /// Parses the process's arguments and runs the selected command.
 pub fn run() -> Result<()> {
     match Command::parse() {
-        Command::Demo(args) => tools::run("pinfold-demo", args),
+        Command::Demo(args) => tools::demo(args),
         Command::Serve(args) => tools::serve(args),
         Command::Build(Language::Python(args)) => python::run(args),
         Command::Build(Language::Node(args)) | Command::Node(args) => node::run(args),
@@ -73,7 +73,7 @@ pub fn run() -> Result<()> {
         Command::Build(Language::Kotlin(args)) | Command::Kotlin(args) => kotlin::run(args),
         Command::Test(args) => test::run(args),
         Command::Check(args) => check::run(args),
-        Command::Gen => generate::run(),
+        Command::Gen => tools::generate(false),
         Command::Packages(args) => packages::run(args),
         Command::Sim(args) => tools::run_simulation(args),
         Command::Chaos(args) => tools::run("pinfold-chaos", args),

@@ -59,7 +59,7 @@ pub(crate) fn write_wrapper(path: &Path, words: &[impl AsRef<OsStr>]) -> Result<
 }
 
 /// Returns `true` if the file at `path` exists and contains exactly `text`.
-pub(crate) fn has_text(path: &Path, text: &str) -> bool {
+pub fn has_text(path: &Path, text: &str) -> bool {
     fs::read_to_string(path).is_ok_and(|current| current == text)
 }
 

@@ -40,7 +40,7 @@ pub(crate) struct Args {
 
 pub(crate) fn run(args: Args) -> Result<()> {
     if args.replay {
-        return step::run(&mut workspace::cargo(&["test", "--workspace", "--test", "corpus"]));
+        return step::run(workspace::development("test", &[]).args(["--test", "corpus"]));
     }
     let mut corpus_tool = workspace::cargo(&["run", "--quiet", "--example", "corpus", "--"]);
     if !args.keep.is_empty() {

@@ -7,7 +7,7 @@ mod programs;
 use crate::build::{capi, kotlin, node, python, workspace};
 use crate::step;
 use anyhow::Result;
-use pinfold_testkit::ServerProcess;
+use pinfold_process::ServerProcess;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;

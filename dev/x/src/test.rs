@@ -1,8 +1,7 @@
-//! `cargo x test`: runs every check and test suite, and prints the total number of tests.
+//! `cargo x test`: runs checks and test suites, and prints the total number of tests.
 //!
-//! Each suite is a [`Part`], which runs as a separate `cargo x` process. Clippy is the compiler for
-//! all parts, so no crate is compiled a second time just for linting. After the checks, the parts
-//! run in parallel lanes (see [`parts`]).
+//! Each suite is a [`Part`], which runs as a separate `cargo x` process. [`parts`] lists them and
+//! determines which run in parallel.
 
 mod deadline;
 mod parts;
@@ -11,7 +10,7 @@ pub mod tally;
 use crate::build::{cache, workspace};
 use crate::step::{self, Report};
 use anyhow::{Result, bail, ensure};
-use parts::{COMPUTE_LANE, CROSS_LANGUAGE_LANE, FIRST, LAST, PACKAGE_LANE, Part, SERVER_LANE};
+use parts::{BASIC, EXTENDED, Part, Stage};
 use std::fs::{self, File};
 use std::path::Path;
 use std::process::Command;
@@ -28,7 +27,7 @@ To run a single test, name its part and pass a filter after `--`:
   cargo x test kotlin -- HeldTest            CLASS or CLASS#METHOD
   cargo x test sim -- --debug --seeds 7..8   Options of the part's command (see --list)";
 
-/// Run all checks and tests, or only the named parts
+/// Run the linters and the tests of Rust, Python, Node and C, or only the named parts
 #[derive(clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
@@ -38,7 +37,10 @@ pub(crate) struct Args {
     /// List the parts with their commands and exit
     #[arg(long)]
     list: bool,
-    /// Run the long form, with more seeds, rounds and suites; takes several hours
+    /// Run the other parts instead: Kotlin, C++, faults, compatibility and packages
+    #[arg(long, conflicts_with_all = ["parts", "all"])]
+    extended: bool,
+    /// Run the long form of every part, with more seeds, rounds and suites; takes several hours
     #[arg(long)]
     all: bool,
     /// Pass these arguments to a single part, instead of its default options
@@ -68,9 +70,12 @@ struct Runner<'a> {
 
 pub(crate) fn run(args: Args) -> Result<()> {
     if args.list {
-        for part in parts::all() {
-            let command = part.command_line(args.all, &[]).join(" ");
-            println!("{:14} {}\n{:16} cargo x {command}", part.name, part.description, "");
+        for (command, level) in [("cargo x test", BASIC), ("cargo x test --extended", EXTENDED)] {
+            println!("{command}:");
+            for part in parts::of(level) {
+                let command = part.command_line(args.all, &[]).join(" ");
+                println!("  {:16} {}\n{:20} cargo x {command}", part.name, part.description, "");
+            }
         }
         return Ok(());
     }
@@ -85,25 +90,31 @@ pub(crate) fn run(args: Args) -> Result<()> {
     cache::dir()?;
     let dir = tempfile::tempdir()?;
     let runner = Runner { args: &args, dir: dir.path(), started: Instant::now() };
-    let mut outcomes = runner.run_lane(FIRST);
-    let next = AtomicUsize::new(0);
-    let server_parts = || std::iter::from_fn(|| SERVER_LANE.get(next.fetch_add(1, Relaxed)));
-    std::thread::scope(|scope| {
-        let server_lane = scope.spawn(|| runner.run_lane(server_parts()));
-        let compute_lane = scope.spawn(|| runner.run_lane(COMPUTE_LANE));
-        outcomes.extend(runner.run_lane(PACKAGE_LANE));
-        outcomes.extend(compute_lane.join().expect("a lane does not panic"));
-        let second_server_lane = scope.spawn(|| runner.run_lane(server_parts()));
-        outcomes.extend(runner.run_lane(CROSS_LANGUAGE_LANE.iter().chain(server_parts())));
-        for lane in [server_lane, second_server_lane] {
-            outcomes.extend(lane.join().expect("a lane does not panic"));
-        }
-    });
-    outcomes.extend(runner.run_lane(LAST));
+    let levels: &[&[Stage]] = match args.extended {
+        true => &[EXTENDED],
+        false if args.all || !args.parts.is_empty() => &[BASIC, EXTENDED],
+        false => &[BASIC],
+    };
+    let stages = levels.iter().copied().flatten();
+    let outcomes: Vec<_> = stages.flat_map(|stage| runner.run_stage(stage)).collect();
     print_summary(&outcomes, runner.seconds())
 }
 
 impl Runner<'_> {
+    /// Runs the selected parts of a stage, with one thread for each lane.
+    fn run_stage(&self, stage: &'static Stage) -> Vec<Outcome> {
+        let next = AtomicUsize::new(0);
+        let shared = || std::iter::from_fn(|| stage.shared.get(next.fetch_add(1, Relaxed)));
+        std::thread::scope(|scope| {
+            let start = |lane: &&'static [Part]| {
+                let parts = lane.iter().chain(shared());
+                scope.spawn(|| self.run_lane(parts))
+            };
+            let lanes: Vec<_> = stage.lanes.iter().map(start).collect();
+            lanes.into_iter().flat_map(|lane| lane.join().expect("a lane does not panic")).collect()
+        })
+    }
+
     /// Runs the selected parts of a lane, one after another.
     fn run_lane(&self, lane: impl IntoIterator<Item = &'static Part>) -> Vec<Outcome> {
         let names = &self.args.parts;
@@ -138,7 +149,7 @@ impl Runner<'_> {
         // The path from `current_exe` becomes invalid when a build replaces this executable.
         let mut command = Command::new(workspace::debug_dir()?.join("xtask"));
         command.args(part.command_line(self.args.all, &self.args.arguments));
-        command.env(workspace::WRAPPER, workspace::CLIPPY).env(step::REPORT_VARIABLE, report);
+        command.env(step::REPORT_VARIABLE, report);
         // A part that runs alone writes directly to the terminal.
         if self.args.parts.len() != 1 {
             let log = File::create(log)?;
@@ -158,11 +169,11 @@ fn print_summary(outcomes: &[Outcome], seconds: u64) -> Result<()> {
     let (mut total_passed, mut total_failed) = (0, 0);
     for Outcome { name, report: Report { passed, failed, .. }, duration } in outcomes {
         let (status, seconds) = (if *failed == 0 { "ok" } else { "FAILED" }, duration.as_secs());
-        println!("{name:14} {status:7} {passed:6} passed {failed:4} failed {seconds:5} s");
+        println!("{name:16} {status:7} {passed:6} passed {failed:4} failed {seconds:5} s");
         total_passed += passed;
         total_failed += failed;
     }
-    println!("{:14} {seconds:39} s", "all");
+    println!("{:16} {seconds:39} s", "all");
     for check in outcomes.iter().flat_map(|outcome| &outcome.report.skipped) {
         println!("skipped: {check}");
         total_failed += usize::from(step::skips_are_failures());

@@ -21,10 +21,26 @@ pub(crate) fn run(name: &str, args: Args) -> Result<()> {
     exec(&workspace::binary(name)?, args)
 }
 
+/// Builds everything that the demo runs, and replaces this process with the demo.
+pub(crate) fn demo(args: Args) -> Result<()> {
+    // The demo would build each of these on demand, but one build keeps all cores busy.
+    let modules = ["pinfold-c", "pinfold-node", "pinfold-python"];
+    let programs = ["pinfold", "pinfold-chaos", "pinfold-examples"];
+    let mut build = workspace::development("build", &[modules, programs].concat());
+    build.args(["--lib", "--bin=pinfold", "--bin=pinfold-demo", "--bin=master_worker"]);
+    step::run(&mut build)?;
+    exec(&workspace::debug_dir()?.join("pinfold-demo"), args)
+}
+
 /// Builds the `pinfold` program and replaces this process with `pinfold serve`.
 pub(crate) fn serve(mut args: Args) -> Result<()> {
     args.arguments.insert(0, "serve".into());
     run("pinfold", args)
+}
+
+/// Rewrites the stale generated files. If `is_check` is `true`, fails if there were any.
+pub(crate) fn generate(is_check: bool) -> Result<()> {
+    step::run(Command::new(workspace::binary("pinfold-gen")?).args(is_check.then_some("--check")))
 }
 
 /// Runs the simulation. It is built with optimisations unless the arguments include `--debug`.

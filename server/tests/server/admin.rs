@@ -146,7 +146,7 @@ fn readiness_probe_fails_until_a_leader_is_elected() {
     let ensemble = Ensemble::prepared(2, 0, "admin.enableServer=true\nadmin.serverPort=0\n");
     // Choose the admin port in advance, because we cannot ask the server for it. Only one of the
     // two servers is running, so there is no leader and `start` blocks.
-    let port = pinfold_testkit::ensemble::free_port();
+    let port = pinfold_testkit::free_port();
     let mut config = ensemble.config(0);
     config.property("test", "admin.serverPort", &port.to_string()).unwrap();
     let first = std::thread::spawn(|| Server::builder().config(config).start().unwrap());

@@ -236,7 +236,7 @@ fn unresolvable_peer_does_not_prevent_a_quorum() {
     let mut ensemble = Ensemble::of(2);
     ensemble.connect(0).create("/n", "");
     (0..2).for_each(|index| ensemble.stop(index));
-    let port = pinfold_testkit::ensemble::free_port();
+    let port = pinfold_testkit::free_port();
     for index in 0..2 {
         let line = format!("server.3=no-such-host.invalid:{port}:0;127.0.0.1:0\n");
         ensemble.texts[index].push_str(&line);

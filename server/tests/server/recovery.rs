@@ -14,7 +14,8 @@ use pinfold_server::Server;
 use pinfold_server::log_store::{DiskLog, adopt, write_snapshot};
 use pinfold_state::{Body, Entry, StateMachine};
 use pinfold_storage::{Claim, DataDir, Identity, LogOptions, OsFileSystem};
-use pinfold_testkit::ensemble::{Ensemble, free_port};
+use pinfold_testkit::ensemble::Ensemble;
+use pinfold_testkit::free_port;
 use pinfold_testkit::{RawClient, ask, wire};
 
 const ALL_WORDS: &str = "4lw.commands.whitelist=*\n";

@@ -12,8 +12,6 @@ use std::process::Command;
 use xtask::build::workspace;
 use xtask::step;
 
-/// The crates that have micro-benchmarks.
-const CRATES: [&str; 4] = ["pinfold-proto", "pinfold-state", "pinfold-server", "pinfold-glue"];
 /// The callgrind option that restricts counting to the measured iteration. The benchmark's setup
 /// code is not counted.
 const COLLECT_OPTION: &str = "--toggle-collect=*Bencher*iter*";
@@ -61,7 +59,7 @@ fn read_baseline() -> Result<Counts> {
 /// Builds the micro-benchmarks in release mode and returns their paths.
 fn build_benchmarks() -> Result<Vec<PathBuf>> {
     let mut build = workspace::cargo(&["bench", "--no-run", "--message-format=json"]);
-    build.args(["--bench", "*"]).args(CRATES.iter().flat_map(|name| ["-p", name]));
+    build.args(["-p", "pinfold-bench", "--bench", "micro"]);
     let messages = step::output(&mut build)?;
     let programs = Message::parse_stream(messages.as_bytes()).filter_map(|message| match message {
         Ok(Message::CompilerArtifact(artifact))

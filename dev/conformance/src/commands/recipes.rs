@@ -55,11 +55,11 @@ pub(crate) fn run(args: Args) -> Result<()> {
 }
 
 fn run_tests(address: &str, arguments: &[String]) -> Result<()> {
-    // `--workspace` selects the same features as the other builds, which avoids a rebuild.
-    let mut command = workspace::cargo(&["test", "--workspace", "--no-fail-fast"]);
+    let mut command = workspace::development("test", &["pinfold-recipes"]);
     // Only this test target of core/recipes can use an external server. Unit tests and examples
     // either need no server or start their own.
-    command.args(["--test", "against_server"]).args(arguments).env("PINFOLD_TEST_HOSTS", address);
+    command.args(["--no-fail-fast", "--test", "against_server"]).args(arguments);
+    command.env("PINFOLD_TEST_HOSTS", address);
     tally::run(&mut command, |passed, failed| {
         step::count(passed, failed);
         Ok(())

@@ -40,20 +40,6 @@ pub struct Connection {
     timeout: Duration,
 }
 
-/// Sends a four-letter word and returns the complete reply.
-///
-/// # Errors
-/// Returns an error if the connection fails or the server does not close it within `timeout`.
-pub fn ask(
-    address: &str,
-    word: impl AsRef<[u8]>,
-    timeout: Duration,
-) -> Result<String, ConnectionError> {
-    let mut connection = Connection::open(address, timeout)?;
-    connection.send(word.as_ref())?;
-    Ok(String::from_utf8_lossy(&connection.rest()?).into_owned())
-}
-
 impl Connection {
     /// Connects to `host:port`. Every wait for the server is limited to `timeout`.
     ///

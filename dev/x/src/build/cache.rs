@@ -80,8 +80,8 @@ pub(crate) fn cargo_tool(name: &str, version: &str, args: &[&str]) -> Result<Pat
     let entry = get_or_create(name, version, |dir| {
         eprintln!("installing {name} {version}");
         let mut install = workspace::cargo(&["install", "--quiet", "--version", version]);
-        // The tool is not part of this workspace, so it is neither linted nor built in `target`.
-        install.env_remove(workspace::WRAPPER).env_remove("CARGO_TARGET_DIR");
+        // The tool is not part of this workspace, so it is not built in `target`.
+        install.env_remove("CARGO_TARGET_DIR");
         step::run(install.args(args).arg("--root").arg(dir))
     })?;
     Ok(entry.join("bin").join(name))

@@ -43,6 +43,9 @@ pub(crate) struct Args {
     /// Run only the tests whose name contains this text, such as recipes/locks
     #[arg(long, value_name = "FILTER", requires = "test")]
     only: Option<String>,
+    /// Run only the tests that are written in this language
+    #[arg(long, value_parser = ["c", "cpp"], requires = "test")]
+    language: Option<String>,
     /// Run the long tests for cancelled calls and for leaks of memory, threads and descriptors
     #[arg(long, conflicts_with = "test")]
     soak: bool,
@@ -76,14 +79,19 @@ pub(crate) fn run(args: Args) -> Result<()> {
     if args.soak {
         return programs::soak(&prefix);
     }
-    if args.test { test(&prefix, args.only.as_deref().unwrap_or_default()) } else { Ok(()) }
+    let is_selected = |name: &str| {
+        let language = if name.ends_with(".cpp") { "cpp" } else { "c" };
+        name.contains(args.only.as_deref().unwrap_or_default())
+            && args.language.as_ref().is_none_or(|wanted| wanted == language)
+    };
+    if args.test { test(&prefix, is_selected) } else { Ok(()) }
 }
 
-/// Runs the tests whose name contains `filter` against the library installed at `prefix`.
-fn test(prefix: &Path, filter: &str) -> Result<()> {
+/// Runs the selected tests against the library installed at `prefix`.
+fn test(prefix: &Path, is_selected: impl Fn(&str) -> bool) -> Result<()> {
     let mut failures = Vec::new();
     let mut run = |name: &str, test: &dyn Fn() -> Result<()>| {
-        if name.contains(filter) {
+        if is_selected(name) {
             // Printed before the test starts, so that the log names a test that hangs.
             eprintln!("running {name}");
             step::record_result(name, test(), &mut failures);

@@ -82,3 +82,18 @@ pub fn source(example: &str, extension: &str) -> Result<PathBuf> {
     let source = files::list(&dir, &format!(".{extension}"))?.pop();
     source.with_context(|| format!("{} has no .{extension} file", dir.display()))
 }
+
+/// Returns the program in examples/moving for `library` and `side`, which is `theirs` or `ours`.
+///
+/// The search ignores case, underscores and extensions, so it finds both `kazoo_ours.py` and
+/// `CuratorOurs.kt`.
+pub fn comparison(library: &str, side: &str) -> Result<PathBuf> {
+    let wanted = format!("{library}{side}");
+    let is_wanted = |path: &PathBuf| {
+        let stem = path.file_stem().unwrap_or_default().to_string_lossy();
+        stem.replace('_', "").eq_ignore_ascii_case(&wanted)
+    };
+    let files = files::list(&workspace::root().join("examples/moving"), "")?;
+    let file = files.into_iter().find(is_wanted);
+    file.with_context(|| format!("examples/moving has no {side:?} program for {library}"))
+}

@@ -94,9 +94,22 @@ fn build(steps: &mut Steps, build_module: impl FnOnce() -> Result<PathBuf>) -> R
     files::symlink(&package(), &modules().join("pinfold"))
 }
 
-/// Compiles the package's TypeScript to JavaScript.
+/// Compiles the package's TypeScript to JavaScript, unless the output is up to date.
+///
+/// The compiler rewrites every file, which would break programs that are loading the package.
 pub fn compile() -> Result<()> {
-    step::run(&mut tsc("tsconfig.json")?)
+    // Parts of `cargo x test` that run in parallel may need the package.
+    let lock = std::fs::File::create(workspace::target_dir()?.join("typescript.lock"))?;
+    lock.lock()?;
+    let stamp = workspace::target_dir()?.join("typescript.stamp");
+    let mut inputs = workspace::files()?;
+    inputs.retain(|file| file.starts_with("node") && !file.starts_with("node/test"));
+    let is_current = |input: &PathBuf| files::is_newer(&stamp, &workspace::root().join(input));
+    if !(package().join("dist").is_dir() && inputs.iter().all(is_current)) {
+        step::run(&mut tsc("tsconfig.json")?)?;
+        fs::write(stamp, "")?;
+    }
+    Ok(())
 }
 
 /// Writes the package's type declarations, without comments, to `dir`.

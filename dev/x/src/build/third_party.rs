@@ -3,7 +3,7 @@
 use crate::build::{cache, debian, maven, node, workspace, zookeeper};
 use crate::step;
 use anyhow::{Context, Result};
-use pinfold_testkit::{ServerProcess, free_port};
+use pinfold_process::{ServerProcess, free_port};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;

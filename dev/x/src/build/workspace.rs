@@ -1,9 +1,7 @@
 //! Locates the repository and its target directory, and runs cargo builds.
 //!
-//! The features of a dependency depend on which packages a build selects. Whenever those features
-//! change, cargo recompiles the dependency. To avoid this, all development builds in this module
-//! enable the same features. They can then share compiled dependencies with each other and with
-//! `cargo x` itself.
+//! All development builds use the same compiler and enable the same features, so each crate is
+//! compiled once, whichever commands run and in whichever order.
 
 use crate::step;
 use anyhow::{Context, Result};
@@ -12,31 +10,26 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
-/// The environment variable that selects the compiler for the workspace's own crates.
-pub const WRAPPER: &str = "RUSTC_WORKSPACE_WRAPPER";
 /// The clippy executable, which compiles like rustc and also reports lints.
-pub const CLIPPY: &str = "clippy-driver";
+const CLIPPY: &str = "clippy-driver";
 
-/// The features that dev/sim and dev/fuzz enable in crates that the product also uses.
-///
-/// If a feature is missing from this list, builds still work but recompile more crates.
-const HARNESS_FEATURES: &str = "pinfold-client/fuzz,pinfold-recipes/failpoints,\
-    pinfold-replication/fuzz,pinfold-server/fuzz,pinfold-server/simulation,tokio/test-util";
+/// The package that gives every selection of packages the same features. See dev/features.
+const FEATURES: &str = "pinfold-features";
+
+/// The packages that `cargo x test` leaves to the extended tests.
+pub(crate) const HARNESSES: [&str; 6] = [
+    "pinfold-bench",
+    "pinfold-chaos",
+    "pinfold-conformance",
+    "pinfold-fuzz",
+    "pinfold-sim",
+    "pinfold-uniffi",
+];
 
 /// The packages that every optimised build of a test harness or benchmark selects, so that these
 /// builds share their dependencies.
 const BENCHMARK_PACKAGES: [&str; 4] =
     ["pinfold", "pinfold-bench", "pinfold-python", "pinfold-node"];
-
-/// Returns `true` if clippy is the compiler, which is the case inside `cargo x test`.
-pub fn uses_clippy_wrapper() -> bool {
-    std::env::var_os(WRAPPER).is_some_and(|wrapper| wrapper == CLIPPY)
-}
-
-/// Returns the command for the build that all parts of `cargo x test` share. It includes the tests.
-pub fn build_everything() -> Command {
-    cargo(&["build", "--workspace", "--lib", "--bins", "--tests", "--examples"])
-}
 
 /// Returns the root directory of the repository.
 pub fn root() -> PathBuf {
@@ -63,6 +56,28 @@ pub fn cargo(arguments: &[&str]) -> Command {
     command
 }
 
+/// Returns a cargo command for a development build of `packages`, or of the whole workspace if
+/// `packages` is empty.
+///
+/// If clippy is installed, it compiles the workspace's crates, so linting needs no second build.
+pub fn development(subcommand: &str, packages: &[&str]) -> Command {
+    let mut command = cargo(&[subcommand]);
+    if has_clippy() {
+        command.env("RUSTC_WORKSPACE_WRAPPER", CLIPPY);
+    }
+    match packages {
+        [] => command.arg("--workspace"),
+        _ => command.args(packages.iter().chain(&[FEATURES]).flat_map(|name| ["-p", name])),
+    };
+    command
+}
+
+/// Returns `true` if clippy is installed. rustup's proxy for it exists even if it is not.
+pub(crate) fn has_clippy() -> bool {
+    static HAS_CLIPPY: OnceLock<bool> = OnceLock::new();
+    *HAS_CLIPPY.get_or_init(|| step::output(Command::new(CLIPPY).arg("--version")).is_ok())
+}
+
 /// Returns cargo's metadata for the members of the workspace.
 pub(crate) fn packages() -> Result<Vec<Package>> {
     let metadata = MetadataCommand::new().manifest_path(root().join("Cargo.toml")).no_deps().exec();
@@ -80,41 +95,25 @@ pub fn target_dir() -> Result<PathBuf> {
     Ok(debug_dir()?.parent().unwrap_or(Path::new(".")).to_path_buf())
 }
 
-/// Builds all default members, including the test harnesses, in the development profile.
+/// Builds every library and program, including the test harnesses, in the development profile.
 ///
-/// Inside `cargo x test` this runs [`build_everything`] instead. Only the first call in a process
-/// runs cargo.
+/// Only the first call in a process runs cargo.
 pub fn build() -> Result<()> {
     static BUILT: OnceLock<Result<()>> = OnceLock::new();
-    step::once(&BUILT, || {
-        eprintln!("building the workspace");
-        step::run(&mut if uses_clippy_wrapper() { build_everything() } else { cargo(&["build"]) })
-    })
+    step::once(&BUILT, || step::run(&mut development("build", &[])))
 }
 
-/// Builds a selection of targets in the development profile and returns the output directory.
-///
-/// Inside `cargo x test` the selection is ignored, because the shared build contains everything.
-fn build_selection(selection: &[&str]) -> Result<PathBuf> {
-    if uses_clippy_wrapper() { build() } else { step::run(cargo(&["build"]).args(selection)) }?;
-    debug_dir()
-}
-
-/// Builds the library of `package` and the `pinfold` program in the development profile, without
-/// compiling any test harness. Returns the output directory.
+/// Builds the library of `package` and the `pinfold` program in the development profile. Returns
+/// the output directory.
 pub(crate) fn library(package: &str) -> Result<PathBuf> {
-    // Cargo can select a library only with `-p`, which disables the features that other workspace
-    // members enable. To restore those features, we also select `xtask` and pass
-    // `HARNESS_FEATURES`. `xtask` is already built, so it adds no compile time.
-    let packages = ["-p", package, "-p", "pinfold", "-p", "xtask"];
-    let targets = ["--lib", "--bin", "pinfold", "--features", HARNESS_FEATURES];
-    build_selection(&[&packages[..], &targets].concat())
+    step::run(development("build", &[package, "pinfold"]).args(["--lib", "--bin", "pinfold"]))?;
+    debug_dir()
 }
 
 /// Builds one binary of the workspace in the development profile and returns its path.
 pub fn binary(name: &str) -> Result<PathBuf> {
-    // Selecting a binary instead of a package keeps the features of all default members.
-    Ok(build_selection(&["--bin", name])?.join(name))
+    step::run(development("build", &[]).args(["--bin", name]))?;
+    Ok(debug_dir()?.join(name))
 }
 
 /// Builds the `pinfold` program in the development profile and returns its path.
@@ -162,4 +161,29 @@ pub fn files() -> Result<Vec<PathBuf>> {
     files.sort();
     files.dedup();
     Ok(files)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{FEATURES, cargo, packages};
+    use crate::step;
+    use std::collections::BTreeSet;
+
+    /// Returns each crate that a selection compiles for the target, with its features.
+    fn features(selection: &[&str]) -> BTreeSet<String> {
+        let mut tree = cargo(&["tree", "--locked", "--prefix=none", "--format={p} [{f}]"]);
+        let text = step::output(tree.args(selection)).unwrap();
+        text.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
+    }
+
+    #[test]
+    fn every_selection_of_packages_enables_the_same_features() {
+        let all = features(&["--workspace", "--edges=normal,dev,no-proc-macro"]);
+        for package in packages().unwrap() {
+            let name = package.name.as_str();
+            let selected = features(&["-p", name, "-p", FEATURES, "--edges=normal,no-proc-macro"]);
+            let different: Vec<_> = selected.difference(&all).collect();
+            assert!(different.is_empty(), "{name} needs more features of {different:#?}");
+        }
+    }
 }

@@ -3,7 +3,7 @@
 use crate::build::maven::{self, Jar};
 use anyhow::{Context, Result};
 use clap::builder::PossibleValuesParser;
-use pinfold_testkit::ServerProcess;
+use pinfold_process::ServerProcess;
 use std::path::PathBuf;
 
 /// Run Apache ZooKeeper in the foreground on a loopback port and print its address

@@ -5,11 +5,10 @@
 
 use super::{Args, start_server};
 use crate::build::third_party::{self, KAZOO, NODE_ZOOKEEPER_CLIENT};
-use crate::build::{cache, workspace};
-use crate::generate;
+use crate::build::{cache, languages::comparison, workspace};
 use crate::step::{self, Steps};
-use anyhow::{Context, Result};
-use std::path::{Path, PathBuf};
+use anyhow::Result;
+use std::path::Path;
 use std::process::Command;
 
 /// A third-party library that users migrate from.
@@ -61,14 +60,14 @@ pub(super) fn run(args: &Args, failures: &mut Vec<String>) -> Result<()> {
     let mut steps = Steps::new(libraries.len());
     for Library { name, cache_entries, command } in libraries {
         steps.next(format!("comparing {name} with Pinfold"));
-        let ours = source(name, "ours").and_then(|source| super::command(&source));
+        let ours = comparison(name, "ours").and_then(|source| super::command(&source));
         let result = ours.and_then(|command| check(command, name, false));
         step::record_result(&format!("moving from {name}, ours"), result, failures);
         if args.quick && !cache_entries.iter().all(|entry| cache::contains(entry)) {
             println!("moving from {name}, theirs: not cached; `cargo x test --all` downloads it");
             continue;
         }
-        match command(&source(name, "theirs")?) {
+        match command(&comparison(name, "theirs")?) {
             Ok(command) => {
                 let result = check(command, name, cache_entries.contains(&"redis"));
                 step::record_result(&format!("moving from {name}, theirs"), result, failures);
@@ -90,12 +89,6 @@ fn check(mut command: Command, library: &str, needs_redis: bool) -> Result<()> {
     };
     let expected = workspace::root().join(format!("examples/moving/{library}.txt"));
     step::expect_output(command.arg(server.address()), &expected)
-}
-
-/// Returns the source file for one side of a pair. `side` is either `ours` or `theirs`.
-fn source(library: &str, side: &str) -> Result<PathBuf> {
-    generate::moving::source(library, side)
-        .with_context(|| format!("examples/moving has no {side:?} program for {library}"))
 }
 
 fn python(name: &str, requirements: &[&str], source: &Path) -> Result<Command> {

@@ -5,7 +5,7 @@ use crate::build::{cache, python, workspace};
 use crate::processes::Process;
 use crate::step::{self, Steps};
 use anyhow::{Context, Result, ensure};
-use pinfold_testkit::ServerProcess;
+use pinfold_process::ServerProcess;
 use rustix::process::Signal;
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;

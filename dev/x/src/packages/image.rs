@@ -5,7 +5,7 @@ use crate::build::workspace;
 use crate::{files, step};
 use anyhow::{Context, Result, ensure};
 use fs_err as fs;
-use pinfold_testkit::ServerProcess;
+use pinfold_process::ServerProcess;
 use std::process::Command;
 
 /// Runs the Dockerfile's entry point and health check in a root directory that contains only the

@@ -6,7 +6,7 @@ use crate::build::workspace;
 use crate::step;
 use anyhow::{Context, Result, ensure};
 use fs_err as fs;
-use pinfold_testkit::{ServerProcess, free_port};
+use pinfold_process::{ServerProcess, free_port};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 

@@ -13,7 +13,7 @@ use crate::guides::applications::check_sum;
 use crate::{examples, step};
 use anyhow::{Context, Result};
 use fs_err as fs;
-use pinfold_testkit::ServerProcess;
+use pinfold_process::ServerProcess;
 use serde_json::{Value, json};
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};

@@ -9,7 +9,7 @@ use crate::guides::applications::check_sum;
 use crate::step;
 use anyhow::Result;
 use fs_err as fs;
-use pinfold_testkit::ServerProcess;
+use pinfold_process::ServerProcess;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;

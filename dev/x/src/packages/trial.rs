@@ -4,7 +4,7 @@ use crate::build::languages;
 use crate::{examples, step};
 use anyhow::{Result, ensure};
 use fs_err as fs;
-use pinfold_testkit::ServerProcess;
+use pinfold_process::ServerProcess;
 use std::path::Path;
 use std::process::Command;
 use std::time::Instant;

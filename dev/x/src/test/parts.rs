@@ -1,15 +1,16 @@
 //! The parts of `cargo x test`.
 //!
-//! [`FIRST`] and [`LAST`] run alone. In between, three parts run at a time, because many of them
-//! mostly wait for timeouts:
-//!
-//! ```text
-//! PACKAGE_LANE     \  CROSS_LANGUAGE_LANE, then SERVER_LANE
-//! COMPUTE_LANE     /  SERVER_LANE
-//! SERVER_LANE
-//! ```
-//!
-//! Each lane lists its slowest parts first. All threads share the server lane and end together.
+//! The parts form two levels, [`BASIC`] and [`EXTENDED`]. A level is a sequence of stages. Its first
+//! stage builds what the others use.
+
+/// Parts that run in parallel. More parts than cores run at a time, because many of them mostly
+/// wait for timeouts.
+pub(super) struct Stage {
+    /// The parts that each thread runs first, in order.
+    pub(super) lanes: &'static [&'static [Part]],
+    /// The parts that any thread takes once its lane is done, slowest first.
+    pub(super) shared: &'static [Part],
+}
 
 /// A test suite, which is run as a `cargo x` command.
 pub(super) struct Part {
@@ -25,28 +26,65 @@ pub(super) struct Part {
     separator: &'static str,
 }
 
-/// Runs the static checks, and builds everything that the other parts use.
-pub(super) const FIRST: &[Part] =
-    &[Part::new("check", "Run the formatters, linters and type checkers").runs("check")];
+/// The level that `cargo x test` runs.
+pub(super) const BASIC: &[Stage] = &[
+    Stage { lanes: &[&[CHECK], &[CLIPPY]], shared: &[] },
+    Stage { lanes: &[&[PYTHON], &[NODE], &[RUST], C_LANE], shared: BASIC_SIMULATIONS },
+];
 
-/// The parts that each build and test the package of one language.
-pub(super) const PACKAGE_LANE: &[Part] = &[
-    Part::new("python", "Test the Python package")
-        .runs("build python --test")
-        .arguments_after("--"),
-    Part::new("node", "Test the Node package").runs("build node --test").arguments_after("--only"),
+/// The level that `cargo x test --extended` runs.
+pub(super) const EXTENDED: &[Stage] = &[
+    Stage { lanes: &[&[HARNESS_CLIPPY], &[DENY]], shared: &[] },
+    Stage { lanes: &[PACKAGE_LANE, COMPUTE_LANE, &[], &[]], shared: SERVER_PARTS },
+    Stage { lanes: &[&[PACKAGES]], shared: &[] },
+];
+
+const CHECK: Part = Part::new("check", "Run the formatters, linters and type checkers")
+    .runs("check rustfmt python javascript kotlin shell tidy");
+const CLIPPY: Part =
+    Part::new("clippy", "Build the product with clippy, and check generated files")
+        .runs("check --no-harnesses clippy generated");
+const PYTHON: Part = Part::new("python", "Test the Python package")
+    .runs("build python --test")
+    .arguments_after("--");
+const NODE: Part =
+    Part::new("node", "Test the Node package").runs("build node --test").arguments_after("--only");
+const RUST: Part = Part::new("rust", "Run the unit and integration tests of the product")
+    .runs("part rust")
+    .arguments_after("--");
+
+/// Both parts compile examples/01-hello/hello.c to the same file.
+const C_LANE: &[Part] = &[
+    Part::new("c", "Test the C library, its headers and its installation")
+        .runs("build capi --test")
+        .options("--language c", "--language c")
+        .arguments_after("--only"),
+    Part::new("examples", "Run every example in Rust, Python, Node and C")
+        .runs("part examples --languages rust,python,node,c"),
+];
+
+/// One seed takes several seconds, so a normal run has only a few.
+const BASIC_SIMULATIONS: &[Part] =
+    &[Part::new("sim", "Simulate ensembles and clients under faults")
+        .runs("sim")
+        .options("--debug --seeds 2..4", "--seeds 0..1000")];
+
+const HARNESS_CLIPPY: Part =
+    Part::new("harness-clippy", "Build the test harnesses with clippy").runs("check clippy");
+const DENY: Part =
+    Part::new("deny", "Check the licences and sources of the dependencies").runs("check deny");
+
+/// The parts that use the Kotlin package or the C programs. Those are built in place, so these
+/// parts must not run at the same time.
+const PACKAGE_LANE: &[Part] = &[
     Part::new("kotlin", "Test the Kotlin package on Pinfold and on Apache ZooKeeper")
         .runs("build kotlin --test")
         .arguments_after("--only"),
-];
-
-/// The parts that use several language packages. The packages are built in place, so no other part
-/// that uses one may run at the same time.
-pub(super) const CROSS_LANGUAGE_LANE: &[Part] = &[
+    Part::new("kotlin-examples", "Run every example in Kotlin")
+        .runs("part examples --languages kotlin"),
     Part::new("released", "Check that the APIs and data of released versions still work")
         .runs("conformance released")
         .options("--quick", ""),
-    Part::new("examples", "Run every example in every language").runs("part examples"),
     Part::new("guides", "Run the programs from the guides and the migration tables")
         .runs("part guides")
         .options("--quick", ""),
@@ -68,10 +106,7 @@ pub(super) const CROSS_LANGUAGE_LANE: &[Part] = &[
 ];
 
 /// The parts that do not use the language packages.
-pub(super) const SERVER_LANE: &[Part] = &[
-    Part::new("rust", "Run the unit and integration tests of every crate")
-        .runs("part rust")
-        .arguments_after("--"),
+const SERVER_PARTS: &[Part] = &[
     Part::new("suites", "Run the test suites of third-party clients on Pinfold")
         .runs("conformance suites")
         .options("--quick --only-pinfold", ""),
@@ -105,18 +140,17 @@ pub(super) const SERVER_LANE: &[Part] = &[
     Part::new("clients", "Run kazoo, libzookeeper_mt, zkCli, the Java client and Curator")
         .runs("conformance clients"),
     Part::new("console", "Test the web console in Chromium").runs("part console"),
-    Part::new("deny", "Check the licences and sources of the dependencies").runs("check deny"),
 ];
 
-/// The C library and the simulations, which mostly compile and compute. One seed takes several
-/// seconds, so the normal run has only a few.
-pub(super) const COMPUTE_LANE: &[Part] = &[
-    Part::new("c", "Test the C library, its headers and its installation")
-        .runs("build capi --test")
-        .arguments_after("--only"),
-    Part::new("sim", "Simulate ensembles and clients under faults")
+/// The parts that mostly compile and compute.
+const COMPUTE_LANE: &[Part] = &[
+    Part::new("harnesses", "Test the harnesses, and that the simulation finds planted bugs")
+        .runs("part rust --harnesses")
+        .arguments_after("--"),
+    Part::new("cpp", "Test the C++ wrapper and examples").runs("build capi --test --language cpp"),
+    Part::new("sim-requests", "Simulate ensembles and clients under faults, with more seeds")
         .runs("sim")
-        .options("--debug --seeds 2..12", "--seeds 0..1000"),
+        .options("--debug --seeds 4..12", "--seeds 1000..1100"),
     Part::new("sim-recipes", "Simulate locks, elections and task queues under faults")
         .runs("sim --scenario recipes")
         .options("--debug --seeds 2..8", "--seeds 0..1000"),
@@ -131,16 +165,19 @@ pub(super) const COMPUTE_LANE: &[Part] = &[
         .options("--debug --seeds 4..12", "--seeds 0..1000"),
 ];
 
-/// Tests the packages. This must come last, because it compiles the Node package in place.
-pub(super) const LAST: &[Part] =
-    &[Part::new("packages", "Install and test the packages outside of the checkout")
-        .runs("packages --debug")];
+/// This part must run alone, because it compiles the Node package in place.
+const PACKAGES: Part =
+    Part::new("packages", "Install and test the packages outside of the checkout")
+        .runs("packages --debug");
 
-/// Returns all parts in display order.
+/// Returns the parts of a level in display order.
+pub(super) fn of(level: &'static [Stage]) -> impl Iterator<Item = &'static Part> {
+    level.iter().flat_map(|stage| stage.lanes.iter().copied().flatten().chain(stage.shared))
+}
+
+/// Returns the parts of both levels.
 pub(super) fn all() -> impl Iterator<Item = &'static Part> {
-    [FIRST, PACKAGE_LANE, COMPUTE_LANE, CROSS_LANGUAGE_LANE, SERVER_LANE, LAST]
-        .into_iter()
-        .flatten()
+    of(BASIC).chain(of(EXTENDED))
 }
 
 impl Part {
@@ -174,6 +211,16 @@ impl Part {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn no_part_repeats_another() {
+        let mut seen = std::collections::BTreeSet::new();
+        for part in super::all() {
+            assert!(seen.insert(part.name.to_owned()), "two parts are named {}", part.name);
+            let command = format!("cargo x {}", part.command_line(false, &[]).join(" "));
+            assert!(seen.insert(command), "{} repeats another part", part.name);
+        }
+    }
+
     #[test]
     fn arguments_replace_the_default_options() {
         let part = |name| super::all().find(|part| part.name == name).unwrap();

@@ -5,17 +5,24 @@ use crate::step;
 use anyhow::Result;
 use std::process::Command;
 
-/// Run the unit and integration tests of every crate, including the fuzz targets' seed inputs
+/// Run the unit and integration tests of the product and of `cargo x`
 #[derive(clap::Args)]
 pub(crate) struct Args {
+    /// Run those of the test harnesses instead, including the fuzz targets' seed inputs
+    #[arg(long)]
+    harnesses: bool,
     /// Pass these arguments to `cargo test`
     #[arg(last = true)]
     arguments: Vec<String>,
 }
 
 pub(crate) fn run_workspace(args: Args) -> Result<()> {
-    let mut test = workspace::cargo(&["test", "--workspace", "--no-fail-fast"]);
-    run(test.args(args.arguments), |passed, failed| {
+    let packages: &[&str] = if args.harnesses { &workspace::HARNESSES } else { &[] };
+    let mut test = workspace::development("test", packages);
+    if !args.harnesses {
+        test.args(workspace::HARNESSES.iter().flat_map(|name| ["--exclude", name]));
+    }
+    run(test.arg("--no-fail-fast").args(args.arguments), |passed, failed| {
         step::count(passed, failed);
         Ok(())
     })

@@ -35,10 +35,7 @@ pub(super) fn prepare_examples() -> Result<Comparison> {
     // We run the same build twice. The second run compiles nothing, but its JSON output contains
     // the paths of the libraries.
     workspace::build()?;
-    let mut build = match workspace::uses_clippy_wrapper() {
-        true => workspace::build_everything(),
-        false => workspace::cargo(&["build"]),
-    };
+    let mut build = workspace::development("build", &[]);
     let messages = step::output(build.arg("--message-format=json"))?;
     let mut libraries = Vec::new();
     for message in Message::parse_stream(messages.as_bytes()) {
@@ -106,7 +103,7 @@ fn document(sources: &Path, json: &Path) -> Result<()> {
     // for all of them, so that they can share compiled dependencies.
     cargo.arg("--release").env("RUSTFLAGS", "--cfg tokio_unstable");
     cargo.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0").env("CARGO_PROFILE_RELEASE_LTO", "false");
-    cargo.env("CARGO_PROFILE_RELEASE_STRIP", "none").env_remove(workspace::WRAPPER);
+    cargo.env("CARGO_PROFILE_RELEASE_STRIP", "none");
     // JSON output is unstable, and `RUSTC_BOOTSTRAP` enables it on a stable toolchain.
     cargo.env("RUSTC_BOOTSTRAP", "1");
     cargo.env("RUSTDOCFLAGS", "-Zunstable-options --output-format=json --cap-lints=allow");

@@ -51,7 +51,7 @@ fn build(release: &Release) -> Result<PathBuf> {
         fs::write(release.path("core/recipes/src/bin/process.rs"), &source)?;
         let mut cargo = workspace::cargo(&["build", "--quiet", "--locked", "--bin", "process"]);
         cargo.args(["-p", "pinfold-recipes", "--no-default-features", "--target-dir", "target"]);
-        step::run(cargo.current_dir(release.path("")).env_remove(workspace::WRAPPER))?;
+        step::run(cargo.current_dir(release.path("")))?;
         fs::copy(release.path("target/debug/process"), directory.join("process"))?;
         Ok(())
     })?;

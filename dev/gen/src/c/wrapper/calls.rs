@@ -1,0 +1,548 @@
+//! Generates the C++ classes whose methods call the C functions.
+//!
+//! The client has one class, and so does each type of handle. Some recipes are identified by a
+//! znode path instead of a handle. Each of those recipes also has a class.
+
+use super::parameter::Parameter;
+use super::{comment, list};
+use crate::c::comment::with_c_error_names;
+use crate::c::{pascal, recipes};
+use pinfold_glue::api::{API, Arg, Kind, NULL_ON_TIMEOUT, Operation};
+use std::fmt::Write as _;
+
+/// A C++ class that owns the handle of a running recipe or watch.
+struct Handle {
+    /// The name of the class.
+    name: &'static str,
+    doc: &'static str,
+    /// The operations that return this type of handle.
+    created_by: &'static [&'static str],
+    /// The operations that take the handle. The destructor calls the last one.
+    calls: &'static [&'static str],
+}
+
+const HANDLES: &[Handle] = &[
+    Handle {
+        name: "Hold",
+        doc: "A lock or lease that this client holds.",
+        created_by: &["lock_acquire", "read_write_lock_acquire", "semaphore_acquire"],
+        calls: &["hold_write", "hold_release"],
+    },
+    Handle {
+        name: "Leadership",
+        doc: "The leadership that this client holds in an election.",
+        created_by: &["election_campaign", "election_next_term"],
+        calls: &["hold_write", "election_resign"],
+    },
+    Handle {
+        name: "Terms",
+        doc: "A candidate that campaigns repeatedly, one term at a time.",
+        created_by: &["election_terms"],
+        calls: &["election_next_term", "election_end_terms"],
+    },
+    Handle {
+        name: "Observer",
+        doc: "An observer that reports changes of the leader.",
+        created_by: &["election_observe"],
+        calls: &["election_ignore"],
+    },
+    Handle {
+        name: "Round",
+        doc: "A round of a double barrier that this client has entered.",
+        created_by: &["double_barrier_enter"],
+        calls: &["double_barrier_leave"],
+    },
+    Handle {
+        name: "Membership",
+        doc: "This client's membership in a group.",
+        created_by: &["group_join"],
+        calls: &["group_update", "group_leave"],
+    },
+    Handle {
+        name: "Members",
+        doc: "A watch on the members of a group.",
+        created_by: &["group_watch"],
+        calls: &["group_ignore"],
+    },
+    Handle {
+        name: "Cache",
+        doc: "A local copy of a znode or subtree.",
+        created_by: &["cache_start"],
+        calls: &["cache_next", "cache_get", "cache_children", "cache_stop"],
+    },
+    Handle {
+        name: "PersistentNode",
+        doc: "A recipe that recreates a znode whenever it disappears.",
+        created_by: &["persistent_node_start"],
+        calls: &[
+            "persistent_node_kept",
+            "persistent_node_now",
+            "persistent_node_set",
+            "persistent_node_close",
+        ],
+    },
+    Handle {
+        name: "Partitioner",
+        doc: "A member of a group that divides a set of items among its members.",
+        created_by: &["partitioner_start"],
+        calls: &[
+            "partitioner_held",
+            "partitioner_release",
+            "partitioner_write",
+            "partitioner_close",
+        ],
+    },
+    Handle {
+        name: "Consumption",
+        doc: "An item of a locking queue that this client has locked for processing.",
+        created_by: &["locking_queue_consume"],
+        calls: &["locking_queue_complete", "hold_write", "hold_release"],
+    },
+    Handle {
+        name: "Claim",
+        doc: "A task that this client has claimed. Destroying an unsettled claim returns the task \
+              to the queue, but fails the attempt if an exception is propagating.",
+        created_by: &["task_queue_claim"],
+        calls: &["claim_complete", "claim_fail", "claim_progress", "claim_release"],
+    },
+    Handle {
+        name: "Results",
+        doc: "A watch on the results of a task queue or the progress of a task.",
+        created_by: &["task_queue_results", "task_queue_progress"],
+        calls: &["task_queue_limit_events", "task_queue_ignore"],
+    },
+    Handle {
+        name: "Master",
+        doc: "A master, which is either the leader or a waiting candidate.",
+        created_by: &["master_start"],
+        calls: &["master_assign", "master_stop"],
+    },
+    Handle {
+        name: "Worker",
+        doc: "A worker that receives tasks from a master.",
+        created_by: &["worker_start"],
+        calls: &[
+            "worker_complete",
+            "worker_fail",
+            "worker_retry",
+            "worker_release",
+            "worker_progress",
+            "worker_pause",
+            "worker_resume",
+            "worker_drain",
+            "worker_stop",
+        ],
+    },
+    Handle {
+        name: "Watch",
+        doc: "A persistent watch.",
+        created_by: &["add_watch"],
+        calls: &["remove_watches"],
+    },
+];
+
+/// The recipes that are identified by a znode path. Each entry holds the prefix of the recipe's
+/// operation names and the name of the recipe's method on the client.
+///
+/// Lookups use the first prefix that matches, so longer prefixes must come before shorter ones.
+const PATH_RECIPES: &[(&str, &str)] = &[
+    ("election", "election"),
+    ("read_write_lock", "read_write_lock"),
+    ("lock", "lock"),
+    ("semaphore", "semaphore"),
+    ("double_barrier", "double_barrier"),
+    ("barrier", "barrier"),
+    ("counter", "counter"),
+    ("group", "group"),
+    ("tree", "tree"),
+    ("locking_queue", "locking_queue"),
+    ("queue", "queue"),
+    ("task_queue", "task_queue"),
+    ("schedule", "schedules"),
+];
+
+/// The object that a method operates on. The method passes this object to the C function, directly
+/// after the client.
+#[derive(Clone, Copy, PartialEq)]
+enum Target {
+    /// The method operates on the client itself and has no extra argument.
+    Client,
+    Path,
+    Handle,
+}
+
+impl Target {
+    /// Returns the C++ type of the target and the expression that passes it to the C function.
+    fn type_and_argument(self) -> (&'static str, Option<&'static str>) {
+        match self {
+            Target::Client => ("Nothing", None),
+            Target::Path => ("Text", Some("this->target_.c_str()")),
+            Target::Handle => ("std::uint64_t", Some("this->target_")),
+        }
+    }
+}
+
+fn all_operations() -> impl Iterator<Item = &'static Operation> {
+    API.operations.iter().chain(API.recipes.iter().flat_map(|recipe| recipe.operations))
+}
+
+fn find_operation(name: &str) -> &'static Operation {
+    let found = all_operations().find(|operation| operation.name == name);
+    found.unwrap_or_else(|| panic!("the API table has no operation named {name}"))
+}
+
+pub(super) fn source() -> String {
+    let mut out = "\n// ---- Recipes ----\n\nnamespace detail {\n\n".to_owned();
+    for handle in HANDLES {
+        let class = format!("{}Calls", handle.name);
+        open_class(&mut out, &class, handle.doc, Target::Handle);
+        for name in handle.calls {
+            method(&mut out, find_operation(name), method_name(name), Target::Handle);
+        }
+        close_handle_class(&mut out, handle);
+    }
+    for (prefix, _) in PATH_RECIPES {
+        let own: Vec<&Operation> =
+            all_operations().filter(|it| path_prefix(it) == Some(*prefix)).collect();
+        let summary =
+            own.first().and_then(|it| API.recipe(it.name)).map_or("", |found| found.0.doc);
+        open_class(&mut out, &format!("{}Calls", pascal(prefix)), summary, Target::Path);
+        own.iter().for_each(|it| method(&mut out, it, method_name(it.name), Target::Path));
+        out.push_str("};\n\n");
+    }
+    open_class(&mut out, "ClientCalls", "The operations of a client.", Target::Client);
+    for operation in API.operations.iter().filter(|it| !is_for_handle(it)) {
+        method(&mut out, operation, method_name(operation.name), Target::Client);
+    }
+    for operation in all_operations() {
+        if let Some(name) = operation.name.strip_suffix("_start") {
+            method(&mut out, operation, name, Target::Client);
+        }
+    }
+    for (prefix, accessor) in PATH_RECIPES {
+        let summary = all_operations().find(|it| path_prefix(it) == Some(*prefix));
+        let summary = summary.and_then(|it| API.recipe(it.name)).map_or("", |found| found.0.doc);
+        comment(&mut out, "    ", summary);
+        let class = pascal(prefix);
+        let _ = writeln!(
+            out,
+            "    {class}Calls<Mode> {accessor}(const Text& path) const {{\n        \
+             return {{this->client_, path, this->mode_}};\n    }}"
+        );
+    }
+    out + "};\n\n}  // namespace detail\n"
+}
+
+/// Returns the fault injection methods of the server class.
+pub(super) fn controls() -> String {
+    let mut out = String::new();
+    for operation in API.server_operations {
+        comment(&mut out, "    ", operation.doc);
+        let parameters: Vec<Parameter> = operation.args.iter().map(Parameter::new).collect();
+        for parameter in &parameters {
+            comment(&mut out, "    ", &format!("- `{}`: {}", parameter.name, parameter.doc));
+        }
+        let declared: Vec<String> = parameters.iter().map(Parameter::with_default).collect();
+        let passed: String = parameters.iter().map(|it| format!(", {}", it.passed)).collect();
+        let name = operation.name;
+        out.push_str(&list(&format!("    Answer<void> {name}("), &declared, ") const {"));
+        let _ = writeln!(
+            out,
+            "        return to_result(pinfold_server_{name}(server_{passed}));\n    }}"
+        );
+    }
+    out
+}
+
+/// Returns the public aliases for the throwing and non-throwing variants of each class.
+pub(super) fn aliases() -> String {
+    let results = aliases_of("Returning");
+    let summary = "/// Variants of the classes above whose calls return a Result instead of \
+                   throwing.";
+    format!("{}\n{summary}\nnamespace nothrow {{\n{results}}}\n\n", aliases_of("Throwing"))
+}
+
+fn aliases_of(mode: &str) -> String {
+    let mut out = String::new();
+    let handles =
+        HANDLES.iter().map(|handle| (handle.name.to_owned(), format!("Basic{}", handle.name)));
+    let path_recipes = PATH_RECIPES
+        .iter()
+        .map(|(prefix, name)| (pascal(name), format!("{}Calls", pascal(prefix))));
+    let own = ["Client", "Server"].map(|name| (name.to_owned(), format!("Basic{name}")));
+    for (name, class) in own.into_iter().chain(handles).chain(path_recipes) {
+        let _ = writeln!(out, "using {name} = detail::{class}<detail::{mode}>;");
+    }
+    out
+}
+
+/// The `using` declarations that the methods of every class rely on.
+const USING_DECLARATIONS: &str = "    \
+    using Base::Base;
+    template <class T>
+    using Answer = typename Mode::template Answer<T>;
+    using Waiting = typename Mode::Waiting;
+
+";
+
+fn open_class(out: &mut String, class: &str, summary: &str, target: Target) {
+    comment(out, "", summary);
+    let (kind, _) = target.type_and_argument();
+    let base = format!("Caller<{class}, Mode, {kind}>");
+    let _ = writeln!(out, "template <class Mode>\nclass {class} : public {base} {{\npublic:");
+    let _ = writeln!(out, "    using Base = {base};");
+    out.push_str(USING_DECLARATIONS);
+}
+
+/// The statement that fails the attempt if an exception destroys an unsettled claim.
+const FAIL_CLAIM_ON_EXCEPTION: &str = r#"        if (std::uncaught_exceptions() > 0) {
+            pinfold_claim_fail_async(client, handle, "an exception destroyed the claim", 1, nullptr,
+                                     nullptr, nullptr);
+            return;
+        }
+"#;
+
+/// Closes the class for `handle` and declares the `Owned` alias that manages its lifetime.
+fn close_handle_class(out: &mut String, handle: &Handle) {
+    let name = handle.name;
+    let (last, fields) = (handle.calls.last().unwrap_or(&""), fields(handle));
+    let prefix = if API.recipe(last).is_some() { "" } else { "client_" };
+    out.push_str("\nprotected:\n    static void end(pinfold_client_t* client, ");
+    let unwinding = if name == "Claim" { FAIL_CLAIM_ON_EXCEPTION } else { "" };
+    let _ = writeln!(
+        out,
+        "std::uint64_t handle) noexcept {{\n{unwinding}        \
+         pinfold_{prefix}{last}_async(client, handle, nullptr, nullptr, nullptr);\n    }}\n}};\n\n\
+         template <class Mode>\nusing Basic{name} = Owned<{name}Calls, {fields}, Mode>;\n"
+    );
+}
+
+/// Returns the name of the struct that holds the fields returned along with `handle`.
+fn fields(handle: &Handle) -> String {
+    let result = handle.created_by.first().map_or("", |name| find_operation(name).result);
+    let result = result.strip_prefix("nullable_").unwrap_or(result);
+    let record = API.records.iter().find(|record| record.name == result);
+    record.map_or("Nothing".to_owned(), super::records::name)
+}
+
+fn is_for_handle(operation: &Operation) -> bool {
+    operation.args.first().is_some_and(|arg| [Kind::Recipe, Kind::Watch].contains(&arg.kind))
+}
+
+/// Returns the prefix in `PATH_RECIPES` that matches `operation`. Returns `None` if the operation
+/// does not belong to a path-based recipe class.
+fn path_prefix(operation: &Operation) -> Option<&'static str> {
+    let is_session = API.recipe(operation.name).is_none();
+    if is_session || is_for_handle(operation) || operation.name.ends_with("_start") {
+        return None;
+    }
+    let found = PATH_RECIPES.iter().find(|(prefix, _)| has_prefix(operation.name, prefix));
+    match found {
+        Some((prefix, _)) => Some(prefix),
+        None => panic!("operation {} belongs to no class of pinfold.hpp", operation.name),
+    }
+}
+
+fn has_prefix(name: &str, prefix: &str) -> bool {
+    name.strip_prefix(prefix).is_some_and(|rest| rest.starts_with('_'))
+}
+
+/// Returns the method name for an operation, which is its name without the recipe prefix.
+fn method_name(name: &'static str) -> &'static str {
+    let prefixes = PATH_RECIPES.iter().map(|(prefix, _)| *prefix);
+    let others = ["hold", "cache", "persistent_node", "partitioner", "claim", "master", "worker"];
+    let own = prefixes.chain(others).find(|prefix| has_prefix(name, prefix));
+    let method_name = own.map_or(name, |prefix| &name[prefix.len() + 1..]);
+    // We rename `delete` and `remove_watches` to `remove`. `delete` is a C++ keyword, and the
+    // plural `remove_watches` would be misleading for a single watch.
+    if ["delete", "remove_watches"].contains(&method_name) { "remove" } else { method_name }
+}
+
+/// Appends the method for `operation`. An operation with `wait_ms` also gets a `try_` variant.
+fn method(out: &mut String, operation: &Operation, name: &str, target: Target) {
+    let waits = operation.args.iter().any(|arg| arg.name == "wait_ms");
+    let doc = with_c_error_names(operation.doc.trim_end_matches(NULL_ON_TIMEOUT));
+    comment(out, "    ", &doc);
+    let signature = Signature::new(operation, target, false);
+    signature.parameters.iter().for_each(|it| comment(out, "    ", &it.doc));
+    if !operation.errors.is_empty() {
+        let errors: Vec<String> =
+            operation.errors.iter().map(|name| format!("PINFOLD_ERR_{name}")).collect();
+        comment(out, "    ", &format!("Errors: {}.", errors.join(", ")));
+    }
+    signature.write(out, name);
+    if waits {
+        let doc = format!("Like {name}(), but returns std::nullopt if `wait` elapses first.");
+        comment(out, "    ", &doc);
+        Signature::new(operation, target, true).write(out, &format!("try_{name}"));
+    }
+}
+
+/// The declaration of a method and the arguments that it forwards to the C function.
+struct Signature {
+    /// The parameters, with the required parameters first.
+    parameters: Vec<Declared>,
+    /// The argument expressions, in the order that the C function expects.
+    passed: Vec<String>,
+    /// The name of the `Multi` or `MultiRead` parameter, which may hold a deferred error.
+    builder: Option<&'static str>,
+    function: String,
+    /// The C++ type that the method returns on success.
+    result_type: String,
+    is_try: bool,
+}
+
+struct Declared {
+    text: String,
+    doc: String,
+    has_default: bool,
+}
+
+impl Signature {
+    fn new(operation: &Operation, target: Target, is_try: bool) -> Signature {
+        let is_session = API.recipe(operation.name).is_none();
+        let function = match operation.name {
+            "create" => "client_create_ttl".to_owned(),
+            name if is_session => format!("client_{name}"),
+            _ => recipes::full_function_name(operation),
+        };
+        let mut signature = Signature {
+            parameters: Vec::new(),
+            passed: target.type_and_argument().1.into_iter().map(str::to_owned).collect(),
+            builder: None,
+            function,
+            result_type: result_type(operation),
+            is_try,
+        };
+        let (own, set) = recipes::split(operation.args);
+        own.iter()
+            .skip(usize::from(target != Target::Client))
+            .for_each(|arg| signature.add_argument(arg));
+        if operation.name == "create" {
+            // The C function takes the TTL before the ACL.
+            let ttl_index = signature.passed.len() - 2;
+            signature.passed.swap(ttl_index, ttl_index + 1);
+        }
+        if let Some(set) = set {
+            let class = pascal(set.name);
+            signature.add(
+                format!("const {class}& options"),
+                Some("{}"),
+                "options",
+                "The task options.",
+            );
+            signature.passed.push(format!("COptions<{class}>(options).get()"));
+        }
+        if operation.name == "add_watch" {
+            signature.add(
+                "Watcher watcher".to_owned(),
+                None,
+                "watcher",
+                "Receives the events of the watch.",
+            );
+            signature.passed.push("watcher.give()".to_owned());
+        }
+        if recipes::emits_events(operation) {
+            let default = if recipes::requires_listener(operation) { None } else { Some("{}") };
+            let doc = "Receives the events of the returned handle.";
+            signature.add("Listener listener".to_owned(), default, "listener", doc);
+            signature.passed.push("listener.give()".to_owned());
+        }
+        // `remove_when_empty` follows the listener, which released programs pass by position.
+        let is_last = |parameter: &Declared| parameter.text.starts_with("bool remove_when_empty");
+        signature.parameters.sort_by_key(|parameter| (parameter.has_default, is_last(parameter)));
+        signature
+    }
+
+    fn add_argument(&mut self, arg: &Arg) {
+        if arg.name == "wait_ms" {
+            if self.is_try {
+                self.add(
+                    "milliseconds wait".to_owned(),
+                    Some("{}"),
+                    "wait",
+                    "The maximum time to wait. 0 does not wait.",
+                );
+                // `wait` comes before all other optional parameters.
+                self.parameters.rotate_right(1);
+            }
+            let limit = if self.is_try { "wait.count()" } else { "std::int64_t{PINFOLD_FOREVER}" };
+            return self.passed.push(limit.to_owned());
+        }
+        if arg.name == "watch" && arg.kind == Kind::Bool {
+            let doc = "Receives the next change. No change after the read is missed.";
+            self.add("Watcher watcher".to_owned(), Some("{}"), "watcher", doc);
+            return self.passed.push("watcher.give()".to_owned());
+        }
+        let Parameter { declared, default, passed, name, doc } = Parameter::new(arg);
+        if [Kind::MultiOps, Kind::ReadOps].contains(&arg.kind) {
+            self.builder = Some(name);
+        }
+        self.add(declared, default.as_deref(), name, doc);
+        self.passed.push(passed);
+    }
+
+    fn add(&mut self, declared: String, default: Option<&str>, name: &str, doc: &str) {
+        let text = default.map_or(declared.clone(), |value| format!("{declared} = {value}"));
+        let doc = format!("- `{name}`: {doc}");
+        self.parameters.push(Declared { text, doc, has_default: default.is_some() });
+    }
+
+    fn write(&self, out: &mut String, name: &str) {
+        let Signature { result_type, function, .. } = self;
+        let (return_type, run) = match self.is_try {
+            true => (format!("std::optional<{result_type}>"), "try_run"),
+            false => (result_type.clone(), "run"),
+        };
+        let parameters: Vec<String> = self.parameters.iter().map(|it| it.text.clone()).collect();
+        out.push_str(&list(
+            &format!("    Answer<{return_type}> {name}("),
+            &parameters,
+            ") const {",
+        ));
+        if let Some(builder) = self.builder {
+            let _ = writeln!(
+                out,
+                "        if ({builder}.refused()) \
+                 return Mode::template refuse<{return_type}>(*{builder}.refused());"
+            );
+        }
+        let functions = ["", "_async"].map(|form| format!("pinfold_{function}{form}"));
+        let passed: Vec<String> = functions.into_iter().chain(self.passed.clone()).collect();
+        let head = format!("        return this->template {run}<{result_type}>(");
+        out.push_str(&list(&head, &passed, ");"));
+        out.push_str("    }\n");
+    }
+}
+
+/// Returns the C++ type of the result of `operation`.
+fn result_type(operation: &Operation) -> String {
+    if let Some(handle) = HANDLES.iter().find(|it| it.created_by.contains(&operation.name)) {
+        return format!("Basic{}<Waiting>", handle.name);
+    }
+    let result = operation.result;
+    let name = result.strip_prefix("nullable_").unwrap_or(result);
+    let record = |name: &str| API.records.iter().find(|record| record.name == name);
+    let own = match name {
+        "done" => "void",
+        "number" => "std::int64_t",
+        "count" => "std::int32_t",
+        "truth" => "bool",
+        "task" => "std::string",
+        "paths" => "std::vector<std::string>",
+        "identities" => "std::vector<Identity>",
+        "multi_results" => "std::vector<MultiResult>",
+        "read_results" => "std::vector<ReadResult>",
+        _ => "",
+    };
+    let waits = operation.args.iter().any(|arg| arg.name == "wait_ms");
+    match (record(name), record(name.strip_suffix('s').unwrap_or(name))) {
+        _ if !own.is_empty() => own.to_owned(),
+        (Some(one), _) if name != result && !waits => {
+            format!("std::optional<{}>", super::records::name(one))
+        }
+        (Some(one), _) => super::records::name(one),
+        (None, Some(item)) => format!("std::vector<{}>", super::records::name(item)),
+        (None, None) => panic!("pinfold.hpp has no C++ type for the result type {result}"),
+    }
+}

@@ -1,0 +1,127 @@
+//! Fills the generated regions of Markdown pages with tested example code and with tables.
+//!
+//! A region starts with `<!-- from SOURCE -->` and ends with `<!-- end -->`. `SOURCE` is one of:
+//!
+//! - The path of a file, which is copied as a code block. If the file has lines that contain
+//!   `[readme` and `readme]`, only the part between them is copied.
+//! - `submit_options in python` or `submit_options in node`, which produces a table of the options
+//!   as they are named in that language.
+//! - `kazoo in examples/moving`, or the same form with another library, which produces the
+//!   comparison table for that library.
+
+use super::{moving, node};
+use crate::Outputs;
+use pinfold_glue::api::API;
+use std::fs;
+use std::path::{Path, PathBuf};
+use xtask::build::workspace;
+
+pub(crate) fn outputs() -> Outputs {
+    let files = workspace::files().unwrap_or_default();
+    let pages = files.into_iter().filter(|file| file.extension().is_some_and(|end| end == "md"));
+    let spliced = |file: PathBuf| {
+        let text = read(&file)?;
+        text.contains("<!-- from ").then(|| (file, splice(&text, block)))
+    };
+    pages.filter_map(spliced).collect()
+}
+
+fn read(file: impl AsRef<Path>) -> Option<String> {
+    fs::read_to_string(workspace::root().join(file)).ok()
+}
+
+fn block(source: &str) -> Option<String> {
+    match source.split_once(" in ") {
+        Some((set, "python")) => options(set, str::to_owned),
+        Some((set, "node")) => options(set, node::camel),
+        Some((peer, "examples/moving")) => moving::table(peer),
+        _ => Some(fenced(source, &read(source)?)),
+    }
+}
+
+/// Returns a Markdown table of the options in `set`, with each name converted by `rename`.
+fn options(set: &str, rename: impl Fn(&str) -> String) -> Option<String> {
+    let set = API.option_sets.iter().find(|known| known.name == set)?;
+    let rows = set.options.iter().map(|arg| {
+        let (name, default) = (rename(arg.name), node::default_of(arg));
+        format!("| `{name}` | {default} | {} |\n", arg.doc)
+    });
+    Some(format!("| Option | Default | Description |\n|---|---|---|\n{}", rows.collect::<String>()))
+}
+
+fn fenced(file: &str, source: &str) -> String {
+    format!("```{}\n{}```\n", language(file), region(source))
+}
+
+/// Replaces the contents of every region in `text`.
+///
+/// A region whose source is missing is left unchanged, because emptying it would silently drop
+/// documentation.
+fn splice(text: &str, block: impl Fn(&str) -> Option<String>) -> String {
+    let mut out = String::new();
+    let mut lines = text.lines();
+    while let Some(line) = lines.next() {
+        out.push_str(line);
+        out.push('\n');
+        let start = line.strip_prefix("<!-- from ").and_then(|rest| rest.strip_suffix(" -->"));
+        let Some(block) = start.and_then(&block) else { continue };
+        out.push_str(&block);
+        for skipped in lines.by_ref() {
+            if skipped == "<!-- end -->" {
+                out.push_str("<!-- end -->\n");
+                break;
+            }
+        }
+    }
+    out
+}
+
+fn language(file: &str) -> &'static str {
+    match file.rsplit('.').next() {
+        Some("rs") => "rust",
+        Some("py") => "python",
+        Some("mjs" | "js") => "js",
+        Some("c") => "c",
+        Some("kt") => "kotlin",
+        _ => "text",
+    }
+}
+
+fn region(source: &str) -> String {
+    let marked = source.lines().any(|line| line.contains("[readme"));
+    if !marked {
+        return format!("{}\n", source.trim_end());
+    }
+    let inside: Vec<&str> = source
+        .lines()
+        .skip_while(|line| !line.contains("[readme"))
+        .skip(1)
+        .take_while(|line| !line.contains("readme]"))
+        .collect();
+    let indent = |line: &&str| line.len() - line.trim_start().len();
+    let margin = inside.iter().filter(|line| !line.trim().is_empty()).map(indent).min();
+    let cut = |line: &&str| format!("{}\n", line.get(margin.unwrap_or(0)..).unwrap_or(""));
+    inside.iter().map(cut).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{fenced, options, splice};
+
+    #[test]
+    fn splice_replaces_only_the_region() {
+        let text = "a\n<!-- from x.py -->\nold\n<!-- end -->\nb\n";
+        let program = "# [readme\n  one\n    two\n# readme]\n";
+        let spliced = splice(text, |file| Some(fenced(file, program)));
+        let want = "a\n<!-- from x.py -->\n```python\none\n  two\n```\n<!-- end -->\nb\n";
+        assert_eq!(spliced, want);
+        assert_eq!(splice(&spliced, |file| Some(fenced(file, "one\n  two"))), want);
+    }
+
+    #[test]
+    fn options_table_uses_the_naming_of_the_language() {
+        let table = options("submit_options", super::node::camel).unwrap_or_default();
+        assert!(table.contains("\n| `maxAttempts` | 0 | The maximum number"), "{table}");
+        assert_eq!(options("no_options", str::to_owned), None);
+    }
+}

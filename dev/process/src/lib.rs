@@ -1,0 +1,47 @@
+//! Starts and probes server processes.
+//!
+//! This crate links no part of the product, so that `cargo x` can use it without compiling the
+//! server. Tests use it through `pinfold-testkit`.
+
+mod server;
+
+use std::io::{self, ErrorKind, Read, Write};
+use std::net::{TcpListener, TcpStream, ToSocketAddrs};
+use std::sync::atomic::{AtomicU16, Ordering};
+use std::time::Duration;
+
+pub use server::{SUPER_DIGEST, ServerProcess};
+
+/// Returns an unused loopback port between 20000 and 31999.
+///
+/// The kernel picks ephemeral ports from a higher range, so it never assigns this port to another
+/// socket. Only another caller of this function can take the port before the test binds it.
+pub fn free_port() -> u16 {
+    static NEXT: AtomicU16 = AtomicU16::new(0);
+    let start = (std::process::id() as u16).rotate_left(7);
+    loop {
+        let number = NEXT.fetch_add(1, Ordering::Relaxed).wrapping_add(start);
+        let port = 20_000 + number % 12_000;
+        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
+            return port;
+        }
+    }
+}
+
+/// Sends a four-letter word and returns the complete reply.
+///
+/// # Errors
+/// Returns an error if the connection fails or the server is silent for `timeout`.
+pub fn ask(address: &str, word: impl AsRef<[u8]>, timeout: Duration) -> io::Result<String> {
+    let mut sockets = address.to_socket_addrs()?.map(|to| TcpStream::connect_timeout(&to, timeout));
+    let refused = || io::Error::other(format!("cannot connect to {address}"));
+    let mut socket = sockets.find_map(Result::ok).ok_or_else(refused)?;
+    socket.set_read_timeout(Some(timeout))?;
+    socket.write_all(word.as_ref())?;
+    let mut reply = Vec::new();
+    match socket.read_to_end(&mut reply) {
+        // A server that closes the connection without reading the word causes a reset.
+        Err(error) if error.kind() != ErrorKind::ConnectionReset => Err(error),
+        _ => Ok(String::from_utf8_lossy(&reply).into_owned()),
+    }
+}
