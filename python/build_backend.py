@@ -6,6 +6,7 @@ installs into the environment's ``bin`` directory.
 """
 
 import json
+import os
 import platform
 import shutil
 import subprocess
@@ -27,6 +28,13 @@ EXECUTABLE = HERE / "pinfold._native.data/scripts/pinfold"
 WORKSPACE = HERE if (HERE / "Cargo.toml").exists() else HERE.parent
 # The crate that builds the executable.
 EXECUTABLE_CRATE = "server/cli"
+
+# Link-time optimisation would generate the code of the server twice, for the executable and for the
+# module. Without it, the two builds share that work.
+os.environ.setdefault("CARGO_PROFILE_RELEASE_LTO", "false")
+if sys.platform == "linux":
+    # Cargo.toml explains why other systems must not strip.
+    os.environ.setdefault("CARGO_PROFILE_RELEASE_STRIP", "symbols")
 
 
 def get_requires_for_build_wheel(_settings: Any = None) -> list[str]:
@@ -88,4 +96,6 @@ def build_executable() -> None:
     messages = map(json.loads, cargo.stdout.splitlines())
     built = next(message["executable"] for message in messages if message.get("executable"))
     EXECUTABLE.parent.mkdir(parents=True, exist_ok=True)
+    # macOS kills a process whose signed executable was overwritten in place.
+    EXECUTABLE.unlink(missing_ok=True)
     shutil.copy(built, EXECUTABLE)
