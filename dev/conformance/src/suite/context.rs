@@ -77,7 +77,8 @@ impl Context {
     /// Returns the reply to a four-letter word, or skips the check if the word is not whitelisted.
     pub(super) fn ask(&self, word: &str) -> Result<String, CheckError> {
         self.transcript.sent("bytes", word.as_bytes());
-        let text = wire::ask(&self.address, word, REPLY_TIMEOUT)?;
+        let text = wire::ask(&self.address, word, REPLY_TIMEOUT)
+            .map_err(|error| wire::ConnectionError::Broken(error.to_string()))?;
         self.transcript.received("bytes", text.as_bytes());
         if text.contains("is not in the whitelist") {
             return Err(CheckError::NotEnabled(format!("the four-letter word {word}")));
