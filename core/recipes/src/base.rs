@@ -6,6 +6,7 @@ pub(crate) mod events;
 pub(crate) mod exactly_once;
 pub(crate) mod failpoint;
 pub(crate) mod guard;
+pub(crate) mod in_transit;
 pub(crate) mod payload;
 pub(crate) mod registration;
 pub(crate) mod retry;

@@ -17,11 +17,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_client::ErrorCode::NoNode;
 use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, Stat};
-use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::base::bulk::split_into_batches;
 use crate::base::exactly_once::ExactlyOnceWriter;
+use crate::base::in_transit::Transits;
 use crate::base::payload::check_payload;
 use crate::base::retry::retry_on_disconnect;
 use crate::base::session::{claim_lost, invalid_argument};
@@ -63,19 +63,8 @@ pub(crate) struct Items {
     pub(crate) claims: Option<String>,
     writer: Arc<tokio::sync::Mutex<ExactlyOnceWriter>>,
     listing: Arc<Mutex<CachedListing>>,
-    /// The number of live [`InTransit`] guards.
-    in_transit: Arc<watch::Sender<usize>>,
-}
-
-/// A guard that marks an item as in transit. Such an item may already have been removed from the
-/// queue, but the caller has not received it yet.
-#[derive(Debug)]
-pub(crate) struct InTransit(Arc<watch::Sender<usize>>);
-
-impl Drop for InTransit {
-    fn drop(&mut self) {
-        self.0.send_modify(|count| *count -= 1);
-    }
+    /// The items that may have been removed from the queue, but have not reached the caller.
+    pub(crate) transits: Transits,
 }
 
 /// The item names from the most recent listing.
@@ -106,24 +95,13 @@ impl Items {
             &handles,
             target_parents,
         )));
-        let (listing, in_transit) = (Arc::default(), Arc::default());
-        Items { client, parent, handles, claims, writer, listing, in_transit }
+        let (listing, transits) = (Arc::default(), Transits::default());
+        Items { client, parent, handles, claims, writer, listing, transits }
     }
 
     /// Returns a copy that is bound to the client's current session.
     pub(crate) fn on_current_session(&self) -> Items {
         Items { client: self.client.living(), ..self.clone() }
-    }
-
-    pub(crate) fn begin_transit(&self) -> InTransit {
-        self.in_transit.send_modify(|count| *count += 1);
-        InTransit(self.in_transit.clone())
-    }
-
-    /// Waits until no item is in transit.
-    pub(crate) async fn settled(&self) {
-        // This cannot fail, because `self` keeps the sender alive.
-        let _ = self.in_transit.subscribe().wait_for(|count| *count == 0).await;
     }
 
     pub(crate) fn path(&self, name: &str) -> String {

@@ -29,8 +29,9 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 use crate::base::exactly_once::is_marker_lost_before_write;
+use crate::base::in_transit::InTransit;
 use crate::base::session::{has_ended, session_ended_error};
-use crate::queue::items::{DEFAULT_PRIORITY, InTransit, Items, QueueItem};
+use crate::queue::items::{DEFAULT_PRIORITY, Items, QueueItem};
 use crate::queue::standby;
 
 /// A distributed FIFO queue, shared by all clients that use the same path.
@@ -142,7 +143,7 @@ impl Queue {
     /// Call this before closing the client. If a future was dropped while it was taking an item,
     /// closing the client too early can lose that item.
     pub async fn settled(&self) {
-        self.0.settled().await;
+        self.0.transits.settled().await;
     }
 
     /// Returns the first item without removing it.
@@ -220,7 +221,7 @@ impl PriorityQueue {
     /// Waits until no item is in transit between the queue and a caller. See [`Queue::settled`] for
     /// details.
     pub async fn settled(&self) {
-        self.0.settled().await;
+        self.0.transits.settled().await;
     }
 
     /// Returns the first item without removing it.
@@ -245,7 +246,7 @@ fn put_back(
     items: &Items,
     item: QueueItem,
 ) -> impl Future<Output = Result<(), Error>> + Send + use<> {
-    let (items, in_transit) = (items.clone(), items.begin_transit());
+    let (items, in_transit) = (items.clone(), items.transits.begin());
     async move {
         let _in_transit = in_transit;
         items.put_back(&item).await
@@ -256,7 +257,7 @@ fn put_back(
 /// item back if the caller drops its future.
 async fn try_take(items: &Items) -> Result<Option<QueueItem>, Error> {
     let (sender, receiver) = oneshot::channel();
-    let (task_items, in_transit) = (items.clone(), items.begin_transit());
+    let (task_items, in_transit) = (items.clone(), items.transits.begin());
     tokio::spawn(async move {
         let _in_transit = in_transit;
         let mut sender = sender;
@@ -302,7 +303,7 @@ async fn take_first(items: &Items) -> Result<Option<TakenItem>, Error> {
 /// even if the future is dropped.
 async fn delete(items: &Items, item: &QueueItem, stat: &Stat) -> Result<TakenItem, Error> {
     let (task_items, item, version) = (items.clone(), item.clone(), stat.version);
-    let in_transit = items.begin_transit();
+    let in_transit = items.transits.begin();
     let deleted = tokio::spawn(async move {
         let delete = MultiOp::Delete { path: item.path.clone(), version };
         task_items.commit_all(&[vec![delete]]).await?;

@@ -15,13 +15,10 @@
 //!                                first one creates
 //! <root>/paused                  persistent: pauses the queue while it exists
 //! <root>/resting/<id>            persistent: pauses one worker while it exists
-//! <root>/scout                   ephemeral: the client that follows the queue for a crowd of
-//!                                claiming workers
-//! <root>/standby/<guid>          ephemeral: the mailbox of another client in that crowd; the first
-//!                                one creates the parent
 //! ```
 //! A task keeps its name as it moves. At any zxid, it is under exactly one of `tasks`, `assign`,
-//! `results` and `dead`.
+//! `results` and `dead`. Claiming clients of release 55977a68 also create `scout` and `standby`,
+//! which only they read, so these names are reserved.
 //!
 //! A task can be assigned several times, and each assignment recreates its znode. If every such
 //! znode started at version 0, a version check could not tell two assignments apart. Each task
@@ -173,24 +170,6 @@ impl Layout {
 
     pub(crate) fn paused_worker(&self, worker: &str) -> String {
         self.path(&["resting", worker])
-    }
-
-    pub(crate) fn scout(&self) -> String {
-        self.path(&["scout"])
-    }
-
-    pub(crate) fn mailboxes(&self) -> String {
-        self.path(&["standby"])
-    }
-
-    pub(crate) fn mailbox(&self, name: &str) -> String {
-        self.path(&["standby", name])
-    }
-
-    /// Returns the name of the mailbox at `path`, or `None` for any other znode.
-    pub(crate) fn parse_mailbox<'a>(&self, path: &'a str) -> Option<&'a str> {
-        let name = path.strip_prefix(&*self.root)?.strip_prefix("/standby/")?;
-        (!name.contains('/')).then_some(name)
     }
 
     /// Returns the role of the znode at `path`, or `None` for the fixed parent znodes and for

@@ -26,7 +26,7 @@ use crate::tasks::metrics::{
 use crate::tasks::options::SubmitOptions;
 use crate::tasks::pause;
 use crate::tasks::progress::{Progress, TaskProgress, read_progress};
-use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, TaskId};
+use crate::tasks::record::{Cause, TaskId};
 use crate::tasks::results::{Results, TaskResult, read_result};
 use crate::tasks::retention::RecordKind;
 use crate::tasks::status::{TaskStatus, WaitReason, wait_reason};
@@ -433,10 +433,7 @@ impl TaskQueue {
             worker => worker,
         };
         validate_id(worker)?;
-        let start = || {
-            let (client, layout) = (inner.client.clone(), inner.layout.clone());
-            Claimants::start(client, layout, DEFAULT_MAX_ATTEMPTS)
-        };
+        let start = || Claimants::start(inner.client.clone(), inner.layout.clone());
         inner.claimants.get_or_init(start).claim(worker, abilities).await
     }
 

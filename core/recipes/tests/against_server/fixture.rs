@@ -34,16 +34,11 @@ impl Fixture {
     /// Starts an embedded server. If `PINFOLD_TEST_HOSTS` is set, uses that server instead, which
     /// allows comparisons with other implementations.
     pub(crate) fn start() -> Fixture {
-        Fixture::with_tick_ms(100)
-    }
-
-    /// Like [`Fixture::start`], but an embedded server allows sessions of 2 to 20 times `tick_ms`.
-    pub(crate) fn with_tick_ms(tick_ms: u32) -> Fixture {
         if let Ok(hosts) = std::env::var("PINFOLD_TEST_HOSTS") {
             return Fixture { _server: None, hosts };
         }
         let server =
-            Server::builder().tick_time_ms(tick_ms).start().expect("failed to start the server");
+            Server::builder().tick_time_ms(100).start().expect("failed to start the server");
         let hosts = server.address();
         Fixture { _server: Some(server), hosts }
     }

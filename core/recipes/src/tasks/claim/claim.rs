@@ -12,6 +12,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use crate::base::guard::{is_alive, wait_for_removal, wait_for_session_lapse};
+use crate::base::in_transit::InTransit;
 use crate::base::payload::{check_payload, check_size_limit};
 use crate::base::registration::Registration;
 use crate::base::retry::Backoff;
@@ -69,7 +70,7 @@ pub struct Claim {
     /// Tells the dispatcher when and how the claim ends.
     ticket: ClaimTicket,
     /// Keeps [`crate::TaskQueue::settled`] from returning.
-    open_claim: watch::Receiver<()>,
+    in_transit: InTransit,
 }
 
 /// Fails the attempt when one of the task's deadlines passes. Returns early if the claim is
@@ -125,7 +126,7 @@ impl Claim {
         held_task: HeldTask,
         registration: Arc<Registration>,
         ticket: ClaimTicket,
-        open_claim: watch::Receiver<()>,
+        in_transit: InTransit,
     ) -> Claim {
         let (heartbeats, receiver) = watch::channel(());
         let (settled, lost) = (Arc::default(), Arc::default());
@@ -146,7 +147,7 @@ impl Claim {
             runtime: Handle::current(),
             heartbeats,
             ticket,
-            open_claim,
+            in_transit,
         }
     }
 
@@ -359,7 +360,7 @@ impl Drop for Claim {
         let Some(settlement) = self.drop_settlement() else { return };
         self.ticket.record(&settlement);
         let (held_task, client) = (self.held_task.clone(), self.client.clone());
-        let guards = (Arc::clone(&self.registration), self.open_claim.clone());
+        let guards = (Arc::clone(&self.registration), self.in_transit.clone());
         // A runtime that is shutting down never runs this future. In that case, the task is
         // reclaimed after the session ends.
         self.runtime.spawn(async move {

@@ -8,14 +8,15 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use pinfold_client::{Client, Error, SessionState};
-use tokio::sync::{OnceCell, mpsc, oneshot, watch};
+use tokio::sync::{OnceCell, mpsc, oneshot};
 
+use crate::base::in_transit::Transits;
 use crate::base::registration::Registration;
 use crate::base::retry::retry_on_disconnect;
 use crate::base::session::session_ended_error;
 use crate::tasks::claim::claim::Claim;
 use crate::tasks::claim::dispatcher::{ClaimRequest, Dispatcher};
-use crate::tasks::claim::orphans::Orphans;
+use crate::tasks::claim::orphans::reclaim_orphans;
 use crate::tasks::layout::Layout;
 use crate::tasks::record::WorkerHead;
 
@@ -26,27 +27,24 @@ type Slot = Arc<OnceCell<Arc<Registration>>>;
 pub(crate) struct Claimants {
     client: Client,
     layout: Layout,
-    orphans: Orphans,
     requests: mpsc::UnboundedSender<ClaimRequest>,
-    /// Has one receiver for each claim that is in flight, held or being returned.
-    open_claims: watch::Sender<()>,
+    /// The claims that are in flight, held or being returned.
+    transits: Transits,
     /// The registrations, keyed by worker ID. A worker is unregistered once this map has been
     /// dropped and none of the worker's claims remain.
     registered: Mutex<BTreeMap<String, Slot>>,
 }
 
 impl Claimants {
-    pub(crate) fn start(client: Client, layout: Layout, max_attempts: u32) -> Claimants {
-        let (requests, inbox) = mpsc::unbounded_channel();
-        let orphans = Orphans { client: client.clone(), layout: layout.clone(), max_attempts };
-        let open_claims = watch::Sender::new(());
-        tokio::spawn(Dispatcher::new(orphans.clone(), inbox, open_claims.clone()).run());
-        Claimants { client, layout, orphans, requests, open_claims, registered: Mutex::default() }
+    pub(crate) fn start(client: Client, layout: Layout) -> Claimants {
+        let transits = Transits::default();
+        let requests = Dispatcher::start(&client, &layout, transits.clone());
+        Claimants { client, layout, requests, transits, registered: Mutex::default() }
     }
 
     /// Waits until no claim is in flight, held or being returned.
     pub(crate) async fn settled(&self) {
-        self.open_claims.closed().await;
+        self.transits.settled().await;
     }
 
     /// Waits for a task that the worker can run, and claims it.
@@ -88,7 +86,7 @@ impl Claimants {
             Registration::register(client, &layout.worker(worker), &head, b"").await?;
         let registration = registration.with_companion(layout.assignments(worker));
         let since = Some(registration.czxid());
-        retry_on_disconnect(client, || self.orphans.reclaim(worker, since)).await?;
+        retry_on_disconnect(client, || reclaim_orphans(client, layout, worker, since)).await?;
         Ok(Arc::new(registration))
     }
 

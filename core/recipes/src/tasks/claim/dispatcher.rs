@@ -3,51 +3,54 @@
 //! All claims on a `TaskQueue` share one dispatcher. It watches the queue, keeps a backlog of the
 //! waiting tasks, and claims a suitable task for each pending request. It also reclaims the tasks
 //! of workers that have vanished.
-//!
-//! If the queue has many workers, only one dispatcher watches it. See [`roles`].
-
-mod reading;
-mod roles;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::{BoxFuture, join_all};
-use futures::stream::{FuturesUnordered, StreamExt};
-use pinfold_client::{Client, Error, EventKind, SessionState, WatchEvent};
+use futures::future::{BoxFuture, join_all, try_join_all};
+use futures::stream::{FuturesUnordered, SelectAll, StreamExt};
+use pinfold_client::{
+    AddWatchMode, Client, Error, EventKind, MultiOp, SessionState, Watch, WatchEvent,
+};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
-use self::roles::ClaimRole;
 use crate::base::bulk::window;
+use crate::base::in_transit::Transits;
 use crate::base::payload::encode;
 use crate::base::registration::Registration;
 use crate::base::retry::Backoff;
 use crate::base::session::{ErrorClass, classify, has_ended, session_ended_error};
 use crate::base::znode::{none_if_missing, none_if_unreadable};
-use crate::tasks::claim::attempt::{ClaimOutcome, start_claim};
+use crate::tasks::claim::attempt::{ClaimAttempt, ClaimOutcome};
 use crate::tasks::claim::claim::Claim;
-use crate::tasks::claim::crowd::{Crowd, random};
-use crate::tasks::claim::orphans::Orphans;
+use crate::tasks::claim::orphans::reclaim_orphans;
 use crate::tasks::claim::policy::{Admission, ClaimPolicy};
-use crate::tasks::claim::seat::Seat;
-use crate::tasks::claim::watches::Watches;
 use crate::tasks::clock::poller::{ClockPoller, ClockReadings};
 use crate::tasks::clock::refresh_server_time;
+use crate::tasks::dead_letter::unreadable_letter_op;
+use crate::tasks::key_limit::KeyLimit;
 use crate::tasks::layout::{Layout, QueueNode};
-use crate::tasks::master::backlog::{AbilitySets, Backlog, PROMOTION_INTERVAL, Ready};
+use crate::tasks::master::backlog::{
+    AbilitySets, Backlog, Expired, PROMOTION_INTERVAL, Ready, decode_ready,
+};
 use crate::tasks::master::requests::worker_head;
 use crate::tasks::record::{TaskId, WorkerHead};
 use crate::tasks::settlement::batcher::Batcher;
+use crate::tasks::settlement::{commit_settlement, expire_waiting_task};
 use crate::tasks::worker::needs::can_run;
 
-/// The maximum number of concurrent task reads. This also limits how many vanished workers are
-/// processed concurrently.
+/// The maximum number of tasks or workers that are read or reclaimed concurrently.
 const MAX_IN_FLIGHT: usize = 64;
 /// The maximum total size of cached task records, in bytes.
 const CACHE_BYTES: usize = 4 << 20;
+/// The number of claimable tasks to read before picking one. The dispatcher reads fewer tasks if
+/// their total size exceeds `LOOKAHEAD_BYTES`. Note that it only compares the priorities of the
+/// tasks that it has read.
+const LOOKAHEAD: usize = 1_024;
+const LOOKAHEAD_BYTES: usize = 64 << 20;
 /// The maximum delay before reclaiming the tasks of a vanished worker, in milliseconds. The actual
 /// delay is random.
 const MAX_RECLAIM_DELAY_MS: u64 = 500;
@@ -57,13 +60,13 @@ const MAX_SPREAD: usize = 64;
 
 /// A caller's request for a task.
 #[derive(Debug)]
-pub(crate) struct ClaimRequest {
-    pub(crate) worker: String,
-    pub(crate) abilities: Vec<String>,
-    pub(crate) registration: Arc<Registration>,
+pub(super) struct ClaimRequest {
+    pub(super) worker: String,
+    pub(super) abilities: Vec<String>,
+    pub(super) registration: Arc<Registration>,
     /// Receives the claim, or `None` if the worker must register again. If the receiver has been
     /// dropped, the task is returned to the queue.
-    pub(crate) reply: oneshot::Sender<Result<Option<Claim>, Error>>,
+    pub(super) reply: oneshot::Sender<Result<Option<Claim>, Error>>,
 }
 
 /// A claim attempt that has ended, with its request and its task.
@@ -71,25 +74,16 @@ type EndedAttempt = (ClaimRequest, TaskId, Result<ClaimOutcome, Error>);
 
 /// The background task that watches a queue and serves claim requests until the request channel
 /// closes.
-pub(crate) struct Dispatcher {
+pub(super) struct Dispatcher {
     client: Client,
     layout: Layout,
-    orphans: Orphans,
     inbox: mpsc::UnboundedReceiver<ClaimRequest>,
     /// The pending requests, in order of arrival.
     requests: Vec<ClaimRequest>,
     attempts: FuturesUnordered<BoxFuture<'static, EndedAttempt>>,
-    /// The tasks of `attempts`.
-    claiming: BTreeSet<TaskId>,
-    /// Has one receiver for each claim that is in flight, held or being returned.
-    open_claims: watch::Sender<()>,
-    crowd: Crowd,
-    /// The candidacy for the scout's seat, while the dispatcher is part of a crowd.
-    seat: Option<Seat>,
-    role: ClaimRole,
-    /// The error of a mailbox request that failed between two passes.
-    mail_error: Option<Error>,
-    watches: Option<Watches>,
+    transits: Transits,
+    /// The persistent watches on the queue. If there are none, the next pass sets them.
+    watches: SelectAll<Watch>,
     states: watch::Receiver<SessionState>,
     /// Whether the queue must be listed again. Set at startup and after every disconnect.
     stale: bool,
@@ -119,58 +113,49 @@ pub(crate) struct Dispatcher {
 }
 
 impl Dispatcher {
-    pub(crate) fn new(
-        orphans: Orphans,
-        inbox: mpsc::UnboundedReceiver<ClaimRequest>,
-        open_claims: watch::Sender<()>,
-    ) -> Dispatcher {
-        Dispatcher {
-            client: orphans.client.clone(),
-            layout: orphans.layout.clone(),
+    /// Starts a dispatcher, and returns the channel for its requests.
+    pub(super) fn start(
+        client: &Client,
+        layout: &Layout,
+        transits: Transits,
+    ) -> mpsc::UnboundedSender<ClaimRequest> {
+        let (requests, inbox) = mpsc::unbounded_channel();
+        let dispatcher = Dispatcher {
+            client: client.clone(),
+            layout: layout.clone(),
             inbox,
             requests: Vec::new(),
             attempts: FuturesUnordered::new(),
-            claiming: BTreeSet::new(),
-            open_claims,
-            crowd: Crowd::default(),
-            seat: None,
-            role: ClaimRole::Independent,
-            mail_error: None,
-            watches: None,
-            states: orphans.client.states(),
-            batcher: Batcher::start(&orphans.client),
-            abilities: AbilitySets::new(),
-            policy: ClaimPolicy::new(),
-            clock: ClockPoller::for_claims(&orphans.client, &orphans.layout).subscribe(),
-            orphans,
+            transits,
+            watches: SelectAll::new(),
+            states: client.states(),
             stale: true,
             has_more_to_read: false,
             has_listed: false,
             has_warned_of_limit: false,
             backlog: Backlog::new(MAX_IN_FLIGHT, CACHE_BYTES, 0),
+            abilities: AbilitySets::new(),
+            policy: ClaimPolicy::new(),
+            batcher: Batcher::start(client),
+            clock: ClockPoller::for_claims(client, layout).subscribe(),
             is_paused: false,
             paused_workers: BTreeSet::new(),
             vanished: BTreeSet::new(),
             spread: 1,
-        }
+        };
+        tokio::spawn(dispatcher.run());
+        requests
     }
 
-    pub(crate) async fn run(mut self) {
+    async fn run(mut self) {
         let mut backoff = Backoff::new();
         loop {
             match self.serve().await {
-                // A pass can learn of more workers after it has chosen its role. There may be no
-                // further event to cause another pass.
-                Ok(()) if self.is_crowded() != self.seat.is_some() => continue,
                 Ok(()) => backoff.reset(),
                 Err(error) => {
                     self.stale = true;
                     match backoff.retry_on_disconnect(&self.client, error).await {
                         Ok(()) => continue,
-                        Err(error) if self.seat.is_some() => {
-                            self.leave_crowd(&error);
-                            continue;
-                        }
                         Err(error) => self.fail_requests(&error),
                     }
                 }
@@ -179,7 +164,6 @@ impl Dispatcher {
                 break;
             }
         }
-        (self.seat, self.role) = (None, ClaimRole::Independent);
         // Let the claims in flight finish. If a claim succeeds but its caller has gone, the task
         // returns to the queue.
         while self.attempts.next().await.is_some() {}
@@ -192,8 +176,7 @@ impl Dispatcher {
         }
     }
 
-    /// Starts a claim for each pending request that has a suitable task, and exchanges mail with
-    /// the other dispatchers of a crowd.
+    /// Starts a claim for each pending request that has a suitable task.
     async fn serve(&mut self) -> Result<(), Error> {
         while let Ok(request) = self.inbox.try_recv() {
             self.requests.push(request);
@@ -202,26 +185,10 @@ impl Dispatcher {
             self.on_claim_outcome(ended);
         }
         self.requests.retain(|request| !request.reply.is_closed());
-        self.mail_error.take().map_or(Ok(()), Err)?;
-        if self.requests.is_empty() && self.seat.is_none() && !self.is_crowded() {
+        if self.requests.is_empty() {
             return Ok(());
         }
         self.refresh().await?;
-        self.read_mail().await?;
-        if self.has_demand() {
-            self.dispatch().await?;
-        }
-        self.post_wants();
-        Ok(())
-    }
-
-    /// Returns `true` if a local worker or a standby is waiting for a task.
-    fn has_demand(&self) -> bool {
-        !self.requests.is_empty() || self.role.scout().is_some_and(|scout| scout.planner.is_asked())
-    }
-
-    /// Matches the waiting tasks with the local requests, and then with the wants of the standbys.
-    async fn dispatch(&mut self) -> Result<(), Error> {
         for request in &self.requests {
             if !self.abilities.contains(&request.abilities) {
                 self.abilities.insert(request.abilities.clone());
@@ -234,26 +201,18 @@ impl Dispatcher {
         // deadlines.
         self.read_ahead().await?;
         self.policy.begin_pass(&self.backlog, Instant::now());
-        if self.is_paused {
-            return Ok(());
-        }
         self.exchange_registrations().await?;
         // Start no claim for a cancelled call, because its caller may already be in `settled`.
-        // Subscribe first, so that `settled` cannot return between the check and the claim.
-        let _open_claim = self.open_claims.subscribe();
+        // The guard comes first, so that `settled` cannot return between the check and the claim.
+        let _in_transit = self.transits.begin();
         self.requests.retain(|request| !request.reply.is_closed());
         for request in std::mem::take(&mut self.requests) {
-            let ready = match self.paused_workers.contains(&request.worker) {
-                false => self.pick_task(&request),
-                true => None,
-            };
-            match ready {
+            match self.pick_task(&request) {
                 Some(ready) => self.begin_claim(request, &ready),
                 None => self.requests.push(request),
             }
         }
         self.policy.finish_pass();
-        self.send_hints();
         Ok(())
     }
 
@@ -269,7 +228,7 @@ impl Dispatcher {
                 self.policy.mark_published(worker, failing);
             }
         }
-        for workers in self.policy.peers_to_read(&self.backlog, now).chunks(MAX_IN_FLIGHT) {
+        for workers in self.policy.peers_to_read(&self.backlog, now).chunks(self.window()) {
             let reads = workers.iter().map(|worker| self.client.get(&self.layout.worker(worker)));
             for (worker, read) in workers.iter().zip(join_all(reads).await) {
                 let head = none_if_unreadable(read)?.and_then(|(data, _)| worker_head(&data));
@@ -279,48 +238,31 @@ impl Dispatcher {
         Ok(())
     }
 
-    /// Waits for a request, a claim outcome, a watch event, mail, a change of role or session
-    /// state, or a timer. Returns `false` if the request channel has closed.
+    /// Waits for a request, a claim outcome, a watch event, a session state change or a timer.
+    /// Returns `false` if the request channel has closed.
     async fn wait(&mut self) -> bool {
         let state = self.client.state();
         let is_alive = !has_ended(state);
         if !is_alive {
             self.fail_requests(&session_ended_error(state));
         }
+        let has_demand = !self.requests.is_empty();
         let vanished = self.vanished.first().map(|(at, _)| *at);
-        let resume = std::mem::take(&mut self.has_more_to_read).then(Instant::now);
+        let resume = self.has_more_to_read.then(Instant::now);
         let timers = [self.backlog.next_timer(), vanished, self.policy.take_timer(), resume];
-        let timer = timers.into_iter().flatten().min().filter(|_| self.has_demand());
-        let timer_expired = async { sleep_until(timer?).map(Some).await };
-        let needs_clock = self.backlog.needs_clock() && self.has_demand();
-        let event = async {
-            match &mut self.watches {
-                Some(watches) => watches.next().await,
-                None => std::future::pending().await,
-            }
-        };
-        let seat_changed = async {
-            match &mut self.seat {
-                Some(seat) => seat.changed().await,
-                None => std::future::pending().await,
-            }
-        };
+        let timer = timers.into_iter().flatten().min().filter(|_| has_demand);
+        let needs_clock = self.backlog.needs_clock() && has_demand;
         tokio::select! {
             request = self.inbox.recv() => match request {
                 Some(request) => self.requests.push(request),
                 None => return false,
             },
             Some(ended) = self.attempts.next() => self.on_claim_outcome(ended),
-            () = seat_changed => {}
-            mail = self.role.next(&mut self.backlog) => self.mail_error = mail.err(),
-            event = event, if is_alive => match event {
-                Some(event) => self.handle_event(event),
-                None => self.watches = None,
-            },
+            Some(event) = self.watches.next(), if is_alive => self.handle_event(event),
             _ = self.states.changed(), if is_alive => self.stale = true,
             () = self.policy.claim_ended() => {}
             reading = self.clock.next(needs_clock) => self.backlog.follow_clock(&reading),
-            Some(()) = timer_expired => {}
+            Some(()) = async { sleep_until(timer?).map(Some).await } => {}
         }
         true
     }
@@ -331,100 +273,74 @@ impl Dispatcher {
             self.states.mark_unchanged();
             self.stale = true;
         }
-        self.update_role().await?;
-        if self.watches.is_none() {
-            let paths = self.role.watched_paths(&self.layout);
-            self.watches = Some(Watches::open(&self.client, &self.layout, &paths).await?);
-            self.stale = true;
-        }
-        if self.stale {
-            // Finish the claims in flight before listing the waiting tasks. Otherwise, the list
-            // could include a task that we are in the middle of claiming.
-            while let Some(ended) = self.attempts.next().await {
-                self.on_claim_outcome(ended);
+        loop {
+            while let Some(event) = self.watches.iter_mut().find_map(Watch::try_next) {
+                self.handle_event(event);
             }
-            // The first listing follows a registration, which has revealed the servers' time.
-            if std::mem::replace(&mut self.has_listed, true) {
-                refresh_server_time(&self.client, &self.layout).await;
+            if !self.stale && !self.watches.is_empty() {
+                return self.reclaim().await;
             }
-            while self.try_next_event().is_some() {}
             self.list().await?;
             self.stale = false;
         }
-        while let Some(event) = self.try_next_event() {
-            self.handle_event(event);
-        }
-        self.reclaim().await
     }
 
-    /// Reclaims the tasks of the vanished workers whose delay has elapsed. A worker is skipped if
-    /// the server rejects the request.
+    /// Reclaims the tasks of the vanished workers whose delay has elapsed. If this method fails,
+    /// the next listing finds those workers again.
     async fn reclaim(&mut self) -> Result<(), Error> {
-        let mut failure = Ok(());
         let now = Instant::now();
-        while failure.is_ok() {
-            let mut batch = Vec::new();
-            while batch.len() < MAX_IN_FLIGHT
-                && self.vanished.first().is_some_and(|(at, _)| *at <= now)
-            {
-                batch.extend(self.vanished.pop_first());
-            }
-            if batch.is_empty() {
-                break;
-            }
-            let reclaims = batch.iter().map(|(_, worker)| self.orphans.reclaim(worker, None));
-            for ((at, worker), outcome) in batch.iter().zip(join_all(reclaims).await) {
-                match outcome {
-                    Err(error) if classify(&error) == ErrorClass::Rejected => {
-                        tracing::warn!(%error, worker, "cannot reclaim a vanished worker's tasks");
-                    }
-                    Err(error) => {
-                        self.vanished.insert((*at, worker.clone()));
-                        failure = Err(error);
-                    }
-                    Ok(()) => {}
-                }
+        let due: Vec<_> = self.vanished.extract_if(.., |(at, _)| *at <= now).collect();
+        let (client, layout) = (&self.client, &self.layout);
+        for batch in due.chunks(self.window()) {
+            let reclaims = batch.iter().map(|(_, id)| reclaim_orphans(client, layout, id, None));
+            for ((_, worker), outcome) in batch.iter().zip(join_all(reclaims).await) {
+                self.skip_rejection(outcome, worker)?;
             }
         }
-        failure
+        Ok(())
     }
 
-    /// Returns the next queued watch event without waiting.
-    fn try_next_event(&mut self) -> Option<WatchEvent> {
-        self.watches.as_mut()?.try_next()
-    }
-
+    /// Sets the watches if necessary, and rebuilds the dispatcher's view of the queue.
     async fn list(&mut self) -> Result<(), Error> {
+        // Finish the claims in flight before listing the waiting tasks. Otherwise, the list could
+        // include a task that we are in the middle of claiming.
+        while let Some(ended) = self.attempts.next().await {
+            self.on_claim_outcome(ended);
+        }
         let (client, layout) = (&self.client, &self.layout);
+        // The first listing follows a registration, which has revealed the servers' time.
+        if std::mem::replace(&mut self.has_listed, true) {
+            refresh_server_time(client, layout).await;
+        }
+        if self.watches.is_empty() {
+            let tree = |path: String| client.add_watch(&path, AddWatchMode::PersistentRecursive);
+            let trees = [layout.tasks(), layout.workers(), layout.paused_workers()].map(tree);
+            let paused = client.add_watch(&layout.paused(), AddWatchMode::Persistent);
+            self.watches.extend(try_join_all(trees.into_iter().chain([paused])).await?);
+        }
         let paused = client.exists(&layout.paused());
         let paused_workers = client.get_children(&layout.paused_workers());
-        let is_standby = matches!(self.role, ClaimRole::Standby(_));
-        let tasks = (!is_standby).then(|| client.get_children(&layout.tasks()));
+        let tasks = client.get_children(&layout.tasks());
         let parents = client.get_children(&layout.assign());
         let workers = client.get_children(&layout.workers());
         self.is_paused = paused.await?.is_some();
         let paused_workers = none_if_missing(paused_workers.await)?.unwrap_or_default().0;
         self.paused_workers = paused_workers.into_iter().collect();
-        let since_promotion = 1 + random(&self.client) as u32 % PROMOTION_INTERVAL;
-        self.backlog = Backlog::new(window(client, MAX_IN_FLIGHT), CACHE_BYTES, since_promotion);
-        if let Some(tasks) = tasks {
-            self.backlog.insert_listing(&tasks.await?.0).await;
-        }
+        let since_promotion = 1 + self.random() as u32 % PROMOTION_INTERVAL;
+        self.backlog = Backlog::new(self.window(), CACHE_BYTES, since_promotion);
+        self.backlog.insert_listing(&tasks.await?.0).await;
         let (parents, workers) = (parents.await?.0, BTreeSet::from_iter(workers.await?.0));
         let now = Instant::now();
         let orphaned = parents.into_iter().filter(|name| !workers.contains(name));
         self.vanished = orphaned.map(|name| (now, name)).collect();
-        self.crowd.workers.clone_from(&workers);
         self.policy.set_peers(workers);
-        self.role.restart().await
+        Ok(())
     }
 
     fn handle_event(&mut self, event: WatchEvent) {
-        let node = self.layout.parse_path(&event.path);
-        if let ClaimRole::Scout(scout) = &mut self.role {
-            scout.on_event(&event, node.as_ref(), &mut self.backlog);
-        }
-        match (node, event.kind) {
+        match (self.layout.parse_path(&event.path), event.kind) {
+            // A watch has overflowed, so events are missing.
+            (_, EventKind::PersistentWatchRemoved) => self.watches.clear(),
             (Some(QueueNode::Task(task)), EventKind::Created | EventKind::DataChanged) => {
                 self.backlog.insert(task, Some(Instant::now()));
             }
@@ -449,27 +365,84 @@ impl Dispatcher {
                 // Every claiming worker receives this event at the same time, so each one waits for
                 // a random delay. Usually, the first worker reclaims all the tasks before the
                 // others start.
-                let wait =
-                    Duration::from_millis(random(&self.client) as u64 % MAX_RECLAIM_DELAY_MS);
+                let wait = Duration::from_millis(self.random() as u64 % MAX_RECLAIM_DELAY_MS);
                 self.policy.on_peer_left(&worker);
-                self.crowd.workers.remove(&worker);
                 self.vanished.insert((Instant::now() + wait, worker));
             }
-            (Some(QueueNode::Worker(worker)), _) => {
-                self.crowd.workers.insert(worker.clone());
-                self.policy.on_peer_changed(worker);
-            }
+            (Some(QueueNode::Worker(worker)), _) => self.policy.on_peer_changed(worker),
             _ => {}
+        }
+    }
+
+    /// Expires overdue tasks, then reads enough waiting tasks to claim them in priority order.
+    ///
+    /// If a worker can run none of the tasks, the whole queue must be read. One pass reads only
+    /// twice the lookahead, so that the other workers are served in the meantime.
+    async fn read_ahead(&mut self) -> Result<(), Error> {
+        let (client, layout) = (&self.client, &self.layout);
+        let mut read_count = 0;
+        loop {
+            for Expired { task, generation, version } in self.backlog.tick(Instant::now()) {
+                let expired = expire_waiting_task(client, layout, None, (&task, version)).await;
+                if self.skip_rejection(expired, task.as_str())?.is_some() {
+                    self.backlog.on_task_read(&task, generation, None, Instant::now());
+                }
+            }
+            let ahead = (LOOKAHEAD_BYTES / self.backlog.average_size().max(1)).clamp(1, LOOKAHEAD);
+            let needs_more = self.requests.iter().any(|request| {
+                !request.reply.is_closed()
+                    && self.backlog.count(|needs| can_run(&request.abilities, needs)) < ahead
+            });
+            let may_read = read_count < 2 * ahead;
+            self.has_more_to_read = needs_more && !may_read;
+            let wanted =
+                self.backlog.next_reads(if needs_more && may_read { CACHE_BYTES } else { 0 });
+            if wanted.is_empty() {
+                return Ok(());
+            }
+            read_count += wanted.len();
+            let reads = wanted.iter().map(|(task, at)| read_task(client, layout, task, *at));
+            for ((task, generation), read) in wanted.iter().zip(join_all(reads).await) {
+                let ready = self.skip_rejection(read, task.as_str())?.flatten();
+                let has_limit = |ready: &Ready| KeyLimit::find(&ready.head.needs).is_some();
+                if !self.has_warned_of_limit && ready.as_ref().is_some_and(has_limit) {
+                    self.has_warned_of_limit = true;
+                    tracing::warn!(
+                        %task,
+                        root = layout.root(),
+                        "tasks with a limit cannot be claimed; they wait for a master to assign \
+                         them to a worker"
+                    );
+                }
+                self.backlog.on_task_read(task, *generation, ready, Instant::now());
+            }
+        }
+    }
+
+    /// Logs a rejected request and converts it to `None`, so that a single task or worker, which
+    /// `subject` names, cannot stop all claims.
+    fn skip_rejection<T>(
+        &self,
+        outcome: Result<T, Error>,
+        subject: &str,
+    ) -> Result<Option<T>, Error> {
+        match outcome {
+            Err(error) if classify(&error) == ErrorClass::Rejected => {
+                let root = self.layout.root();
+                tracing::warn!(%error, root, subject, "a claiming client skips a rejected request");
+                Ok(None)
+            }
+            outcome => outcome.map(Some),
         }
     }
 
     /// Takes a task from the front of the backlog. Only tasks that the requesting worker can and
     /// may run are considered.
     fn pick_task(&mut self, request: &ClaimRequest) -> Option<Ready> {
-        let ahead = match self.spread {
-            1 => 0,
-            spread => random(&self.client) % spread,
-        };
+        if self.is_paused || self.paused_workers.contains(&request.worker) {
+            return None;
+        }
+        let ahead = if self.spread == 1 { 0 } else { self.random() % self.spread };
         let (mut lanes, now) = (self.backlog.lanes_by_rank(), Instant::now());
         lanes.retain(|lane| can_run(&request.abilities, &lane.needs));
         let has_ordinary = lanes.iter().any(|lane| !lane.is_suspect);
@@ -491,21 +464,23 @@ impl Dispatcher {
     /// later, the watch adds it again.
     fn begin_claim(&mut self, request: ClaimRequest, ready: &Ready) {
         self.backlog.remove(&ready.task);
-        let registered = (request.worker.as_str(), Arc::clone(&request.registration));
-        let ticket = self.policy.issue_ticket(&request.worker, ready, Instant::now());
-        let (client, layout) = (&self.client, &self.layout);
-        let open_claim = self.open_claims.subscribe();
-        let outcome =
-            start_claim(client, layout, &self.batcher, registered, ready, ticket, open_claim);
-        let task = ready.task.clone();
-        self.claiming.insert(task.clone());
+        let attempt = ClaimAttempt {
+            client: self.client.clone(),
+            layout: self.layout.clone(),
+            batcher: self.batcher.clone(),
+            worker: request.worker.clone(),
+            task: ready.task.clone(),
+            registration: Arc::clone(&request.registration),
+            ticket: self.policy.issue_ticket(&request.worker, ready, Instant::now()),
+            in_transit: self.transits.begin(),
+        };
+        let (task, outcome) = (ready.task.clone(), attempt.start(ready));
         self.attempts.push(Box::pin(async move { (request, task, outcome.await) }));
     }
 
     /// Handles the outcome of a claim by answering or requeueing its request.
     fn on_claim_outcome(&mut self, (request, task, outcome): EndedAttempt) {
-        self.claiming.remove(&task);
-        let response = match outcome {
+        let reply = match outcome {
             Ok(ClaimOutcome::Claimed(claim)) => {
                 self.spread = (self.spread - 1).max(1);
                 Ok(Some(*claim))
@@ -518,7 +493,6 @@ impl Dispatcher {
                 self.backlog.insert(task, None);
                 return self.requests.insert(0, request);
             }
-            Ok(ClaimOutcome::RegistrationLost) => Ok(None),
             Ok(ClaimOutcome::Unavailable) => {
                 self.spread = (self.spread * 2).min(MAX_SPREAD);
                 return self.requests.insert(0, request);
@@ -529,6 +503,38 @@ impl Dispatcher {
                 Err(error)
             }
         };
-        drop(request.reply.send(response));
+        drop(request.reply.send(reply));
+    }
+
+    fn window(&self) -> usize {
+        window(&self.client, MAX_IN_FLIGHT)
+    }
+
+    /// Returns a random number, or 0 if no source of randomness is available. Dispatchers use it to
+    /// avoid acting in step.
+    fn random(&self) -> usize {
+        let mut bytes = [0; 4];
+        let _ = self.client.fill_random(&mut bytes);
+        u32::from_ne_bytes(bytes) as usize
+    }
+}
+
+/// Reads a waiting task. Returns `None` if the task is gone, or if its record is invalid, in which
+/// case it becomes a dead letter.
+async fn read_task(
+    client: &Client,
+    layout: &Layout,
+    task: &TaskId,
+    generation: u64,
+) -> Result<Option<Ready>, Error> {
+    let path = layout.task(task);
+    let Some((data, stat)) = none_if_missing(client.get(&path).await)? else { return Ok(None) };
+    match decode_ready(client, task, generation, &data, &stat) {
+        Ok(ready) => Ok(Some(ready)),
+        Err(reason) => {
+            let delete = MultiOp::Delete { path, version: stat.version };
+            let dead = unreadable_letter_op(client, layout, task, &data, reason);
+            commit_settlement(client, layout, task, vec![delete, dead]).await.map(|_| None)
+        }
     }
 }

@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -30,18 +29,6 @@ pub(crate) enum Admission {
     SkipLane,
     /// The task is a suspect. No later task may be claimed until the current claims have ended.
     Drain,
-}
-
-/// Whether a worker fails most of its attempts.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Standing {
-    #[default]
-    Healthy,
-    /// The worker is failing, but may claim one new task to show whether it has recovered.
-    Probing,
-    /// The worker is failing, and may only claim the tasks that no healthy worker can run.
-    Throttled,
 }
 
 #[derive(Debug)]
@@ -104,10 +91,6 @@ pub(crate) struct ClaimPolicy {
     suspects: Suspects,
     /// The time since which a suspect has been waiting for the current claims to end.
     draining_since: Option<Instant>,
-    /// Whether the current pass has held back a task in order to drain.
-    is_draining: bool,
-    /// Whether a standby has asked for tasks for a failing worker.
-    has_failing_standby: bool,
     /// The registrations that have been read, including those of the local workers.
     peers: BTreeMap<String, WorkerHead>,
     unread_peers: BTreeSet<String>,
@@ -122,8 +105,6 @@ impl ClaimPolicy {
             claims: 0,
             suspects: Suspects::default(),
             draining_since: None,
-            is_draining: false,
-            has_failing_standby: false,
             peers: BTreeMap::new(),
             unread_peers: BTreeSet::new(),
             timer: None,
@@ -156,15 +137,10 @@ impl ClaimPolicy {
         };
     }
 
-    pub(crate) fn on_failing_standby(&mut self) {
-        self.has_failing_standby = true;
-    }
-
     /// Returns the workers whose registrations must be read before the next decision.
     pub(crate) fn peers_to_read(&self, backlog: &Backlog, now: Instant) -> Vec<String> {
         let is_needed = !self.unread_peers.is_empty()
-            && (self.has_failing_standby
-                || self.local.values().any(|local| local.throttle.is_failing(now))
+            && (self.local.values().any(|local| local.throttle.is_failing(now))
                 || backlog.fronts().any(|(_, lane)| !lane.avoid.is_empty()));
         if is_needed { self.unread_peers.iter().cloned().collect() } else { Vec::new() }
     }
@@ -206,7 +182,6 @@ impl ClaimPolicy {
         while let Ok(claim) = self.ended.1.try_recv() {
             self.on_claim_ended(claim, now);
         }
-        self.is_draining = false;
         if self.draining_since.is_some() && backlog.fronts().all(|(_, lane)| !lane.is_suspect) {
             self.draining_since = None;
         }
@@ -237,38 +212,15 @@ impl ClaimPolicy {
             }
             false => self.suspects.admits_ordinary(now),
         };
-        let standing = self.standing(worker, now);
-        let admission = if !is_admitted || self.prefers_peer(worker, standing, lane, waited) {
+        let admission = if !is_admitted || self.prefers_peer(worker, lane, waited, now) {
             Admission::SkipLane
         } else if lane.is_suspect && self.claims > 0 && !self.has_drained_too_long(now) {
-            self.is_draining = true;
             Admission::Drain
         } else {
             return Admission::Granted;
         };
-        self.reconsider(now);
-        admission
-    }
-
-    /// Requests another pass, because a decision depends on the time.
-    pub(crate) fn reconsider(&mut self, now: Instant) {
         self.timer = Some(now + RECONSIDER_INTERVAL);
-    }
-
-    /// Returns `false` if a suspect keeps the local workers from claiming other tasks.
-    pub(crate) fn admits_new_tasks(&self, now: Instant) -> bool {
-        !self.is_draining && self.suspects.admits_ordinary(now)
-    }
-
-    /// Returns the standing of a local worker.
-    pub(crate) fn standing(&self, worker: &str, now: Instant) -> Standing {
-        match self.local.get(worker).filter(|local| local.throttle.is_failing(now)) {
-            None => Standing::Healthy,
-            Some(local) if local.claims == 0 && local.throttle.admits_probe(now) => {
-                Standing::Probing
-            }
-            Some(_) => Standing::Throttled,
-        }
+        admission
     }
 
     fn has_drained_too_long(&mut self, now: Instant) -> bool {
@@ -276,23 +228,19 @@ impl ClaimPolicy {
     }
 
     /// Returns `true` if `worker` should leave the task to another worker.
-    pub(crate) fn prefers_peer(
-        &self,
-        worker: &str,
-        standing: Standing,
-        lane: &Placement,
-        waited: Duration,
-    ) -> bool {
-        let mut healthy = self.peers.iter().filter(|(id, head)| {
+    fn prefers_peer(&self, worker: &str, lane: &Placement, waited: Duration, now: Instant) -> bool {
+        let failing = self.local.get(worker).filter(|local| local.throttle.is_failing(now));
+        if failing.is_none() && (lane.avoid.is_empty() || waited >= RETRY_PATIENCE) {
+            return false;
+        }
+        let healthy = self.peers.iter().filter(|(id, head)| {
             *id != worker && !head.failing && can_run(&head.abilities, &lane.needs)
         });
-        match standing {
-            Standing::Healthy if lane.avoid.is_empty() || waited >= RETRY_PATIENCE => return false,
-            Standing::Healthy => {}
-            Standing::Probing if !lane.is_retry() => return false,
-            Standing::Probing | Standing::Throttled => return healthy.next().is_some(),
-        }
         let mut pool: Vec<_> = healthy.map(|(id, _)| (id.as_str(), ())).collect();
+        if let Some(local) = failing {
+            let is_probe = !lane.is_retry() && local.claims == 0;
+            return !(pool.is_empty() || (is_probe && local.throttle.admits_probe(now)));
+        }
         pool.push((worker, ()));
         avoid_workers(&mut pool, &lane.avoid);
         pool.iter().all(|(id, ())| *id != worker)

@@ -1,11 +1,9 @@
 //! Tests of claims, including dropping them before and after they reach the caller.
 
-mod crowd;
-
 use bytes::Bytes;
 use futures::FutureExt;
-use pinfold_client::WatcherType;
-use pinfold_recipes::{Cause, MAX_PAYLOAD, SubmitOptions, TaskId, TaskQueue};
+use pinfold_client::{Acl, CreateMode, WatcherType};
+use pinfold_recipes::{Cause, MAX_PAYLOAD, SubmitOptions, TaskId, TaskQueue, ensure_path};
 
 use crate::fixture::{Fixture, MULTI, children, connect};
 
@@ -303,4 +301,52 @@ async fn unregistering_deletes_the_assignment_parent() {
         watch.next().await;
     }
     assert!(children(&client, &format!("{root}/assign")).await.is_empty());
+}
+
+/// With nine or more workers, clients of release 55977a68 elect one that watches the queue for the
+/// others. Claims must neither depend on that client nor disturb its znodes.
+#[tokio::test]
+async fn many_workers_claim_beside_the_znodes_of_an_earlier_release() {
+    let fixture = Fixture::start();
+    let (root, client) = (fixture.root("queue"), fixture.client().await);
+    ensure_path(&client, &format!("{root}/standby")).await.expect("create the parent");
+    let paths = ["scout", "standby/mailbox"].map(|name| format!("{root}/{name}"));
+    for path in &paths {
+        client
+            .create(path, "", CreateMode::Ephemeral, &Acl::client_default())
+            .await
+            .expect("create");
+    }
+    let mut claiming = Vec::new();
+    for number in 0..12 {
+        let queue = TaskQueue::new(fixture.client().await, &root);
+        claiming.push(async move { queue.claim(&format!("w{number}")).await });
+    }
+    let queue = TaskQueue::new(client.clone(), &root);
+    let tasks = queue.submit_many(vec![Bytes::new(); 12]).await.expect("submit");
+    let mut claims = futures::future::try_join_all(claiming).await.expect("claim the tasks");
+    claims.sort_by_key(|claim| claim.task.clone());
+    assert!(claims.iter().map(|claim| &claim.task).eq(&tasks));
+    assert_eq!(children(&client, &format!("{root}/standby")).await, ["mailbox"]);
+    for path in &paths {
+        assert_eq!(client.get(path).await.expect("read the znode").1.version, 0);
+    }
+}
+
+#[tokio::test]
+async fn retry_goes_to_another_worker() {
+    let fixture = Fixture::start();
+    let root = fixture.root("queue");
+    let failing = TaskQueue::new(fixture.client().await, &root);
+    let other = TaskQueue::new(fixture.client().await, &root);
+    submitted(&other, no_backoff()).await;
+    let _held = other.claim("other").await.expect("register the other worker");
+    let task = submitted(&failing, no_backoff()).await;
+    let claim = failing.claim("failing").await.expect("claim a task");
+    claim.fail("broken").await.expect("fail the attempt");
+    let newer = submitted(&failing, no_backoff()).await;
+    let claim = failing.claim("failing").await.expect("claim a task");
+    assert_eq!(claim.task, newer);
+    let retry = other.claim("other").await.expect("claim the retry");
+    assert_eq!((&retry.task, retry.attempt), (&task, 2));
 }

@@ -167,9 +167,6 @@ pub(super) async fn run_claimers((mut user, mut random): (User, Random)) {
             let random = Random::new(random.next_u64());
             claimers.spawn(user.clone().run_claimer(queue.clone(), random));
         }
-        if !random.one_in(4) {
-            add_bystanders(&mut claimers, &queue, &format!("c{}", user.number));
-        }
         let ended = tokio::select! {
             ended = claimers.join_next() => ended,
             () = user.phase.reached(Phase::Closing) => None,
@@ -178,20 +175,6 @@ pub(super) async fn run_claimers((mut user, mut random): (User, Random)) {
         if let Some(Ok(error)) = ended {
             user.recover("claiming a task", error).await;
         }
-    }
-}
-
-/// Registers three more workers, which can run no task.
-///
-/// Three clients that do so form a crowd, in which one client is the scout and the others depend on
-/// its hints. The crowd disbands when two of them have vanished.
-pub(super) fn add_bystanders(claimers: &mut JoinSet<Error>, queue: &TaskQueue, name: &str) {
-    for number in 0..3 {
-        let (queue, name) = (queue.clone(), format!("{name}-bystander{number}"));
-        claimers.spawn(async move {
-            let claimed = queue.claim_able(&name, &["nothing()".to_owned()]).await;
-            claimed.expect_err("no task needs this function")
-        });
     }
 }
 

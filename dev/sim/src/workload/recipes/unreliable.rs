@@ -62,8 +62,6 @@ enum TaskKind {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Script {
     are_claiming: bool,
-    /// Whether claiming workers register enough IDs to share a scout.
-    are_crowded: bool,
     has_poison: bool,
     /// Whether every task has a time limit, which passes before a crashed worker's session ends.
     has_limits: bool,
@@ -88,8 +86,7 @@ impl Script {
             FailsEverything => false,
             _ => has_poison && random.one_in(2),
         };
-        let are_crowded = random.one_in(2);
-        Script { are_claiming, are_crowded, has_poison, has_limits, misbehaviour, capacity }
+        Script { are_claiming, has_poison, has_limits, misbehaviour, capacity }
     }
 
     /// Returns the options of a task. A healthy task gets one attempt, one for being next to a
@@ -140,7 +137,7 @@ pub(crate) async fn run(
     let mut process = WorkerProcess { user, misbehaviour, capacity: script.capacity };
     while !process.user.phase.is_closing() {
         let ended = match script.are_claiming {
-            true => process.claim_tasks(script.are_crowded, &mut random).await,
+            true => process.claim_tasks(&mut random).await,
             false => process.serve_offers(&mut random).await,
         };
         if let Err(error) = ended {
@@ -242,12 +239,9 @@ impl WorkerProcess {
     }
 
     /// Runs one claim loop for each slot, until `Phase::Closing` or until a claim fails.
-    async fn claim_tasks(&self, is_crowded: bool, random: &mut Random) -> Result<(), Error> {
+    async fn claim_tasks(&self, random: &mut Random) -> Result<(), Error> {
         let queue = TaskQueue::new(self.user.client.clone(), UNRELIABLE);
         let mut loops = JoinSet::new();
-        if is_crowded {
-            tasks::add_bystanders(&mut loops, &queue, &self.worker_id());
-        }
         for _ in 0..self.capacity {
             let (process, queue) = (self.clone(), queue.clone());
             let mut random = Random::new(random.next_u64());
