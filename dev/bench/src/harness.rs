@@ -136,7 +136,6 @@ impl Harness<'_> {
             Method::CatchUp => self.measure_during_catch_up(row),
             Method::Client(library) => self.measure_clients(row, library),
             Method::Backlog(library) => self.measure_backlog(row, library),
-            Method::Claims => self.measure_claims(row),
         }
     }
 

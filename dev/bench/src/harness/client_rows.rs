@@ -12,11 +12,10 @@ use xtask::build::third_party::Redis;
 use xtask::step;
 
 use super::Harness;
-use super::cluster::{Cluster, Kind};
+use super::cluster::Cluster;
 use super::comparison::Series;
 use super::library::Library;
 use super::rows::Row;
-use super::target::Baseline;
 
 /// The warm-up time for interpreters and JIT compilers.
 const WARMUP_SECONDS: f64 = 1.0;
@@ -65,30 +64,6 @@ impl Harness<'_> {
             }
         }
         Ok(programs.into_iter().map(|(_, _, series)| series).collect())
-    }
-
-    /// Measures claims by `row.sessions` workers, and by a tenth as many.
-    pub(super) fn measure_claims(&self, row: &Row) -> Result<Vec<Series>> {
-        let (row, warmup) = match self.quick {
-            true => (&Row { sessions: 10, window: 10, ..*row }, 0.0),
-            false => (row, WARMUP_SECONDS),
-        };
-        let mut all = [
-            (row.sessions, Series::new(Library::RustClaims.name())),
-            (row.sessions / 10, Series::new(Baseline::TenthOfWorkers.name())),
-        ];
-        for _ in 0..self.rounds {
-            for (workers, series) in &mut all {
-                // We need a new server, because the workers of the last run are still registered.
-                let cluster = self.start(Kind::Pinfold, row, "")?;
-                let server = cluster.members[0].process.as_ref().context("no server is running")?;
-                let mut command = Library::RustClaims.command(self)?;
-                self.add_client_args(&mut command, server.address(), row, warmup);
-                command.args([workers.to_string(), format!("--pids={}", server.id())]);
-                series.rounds.push(run_client(&mut command)?);
-            }
-        }
-        Ok(all.into_iter().map(|(_, series)| series).collect())
     }
 
     /// Appends the arguments that every client benchmark program takes.

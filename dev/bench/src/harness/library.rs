@@ -26,7 +26,6 @@ pub(super) enum Library {
     ZookeeperMt,
     Rust,
     RustTasks,
-    RustClaims,
     RustMaxRunning,
     RustMaxStarts,
     PythonTasks,
@@ -57,7 +56,6 @@ impl Library {
             Library::ZookeeperMt => "libzookeeper_mt 3.8",
             Library::Rust => "Pinfold, Rust",
             Library::RustTasks => "Pinfold, Rust, master",
-            Library::RustClaims => "Pinfold, Rust, claims",
             Library::RustMaxRunning => "Pinfold, Rust, max_running",
             Library::RustMaxStarts => "Pinfold, Rust, max_starts",
             Library::PythonTasks => "Pinfold, Python, master",
@@ -151,7 +149,6 @@ impl Library {
             }
             Library::Rust => rust("get"),
             Library::RustTasks => rust("master"),
-            Library::RustClaims => rust("claims"),
             Library::RustMaxRunning => rust("max-running"),
             Library::RustMaxStarts => rust("max-starts"),
             Library::RustLock => rust("lock"),

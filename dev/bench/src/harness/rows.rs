@@ -31,8 +31,6 @@ pub(super) enum Method {
     /// Submits and drains `nodes` tasks with this library, and with each of the row's baselines.
     /// `window` is the worker's concurrency.
     Backlog(Library),
-    /// Runs tasks that `sessions` workers claim without a master.
-    Claims,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -436,15 +434,6 @@ pub(super) const ROWS: &[Row] = &[
         nodes: 1_000_000,
         targets: &[(TenthOfTasks, Throughput, AtLeast(0.9)), (TenthOfTasks, SubmitRate, Any)],
         ..BACKLOG
-    },
-    Row {
-        name: "claims",
-        description: "Rust task queue without a master, 1,000 tasks in flight, 200 workers",
-        method: Method::Claims,
-        sessions: 200,
-        window: 1000,
-        targets: &[(TenthOfWorkers, TotalCpu, AtMost(1.5)), (TenthOfWorkers, Throughput, Any)],
-        ..QUEUE
     },
     Row {
         name: "work-python",

@@ -22,8 +22,6 @@ pub(super) enum Baseline {
     OneServer,
     /// Pinfold itself, with a tenth of the row's backlog.
     TenthOfTasks,
-    /// Pinfold itself, with a tenth of the row's workers.
-    TenthOfWorkers,
 }
 
 impl Baseline {
@@ -35,7 +33,6 @@ impl Baseline {
             Baseline::Undisturbed => "Pinfold, undisturbed",
             Baseline::OneServer => "Pinfold, one server",
             Baseline::TenthOfTasks => "Pinfold, a tenth of the tasks",
-            Baseline::TenthOfWorkers => "Pinfold, a tenth of the workers",
         }
     }
 
@@ -54,8 +51,6 @@ pub(super) enum Metric {
     P999,
     ServerCpu,
     ClientCpu,
-    /// The CPU time of the servers and the client together.
-    TotalCpu,
     Memory,
     /// The growth of the resident memory during the run.
     AddedMemory,
@@ -71,7 +66,6 @@ impl Metric {
             Metric::P999 => "p99.9",
             Metric::ServerCpu => "CPU/op",
             Metric::ClientCpu => "client CPU/op",
-            Metric::TotalCpu => "total CPU/op",
             Metric::Memory => "resident memory",
             Metric::AddedMemory => "memory added",
         }
@@ -87,7 +81,6 @@ impl Metric {
             Metric::P999 => of.latency.p999,
             Metric::ServerCpu => of.server_us,
             Metric::ClientCpu => of.load_us,
-            Metric::TotalCpu => of.server_us + of.load_us,
             Metric::Memory => of.resident_after as f64,
             Metric::AddedMemory => of.resident_after.saturating_sub(of.resident_before) as f64,
         }
@@ -104,7 +97,7 @@ impl Metric {
             Metric::Median | Metric::P99 | Metric::P999 => {
                 format!("{} ms", significant(value / 1e3, 3))
             }
-            Metric::ServerCpu | Metric::ClientCpu | Metric::TotalCpu => {
+            Metric::ServerCpu | Metric::ClientCpu => {
                 format!("{} us", significant(value, 3))
             }
             Metric::Memory | Metric::AddedMemory => {

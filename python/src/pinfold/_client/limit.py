@@ -16,7 +16,7 @@ takes several consecutive requests.
 BACKLOG_TRIES = 200
 """The number of round trips allowed for a claim with a timeout of 0 while tasks are waiting.
 
-In a queue with many workers, a claim needs several durable writes and the help of another client.
+Before it chooses a task, a claim reads up to about 1,000 of them, 64 in each round trip.
 """
 LATE = "the call timed out"
 """The error message for a call that timed out."""
