@@ -18,6 +18,7 @@ pub(crate) mod master;
 pub(crate) mod metrics;
 pub(crate) mod options;
 pub(crate) mod pause;
+pub(crate) mod placement;
 pub(crate) mod progress;
 pub(crate) mod queue;
 pub(crate) mod record;

@@ -17,5 +17,4 @@ pub(crate) mod reclaim;
 pub(crate) mod requests;
 pub(crate) mod scheduler;
 pub(crate) mod strategy;
-pub(crate) mod throttle;
 pub(crate) mod workers;

@@ -124,18 +124,9 @@ pub(crate) struct TaskHead {
 }
 
 impl TaskHead {
-    /// Returns the workers that should not receive the next attempt, least recent failure first.
-    pub(crate) fn workers_to_avoid(&self) -> &[String] {
-        // Earlier releases only record the last worker.
-        if self.failed_on.is_empty() && self.last.is_some() && !self.from.is_empty() {
-            return std::slice::from_ref(&self.from);
-        }
-        &self.failed_on
-    }
-
-    /// Returns `true` if a waiting task is in the queue because the worker in `from` failed it.
-    pub(crate) fn has_just_failed(&self) -> bool {
-        self.workers_to_avoid().last() == Some(&self.from) && self.attempt != self.assigned_attempt
+    /// Returns `true` if the task becomes a dead letter when its current attempt fails.
+    pub(crate) fn is_last_attempt(&self) -> bool {
+        self.attempt >= self.max.unwrap_or(DEFAULT_MAX_ATTEMPTS)
     }
 }
 

@@ -1,7 +1,7 @@
 //! An in-memory index of the waiting tasks. A master or a dispatcher uses it to pick the next task
 //! to assign.
 //!
-//! Tasks that can go to the same workers are grouped into a lane. Each lane is ordered by
+//! Tasks of one kind that need the same abilities are grouped into a lane. Each lane is ordered by
 //! priority and then by age. A delayed task enters its lane when it is due, and a limited task when
 //! its limit has room. Payloads are cached up to a size limit, and an evicted payload is fetched
 //! again when it is needed.
@@ -22,7 +22,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use self::gate::Gate;
-pub(crate) use self::lanes::{AbilitySets, LaneId, Placement, Rank};
+pub(crate) use self::lanes::{AbilitySets, LaneId, LaneKey, Rank};
 use self::lanes::{Class, Lanes};
 use self::ready::size;
 pub(crate) use self::ready::{Ready, decode_ready};
@@ -287,43 +287,44 @@ impl Backlog {
         fronts.into_iter().map(|(_, id)| Arc::clone(id)).collect()
     }
 
-    /// Returns the first task in a lane, if its payload is cached.
-    pub(crate) fn front(&self, id: &LaneId) -> Option<&Ready> {
+    /// Returns the rank of the task at `position` in a lane. After the first task, only the
+    /// candidates have a position.
+    pub(crate) fn rank(&self, id: &LaneId, position: usize) -> Option<&Rank> {
         let lane = self.lanes.served.get(id)?;
-        lane.cached.get(lane.first()?)
+        match position {
+            0 => lane.first(),
+            _ => lane.leading().take(id.lookahead()).nth(position).map(|(rank, _)| rank),
+        }
     }
 
-    /// Returns the rank of the first task in a lane.
-    pub(crate) fn rank(&self, id: &LaneId) -> Option<&Rank> {
-        self.lanes.served.get(id)?.first()
-    }
-
-    /// Returns how long the first task in a lane has been due since it last entered the queue.
+    /// Returns the task at `position` in a lane if it can be assigned next, and how long it has
+    /// been due since it last entered the queue. A new task can only be assigned from position 0.
     ///
-    /// Returns `Duration::MAX` once half of the task's start deadline has passed, so that a retry
-    /// does not expire while it waits for a better worker.
-    pub(crate) fn front_wait(&self, id: &LaneId, now: Instant) -> Duration {
-        let metadata = self.rank(id).and_then(|rank| self.metadata(&rank.task));
-        let Some(metadata) = metadata else { return Duration::ZERO };
+    /// The time is `Duration::MAX` once half of the task's start deadline has passed, so that a
+    /// retry does not expire while it waits for a better worker.
+    pub(crate) fn candidate(
+        &self,
+        id: &LaneId,
+        position: usize,
+        now: Instant,
+    ) -> Option<(&Ready, Duration)> {
+        let (_, ready) = self.lanes.served.get(id)?.leading().take(id.lookahead()).nth(position)?;
+        let metadata = self.metadata(&ready.task)?;
         let waited = now.duration_since(metadata.queued);
         let is_urgent = metadata.expires.is_some_and(|at| at.duration_since(now) <= waited);
-        if is_urgent { Duration::MAX } else { waited }
+        Some((ready, if is_urgent { Duration::MAX } else { waited }))
     }
 
     /// Takes a task from a lane, skipping up to `skip` tasks.
     ///
-    /// Only the tasks at the front of the lane are eligible. They must be cached, and must have the
+    /// Only the cached tasks at the front of the lane are eligible. New tasks must also have the
     /// same priority as the first task. If there are too few eligible tasks to skip, this method
     /// takes the last of them. The backlog keeps tracking the task until `remove` is called.
     pub(crate) fn take(&mut self, id: &LaneId, skip: usize) -> Option<Ready> {
         let lane = self.lanes.get_mut(id)?;
-        let first = lane.first()?;
-        let evicted = lane.evicted.first();
-        let cached = lane.cached.keys();
-        let mut eligible = cached.take_while(|rank| {
-            rank.class == first.class && evicted.is_none_or(|evicted| *rank < evicted)
-        });
-        let rank = eligible.by_ref().take(skip.saturating_add(1)).last()?.clone();
+        let class = lane.first()?.class;
+        let eligible = lane.leading().take_while(|(rank, _)| id.is_retry() || rank.class == class);
+        let rank = eligible.take(skip.saturating_add(1)).last()?.0.clone();
         let ready = lane.uncache(&rank)?;
         self.bytes -= size(&ready);
         if let Some(metadata) = self.slots.get(&ready.task).and_then(|slot| slot.metadata.as_ref())
@@ -489,7 +490,7 @@ impl Metadata {
             rank: Rank { class, task: ready.task.clone() },
             version: ready.version,
             size: size(ready),
-            lane: Placement::of(&ready.head),
+            lane: LaneKey::of(&ready.head),
             limit: ready.limit.clone(),
             queued: begin,
             since,

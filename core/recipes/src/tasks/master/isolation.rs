@@ -5,22 +5,24 @@
 //! becomes a suspect if it misses such a limit and has one attempt left. It remains a suspect for
 //! all of its remaining attempts.
 //!
-//! If a suspect crashes a worker again, it should cost no other task an attempt, so it runs by
-//! itself. Every wait in this scheme has a limit, because tasks can run for hours or depend on each
-//! other.
+//! A suspect's last attempt is isolated: it runs by itself, so that a task only becomes a dead
+//! letter through a crash of its own. Earlier attempts share a worker with other tasks, because
+//! most suspects are harmless and would otherwise run one at a time. Every wait in this scheme has
+//! a limit, because tasks can run for hours or depend on each other.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::tasks::record::{Limits, TaskId};
+use crate::tasks::record::{Limits, TaskHead, TaskId};
 
-/// The longest time for which a suspect waits for a worker to drain, and for which ordinary tasks
-/// wait for a running suspect.
+/// The longest time for which an isolated attempt waits for a worker to drain, and for which
+/// ordinary tasks wait for an isolated attempt.
 pub(crate) const ISOLATION_PATIENCE: Duration = Duration::from_secs(10);
 
-/// The minimum time for which a running suspect excludes other suspects, in milliseconds.
+/// The minimum time for which an isolated attempt and another suspect exclude each other, in
+/// milliseconds.
 const MIN_APART_MS: u64 = 60_000;
 
 /// The longest time limit that is assumed to pass before a crashed worker's session ends, in
@@ -40,35 +42,75 @@ pub(crate) fn apart_ms(assigned_ms: i64, ended_ms: i64) -> u64 {
     u64::try_from(ran).unwrap_or(0).saturating_mul(2).max(MIN_APART_MS)
 }
 
+/// The kinds of tasks that differ in the workers that may receive them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum TaskKind {
+    New,
+    /// A retry that is not a suspect.
+    Retry,
+    /// A suspect that has another attempt after this one.
+    Suspect,
+    /// The last attempt of a suspect.
+    Isolated,
+}
+
+impl TaskKind {
+    pub(crate) fn of(head: &TaskHead) -> TaskKind {
+        match Suspicion::of(head) {
+            Some(Suspicion { is_isolated: true, .. }) => TaskKind::Isolated,
+            Some(_) => TaskKind::Suspect,
+            None if head.is_retry() => TaskKind::Retry,
+            None => TaskKind::New,
+        }
+    }
+}
+
+/// The way in which one attempt of a suspect is kept apart from other tasks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Suspicion {
+    /// The time after which the attempt is unlikely to crash its worker.
+    apart: Duration,
+    is_isolated: bool,
+}
+
+impl Suspicion {
+    /// Returns `None` if the task is not a suspect.
+    pub(crate) fn of(head: &TaskHead) -> Option<Suspicion> {
+        let apart = Duration::from_millis(head.apart);
+        (head.apart > 0).then(|| Suspicion { apart, is_isolated: head.is_last_attempt() })
+    }
+}
+
 /// The suspects that one worker holds.
 #[derive(Debug, Default)]
 pub(crate) struct Suspects {
-    /// The time at which each suspect was added, and how long it excludes other suspects.
-    held: BTreeMap<TaskId, (Instant, Duration)>,
-    /// Whether a suspect has just left. Ordinary tasks then go first, so that a long series of
-    /// suspects cannot starve them.
+    /// Each suspect, with the time at which it was added.
+    held: BTreeMap<TaskId, (Instant, Suspicion)>,
+    /// Whether an isolated attempt has just ended. Other tasks then go first, so that a long series
+    /// of isolated attempts cannot starve them.
     pub(crate) owes_round: bool,
 }
 
 impl Suspects {
-    /// Records that the worker holds a task. Does nothing if `apart_ms` is 0.
-    pub(crate) fn insert(&mut self, task: &TaskId, apart_ms: u64, now: Instant) {
-        if apart_ms > 0 {
-            self.held.insert(task.clone(), (now, Duration::from_millis(apart_ms)));
-        }
+    /// Records that the worker holds a task. Does nothing if the task is not a suspect.
+    pub(crate) fn insert(&mut self, task: &TaskId, suspicion: Option<Suspicion>, now: Instant) {
+        self.held.extend(suspicion.map(|suspicion| (task.clone(), (now, suspicion))));
     }
 
     pub(crate) fn remove(&mut self, task: &TaskId) {
-        self.owes_round |= self.held.remove(task).is_some();
+        self.owes_round |= self.held.remove(task).is_some_and(|(_, held)| held.is_isolated);
     }
 
-    /// Returns `true` if an ordinary task may start next to the suspects.
-    pub(crate) fn admits_ordinary(&self, now: Instant) -> bool {
-        self.held.values().all(|(since, _)| now.duration_since(*since) >= ISOLATION_PATIENCE)
-    }
-
-    /// Returns `true` if another suspect may start next to the suspects.
-    pub(crate) fn admits_suspect(&self, now: Instant) -> bool {
-        self.held.values().all(|(since, apart)| now.duration_since(*since) >= *apart)
+    /// Returns `true` if a task of this kind may start next to the suspects.
+    pub(crate) fn admits(&self, kind: TaskKind, now: Instant) -> bool {
+        self.held.values().all(|(since, held)| {
+            let wait = match kind {
+                TaskKind::Isolated => held.apart,
+                _ if !held.is_isolated => Duration::ZERO,
+                TaskKind::Suspect => held.apart,
+                TaskKind::New | TaskKind::Retry => ISOLATION_PATIENCE,
+            };
+            now.duration_since(*since) >= wait
+        })
     }
 }

@@ -165,13 +165,14 @@ impl<'a> Requests<'a> {
     fn fetch(&self, task: TaskId, generation: u64) -> Request {
         let pending = self.client.get(&self.layout.task(&task));
         let (client, layout) = (self.client.clone(), self.layout.clone());
-        let check = self.check.clone();
+        let (check, max_attempts) = (self.check.clone(), self.max_attempts);
         Box::pin(async move {
             let outcome = async {
                 let Some((data, stat)) = none_if_missing(pending.await)? else { return Ok(None) };
                 match decode_ready(&client, &task, generation, &data, &stat) {
                     Ok(mut ready) => {
                         ready.limit = KeyLimit::take_from(&mut ready.head.needs).map(Arc::new);
+                        ready.head.max.get_or_insert(max_attempts);
                         if is_planted(&client, Failpoint::RetryTogether) {
                             ready.head.apart = 0;
                         }
@@ -199,9 +200,8 @@ impl<'a> Requests<'a> {
     }
 
     fn assign(&self, worker: String, ready: Ready, window: Option<WindowWrite>) -> Request {
-        let max = ready.head.max.or(Some(self.max_attempts));
         let mut head =
-            TaskHead { max, offer: ready.head.offer, ..assigned_head(self.client, &ready.head) };
+            TaskHead { offer: ready.head.offer, ..assigned_head(self.client, &ready.head) };
         if let Some(limit) = &ready.limit {
             limit.add_to(&mut head.needs);
         }

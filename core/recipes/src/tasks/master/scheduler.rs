@@ -198,7 +198,7 @@ impl Scheduler {
     /// Starts the timers of an assignment that was created `age` ago.
     fn track(&mut self, worker: &str, task: &TaskId, terms: &AssignmentTerms, age: Duration) {
         let Some(state) = self.workers.states.get_mut(worker) else { return };
-        state.suspects.insert(task, terms.apart_ms, self.now);
+        state.suspects.insert(task, terms.suspicion, self.now);
         // An offer can reach a worker of an earlier release that has just taken over the ID.
         if terms.is_offer && state.head.as_ref().is_none_or(|head| head.records_starts) {
             self.offers.insert(task, worker, terms.limits, age, self.now);

@@ -8,9 +8,9 @@ use tokio::time::Instant;
 
 use crate::tasks::key_limit::KeyLimit;
 use crate::tasks::master::backlog::{AbilitySets, LaneId, Ready};
-use crate::tasks::master::isolation::{ISOLATION_PATIENCE, Suspects};
+use crate::tasks::master::isolation::{ISOLATION_PATIENCE, Suspects, Suspicion};
 use crate::tasks::master::strategy::{Strategy, WaitingTask, WorkerLoad};
-use crate::tasks::master::throttle::{Throttle, avoid_workers};
+use crate::tasks::placement::{Objection, Throttle, acceptable, preferred};
 use crate::tasks::record::{Limits, TaskHead, TaskId, WorkerHead};
 use crate::tasks::worker::needs::can_run;
 use crate::tasks::worker::prefetch::MAX_PREFETCHED_PAYLOAD;
@@ -23,7 +23,7 @@ pub(crate) const RETRY_PATIENCE: Duration = Duration::from_secs(30);
 pub(crate) struct AssignmentTerms {
     pub(crate) limits: Limits,
     pub(crate) is_offer: bool,
-    pub(crate) apart_ms: u64,
+    pub(crate) suspicion: Option<Suspicion>,
     /// The limit of an assignment that was read from its znode.
     pub(crate) key_limit: Option<Arc<KeyLimit>>,
 }
@@ -34,7 +34,7 @@ impl From<&TaskHead> for AssignmentTerms {
         AssignmentTerms {
             limits: head.limits,
             is_offer: head.offer,
-            apart_ms: head.apart,
+            suspicion: Suspicion::of(head),
             key_limit,
         }
     }
@@ -93,7 +93,7 @@ impl WorkerState {
     }
 }
 
-/// A worker that receives no ordinary tasks, so that it drains and can run a suspect.
+/// A worker that receives no other tasks, so that it drains and can run an isolated attempt.
 #[derive(Debug)]
 pub(crate) struct Reservation {
     worker: String,
@@ -107,7 +107,7 @@ impl Reservation {
     }
 }
 
-/// The workers that may receive the first task of a lane.
+/// The workers that may receive a task.
 pub(crate) struct Eligible<'a> {
     /// The workers, sorted by ID.
     pub(crate) free: Vec<WorkerLoad<'a>>,
@@ -115,13 +115,13 @@ pub(crate) struct Eligible<'a> {
     pub(crate) may_change: bool,
 }
 
-type WorkerList<'a> = Vec<(&'a str, &'a WorkerState)>;
+type WorkerList<'a> = Vec<(Objection, (&'a str, &'a WorkerState))>;
 
 /// All live workers, keyed by ID.
 #[derive(Debug, Default)]
 pub(crate) struct Workers {
     pub(crate) states: BTreeMap<String, WorkerState>,
-    /// The worker that is reserved for each lane of suspects.
+    /// The worker that is reserved for each lane of isolated attempts.
     pub(crate) reservations: BTreeMap<LaneId, Reservation>,
     /// Whether the current planning pass has found a task that is too large to prefetch and has no
     /// slot. Later tasks are then not prefetched, because they would keep every slot taken.
@@ -138,10 +138,8 @@ impl Workers {
         heads.map(|head| head.abilities.clone()).collect()
     }
 
-    /// Returns the workers that may receive `ready`, the first task of `lane`, which has been due
-    /// for `waited`. For a suspect, this also reserves a worker.
-    ///
-    /// The worker that last declined the task is excluded unless it is the only eligible worker.
+    /// Returns the workers that may receive `ready`, a task of `lane` that has been due for
+    /// `waited`. For an isolated attempt, this also reserves a worker.
     pub(crate) fn eligible(
         &mut self,
         lane: &LaneId,
@@ -151,56 +149,52 @@ impl Workers {
     ) -> Eligible<'_> {
         let Workers { states, reservations, awaits_slot } = self;
         let capable = states.iter().filter(|(_, state)| state.is_capable(&lane.needs));
-        let mut pool: WorkerList<'_> = capable.map(|(id, state)| (id.as_str(), state)).collect();
-        let may_change = lane.is_suspect || pool.iter().any(|(_, state)| state.has_room());
-        // If every worker fails, the tasks or a shared dependency are at fault.
-        let mut failing = Vec::new();
-        if pool.iter().any(|(_, state)| !state.throttle.is_failing(now)) {
-            failing.extend(pool.extract_if(.., |(_, state)| state.throttle.is_failing(now)));
-        }
+        let may_change = lane.is_isolated() || capable.clone().any(|(_, state)| state.has_room());
+        let capable = capable.map(|(id, state)| {
+            (id.as_str(), state.throttle.health(state.load(), now), (id.as_str(), state))
+        });
         // Before a suspect starts next to other tasks, it may take an idle worker that it avoids.
         let is_overdue = reservations.get(lane).is_some_and(|reserved| reserved.is_overdue(now));
-        if waited < RETRY_PATIENCE && !is_overdue {
-            avoid_workers(&mut pool, &lane.avoid);
-        }
-        if lane.is_suspect {
+        let mut pool = acceptable(capable, &ready.head, waited < RETRY_PATIENCE && !is_overdue);
+        if lane.is_isolated() {
             isolate(&mut pool, reservations, lane, now);
         } else {
-            let admits = |(id, state): &(&str, &WorkerState)| {
-                let is_reserved = reservations.values().any(|reserved| reserved.worker == *id);
-                let is_safe = state.isolates() || state.suspects.admits_ordinary(now);
-                state.has_room() && !is_reserved && is_safe
-            };
-            pool.retain(admits);
-            if pool.is_empty() && !lane.is_retry() {
-                pool.extend(failing.into_iter().filter(admits));
-                pool.retain(|(_, state)| state.load() == 0 && state.throttle.admits_probe(now));
-            }
+            pool.retain(|(_, (id, state))| {
+                let is_safe = state.isolates() || state.suspects.admits(lane.kind, now);
+                state.has_room() && is_safe && !is_reserved(reservations, id)
+            });
         }
         // A task only waits at a busy worker if no other worker can start it at once.
-        if pool.iter().any(|(_, state)| state.has_free_slot()) {
-            pool.retain(|(_, state)| state.has_free_slot());
-        } else if !pool.is_empty() {
+        if !prefer(&mut pool, WorkerState::has_free_slot) && !pool.is_empty() {
             *awaits_slot |= ready.payload.len() > MAX_PREFETCHED_PAYLOAD;
             pool.retain(|_| !*awaits_slot);
         }
-        if pool.len() > 1 {
-            pool.retain(|(id, _)| *id != ready.head.from);
-        }
-        let free = pool.into_iter().filter_map(|(id, state)| state.as_load(id)).collect();
+        let free = preferred(pool).filter_map(|(id, state)| state.as_load(id)).collect();
         Eligible { free, may_change }
     }
 
-    /// Ends the round of ordinary tasks that follows a suspect. Returns `true` if any worker was in
-    /// such a round.
+    /// Ends the round of other tasks that follows an isolated attempt. Returns `true` if any worker
+    /// was in such a round.
     pub(crate) fn finish_rounds(&mut self) -> bool {
         let owed = self.states.values_mut().map(|state| &mut state.suspects.owes_round);
         owed.map(std::mem::take).filter(|owed| *owed).count() > 0
     }
 }
 
-/// Narrows `pool` to the workers that may start a suspect now. Unless one of them isolates suspects
-/// itself, this also reserves a worker for `lane`.
+/// Narrows `pool` to the workers for which `is_wanted` is `true`. Returns `false` and keeps all
+/// workers if there are none.
+fn prefer(pool: &mut WorkerList<'_>, is_wanted: impl Fn(&WorkerState) -> bool) -> bool {
+    let is_found = pool.iter().any(|(_, (_, state))| is_wanted(state));
+    pool.retain(|(_, (_, state))| !is_found || is_wanted(state));
+    is_found
+}
+
+fn is_reserved(reservations: &BTreeMap<LaneId, Reservation>, worker: &str) -> bool {
+    reservations.values().any(|reserved| reserved.worker == worker)
+}
+
+/// Narrows `pool` to the workers that may start an isolated attempt now. Unless one of them
+/// isolates suspects itself, this also reserves a worker for `lane`.
 fn isolate(
     pool: &mut WorkerList<'_>,
     reservations: &mut BTreeMap<LaneId, Reservation>,
@@ -208,28 +202,23 @@ fn isolate(
     now: Instant,
 ) {
     let before = reservations.remove(lane);
-    let mut isolating: WorkerList<'_> =
-        pool.extract_if(.., |(_, state)| state.isolates()).collect();
-    isolating.retain(|(_, state)| state.has_room());
-    if !isolating.is_empty() {
-        *pool = isolating;
+    if prefer(pool, |state| state.isolates() && state.has_room()) {
         return;
     }
-    pool.retain(|(id, state)| {
-        let is_reserved = reservations.values().any(|reserved| reserved.worker == *id);
-        !is_reserved && !state.suspects.owes_round && state.suspects.admits_suspect(now)
+    pool.retain(|(_, (id, state))| {
+        let is_safe = !state.suspects.owes_round && state.suspects.admits(lane.kind, now);
+        is_safe && !state.isolates() && !is_reserved(reservations, id)
     });
     let is_other = |id: &str| before.as_ref().is_none_or(|before| before.worker != id);
-    let Some((worker, _)) = pool.iter().min_by_key(|(id, state)| (is_other(id), state.load()))
-    else {
+    let workers = pool.iter().map(|(_, worker)| worker);
+    let Some((worker, _)) = workers.min_by_key(|(id, state)| (is_other(id), state.load())) else {
         return;
     };
     let since = before.map_or(now, |before| before.since);
     let reservation = Reservation { worker: (*worker).to_owned(), since };
-    pool.retain(|(_, state)| state.has_room());
-    let is_empty = |(_, state): &(&str, &WorkerState)| state.load() == 0;
-    if !reservation.is_overdue(now) || pool.iter().any(is_empty) {
-        pool.retain(is_empty);
+    pool.retain(|(_, (_, state))| state.has_room());
+    if !prefer(pool, |state| state.load() == 0) && !reservation.is_overdue(now) {
+        pool.clear();
     }
     reservations.insert(lane.clone(), reservation);
 }

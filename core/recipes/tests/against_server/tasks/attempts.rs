@@ -257,6 +257,30 @@ async fn suspects_are_retried_apart_across_a_change_of_master() {
 }
 
 #[tokio::test]
+async fn survivors_of_a_crash_run_together_until_their_last_attempt() {
+    let fixture = Fixture::start();
+    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let queue = TaskQueue::new(client.clone(), &root);
+    let _master = start_master(&client, &root, "m").await;
+    submit(&queue, 8, 3).await;
+    for attempt in 1..=2 {
+        let crashed = start_worker(&client, &root, &format!("crashed-{attempt}"), 8).await;
+        // No task ends in this loop, so all eight run at once.
+        for _ in 0..8 {
+            assert_eq!(next_assignment(&crashed).await.attempt, attempt);
+        }
+        crashed.abandon().await.expect("abandon the tasks");
+    }
+    let worker = start_worker(&client, &root, "w", 8).await;
+    for waiting in (0..8).rev() {
+        let last = next_assignment(&worker).await;
+        let counts = queue.counts().await.expect("get the counts");
+        assert_eq!((last.attempt, counts.assigned, counts.waiting), (3, 1, waiting));
+        worker.complete(&last, Bytes::new()).await.expect("commit the result");
+    }
+}
+
+#[tokio::test]
 async fn failing_worker_does_not_receive_its_own_retries() {
     let fixture = Fixture::start();
     let (root, client) = (fixture.root("app"), fixture.client().await);

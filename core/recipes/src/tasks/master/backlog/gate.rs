@@ -217,12 +217,9 @@ impl Backlog {
         lanes
     }
 
-    /// Returns the limit key of the first task in a lane, if it has one.
-    pub(crate) fn front_key(&self, id: &LaneId) -> Option<&str> {
-        if self.gate.tasks.is_empty() {
-            return None;
-        }
-        Some(&self.gate.tasks.get(&self.rank(id)?.task)?.limit.key)
+    /// Returns the limit key of a task in a lane, if it has one.
+    pub(crate) fn limit_key(&self, rank: &Rank) -> Option<&str> {
+        Some(&self.gate.tasks.get(&rank.task)?.limit.key)
     }
 
     #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The lanes of a backlog, each of which holds the due tasks that can go to the same workers.
+//! The lanes of a backlog, each of which holds the due tasks of one kind with the same needs.
 //!
 //! Lanes that no worker can run are stored separately, so they add nothing to the cost of choosing
 //! the next task.
@@ -10,6 +10,7 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 use super::{Ready, size};
+use crate::tasks::master::isolation::TaskKind;
 use crate::tasks::record::{TaskHead, TaskId};
 use crate::tasks::worker::needs::can_run;
 
@@ -29,31 +30,44 @@ pub(super) enum Class {
     Priority(Reverse<i32>),
 }
 
-/// Everything about a task that determines which workers may receive it.
+/// The maximum number of tasks at the front of a lane of retries that are considered for a free
+/// worker. Each retry avoids different workers, so one that waits must not block the next.
+const RETRY_LOOKAHEAD: usize = 32;
+
+/// What the tasks of one lane have in common. The workers that a task avoids are not part of it,
+/// because every pass visits every lane.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Placement {
+pub(crate) struct LaneKey {
     pub(crate) needs: Vec<String>,
-    /// The workers that failed the task or vanished while running it, least recent first.
-    pub(crate) avoid: Vec<String>,
-    /// Whether the task may have crashed a worker. See `master::isolation`.
-    pub(crate) is_suspect: bool,
+    pub(crate) kind: TaskKind,
 }
 
-impl Placement {
+impl LaneKey {
     pub(super) fn of(head: &TaskHead) -> LaneId {
-        let (needs, avoid) = (head.needs.clone(), head.workers_to_avoid().to_vec());
-        Arc::new(Placement { needs, avoid, is_suspect: head.apart > 0 })
+        Arc::new(LaneKey { needs: head.needs.clone(), kind: TaskKind::of(head) })
     }
 
-    /// Returns `true` if the task has already used an attempt.
+    /// Returns `true` if the lane's tasks may avoid some workers.
     pub(crate) fn is_retry(&self) -> bool {
-        self.is_suspect || !self.avoid.is_empty()
+        self.kind != TaskKind::New
+    }
+
+    pub(crate) fn is_isolated(&self) -> bool {
+        self.kind == TaskKind::Isolated
+    }
+
+    /// Returns the number of tasks at the front of the lane that can be assigned next.
+    pub(super) fn lookahead(&self) -> usize {
+        match self.kind {
+            TaskKind::Retry | TaskKind::Suspect => RETRY_LOOKAHEAD,
+            TaskKind::New | TaskKind::Isolated => 1,
+        }
     }
 }
 
-pub(crate) type LaneId = Arc<Placement>;
+pub(crate) type LaneId = Arc<LaneKey>;
 
-/// The due tasks that have the same placement.
+/// The due tasks that have the same [`LaneKey`].
 #[derive(Debug, Default)]
 pub(super) struct Lane {
     /// The tasks whose payload is cached.
@@ -73,6 +87,12 @@ impl Lane {
             (Some((cached, _)), Some(evicted)) => Some(cached.min(evicted)),
             (cached, evicted) => cached.map(|(rank, _)| rank).or(evicted),
         }
+    }
+
+    /// Returns the cached tasks that precede every evicted one.
+    pub(super) fn leading(&self) -> impl Iterator<Item = (&Rank, &Ready)> {
+        let evicted = self.evicted.first();
+        self.cached.iter().take_while(move |(rank, _)| evicted.is_none_or(|first| *rank < first))
     }
 
     pub(super) fn cache(&mut self, rank: Rank, ready: Ready) {

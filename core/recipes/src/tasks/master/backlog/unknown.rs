@@ -57,14 +57,15 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::tasks::master::backlog::lanes::Placement;
+    use crate::tasks::master::backlog::lanes::LaneKey;
+    use crate::tasks::master::isolation::TaskKind;
 
     #[test]
     fn function_is_reported_once_if_it_stays_unknown() {
         let (mut backlog, mut unknown) = (Backlog::new(16, 1_024, 0), UnknownFunctions::default());
         for needs in [&["typo()"][..], &["late()"], &["add()", "gpu"]] {
             let needs = needs.iter().map(|need| (*need).to_owned()).collect();
-            backlog.lanes.entry(&Arc::new(Placement { needs, avoid: vec![], is_suspect: false }));
+            backlog.lanes.entry(&Arc::new(LaneKey { needs, kind: TaskKind::New }));
         }
         let start = Instant::now();
         assert!(unknown.check(&backlog, start).is_empty() && unknown.next_timer().is_none());

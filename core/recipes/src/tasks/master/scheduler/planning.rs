@@ -9,8 +9,8 @@ use crate::tasks::master::assignment_request::Choice;
 use crate::tasks::master::backlog::LaneId;
 use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::strategy::Strategy;
-use crate::tasks::master::throttle::RECONSIDER_INTERVAL;
 use crate::tasks::master::workers::{AssignmentTerms, Eligible, choose};
+use crate::tasks::placement::RECONSIDER_INTERVAL;
 
 /// The longest time for which a new scheduler assigns nothing because it is still reading the
 /// priorities of the waiting tasks.
@@ -20,11 +20,13 @@ pub(super) const MAX_RANKING_DELAY: Duration = Duration::from_secs(5);
 /// for long. The replies to these assignments cause the next pass.
 const MAX_ASSIGNMENTS_PER_PASS: usize = 1_024;
 
-/// The outcome of looking for a worker for the first task of a lane.
+/// The outcome of looking for a worker for a task.
 enum Match {
     Worker(String),
     /// The strategy or the application chose none of the eligible workers.
     Declined,
+    /// A capable worker has room, but may not receive this task yet.
+    Deferred,
     Waiting,
 }
 
@@ -37,7 +39,7 @@ impl Scheduler {
         }
         self.apply_limits();
         self.requests.retain(|task, generation| self.backlog.is_current(task, generation));
-        self.workers.reservations.retain(|lane, _| self.backlog.rank(lane).is_some());
+        self.workers.reservations.retain(|lane, _| self.backlog.rank(lane, 0).is_some());
         self.replan_at = None;
         let ranked_at = self.created + MAX_RANKING_DELAY;
         if self.now < ranked_at && !self.backlog.is_listing_ranked() {
@@ -65,37 +67,40 @@ impl Scheduler {
         self.backlog.apply_limits(changed, |limit| self.limiter.room(limit), self.now)
     }
 
-    /// Visits the lanes in the order of their first tasks. If no worker can take the first task of
-    /// a lane, that lane is skipped and the other lanes continue.
+    /// Visits the lanes in the order of their first tasks. If no worker can take any candidate of a
+    /// lane, that lane is skipped and the other lanes continue.
     fn assign_ready(&mut self, strategy: Option<&dyn Strategy>, out: &mut Vec<Action>) {
         self.workers.awaits_slot = false;
-        // A suspect reserves a worker even if no worker has room.
+        // An isolated attempt reserves a worker even if no worker has room.
         let mut has_capacity = self.workers.has_capacity();
         if has_capacity {
             self.backlog.promote(self.now);
         }
-        let fronts = self.backlog.fronts().filter(|(_, lane)| has_capacity || lane.is_suspect);
-        let mut fronts: BinaryHeap<_> =
-            fronts.map(|(rank, lane)| Reverse((rank.clone(), lane.clone()))).collect();
+        let fronts = self.backlog.fronts().filter(|(_, lane)| has_capacity || lane.is_isolated());
+        let mut visits: BinaryHeap<_> =
+            fronts.map(|(rank, lane)| Reverse((rank.clone(), lane.clone(), 0))).collect();
         let (mut assigned, mut fetching) = (0, BTreeSet::new());
         while assigned < MAX_ASSIGNMENTS_PER_PASS
-            && let Some(Reverse((rank, lane))) = fronts.pop()
+            && let Some(Reverse((rank, lane, mut position))) = visits.pop()
         {
             // An entry is outdated if a promotion or a limit has changed the front of its lane.
-            if !(has_capacity || lane.is_suspect) || self.backlog.rank(&lane) != Some(&rank) {
+            if !(has_capacity || lane.is_isolated())
+                || self.backlog.rank(&lane, position) != Some(&rank)
+            {
                 continue;
             }
             // While a task's payload is fetched, later tasks must not use up the room of its key.
-            if let Some(key) = self.backlog.front_key(&lane)
-                && (fetching.contains(key) || self.backlog.front(&lane).is_none())
+            if let Some(key) = self.backlog.limit_key(&rank)
+                && (fetching.contains(key)
+                    || self.backlog.candidate(&lane, position, self.now).is_none())
             {
                 fetching.insert(key.to_owned());
                 continue;
             }
             let mut changed = BTreeSet::new();
-            match self.find_worker(&lane, strategy, out) {
+            match self.find_worker(&lane, position, strategy, out) {
                 Match::Worker(worker) => {
-                    self.assign_front(&lane, worker, out);
+                    self.assign(&lane, position, worker, out);
                     assigned += 1;
                     changed = self.apply_limits();
                     has_capacity = self.workers.has_capacity();
@@ -106,15 +111,20 @@ impl Scheduler {
                 Match::Declined => {
                     self.workers.reservations.remove(&lane);
                     // A promoted task that is declined must not block the rest of its lane.
-                    if !self.backlog.demote(&lane, self.now) {
+                    if position > 0 || !self.backlog.demote(&lane, self.now) {
                         continue;
                     }
                 }
+                Match::Deferred => {
+                    self.replan_at = Some(self.now + RECONSIDER_INTERVAL);
+                    position += 1;
+                }
                 Match::Waiting => continue,
             }
-            changed.remove(&lane);
-            for lane in changed.into_iter().chain([lane]) {
-                fronts.extend(self.backlog.rank(&lane).cloned().map(|rank| Reverse((rank, lane))));
+            let resumed = (!changed.contains(&lane)).then_some((lane, position));
+            for (lane, position) in changed.into_iter().map(|lane| (lane, 0)).chain(resumed) {
+                let rank = self.backlog.rank(&lane, position).cloned();
+                visits.extend(rank.map(|rank| Reverse((rank, lane, position))));
             }
         }
     }
@@ -122,17 +132,16 @@ impl Scheduler {
     fn find_worker(
         &mut self,
         lane: &LaneId,
+        position: usize,
         strategy: Option<&dyn Strategy>,
         out: &mut Vec<Action>,
     ) -> Match {
-        let Some(ready) = self.backlog.front(lane) else { return Match::Waiting };
-        let waited = self.backlog.front_wait(lane, self.now);
+        let Some((ready, waited)) = self.backlog.candidate(lane, position, self.now) else {
+            return Match::Waiting;
+        };
         let Eligible { free, may_change } = self.workers.eligible(lane, ready, waited, self.now);
         if free.is_empty() {
-            if may_change {
-                self.replan_at = Some(self.now + RECONSIDER_INTERVAL);
-            }
-            return Match::Waiting;
+            return if may_change { Match::Deferred } else { Match::Waiting };
         }
         if let Some(strategy) = strategy {
             return choose(ready, &free, strategy).map_or(Match::Declined, Match::Worker);
@@ -148,13 +157,14 @@ impl Scheduler {
         }
     }
 
-    fn assign_front(&mut self, lane: &LaneId, worker: String, out: &mut Vec<Action>) {
+    fn assign(&mut self, lane: &LaneId, position: usize, worker: String, out: &mut Vec<Action>) {
         self.workers.reservations.remove(lane);
         let Some(state) = self.workers.states.get_mut(&worker) else { return };
-        let Some(mut ready) = self.backlog.take(lane, 0) else { return };
+        let Some(mut ready) = self.backlog.take(lane, position) else { return };
         ready.head.offer = state.head.as_ref().is_some_and(|head| head.records_starts);
-        state.pending.insert(ready.task.clone(), AssignmentTerms::from(&*ready.head));
-        state.suspects.insert(&ready.task, ready.head.apart, self.now);
+        let terms = AssignmentTerms::from(&*ready.head);
+        state.suspects.insert(&ready.task, terms.suspicion, self.now);
+        state.pending.insert(ready.task.clone(), terms);
         let window = ready.limit.as_ref().and_then(|limit| {
             self.limiter.acquire((&ready.task, ready.generation), &worker, limit, self.now)
         });

@@ -35,7 +35,7 @@ pub struct AttemptTerms {
 impl AttemptTerms {
     fn of(head: &TaskHead) -> AttemptTerms {
         let was_overdue = head.last.as_ref().is_some_and(|last| last.cause == Cause::Deadline);
-        let is_last = head.attempt >= head.max.unwrap_or(DEFAULT_MAX_ATTEMPTS);
+        let is_last = head.is_last_attempt();
         let is_suspect = head.alone || head.apart > 0 || was_overdue;
         let limit = KeyLimit::find(&head.needs);
         let has_slack = delivery_timeout(head.limits) == OFFER_TIMEOUT;

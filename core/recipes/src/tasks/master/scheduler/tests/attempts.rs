@@ -8,8 +8,15 @@ use crate::tasks::master::workers::RETRY_PATIENCE;
 
 const APART: Duration = Duration::from_secs(60);
 
+/// Makes a task a suspect with another attempt left after this one.
+fn survivor(ready: &mut Ready) {
+    (ready.head.apart, ready.head.attempt) = (APART.as_millis() as u64, 2);
+}
+
+/// Makes a task a suspect on its last attempt.
 fn suspect(ready: &mut Ready) {
-    ready.head.apart = APART.as_millis() as u64;
+    survivor(ready);
+    ready.head.attempt = 3;
 }
 
 fn failed_on(workers: &'static [&str]) -> impl Fn(&mut Ready) {
@@ -159,6 +166,35 @@ fn suspects_run_alone_and_alternate_with_ordinary_tasks() {
 }
 
 #[test]
+fn suspects_with_attempts_left_share_a_worker_with_other_tasks() {
+    let mut scheduler = scheduler(&[("a", 9)], 1);
+    assert_eq!(scheduler.step(), "1a");
+    scheduler.add(2..=4, survivor);
+    scheduler.add([5], |_| {});
+    assert_eq!(scheduler.step(), "2a 3a 4a 5a");
+}
+
+#[test]
+fn isolated_attempt_and_other_suspects_exclude_each_other() {
+    let mut scheduler = scheduler(&[("a", 9)], 0);
+    scheduler.add([1], survivor);
+    assert_eq!(scheduler.step(), "1a");
+    scheduler.add([2], suspect);
+    for _ in 0..2 {
+        assert_eq!(scheduler.step(), "");
+        scheduler.wait(ISOLATION_PATIENCE);
+    }
+    scheduler.complete("a", 1);
+    assert_eq!(scheduler.step(), "2a");
+    scheduler.add([3], survivor);
+    scheduler.add([4], failed_on(&["b"]));
+    scheduler.wait(ISOLATION_PATIENCE);
+    assert_eq!(scheduler.step(), "4a");
+    scheduler.wait(APART);
+    assert_eq!(scheduler.step(), "3a");
+}
+
+#[test]
 fn worker_that_isolates_suspects_receives_them_like_other_tasks() {
     let mut scheduler = scheduler(&[("a", 4)], 0);
     let head = WorkerHead { capacity: 4, isolates: true, ..WorkerHead::default() };
@@ -208,6 +244,32 @@ fn retry_waits_for_a_busy_worker_without_blocking_other_tasks() {
     assert_eq!(scheduler.step(), "2a");
     scheduler.wait(RETRY_PATIENCE);
     assert_eq!(scheduler.step(), "3b");
+}
+
+#[test]
+fn retries_with_different_histories_share_a_lane() {
+    let mut scheduler = scheduler(&[("a", 1)], 0);
+    scheduler.add(1..=500, |ready| ready.head.failed_on = vec![ready.task.to_string()]);
+    assert_eq!(scheduler.backlog.fronts().count(), 1);
+    assert_eq!(scheduler.step(), "1a");
+}
+
+#[test]
+fn waiting_retry_is_overtaken_in_order_of_priority() {
+    let mut scheduler = scheduler(&[("a", 1), ("b", 3)], 1);
+    assert_eq!(scheduler.step(), "1a");
+    let with_priority = |workers, priority| {
+        move |ready: &mut Ready| {
+            failed_on(workers)(ready);
+            ready.head.priority = priority;
+        }
+    };
+    scheduler.add(2..=3, with_priority(&["b"], 2));
+    scheduler.add(4..=6, with_priority(&["a"], 0));
+    scheduler.add([7], with_priority(&[], 1));
+    assert_eq!(scheduler.step(), "7b 4b 5b");
+    scheduler.complete("a", 1);
+    assert_eq!(scheduler.step(), "2a");
 }
 
 #[test]

@@ -17,7 +17,7 @@ fn later_tasks_do_not_keep_earlier_ones_out_of_the_cache() {
         let mut assigned = 0;
         for lane in scheduler.backlog.lanes_by_rank() {
             while assigned < 10
-                && scheduler.backlog.front(&lane).is_some()
+                && scheduler.backlog.candidate(&lane, 0, scheduler.now).is_some()
                 && let Some(ready) = scheduler.backlog.take(&lane, 0)
             {
                 scheduler.backlog.remove(&ready.task);
