@@ -63,14 +63,17 @@ pub struct Assignment {
 /// A [`TaskId`] matches the worker's current assignment of that task. An [`Assignment`] or a
 /// `(TaskId, token)` pair matches one specific assignment, and never a later assignment of the same
 /// task to the same worker.
-pub trait InHand {
+pub trait TaskRef {
     /// Returns the ID of the task.
     fn task(&self) -> &TaskId;
     /// Returns the fencing token of the assignment, or `None` to match the current assignment.
     fn token(&self) -> Option<i64>;
 }
 
-impl InHand for TaskId {
+#[doc(hidden)]
+pub use TaskRef as InHand;
+
+impl TaskRef for TaskId {
     fn task(&self) -> &TaskId {
         self
     }
@@ -80,7 +83,7 @@ impl InHand for TaskId {
     }
 }
 
-impl InHand for Assignment {
+impl TaskRef for Assignment {
     fn task(&self) -> &TaskId {
         &self.task
     }
@@ -90,7 +93,7 @@ impl InHand for Assignment {
     }
 }
 
-impl InHand for (TaskId, i64) {
+impl TaskRef for (TaskId, i64) {
     fn task(&self) -> &TaskId {
         &self.0
     }
@@ -140,6 +143,7 @@ impl<T: Into<String>> From<T> for Failure {
 
 /// A failed attempt, returned by [`crate::Worker::next_failure`].
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct FailedAttempt {
     /// The ID of the task.
     pub task: TaskId,

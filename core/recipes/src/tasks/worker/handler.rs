@@ -11,7 +11,7 @@ use pinfold_client::ErrorKind::ClaimLost;
 use tokio::task::{AbortHandle, Id, JoinError, JoinSet};
 
 use crate::base::session::{ErrorClass, classify};
-use crate::tasks::worker::assignment::{Assignment, Failure, InHand, WorkerEvent};
+use crate::tasks::worker::assignment::{Assignment, Failure, TaskRef, WorkerEvent};
 use crate::tasks::worker::worker::Worker;
 
 /// An asynchronous function that runs tasks. It may be called for several tasks concurrently.
@@ -128,7 +128,7 @@ impl Worker {
     /// another worker runs the task.
     pub async fn report(
         &self,
-        held: impl InHand,
+        held: impl TaskRef,
         outcome: Result<Bytes, Failure>,
     ) -> Result<(), Error> {
         let committed = match outcome {

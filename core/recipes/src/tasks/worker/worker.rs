@@ -22,7 +22,7 @@ use crate::tasks::master::reclaim::vanished_failure;
 use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, MAX_PROGRESS, TaskId};
 use crate::tasks::settlement::{AttemptFailure, HeldTask, Settlement};
 use crate::tasks::worker::assignment::{
-    Assignment, FailedAttempt, Failure, InHand, WorkerEvent, WorkerOptions,
+    Assignment, FailedAttempt, Failure, TaskRef, WorkerEvent, WorkerOptions,
 };
 use crate::tasks::worker::held_tasks::HeldTasks;
 use crate::tasks::worker::identity::resolve_id;
@@ -146,6 +146,7 @@ impl Worker {
     /// call tries to settle the task, or by [`Worker::free_slot`].
     ///
     /// This method is cancel safe.
+    #[doc(hidden)]
     pub async fn next_offer(&self) -> Option<WorkerEvent> {
         self.next_event(TaskTable::next_offer).await
     }
@@ -170,9 +171,10 @@ impl Worker {
     /// # Errors
     /// Returns `CLAIM_LOST` if the task was cancelled or has gone to another worker. The handler
     /// must not run, and no [`WorkerEvent::Revoked`] follows.
+    #[doc(hidden)]
     pub fn begin(
         &self,
-        held: &dyn InHand,
+        held: &dyn TaskRef,
     ) -> impl Future<Output = Result<(), Error>> + Send + use<> {
         let (started, durable) = oneshot::channel();
         self.held_tasks.update(|table| table.begin(held.task(), held.token(), started));
@@ -184,7 +186,8 @@ impl Worker {
     /// will never run. An offer that was not started returns to the queue.
     ///
     /// Does nothing if the slot is already free.
-    pub fn free_slot(&self, held: &impl InHand) {
+    #[doc(hidden)]
+    pub fn free_slot(&self, held: &impl TaskRef) {
         self.held_tasks.update(|table| table.free_slot(held.task(), held.token()));
     }
 
@@ -193,6 +196,7 @@ impl Worker {
     /// Failures are only queued after the first call to this method. They are always logged.
     ///
     /// This method is cancel safe.
+    #[doc(hidden)]
     pub async fn next_failure(&self) -> FailedAttempt {
         match self.failures.get_or_init(EventQueue::new).next().await {
             Some(failed) => failed,
@@ -203,14 +207,14 @@ impl Worker {
 
     /// Returns `true` if the worker may continue to work on the task. The session is checked
     /// against the local monotonic clock, without sending a request.
-    pub fn holds(&self, held: &impl InHand) -> bool {
+    pub fn holds(&self, held: &impl TaskRef) -> bool {
         self.inspect(held, |_, client| is_alive(client)).unwrap_or(false)
     }
 
     /// Calls `inspect` with a task that is held and not being settled, and with its session.
     fn inspect<T>(
         &self,
-        held: &impl InHand,
+        held: &impl TaskRef,
         inspect: impl FnOnce(&Arc<HeldTask>, &Client) -> T,
     ) -> Option<T> {
         self.held_tasks.read(|table| {
@@ -223,13 +227,14 @@ impl Worker {
     ///
     /// The task's time limits run during that delay. If the handler cannot run in time, call
     /// [`Worker::release`], so that the task does not lose an attempt.
-    pub fn delivery_timeout(&self, held: &impl InHand) -> Duration {
+    #[doc(hidden)]
+    pub fn delivery_timeout(&self, held: &impl TaskRef) -> Duration {
         let limits = self.inspect(held, |held_task, _| held_task.head.limits);
         limits.map_or(OFFER_TIMEOUT, delivery_timeout)
     }
 
     /// Returns `true` if the task has been neither revoked nor settled.
-    pub(super) fn is_assigned(&self, held: &impl InHand) -> bool {
+    pub(super) fn is_assigned(&self, held: &impl TaskRef) -> bool {
         self.inspect(held, |_, _| ()).is_some()
     }
 
@@ -243,7 +248,7 @@ impl Worker {
     ///
     /// Returns `INVALID_ARGUMENT` if the result exceeds [`crate::max_payload`] bytes. The worker
     /// still holds the task.
-    pub async fn complete(&self, held: &impl InHand, result: Bytes) -> Result<(), Error> {
+    pub async fn complete(&self, held: &impl TaskRef, result: Bytes) -> Result<(), Error> {
         let checked = check_payload(
             &self.current.borrow(),
             format_args!("the result of task {}", held.task()),
@@ -263,7 +268,11 @@ impl Worker {
     ///
     /// # Errors
     /// Returns `CLAIM_LOST` under the same conditions as [`Worker::complete`].
-    pub async fn fail(&self, held: &impl InHand, failure: impl Into<Failure>) -> Result<(), Error> {
+    pub async fn fail(
+        &self,
+        held: &impl TaskRef,
+        failure: impl Into<Failure>,
+    ) -> Result<(), Error> {
         self.fail_traced(held, failure, "").await
     }
 
@@ -274,7 +283,7 @@ impl Worker {
     /// Returns the same errors as [`Worker::fail`].
     pub async fn fail_traced(
         &self,
-        held: &impl InHand,
+        held: &impl TaskRef,
         failure: impl Into<Failure>,
         trace: impl Into<String>,
     ) -> Result<(), Error> {
@@ -291,7 +300,7 @@ impl Worker {
     /// Returns the same errors as [`Worker::fail`].
     pub async fn retry_after(
         &self,
-        held: &impl InHand,
+        held: &impl TaskRef,
         delay: Duration,
         reason: impl Into<String>,
         trace: impl Into<String>,
@@ -307,7 +316,7 @@ impl Worker {
     ///
     /// # Errors
     /// Returns `CLAIM_LOST` under the same conditions as [`Worker::complete`].
-    pub async fn release(&self, held: &impl InHand) -> Result<(), Error> {
+    pub async fn release(&self, held: &impl TaskRef) -> Result<(), Error> {
         self.settle(held, Settlement::Declined).await
     }
 
@@ -323,7 +332,7 @@ impl Worker {
     /// # Errors
     /// Returns `CLAIM_LOST` if the worker has lost the task, in which case it must stop working on
     /// it. Returns `INVALID_ARGUMENT` if `data` exceeds [`MAX_PROGRESS`] bytes.
-    pub async fn progress(&self, held: &impl InHand, data: &[u8]) -> Result<(), Error> {
+    pub async fn progress(&self, held: &impl TaskRef, data: &[u8]) -> Result<(), Error> {
         let task = held.task();
         check_size_limit(format_args!("the progress of task {task}"), data, MAX_PROGRESS)?;
         let found = self.inspect(held, |held_task, client| (held_task.clone(), client.clone()));
@@ -336,7 +345,7 @@ impl Worker {
         }
     }
 
-    async fn settle(&self, held: &impl InHand, settlement: Settlement) -> Result<(), Error> {
+    async fn settle(&self, held: &impl TaskRef, settlement: Settlement) -> Result<(), Error> {
         let task = held.task();
         match self
             .spawn_settlement(held, settlement)
@@ -352,7 +361,7 @@ impl Worker {
     /// does not hold the task.
     fn spawn_settlement(
         &self,
-        held: &impl InHand,
+        held: &impl TaskRef,
         settlement: Settlement,
     ) -> Option<JoinHandle<Result<(), Error>>> {
         let task = held.task();
@@ -388,13 +397,13 @@ impl Worker {
     /// arrive.
     pub async fn pause(&self) {
         self.update_demand(|demand| demand.intake = Intake::Paused);
-        self.understood().await;
+        self.wait_until_published().await;
     }
 
     /// Starts accepting new tasks again. Does nothing if the worker is not paused or is draining.
     pub async fn resume(&self) {
         self.update_demand(|demand| demand.intake = Intake::Open);
-        self.understood().await;
+        self.wait_until_published().await;
     }
 
     /// Sets whether the application is currently able to receive new tasks.
@@ -402,8 +411,14 @@ impl Worker {
     /// While this is `false`, the worker accepts no tasks, regardless of [`Worker::pause`] and
     /// [`Worker::resume`]. This is useful when a handler is blocking the thread that receives
     /// events.
+    pub fn set_responsive(&self, is_responsive: bool) {
+        self.update_demand(|demand| demand.can_receive = is_responsive);
+    }
+
+    /// An alias of [`Worker::set_responsive`].
+    #[doc(hidden)]
     pub fn hears(&self, hears: bool) {
-        self.update_demand(|demand| demand.can_receive = hears);
+        self.set_responsive(hears);
     }
 
     fn update_demand(&self, change: impl FnOnce(&mut Demand)) {
@@ -418,13 +433,19 @@ impl Worker {
         });
     }
 
-    /// Waits until all earlier calls to [`Worker::pause`], [`Worker::resume`] and [`Worker::hears`]
-    /// have been published to the master.
-    pub async fn understood(&self) {
+    /// Waits until all earlier calls to [`Worker::pause`], [`Worker::resume`] and
+    /// [`Worker::set_responsive`] have been published to the master.
+    pub async fn wait_until_published(&self) {
         let demand = self.demand.borrow().number;
         let mut published = self.published.clone();
         // The wait fails if the worker has stopped, in which case there is nothing left to publish.
         drop(published.wait_for(|published| published.number >= demand).await);
+    }
+
+    /// An alias of [`Worker::wait_until_published`].
+    #[doc(hidden)]
+    pub async fn understood(&self) {
+        self.wait_until_published().await;
     }
 
     /// Stops accepting new tasks, and waits until all held tasks are settled and the worker has

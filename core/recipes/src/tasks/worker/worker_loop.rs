@@ -98,7 +98,7 @@ pub(crate) struct Demand {
     /// A counter that increases with every change.
     pub(crate) number: u64,
     pub(crate) intake: Intake,
-    /// Whether the application is able to receive new tasks. See `Worker::hears`.
+    /// Whether the application is able to receive new tasks. See `Worker::set_responsive`.
     pub(crate) can_receive: bool,
 }
 

@@ -9,13 +9,14 @@ use super::Worker;
 use crate::tasks::key_limit::KeyLimit;
 use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, TaskHead};
 use crate::tasks::settlement::{AttemptFailure, Settlement};
-use crate::tasks::worker::assignment::{InHand, WorkerOptions};
+use crate::tasks::worker::assignment::{TaskRef, WorkerOptions};
 use crate::tasks::worker::needs::function_ability;
 use crate::tasks::worker::slots::{OFFER_TIMEOUT, delivery_timeout};
 
 /// The conditions under which one attempt of a task runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
+#[doc(hidden)]
 pub struct AttemptTerms {
     /// How long the attempt may run, or `None` if the task has no `start_to_close_ms`.
     pub time_limit: Option<Duration>,
@@ -58,6 +59,7 @@ impl WorkerOptions {
     }
 }
 
+#[doc(hidden)]
 impl Worker {
     /// Changes the number of tasks that the worker holds at once. With 0, it receives no tasks.
     ///
@@ -77,7 +79,7 @@ impl Worker {
     }
 
     /// Returns the terms of a task's current attempt, or `None` if the worker does not hold it.
-    pub fn terms(&self, held: &impl InHand) -> Option<AttemptTerms> {
+    pub fn terms(&self, held: &impl TaskRef) -> Option<AttemptTerms> {
         self.inspect(held, |held_task, _| AttemptTerms::of(&held_task.head))
     }
 
@@ -85,7 +87,7 @@ impl Worker {
     ///
     /// The mark is stored when the task is released or failed. From then on,
     /// [`AttemptTerms::is_suspect`] is `true` on every worker.
-    pub fn suspect(&self, held: &impl InHand) {
+    pub fn suspect(&self, held: &impl TaskRef) {
         self.held_tasks.update(|table| table.mark_alone(held.task(), held.token()));
     }
 
@@ -94,7 +96,7 @@ impl Worker {
     ///
     /// # Errors
     /// Returns the same errors as [`Worker::fail`].
-    pub async fn time_out(&self, held: &impl InHand, reason: String) -> Result<(), Error> {
+    pub async fn time_out(&self, held: &impl TaskRef, reason: String) -> Result<(), Error> {
         self.suspect(held);
         let failure = AttemptFailure::new(Cause::Deadline, reason, DEFAULT_MAX_ATTEMPTS);
         self.settle(held, Settlement::Failed(failure)).await
