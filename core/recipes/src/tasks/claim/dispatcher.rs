@@ -27,7 +27,7 @@ use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::claim::attempt::{ClaimAttempt, ClaimOutcome};
 use crate::tasks::claim::claim::Claim;
 use crate::tasks::claim::orphans::reclaim_orphans;
-use crate::tasks::claim::policy::{Admission, ClaimPolicy};
+use crate::tasks::claim::policy::ClaimPolicy;
 use crate::tasks::clock::poller::{ClockPoller, ClockReadings};
 use crate::tasks::clock::refresh_server_time;
 use crate::tasks::dead_letter::unreadable_letter_op;
@@ -442,22 +442,9 @@ impl Dispatcher {
         if self.is_paused || self.paused_workers.contains(&request.worker) {
             return None;
         }
-        let ahead = if self.spread == 1 { 0 } else { self.random() % self.spread };
-        let (mut lanes, now) = (self.backlog.lanes_by_rank(), Instant::now());
-        lanes.retain(|lane| can_run(&request.abilities, &lane.needs));
-        let has_ordinary = lanes.iter().any(|lane| !lane.is_suspect);
-        for lane in &lanes {
-            let waited = self.backlog.front_wait(lane, now);
-            match self.policy.admit(&request.worker, lane, waited, has_ordinary, now) {
-                Admission::Granted => match self.backlog.take(lane, ahead) {
-                    None => {}
-                    ready => return ready,
-                },
-                Admission::SkipLane => {}
-                Admission::Drain => break,
-            }
-        }
-        None
+        let skip = if self.spread == 1 { 0 } else { self.random() % self.spread };
+        let ClaimRequest { worker, abilities, .. } = request;
+        self.policy.take_task(&mut self.backlog, worker, abilities, skip, Instant::now())
     }
 
     /// Starts claiming a task and removes it from the backlog. If the task returns to the queue

@@ -1,5 +1,4 @@
-//! Applies the master's rules for suspects, retries and failing workers to claims. This module
-//! performs no I/O.
+//! Applies the rules of `placement` and `master::isolation` to claims. This module performs no I/O.
 //!
 //! A dispatcher cannot give a task to another worker. It can only leave the task in the queue, and
 //! it cannot know whether a registered worker is asking for tasks. It therefore leaves a retry to
@@ -12,24 +11,15 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use crate::tasks::master::backlog::{Backlog, Placement, Ready};
-use crate::tasks::master::isolation::{ISOLATION_PATIENCE, Suspects};
-use crate::tasks::master::throttle::{RECONSIDER_INTERVAL, Throttle, avoid_workers};
-use crate::tasks::record::{TaskId, WorkerHead};
+use crate::tasks::master::backlog::{Backlog, Ready};
+use crate::tasks::master::isolation::{ISOLATION_PATIENCE, Suspects, Suspicion, TaskKind};
+use crate::tasks::placement::{Health, RECONSIDER_INTERVAL, Throttle, acceptable};
+use crate::tasks::record::{TaskHead, TaskId, WorkerHead};
 use crate::tasks::settlement::Settlement;
 use crate::tasks::worker::needs::can_run;
 
 /// The longest time for which a worker leaves the retry of a task that it has failed to others.
 const RETRY_PATIENCE: Duration = Duration::from_secs(5);
-
-/// Whether a worker may claim the first task of a lane.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Admission {
-    Granted,
-    SkipLane,
-    /// The task is a suspect. No later task may be claimed until the current claims have ended.
-    Drain,
-}
 
 #[derive(Debug)]
 struct EndedClaim {
@@ -141,7 +131,7 @@ impl ClaimPolicy {
     pub(crate) fn peers_to_read(&self, backlog: &Backlog, now: Instant) -> Vec<String> {
         let is_needed = !self.unread_peers.is_empty()
             && (self.local.values().any(|local| local.throttle.is_failing(now))
-                || backlog.fronts().any(|(_, lane)| !lane.avoid.is_empty()));
+                || backlog.fronts().any(|(_, lane)| lane.is_retry()));
         if is_needed { self.unread_peers.iter().cloned().collect() } else { Vec::new() }
     }
 
@@ -182,7 +172,7 @@ impl ClaimPolicy {
         while let Ok(claim) = self.ended.1.try_recv() {
             self.on_claim_ended(claim, now);
         }
-        if self.draining_since.is_some() && backlog.fronts().all(|(_, lane)| !lane.is_suspect) {
+        if self.draining_since.is_some() && backlog.fronts().all(|(_, lane)| !lane.is_isolated()) {
             self.draining_since = None;
         }
     }
@@ -196,54 +186,60 @@ impl ClaimPolicy {
         self.timer.take()
     }
 
-    /// Decides whether `worker` may claim the first task of `lane`, which has been due for
-    /// `waited`. `has_ordinary` tells whether the worker could claim a task that is not a suspect.
-    pub(crate) fn admit(
+    /// Takes the first task from `backlog` that `worker` can and may run. Among new tasks of equal
+    /// priority, it passes over up to `skip` tasks.
+    pub(crate) fn take_task(
         &mut self,
+        backlog: &mut Backlog,
         worker: &str,
-        lane: &Placement,
-        waited: Duration,
-        has_ordinary: bool,
+        abilities: &[String],
+        skip: usize,
         now: Instant,
-    ) -> Admission {
-        let is_admitted = match lane.is_suspect {
-            true => {
-                self.suspects.admits_suspect(now) && !(self.suspects.owes_round && has_ordinary)
+    ) -> Option<Ready> {
+        let mut lanes = backlog.lanes_by_rank();
+        lanes.retain(|lane| can_run(abilities, &lane.needs));
+        let owes_round = self.suspects.owes_round && lanes.iter().any(|lane| !lane.is_isolated());
+        for lane in &lanes {
+            let mut candidates = (0..).map_while(|position| backlog.candidate(lane, position, now));
+            let is_admitted =
+                self.suspects.admits(lane.kind, now) && !(owes_round && lane.is_isolated());
+            let found = candidates.position(|(ready, waited)| {
+                is_admitted && self.is_acceptable(worker, &ready.head, waited, now)
+            });
+            // An isolated attempt holds back all later tasks until the current claims have ended.
+            let must_drain = found.is_some()
+                && lane.is_isolated()
+                && self.claims > 0
+                && !self.has_drained_too_long(now);
+            if let Some(position) = found.filter(|_| !must_drain) {
+                return backlog.take(lane, if lane.is_retry() { position } else { skip });
             }
-            false => self.suspects.admits_ordinary(now),
-        };
-        let admission = if !is_admitted || self.prefers_peer(worker, lane, waited, now) {
-            Admission::SkipLane
-        } else if lane.is_suspect && self.claims > 0 && !self.has_drained_too_long(now) {
-            Admission::Drain
-        } else {
-            return Admission::Granted;
-        };
-        self.timer = Some(now + RECONSIDER_INTERVAL);
-        admission
+            self.timer = Some(now + RECONSIDER_INTERVAL);
+            if must_drain {
+                break;
+            }
+        }
+        None
     }
 
     fn has_drained_too_long(&mut self, now: Instant) -> bool {
         now.duration_since(*self.draining_since.get_or_insert(now)) >= ISOLATION_PATIENCE
     }
 
-    /// Returns `true` if `worker` should leave the task to another worker.
-    fn prefers_peer(&self, worker: &str, lane: &Placement, waited: Duration, now: Instant) -> bool {
-        let failing = self.local.get(worker).filter(|local| local.throttle.is_failing(now));
-        if failing.is_none() && (lane.avoid.is_empty() || waited >= RETRY_PATIENCE) {
-            return false;
+    /// Returns `false` if `worker` should leave a task that has been due for `waited` to a peer.
+    fn is_acceptable(&self, worker: &str, head: &TaskHead, waited: Duration, now: Instant) -> bool {
+        let local = self.local.get(worker);
+        let health =
+            local.map_or(Health::Healthy, |local| local.throttle.health(local.claims, now));
+        if health == Health::Healthy && !head.is_retry() {
+            return true;
         }
-        let healthy = self.peers.iter().filter(|(id, head)| {
-            *id != worker && !head.failing && can_run(&head.abilities, &lane.needs)
+        let peers = self.peers.iter().filter(|(id, peer)| {
+            *id != worker && !peer.failing && can_run(&peer.abilities, &head.needs)
         });
-        let mut pool: Vec<_> = healthy.map(|(id, _)| (id.as_str(), ())).collect();
-        if let Some(local) = failing {
-            let is_probe = !lane.is_retry() && local.claims == 0;
-            return !(pool.is_empty() || (is_probe && local.throttle.admits_probe(now)));
-        }
-        pool.push((worker, ()));
-        avoid_workers(&mut pool, &lane.avoid);
-        pool.iter().all(|(id, ())| *id != worker)
+        let peers = peers.map(|(id, _)| (id.as_str(), Health::Healthy, false));
+        let pool = acceptable(peers.chain([(worker, health, true)]), head, waited < RETRY_PATIENCE);
+        pool.iter().any(|(_, is_own)| *is_own)
     }
 
     /// Counts a new claim until the returned ticket ends.
@@ -255,8 +251,8 @@ impl ClaimPolicy {
     ) -> ClaimTicket {
         self.claims += 1;
         self.local.entry(worker.to_owned()).or_default().claims += 1;
-        self.suspects.insert(&ready.task, ready.head.apart, now);
-        if ready.head.apart > 0 {
+        self.suspects.insert(&ready.task, Suspicion::of(&ready.head), now);
+        if TaskKind::of(&ready.head) == TaskKind::Isolated {
             self.draining_since = None;
         }
         let (worker, task) = (worker.to_owned(), ready.task.clone());
