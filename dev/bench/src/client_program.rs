@@ -25,9 +25,6 @@ pub struct ClientArgs {
     /// Seconds to measure
     #[arg(value_parser = parse_seconds)]
     duration: Duration,
-    /// IDs of the server processes whose CPU time is measured
-    #[arg(long, value_delimiter = ',')]
-    pids: Vec<u32>,
 }
 
 /// The result that a client benchmark program prints as one line of JSON.
@@ -39,9 +36,6 @@ pub struct ClientReport {
     pub seconds: f64,
     /// The CPU time that the program used during the measurement, in seconds.
     pub processor: f64,
-    /// The CPU time that the servers used during the measurement, in seconds, or 0 if unknown.
-    #[serde(default)]
-    pub server_processor: f64,
 }
 
 impl ClientArgs {
@@ -51,7 +45,7 @@ impl ClientArgs {
     pub async fn measure(&self, mut batch: impl AsyncFnMut() -> Result<()>) -> Result<()> {
         let mut report = None;
         for phase in [self.warmup, self.duration] {
-            let stopwatch = Stopwatch::start(&self.pids)?;
+            let stopwatch = Stopwatch::start(&[])?;
             let mut operations = 0;
             while stopwatch.elapsed() < phase {
                 batch().await?;
@@ -59,8 +53,7 @@ impl ClientArgs {
             }
             let usage = stopwatch.stop()?;
             let (seconds, processor) = (usage.elapsed.as_secs_f64(), usage.own_cpu.as_secs_f64());
-            let server_processor = usage.server_cpu.as_secs_f64();
-            report = Some(ClientReport { operations, seconds, processor, server_processor });
+            report = Some(ClientReport { operations, seconds, processor });
         }
         println!("{}", serde_json::to_string(&report)?);
         Ok(())

@@ -90,7 +90,6 @@ pub(super) fn run_client(command: &mut Command) -> Result<Measurement> {
         operations: report.operations as u64,
         seconds: report.seconds,
         per_second: report.operations as f64 / report.seconds,
-        server_us: report.server_processor * 1e6 / report.operations as f64,
         load_us: report.processor * 1e6 / report.operations as f64,
         ..Measurement::default()
     })
