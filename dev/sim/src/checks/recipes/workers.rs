@@ -1,7 +1,8 @@
 //! Checks that misbehaving workers harm no healthy task and exceed no limit.
 //!
 //! - A healthy task does not become a dead letter. It has one attempt more than the misbehaving
-//!   workers of the run can cost it. A task is exempt if an injected fault cost it an attempt.
+//!   workers of the run can cost it. A task is exempt if an injected fault cost it an attempt, or
+//!   if crashes left it only its last attempt and a misbehaving worker received that one.
 //! - No handler starts more often than its task's `max_attempts`.
 //! - No worker runs more handlers at once than its capacity.
 
@@ -126,7 +127,10 @@ impl WorkerChecks {
         task.claims += usize::from(self.are_claiming && rest.starts_with("/assign/"));
         let header = data.split(|byte| *byte == b'\n').next().unwrap_or_default();
         verify!(
-            !rest.starts_with("/dead/") || !task.is_healthy || task.was_hit_by_fault(),
+            !rest.starts_with("/dead/")
+                || !task.is_healthy
+                || task.was_hit_by_fault()
+                || task.was_left_to_misbehaving_worker(),
             "a healthy task became the dead letter {path} after the attempts {:x?}: {}",
             task.attempts,
             String::from_utf8_lossy(header)
@@ -135,6 +139,13 @@ impl WorkerChecks {
 }
 
 impl SubmittedTask {
+    /// Returns `true` if crashes used every attempt but the last, which a misbehaving worker ran.
+    /// Only the last attempt of a suspect is isolated, so the earlier ones can all meet a crash.
+    fn was_left_to_misbehaving_worker(&self) -> bool {
+        let fates: Vec<_> = self.attempts.values().map(|(_, fate)| *fate).collect();
+        fates == [Fate::Crashed, Fate::Crashed, Fate::Misbehaved]
+    }
+
     /// Returns `true` if an injected fault has cost the task an attempt. An attempt stays open if
     /// its worker is killed, and a claim is unknown to a worker that did not receive the reply.
     fn was_hit_by_fault(&self) -> bool {

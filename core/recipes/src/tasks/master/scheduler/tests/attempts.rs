@@ -5,6 +5,7 @@ use crate::tasks::master::isolation::ISOLATION_PATIENCE;
 use crate::tasks::master::offers::WITHDRAWAL_DELAY;
 use crate::tasks::master::scheduler::planning::MAX_RANKING_DELAY;
 use crate::tasks::master::workers::RETRY_PATIENCE;
+use crate::tasks::placement::RECONSIDER_INTERVAL;
 
 const APART: Duration = Duration::from_secs(60);
 
@@ -270,6 +271,19 @@ fn waiting_retry_is_overtaken_in_order_of_priority() {
     assert_eq!(scheduler.step(), "7b 4b 5b");
     scheduler.complete("a", 1);
     assert_eq!(scheduler.step(), "2a");
+}
+
+#[test]
+fn retry_behind_many_waiting_retries_is_delayed_only_by_their_patience() {
+    let mut scheduler = scheduler(&[("a", 1), ("b", 99)], 1);
+    assert_eq!(scheduler.step(), "1a");
+    // These failures are not recent, so they do not make `b` a failing worker.
+    scheduler.add(2..=50, |ready| ready.head.failed_on = vec!["b".to_owned()]);
+    scheduler.add([51], failed_on(&["a"]));
+    assert_eq!(scheduler.step(), "");
+    assert_eq!(scheduler.next_timer(), Some(scheduler.now + RECONSIDER_INTERVAL));
+    scheduler.wait(RETRY_PATIENCE);
+    assert!(scheduler.step().contains("51b"));
 }
 
 #[test]
