@@ -12,7 +12,6 @@ pub(crate) mod isolation;
 pub(crate) mod leader_loop;
 pub(crate) mod limiter;
 pub(crate) mod master;
-pub(crate) mod offers;
 pub(crate) mod reclaim;
 pub(crate) mod requests;
 pub(crate) mod scheduler;

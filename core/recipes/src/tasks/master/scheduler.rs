@@ -24,10 +24,9 @@ use crate::tasks::layout::QueueNode;
 use crate::tasks::master::assignment_request::AssignmentRequests;
 use crate::tasks::master::backlog::unknown::UnknownFunctions;
 use crate::tasks::master::backlog::{Backlog, Ready};
-use crate::tasks::master::deadlines::{Deadlines, Overdue};
+use crate::tasks::master::deadlines::{Deadlines, FoundStarts, Overdue};
 use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::limiter::{Limiter, WindowWrite};
-use crate::tasks::master::offers::{FoundStarts, Offers};
 use crate::tasks::master::workers::{AssignmentTerms, Workers};
 use crate::tasks::record::{Cause, TaskId, WorkerHead};
 
@@ -53,8 +52,6 @@ pub(crate) struct Scheduler {
     /// Whether the workers' abilities have changed since the last plan.
     have_abilities_changed: bool,
     limiter: Limiter,
-    offers: Offers,
-    /// The deadlines of the assignments that have been started.
     deadlines: Deadlines,
     /// The time at which the scheduler was created.
     created: Instant,
@@ -115,7 +112,6 @@ impl Scheduler {
             workers: Workers::default(),
             have_abilities_changed: true,
             limiter: Limiter::new(now),
-            offers: Offers::default(),
             deadlines: Deadlines::default(),
             created: now,
             replan_at: None,
@@ -139,7 +135,6 @@ impl Scheduler {
     /// Fires all timers that have expired.
     pub(crate) fn tick(&mut self, out: &mut Vec<Action>) {
         out.extend(self.backlog.tick(self.now).into_iter().map(Action::Expire));
-        self.offers.tick(self.now);
         let writes = self.limiter.tick(self.now);
         out.extend(writes.chunks(WINDOWS_PER_WRITE).map(|it| Action::WriteWindows(it.to_vec())));
         for overdue in self.deadlines.tick(self.now) {
@@ -175,8 +170,8 @@ impl Scheduler {
         let rejected = self.rejections.until.filter(|until| *until > self.now);
         let orphan = self.reclaim_retries.first().map(|(at, ..)| *at);
         let timers = [self.backlog.next_timer(), self.deadlines.next_timer(), rejected, orphan];
-        let more = [self.offers.next_timer(), self.limiter.next_timer(), self.replan_at];
-        timers.into_iter().chain(more).flatten().chain(self.unknown_functions.next_timer()).min()
+        let more = [self.limiter.next_timer(), self.replan_at, self.unknown_functions.next_timer()];
+        timers.into_iter().chain(more).flatten().min()
     }
 
     /// Returns `true` if a task waits for a time on the servers' clock.
@@ -195,25 +190,18 @@ impl Scheduler {
         self.backlog.insert(task, Some(self.now));
     }
 
-    /// Starts the timers of an assignment that was created `age` ago.
+    /// Starts the timer of an assignment that was created `age` ago.
     fn track(&mut self, worker: &str, task: &TaskId, terms: &AssignmentTerms, age: Duration) {
         let Some(state) = self.workers.states.get_mut(worker) else { return };
         state.suspects.insert(task, terms.suspicion, self.now);
         // An offer can reach a worker of an earlier release that has just taken over the ID.
         if terms.is_offer && state.head.as_ref().is_none_or(|head| head.records_starts) {
-            self.offers.insert(task, worker, terms.limits, age, self.now);
-            if let Some(delay) = self.limiter.start_check_delay(task) {
-                self.offers.watch_from(task, self.now + delay);
-            }
+            let check_delay = self.limiter.start_check_delay(task);
+            self.deadlines.offer((task, worker), terms.limits, age, check_delay, self.now);
         } else {
             self.limiter.on_started(task, self.now);
             self.deadlines.start(task, worker, terms.limits, age, self.now);
         }
-    }
-
-    fn untrack(&mut self, task: &TaskId) {
-        self.offers.remove(task);
-        self.deadlines.remove(task);
     }
 
     fn is_owner(&self, worker: &str, task: &TaskId) -> bool {
@@ -222,7 +210,7 @@ impl Scheduler {
 
     /// Stops tracking a finished task, and returns the worker that held it.
     fn finish(&mut self, task: &TaskId) -> Option<String> {
-        self.untrack(task);
+        self.deadlines.remove(task);
         let former_owners = self.former_owners.remove(task);
         self.owners.remove(task).or(former_owners)
     }
@@ -237,7 +225,7 @@ impl Scheduler {
 
     fn mark_orphaned(&mut self, worker: String, task: TaskId, out: &mut Vec<Action>) {
         self.owners.remove(&task);
-        self.untrack(&task);
+        self.deadlines.remove(&task);
         self.limiter.mark_revoked(&task);
         if self.orphans.insert((worker.clone(), task.clone())) {
             out.push(Action::Reclaim { worker, task });
@@ -258,7 +246,7 @@ impl Scheduler {
                 out.push(Action::ReadWorker { worker });
             }
             (QueueNode::Assignments(worker), EventKind::DataChanged) => {
-                self.offers.mark_outdated(&worker);
+                self.deadlines.mark_outdated(&worker);
             }
             (QueueNode::Worker(worker), EventKind::Deleted) => self.worker_left(worker, out),
             (QueueNode::Task(task), EventKind::Created | EventKind::DataChanged) => {
@@ -310,7 +298,7 @@ impl Scheduler {
         }
         if self.is_owner(worker, task) {
             self.owners.remove(task);
-            self.untrack(task);
+            self.deadlines.remove(task);
             if !self.backlog.contains(task) {
                 self.former_owners.insert(task.clone(), worker.to_owned());
             }
@@ -351,7 +339,7 @@ impl Scheduler {
                 self.limiter.adopt(task, worker, limit, true);
             }
             self.track(worker, task, &terms, Duration::ZERO);
-            self.offers.mark_outdated(worker);
+            self.deadlines.mark_outdated(worker);
         }
     }
 
@@ -363,24 +351,18 @@ impl Scheduler {
         found: Option<FoundStarts>,
         out: &mut Vec<Action>,
     ) {
-        let mut overdue = Vec::new();
-        for (task, is_started) in self.offers.finish_read(worker, found) {
-            if !self.is_owner(worker, &task) {
-                continue;
-            }
-            if is_started && let Some((limits, age)) = self.offers.remove(&task) {
-                self.limiter.on_started(&task, self.now);
-                self.deadlines.start(&task, worker, limits, age, self.now);
-            } else if self.offers.on_unstarted(&task) {
-                overdue.push(Action::Withdraw { worker: worker.to_owned(), task });
-            }
+        let (started, mut overdue) = self.deadlines.finish_read(worker, found, self.now);
+        for task in &started {
+            self.limiter.on_started(task, self.now);
         }
+        overdue.retain(|task| self.is_owner(worker, task));
         if !overdue.is_empty() {
             let tasks = overdue.len();
             tracing::warn!(worker, tasks, "a worker does not start its tasks; withdrawing them");
             self.expect_worker_read(worker);
             out.push(Action::SuspendWorker { worker: worker.to_owned() });
-            out.append(&mut overdue);
+            let withdraw = |task| Action::Withdraw { worker: worker.to_owned(), task };
+            out.extend(overdue.into_iter().map(withdraw));
         }
     }
 

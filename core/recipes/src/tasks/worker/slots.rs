@@ -36,8 +36,6 @@ pub(crate) type AssignmentKey = (i64, TaskId);
 enum Occupant {
     /// An offer that the application received at this time and has not answered.
     Offer(Instant),
-    /// An offer that the application did not answer in time.
-    IgnoredOffer,
     Handler,
     /// The handler of a task that was revoked at this time.
     RevokedHandler(Instant),
@@ -52,7 +50,6 @@ pub(crate) struct Slots {
     taken: BTreeMap<AssignmentKey, Occupant>,
     /// The limit key of each revoked handler that has one.
     limit_keys: BTreeMap<AssignmentKey, String>,
-    ignored_offers: usize,
     lingering_handlers: usize,
     /// Whether the master may have assigned more tasks than `capacity`. This is set when the worker
     /// reduces its capacity or starts to prefetch, and is never cleared.
@@ -65,7 +62,6 @@ impl Slots {
             capacity: capacity as usize,
             taken: BTreeMap::new(),
             limit_keys: BTreeMap::new(),
-            ignored_offers: 0,
             lingering_handlers: 0,
             may_be_exceeded: false,
         }
@@ -89,9 +85,12 @@ impl Slots {
         self.taken.len() < self.capacity
     }
 
-    /// Returns `true` if the application has left an offer unanswered for too long.
-    pub(crate) fn has_ignored_offer(&self) -> bool {
-        self.ignored_offers > 0
+    /// Returns the times at which the application received the offers that it has not answered.
+    pub(crate) fn unanswered_offers(&self) -> impl Iterator<Item = Instant> {
+        self.taken.values().filter_map(|occupant| match occupant {
+            Occupant::Offer(since) => Some(*since),
+            _ => None,
+        })
     }
 
     /// Returns `true` if no slot is free because of a lingering handler or a reduced capacity.
@@ -132,16 +131,14 @@ impl Slots {
 
     pub(crate) fn free(&mut self, key: &AssignmentKey) {
         self.limit_keys.remove(key);
-        match self.taken.remove(key) {
-            Some(Occupant::IgnoredOffer) => self.ignored_offers -= 1,
-            Some(Occupant::LingeringHandler) => self.lingering_handlers -= 1,
-            _ => {}
+        if self.taken.remove(key) == Some(Occupant::LingeringHandler) {
+            self.lingering_handlers -= 1;
         }
     }
 
     /// Frees a slot unless a handler occupies it.
     pub(crate) fn free_offer(&mut self, key: &AssignmentKey) {
-        if let Some(Occupant::Offer(_) | Occupant::IgnoredOffer) = self.taken.get(key) {
+        if let Some(Occupant::Offer(_)) = self.taken.get(key) {
             self.free(key);
         }
     }
@@ -151,23 +148,16 @@ impl Slots {
         self.taken.keys().find(|(_, taken)| taken == task).cloned()
     }
 
-    /// Applies the time limits, and returns the tasks whose handlers have just begun to linger.
+    /// Returns the tasks whose handlers have just begun to linger.
     pub(crate) fn tick(&mut self, now: Instant) -> Vec<TaskId> {
         let mut lingering = Vec::new();
         for ((_, task), occupant) in &mut self.taken {
-            match *occupant {
-                Occupant::Offer(since) if now.duration_since(since) >= OFFER_TIMEOUT => {
-                    *occupant = Occupant::IgnoredOffer;
-                    self.ignored_offers += 1;
-                }
-                Occupant::RevokedHandler(since)
-                    if now.duration_since(since) >= REVOCATION_GRACE =>
-                {
-                    *occupant = Occupant::LingeringHandler;
-                    self.lingering_handlers += 1;
-                    lingering.push(task.clone());
-                }
-                _ => {}
+            if let Occupant::RevokedHandler(since) = *occupant
+                && now.duration_since(since) >= REVOCATION_GRACE
+            {
+                *occupant = Occupant::LingeringHandler;
+                self.lingering_handlers += 1;
+                lingering.push(task.clone());
             }
         }
         lingering

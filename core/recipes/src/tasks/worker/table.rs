@@ -78,9 +78,8 @@ pub(crate) struct TaskTable {
     recorded: BTreeSet<AssignmentKey>,
     slots: Slots,
     prefetch: Prefetch,
-    /// Whether the application has not asked for a task although one has been available for too
-    /// long.
-    is_unattended: bool,
+    /// Whether the application has taken too long to ask for a task or to answer an offer.
+    is_stalled: bool,
 }
 
 impl TaskTable {
@@ -92,7 +91,7 @@ impl TaskTable {
             recorded: BTreeSet::new(),
             slots: Slots::new(capacity),
             prefetch,
-            is_unattended: false,
+            is_stalled: false,
         }
     }
 
@@ -146,7 +145,7 @@ impl TaskTable {
 
     /// Returns `true` if the application does not respond to the tasks that it is offered.
     pub(crate) fn is_stalled(&self) -> bool {
-        self.is_unattended || self.slots.has_ignored_offer()
+        self.is_stalled
     }
 
     /// Returns the number of tasks that the worker is able to hold at the moment.
@@ -265,9 +264,15 @@ impl TaskTable {
         Some(entry.held_task.czxid)
     }
 
+    /// Ends a stall when the application asks for a task, unless it still ignores an offer.
+    fn on_asked(&mut self) {
+        self.is_stalled = self.is_stalled
+            && self.slots.unanswered_offers().any(|since| since.elapsed() >= OFFER_TIMEOUT);
+    }
+
     /// Gives a free slot to the oldest waiting task, and returns the task as an offer.
     pub(crate) fn next_offer(&mut self) -> Option<Assignment> {
-        self.is_unattended = false;
+        self.on_asked();
         let key = self.waiting.first().filter(|_| self.slots.has_room())?.clone();
         let assignment = self.advance(&key.1, Stage::Offered)?.assignment();
         self.slots.offer(key, Instant::now());
@@ -279,7 +284,7 @@ impl TaskTable {
     /// If the application runs one task at a time, this starts exactly one task. If it asks while
     /// `n` tasks are still running, this starts up to `n` more, which share one write.
     pub(crate) fn next_started(&mut self) -> Option<Assignment> {
-        self.is_unattended = false;
+        self.on_asked();
         if let Some((_, task)) = self.recorded.first().cloned() {
             return Some(self.advance(&task, Stage::Running)?.assignment());
         }
@@ -378,8 +383,8 @@ impl TaskTable {
         let startable = self.slots.has_room() && self.starting.is_empty();
         let available = self.recorded.first().or(self.waiting.first().filter(|_| startable));
         let entry = available.and_then(|(_, task)| self.entries.get(task));
-        self.is_unattended |=
-            entry.is_some_and(|entry| now.duration_since(entry.since) >= OFFER_TIMEOUT);
+        let oldest = self.slots.unanswered_offers().chain(entry.map(|entry| entry.since)).min();
+        self.is_stalled |= oldest.is_some_and(|since| now.duration_since(since) >= OFFER_TIMEOUT);
         self.slots.tick(now)
     }
 

@@ -53,7 +53,7 @@ impl Scheduler {
         for name in self.unknown_functions.check(&self.backlog, self.now) {
             tracing::warn!(name, "no worker has a function with this name; its tasks are waiting");
         }
-        let reads = self.offers.next_reads().into_iter();
+        let reads = self.deadlines.next_reads().into_iter();
         out.extend(reads.map(|(worker, tasks)| Action::ReadStarts { worker, tasks }));
         // Every waiting task must be read, because any of them could have the highest priority.
         let fetches = self.backlog.next_reads(READY_BYTES).into_iter();

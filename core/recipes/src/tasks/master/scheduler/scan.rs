@@ -102,7 +102,7 @@ impl Scheduler {
                 }
                 if let Some(found) = found {
                     scheduler.track(&worker, &task, &found.terms, found.age);
-                    scheduler.offers.mark_outdated(&worker);
+                    scheduler.deadlines.mark_outdated(&worker);
                 }
                 scheduler.record_owner(worker, task);
             } else {

@@ -1,8 +1,8 @@
 //! Tests of offers, suspects, retries and failing workers.
 
 use super::*;
+use crate::tasks::master::deadlines::WITHDRAWAL_DELAY;
 use crate::tasks::master::isolation::ISOLATION_PATIENCE;
-use crate::tasks::master::offers::WITHDRAWAL_DELAY;
 use crate::tasks::master::scheduler::planning::MAX_RANKING_DELAY;
 use crate::tasks::master::workers::RETRY_PATIENCE;
 use crate::tasks::placement::RECONSIDER_INTERVAL;
