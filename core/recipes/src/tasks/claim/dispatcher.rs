@@ -11,9 +11,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all, try_join_all};
 use futures::stream::{FuturesUnordered, SelectAll, StreamExt};
-use pinfold_client::{
-    AddWatchMode, Client, Error, EventKind, MultiOp, SessionState, Watch, WatchEvent,
-};
+use pinfold_client::{AddWatchMode, Client, Error, EventKind, SessionState, Watch, WatchEvent};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
@@ -30,16 +28,13 @@ use crate::tasks::claim::orphans::reclaim_orphans;
 use crate::tasks::claim::policy::ClaimPolicy;
 use crate::tasks::clock::poller::{ClockPoller, ClockReadings};
 use crate::tasks::clock::refresh_server_time;
-use crate::tasks::dead_letter::unreadable_letter_op;
 use crate::tasks::key_limit::KeyLimit;
 use crate::tasks::layout::{Layout, QueueNode};
-use crate::tasks::master::backlog::{
-    AbilitySets, Backlog, Expired, PROMOTION_INTERVAL, Ready, decode_ready,
-};
-use crate::tasks::master::requests::worker_head;
+use crate::tasks::master::backlog::{AbilitySets, Backlog, Expired, PROMOTION_INTERVAL, Ready};
+use crate::tasks::master::requests::{read_task, worker_head};
 use crate::tasks::record::{TaskId, WorkerHead};
 use crate::tasks::settlement::batcher::Batcher;
-use crate::tasks::settlement::{commit_settlement, expire_waiting_task};
+use crate::tasks::settlement::expire_waiting_task;
 use crate::tasks::worker::needs::can_run;
 
 /// The maximum number of tasks or workers that are read or reclaimed concurrently.
@@ -401,7 +396,7 @@ impl Dispatcher {
                 return Ok(());
             }
             read_count += wanted.len();
-            let reads = wanted.iter().map(|(task, at)| read_task(client, layout, task, *at));
+            let reads = wanted.iter().map(|(task, at)| read_task(client, layout, None, task, *at));
             for ((task, generation), read) in wanted.iter().zip(join_all(reads).await) {
                 let ready = self.skip_rejection(read, task.as_str())?.flatten();
                 let has_limit = |ready: &Ready| KeyLimit::find(&ready.head.needs).is_some();
@@ -503,25 +498,5 @@ impl Dispatcher {
         let mut bytes = [0; 4];
         let _ = self.client.fill_random(&mut bytes);
         u32::from_ne_bytes(bytes) as usize
-    }
-}
-
-/// Reads a waiting task. Returns `None` if the task is gone, or if its record is invalid, in which
-/// case it becomes a dead letter.
-async fn read_task(
-    client: &Client,
-    layout: &Layout,
-    task: &TaskId,
-    generation: u64,
-) -> Result<Option<Ready>, Error> {
-    let path = layout.task(task);
-    let Some((data, stat)) = none_if_missing(client.get(&path).await)? else { return Ok(None) };
-    match decode_ready(client, task, generation, &data, &stat) {
-        Ok(ready) => Ok(Some(ready)),
-        Err(reason) => {
-            let delete = MultiOp::Delete { path, version: stat.version };
-            let dead = unreadable_letter_op(client, layout, task, &data, reason);
-            commit_settlement(client, layout, task, vec![delete, dead]).await.map(|_| None)
-        }
     }
 }

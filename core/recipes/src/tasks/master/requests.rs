@@ -162,38 +162,24 @@ impl<'a> Requests<'a> {
     }
 
     fn fetch(&self, task: TaskId, generation: u64) -> Request {
-        let pending = self.client.get(&self.layout.task(&task));
-        let (client, layout) = (self.client.clone(), self.layout.clone());
-        let (check, max_attempts) = (self.check.clone(), self.max_attempts);
+        let read = read_task(self.client, self.layout, Some(self.check.clone()), &task, generation);
+        let max_attempts = self.max_attempts;
+        let forgets_suspects = is_planted(self.client, Failpoint::RetryTogether);
         Box::pin(async move {
-            let outcome = async {
-                let Some((data, stat)) = none_if_missing(pending.await)? else { return Ok(None) };
-                match decode_ready(&client, &task, generation, &data, &stat) {
-                    Ok(mut ready) => {
-                        ready.limit = KeyLimit::take_from(&mut ready.head.needs).map(Arc::new);
-                        ready.head.max.get_or_insert(max_attempts);
-                        if is_planted(&client, Failpoint::RetryTogether) {
-                            ready.head.apart = 0;
-                        }
-                        if !ready.head.from.is_empty() {
-                            ready.due_in = ready.due_in.max(REASSIGN_DELAY);
-                            if let Some(due) = &mut ready.due_time {
-                                due.wait = due.wait.max(REASSIGN_DELAY);
-                            }
-                        }
-                        Ok(Some(ready))
-                    }
-                    Err(reason) => {
-                        let (path, version) = (layout.task(&task), stat.version);
-                        let dead = unreadable_letter_op(&client, &layout, &task, &data, reason);
-                        let delete = MultiOp::Delete { path, version };
-                        commit_settlement(&client, &layout, &task, vec![check, delete, dead])
-                            .await?;
-                        Ok(None)
+            let mut outcome = read.await;
+            if let Ok(Some(ready)) = &mut outcome {
+                ready.limit = KeyLimit::take_from(&mut ready.head.needs).map(Arc::new);
+                ready.head.max.get_or_insert(max_attempts);
+                if forgets_suspects {
+                    ready.head.apart = 0;
+                }
+                if !ready.head.from.is_empty() {
+                    ready.due_in = ready.due_in.max(REASSIGN_DELAY);
+                    if let Some(due) = &mut ready.due_time {
+                        due.wait = due.wait.max(REASSIGN_DELAY);
                     }
                 }
-            };
-            let outcome = outcome.await;
+            }
             Reply::Fetched { task, generation, outcome }
         })
     }
@@ -412,6 +398,33 @@ impl<'a> Requests<'a> {
             }
             Reply::Event(Ok(None))
         })
+    }
+}
+
+/// Reads a waiting task. The request is sent before this function returns.
+///
+/// The future returns `None` if the task is gone or its record is invalid. An invalid record becomes
+/// a dead letter, in a multi that begins with `check`.
+pub(crate) fn read_task(
+    client: &Client,
+    layout: &Layout,
+    check: Option<MultiOp>,
+    task: &TaskId,
+    generation: u64,
+) -> impl Future<Output = Result<Option<Ready>, Error>> + use<> {
+    let path = layout.task(task);
+    let pending = client.get(&path);
+    let (client, layout, task) = (client.clone(), layout.clone(), task.clone());
+    async move {
+        let Some((data, stat)) = none_if_missing(pending.await)? else { return Ok(None) };
+        let reason = match decode_ready(&client, &task, generation, &data, &stat) {
+            Ok(ready) => return Ok(Some(ready)),
+            Err(reason) => reason,
+        };
+        let delete = MultiOp::Delete { path, version: stat.version };
+        let dead = unreadable_letter_op(&client, &layout, &task, &data, reason);
+        let ops = check.into_iter().chain([delete, dead]).collect();
+        commit_settlement(&client, &layout, &task, ops).await.map(|_| None)
     }
 }
 
