@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Client, Options};
-use pinfold_recipes::{SubmitOptions, TaskQueue};
+use pinfold_recipes::{TaskOptions, TaskQueue};
 use pinfold_server::Server;
 
 #[tokio::main]
@@ -18,7 +18,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     let mut tasks = Vec::new();
     for text in ["one", "two", "three"] {
-        let task = queue.submit(Bytes::from(text), SubmitOptions::default()).await?;
+        let task = queue.submit_with(Bytes::from(text), TaskOptions::new()).await?;
         tasks.push((text, task));
     }
     println!("submitted {}", tasks.len());

@@ -98,7 +98,8 @@ pub use tasks::master::event::MasterEvent;
 pub use tasks::master::master::{Master, MasterOptions};
 pub use tasks::master::strategy::{LeastLoaded, RoundRobin, Strategy, WaitingTask, WorkerLoad};
 pub use tasks::metrics::{Latency, QueueCounts, QueueMetrics};
-pub use tasks::options::{MAX_KEY, SubmitOptions};
+pub use tasks::options::submit_options::SubmitOptions;
+pub use tasks::options::{MAX_KEY, TaskOptions};
 pub use tasks::progress::{Progress, TaskProgress};
 pub use tasks::queue::{TaskQueue, submit};
 pub use tasks::record::{
@@ -106,9 +107,10 @@ pub use tasks::record::{
 };
 pub use tasks::results::{Results, TaskResult};
 pub use tasks::schedule::declared::DeclaredSchedule;
+pub use tasks::schedule::definition::{MAX_SCHEDULED_PAYLOAD, Schedule, ScheduleDefinition};
 pub use tasks::schedule::due::{MAX_CATCH_UP, MIN_EVERY_MS, MissedTimes, Timing};
 pub use tasks::schedule::overlap::Overlap;
-pub use tasks::schedule::record::{MAX_SCHEDULED_PAYLOAD, Schedule, ScheduleStatus};
+pub use tasks::schedule::record::ScheduleStatus;
 pub use tasks::schedule::schedules::Schedules;
 #[doc(hidden)]
 pub use tasks::settlement::FAILED_ATTEMPT;

@@ -17,7 +17,6 @@ pub(crate) mod locate;
 pub(crate) mod master;
 pub(crate) mod metrics;
 pub(crate) mod options;
-pub(crate) mod pause;
 pub(crate) mod placement;
 pub(crate) mod progress;
 pub(crate) mod queue;

@@ -1,10 +1,10 @@
 //! Operations on the schedules of a task queue.
 
 use pinfold_recipes::{
-    DeclaredSchedule, MissedTimes, Overlap, Schedule, ScheduleStatus, Schedules, Timing, from_json,
+    MissedTimes, Overlap, ScheduleDefinition, ScheduleStatus, Schedules, Timing, from_json,
 };
 
-use super::task_queue::submit_options;
+use super::task_queue::task_options;
 use super::{Recipes, not_implemented};
 use crate::argument::RecipeCall;
 use crate::enumeration::name_of;
@@ -26,12 +26,14 @@ impl Recipes {
         let name = if has_name { call.text("schedule") } else { String::new() };
         match verb {
             "declare" => {
-                let declared: Vec<DeclaredSchedule> = from_json(call.text("schedules").as_bytes())?;
-                schedules.declare(&call.strings("tasks"), &declared).await?;
+                let declared: Vec<ScheduleDefinition> =
+                    from_json(call.text("schedules").as_bytes())?;
+                schedules.declare_definitions(&call.strings("tasks"), &declared).await?;
             }
-            "add" => schedules.add(&name, &schedule(&mut call)?).await?,
+            "add" => schedules.add_definition(&definition(name, &mut call)?).await?,
             "add_skip_overlap" => {
-                schedules.add_with_overlap(&name, &schedule(&mut call)?, Overlap::Skip).await?;
+                let definition = definition(name, &mut call)?.overlap(Overlap::Skip);
+                schedules.add_definition(&definition).await?;
             }
             "pause" => schedules.pause(&name).await?,
             "resume" => schedules.resume(&name).await?,
@@ -47,22 +49,13 @@ impl Recipes {
     }
 }
 
-fn schedule(call: &mut RecipeCall) -> Result<Schedule, Error> {
+fn definition(name: String, call: &mut RecipeCall) -> Result<ScheduleDefinition, Error> {
     let (cron, zone) = (call.text("cron"), call.text("zone"));
-    let timing = match (cron.is_empty(), call.milliseconds("every_ms")?) {
-        (false, 0) if zone.is_empty() => Timing::Cron { cron, zone: "UTC".to_owned() },
-        (false, 0) => Timing::Cron { cron, zone },
-        (true, every_ms) if zone.is_empty() && every_ms > 0 => Timing::Every { every_ms },
-        _ => {
-            let message =
-                "a schedule needs either cron (with an optional zone) or every_ms, but not both";
-            return Err(Error::invalid_argument(message));
-        }
-    };
+    let timing = Timing::from_arguments(cron, zone, call.milliseconds("every_ms")?)?;
     let missed = usize::try_from(call.number("missed")).ok();
     let missed = missed.and_then(|index| MISSED_POLICIES.get(index).copied()).unwrap_or_default();
-    let (payload, options) = (call.bytes("payload"), submit_options(call)?);
-    Ok(Schedule { timing, missed, payload, options })
+    let definition = ScheduleDefinition::new(name, timing).missed(missed);
+    Ok(definition.payload(call.bytes("payload")).options(task_options(call)?))
 }
 
 fn record(status: ScheduleStatus) -> Record {

@@ -6,11 +6,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use pinfold_recipes::{
-    Cause, KeyLimit, Latency, QueueCounts, QueueMetrics, SubmitOptions, TaskId, TaskQueue,
-    TaskResult, TaskStatus,
+    Cause, Latency, QueueCounts, QueueMetrics, TaskId, TaskOptions, TaskQueue, TaskResult,
+    TaskStatus,
 };
+use serde::Deserialize;
+use serde::de::value::MapDeserializer;
+use serde_json::Value as Json;
 
 use super::{Recipes, not_implemented};
+use crate::api::{API, Kind};
 use crate::argument::RecipeCall;
 use crate::error::code;
 use crate::value::{Field, Record};
@@ -27,14 +31,14 @@ impl Recipes {
         match verb {
             "submit" => {
                 let (queue, payload) = (self.task_queue(&mut call), call.bytes("payload"));
-                let task = queue.submit(payload, submit_options(&mut call)?).await?;
+                let task = queue.submit_with(payload, task_options(&mut call)?).await?;
                 Ok(Value::Task(task.to_string()))
             }
             "submit_many" | "submit_many_keyed" => {
                 let (queue, payloads) = (self.task_queue(&mut call), call.payloads("payloads"));
                 let keys = (verb == "submit_many_keyed").then(|| call.strings("keys"));
-                let batch = batch(payloads, keys, &submit_options(&mut call)?)?;
-                Ok(task_ids(&queue.submit_batch(batch).await?))
+                let batch = batch(payloads, keys, &mut call)?;
+                Ok(task_ids(&queue.submit_batch_with(batch).await?))
             }
             "results" => {
                 let results = self.task_queue(&mut call).results();
@@ -109,25 +113,27 @@ impl Recipes {
     }
 }
 
-/// Pairs each payload with `options` and, if there are `keys`, with its own key.
+/// Pairs each payload with the options of `call` and, if there are `keys`, with its own key.
 fn batch(
     payloads: Vec<Bytes>,
     keys: Option<Vec<String>>,
-    options: &SubmitOptions,
-) -> Result<Vec<(Bytes, SubmitOptions)>, Error> {
-    let count = payloads.len();
-    if options.key.is_some() && (count > 1 || keys.is_some()) {
+    call: &mut RecipeCall,
+) -> Result<Vec<(Bytes, TaskOptions)>, Error> {
+    let (count, key) = (payloads.len(), call.text("key"));
+    let options = task_options(call)?;
+    if !key.is_empty() && (count > 1 || keys.is_some()) {
         let message = "key identifies a single task; pass one key per payload in keys instead";
         return Err(Error::invalid_argument(message));
     }
     let Some(keys) = keys else {
+        let options = if key.is_empty() { options } else { options.key(key) };
         return Ok(payloads.into_iter().map(|payload| (payload, options.clone())).collect());
     };
     if keys.len() != count {
         let message = format!("keys has {} entries, but payloads has {count}", keys.len());
         return Err(Error::invalid_argument(message));
     }
-    let keyed = |key| SubmitOptions { key: Some(key), ..options.clone() };
+    let keyed = |key| options.clone().key(key);
     Ok(payloads.into_iter().zip(keys.into_iter().map(keyed)).collect())
 }
 
@@ -211,33 +217,32 @@ fn counts(counts: QueueCounts) -> Record {
     ])
 }
 
-pub(super) fn submit_options(call: &mut RecipeCall) -> Result<SubmitOptions, Error> {
-    let attempts = call.u32("max_attempts");
-    let not_before = call.number("not_before_ms");
-    let (key, name) = (call.text("key"), call.text("name"));
-    let limit = KeyLimit {
-        key: call.text("limit_key"),
-        max_running: call.u32("max_running"),
-        max_starts: call.u32("max_starts"),
-        period_ms: call.milliseconds("period_ms")?,
-    };
-    let options = SubmitOptions {
-        max_attempts: (attempts != 0).then_some(attempts),
-        initial_backoff_ms: call.milliseconds("initial_backoff_ms")?,
-        backoff_factor: call.float("backoff_factor"),
-        max_backoff_ms: call.milliseconds("max_backoff_ms")?,
-        delay_ms: call.milliseconds("delay_ms")?,
-        not_before_ms: (not_before != 0).then_some(not_before),
-        // The argument was already validated as an `i32`.
-        priority: call.number("priority") as i32,
-        needs: call.strings("needs"),
-        key: (!key.is_empty()).then_some(key),
-        schedule_to_start_ms: call.milliseconds("schedule_to_start_ms")?,
-        start_to_close_ms: call.milliseconds("start_to_close_ms")?,
-        heartbeat_ms: call.milliseconds("heartbeat_ms")?,
-        name: (!name.is_empty()).then_some(name),
-    };
-    Ok(options.with_limit(limit))
+/// Takes the submit options of a call. They are passed by name, so this function lists none.
+pub(super) fn task_options(call: &mut RecipeCall) -> Result<TaskOptions, Error> {
+    let set = API.option_sets.iter().find(|set| set.name == "submit_options");
+    let options = set.map_or(&[][..], |set| set.options);
+    let mut values = Vec::with_capacity(options.len());
+    for arg in options {
+        let value = match arg.kind {
+            Kind::Text => Json::from(call.text(arg.name)),
+            Kind::TextList => call.strings(arg.name).into(),
+            Kind::Bool => call.boolean(arg.name).into(),
+            Kind::F64 => match call.float(arg.name) {
+                number if number.is_finite() => number.into(),
+                number => {
+                    let message = format!("{} is {number}, but must be finite", arg.name);
+                    return Err(Error::invalid_argument(message));
+                }
+            },
+            // Every option of this type is a duration or a time.
+            Kind::I64 => call.milliseconds(arg.name)?.into(),
+            _ => call.number(arg.name).into(),
+        };
+        values.push((arg.name, value));
+    }
+    let deserializer = MapDeserializer::<_, serde_json::Error>::new(values.into_iter());
+    TaskOptions::deserialize(deserializer)
+        .map_err(|error| Error::invalid_argument(format!("invalid task option: {error}")))
 }
 
 pub(super) fn task_id(task: &str) -> Result<TaskId, Error> {
@@ -248,4 +253,32 @@ pub(super) fn task_id(task: &str) -> Result<TaskId, Error> {
 
 pub(super) fn task_ids(tasks: &[TaskId]) -> Value {
     Value::Paths(tasks.iter().map(ToString::to_string).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Argument;
+
+    fn options_from(values: Vec<Argument>) -> TaskOptions {
+        let arguments = [vec!["/queue".into(), Bytes::new().into()], values].concat();
+        task_options(&mut RecipeCall::new("task_queue_submit", arguments).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn every_option_of_the_table_reaches_the_core() {
+        assert_eq!(options_from(Vec::new()), TaskOptions::new(), "the defaults differ");
+        let (_, submit) = API.recipe("task_queue_submit").unwrap();
+        for (index, arg) in submit.args[2..].iter().enumerate() {
+            let mut values = vec![Argument::Absent; index];
+            values.push(match arg.kind {
+                Kind::Text => "a".into(),
+                Kind::TextList => vec!["a".to_owned()].into(),
+                Kind::Bool => true.into(),
+                Kind::F64 => 7.0.into(),
+                _ => Argument::Number(7),
+            });
+            assert_ne!(options_from(values), TaskOptions::new(), "{} is ignored", arg.name);
+        }
+    }
 }

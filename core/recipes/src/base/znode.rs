@@ -109,13 +109,7 @@ pub(crate) async fn delete_if_czxid(client: &Client, path: &str, czxid: i64) -> 
 
 /// Returns an operation that creates a persistent znode with the client's default ACL.
 pub(crate) fn create_persistent_op(path: String, data: Bytes) -> MultiOp {
-    MultiOp::Create {
-        path,
-        data: Some(data),
-        mode: CreateMode::Persistent,
-        acl: Acl::client_default(),
-        ttl_ms: 0,
-    }
+    MultiOp::create(path, data, CreateMode::Persistent, &Acl::client_default())
 }
 
 /// Returns the operations that create a znode and advance it to `version` within one multi.
@@ -125,10 +119,7 @@ pub(crate) fn create_at_version_ops(
     data: Bytes,
     version: i32,
 ) -> Vec<MultiOp> {
-    let create = |data| {
-        let (path, acl) = (path.clone(), Acl::client_default());
-        MultiOp::Create { path, data: Some(data), mode, acl, ttl_ms: 0 }
-    };
+    let create = |data: Bytes| MultiOp::create(path.clone(), data, mode, &Acl::client_default());
     let set = |data| MultiOp::SetData { path: path.clone(), data: Some(data), version: -1 };
     if version == 0 {
         return vec![create(data)];

@@ -16,10 +16,9 @@ use crate::base::session::invalid_argument;
 use crate::base::znode::{create_persistent_op, none_if_missing, none_if_unreadable};
 use crate::tasks::clock::now;
 use crate::tasks::layout::Layout;
-use crate::tasks::options::SubmitOptions;
-use crate::tasks::record::{
-    Cause, DeadHead, LastFailure, Limits, TaskHead, TaskId, truncate_reason,
-};
+use crate::tasks::options::submit_options::SubmitOptions;
+use crate::tasks::options::{NO_DEADLINES, TaskOptions};
+use crate::tasks::record::{Cause, DeadHead, LastFailure, TaskHead, TaskId, truncate_reason};
 
 /// The maximum number of concurrent dead letter reads.
 const MAX_IN_FLIGHT: usize = 64;
@@ -86,16 +85,14 @@ impl DeadTask {
         let submitted = now(client);
         let (turn, not_before, delay, started) = (0, 0, 0, 0);
         // If the original was not a task record, its deadlines are unknown, so set none.
-        let task = task.unwrap_or_else(|| TaskHead {
-            limits: Limits { start: 0, close: 0, beat: 0 },
-            ..TaskHead::default()
-        });
+        let task = task.unwrap_or_else(|| TaskHead { limits: NO_DEADLINES, ..TaskHead::default() });
         let task = TaskHead { failed_on: Vec::new(), apart: 0, ..task };
         TaskHead { attempt: 1, id, submitted, turn, not_before, delay, started, last, ..task }
     }
 
     fn into_letter(self) -> DeadLetter {
-        let options = self.head.task.as_deref().map(SubmitOptions::from).unwrap_or_default();
+        let options = self.head.task.as_deref().map(TaskOptions::from_head).unwrap_or_default();
+        let options = options.into_submit_options();
         let DeadTask { task, head, payload, .. } = self;
         let DeadHead { attempt, worker, cause, reason, trace, ended: ended_ms, .. } = head;
         DeadLetter { task, attempt, worker, cause, reason, trace, ended_ms, payload, options }

@@ -25,11 +25,11 @@ pub(crate) const MAX_PERIOD_MS: u64 = 366 * 24 * 60 * 60 * 1_000;
 /// delays no task with another key. Workers that claim tasks never receive a limited task.
 ///
 /// ```
-/// use pinfold_recipes::{KeyLimit, SubmitOptions};
+/// use pinfold_recipes::{KeyLimit, TaskOptions};
 ///
 /// let limit = KeyLimit { key: "customer-17".to_owned(), max_running: 3, ..KeyLimit::default() };
-/// let options = SubmitOptions::default().with_limit(limit.clone());
-/// assert_eq!(options.limit(), Some(limit));
+/// let options = TaskOptions::new().limit(limit);
+/// assert!(options.validate().is_ok());
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 // A task whose limit has an unknown term must wait for a master that can enforce it.

@@ -1,11 +1,16 @@
 //! The options that control how a submitted task is scheduled and retried.
 
+pub(crate) mod submit_options;
+
+use std::time::Duration;
+
 use pinfold_client::{Client, Error};
+use serde::{Deserialize, Deserializer};
 
 use crate::base::session::invalid_argument;
 use crate::tasks::clock::now;
 use crate::tasks::key_limit::KeyLimit;
-use crate::tasks::record::{Limits, TaskBackoff, TaskHead};
+use crate::tasks::record::{Limits, TaskBackoff, TaskHead, is_default};
 use crate::tasks::worker::needs::{function_ability, function_name};
 
 /// The maximum length of an idempotence key or a limit key, in bytes.
@@ -17,132 +22,189 @@ const MAX_NAME: usize = 255;
 /// The maximum combined length of a task's needs, in bytes.
 const MAX_NEEDS: usize = 2_048;
 
-/// The options of a submitted task. All durations are in milliseconds.
+/// The deadlines of a task that sets none.
+pub(crate) const NO_DEADLINES: Limits = Limits { start: 0, close: 0, beat: 0 };
+
+/// The options of a task, for [`crate::TaskQueue::submit_with`] and for schedules.
 ///
 /// The leading master enforces the deadlines. If there is no master, the workers that claim tasks
 /// enforce them. Points in time refer to the servers' clock.
 ///
 /// ```
-/// use pinfold_recipes::SubmitOptions;
+/// use std::time::Duration;
 ///
-/// let nightly = SubmitOptions {
-///     name: Some("report".to_owned()),
-///     key: Some("report-2026-01-31".to_owned()),
-///     needs: vec!["gpu".to_owned()],
-///     priority: 5,
-///     start_to_close_ms: 600_000,
-///     ..SubmitOptions::default()
-/// };
-/// assert_eq!(nightly.initial_backoff_ms, 1_000);
+/// let options = pinfold_recipes::TaskOptions::new()
+///     .name("report")
+///     .needs(["gpu"])
+///     .start_to_close(Duration::from_secs(600));
+/// options.validate()?;
+/// # Ok::<(), pinfold_client::Error>(())
 /// ```
-#[derive(Clone, Debug, PartialEq)]
-pub struct SubmitOptions {
-    /// The maximum number of attempts before the task becomes a dead letter. The default, `None`,
-    /// uses the master's limit.
-    pub max_attempts: Option<u32>,
-    /// The delay after the first failed attempt. Defaults to 1,000 ms.
-    pub initial_backoff_ms: u64,
-    /// The factor by which the delay grows after each failed attempt. It must be at least 1, and
-    /// defaults to 2.
-    pub backoff_factor: f64,
-    /// The maximum delay between two attempts. Defaults to 60,000 ms. While it has the default
-    /// value, a longer `initial_backoff_ms` replaces it.
-    pub max_backoff_ms: u64,
-    /// How long after submission the task becomes due. Defaults to 0.
-    pub delay_ms: u64,
-    /// The earliest time at which the task can be assigned, in milliseconds since the Unix epoch.
-    /// If `delay_ms` is also set, the later of the two times applies.
-    pub not_before_ms: Option<i64>,
-    /// The priority, which defaults to 0. Higher priorities are assigned first, and equal
+///
+/// The options can also be deserialized from a map with the names that the bindings use, such as
+/// `{"name": "report", "start_to_close_ms": 600000}`. There, 0 or an empty string leaves an option
+/// without a default unset.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(default)]
+#[must_use]
+pub struct TaskOptions {
+    // The bindings pass options by name, so each field has the name that it has in the API table.
+    #[serde(deserialize_with = "none_if_default")]
+    pub(crate) name: Option<String>,
+    #[serde(deserialize_with = "none_if_default")]
+    pub(crate) key: Option<String>,
+    needs: Vec<String>,
+    priority: i32,
+    pub(crate) delay_ms: u64,
+    #[serde(deserialize_with = "none_if_default")]
+    pub(crate) not_before_ms: Option<i64>,
+    #[serde(deserialize_with = "none_if_default")]
+    max_attempts: Option<u32>,
+    initial_backoff_ms: u64,
+    backoff_factor: f64,
+    max_backoff_ms: u64,
+    schedule_to_start_ms: u64,
+    start_to_close_ms: u64,
+    heartbeat_ms: u64,
+    limit_key: String,
+    max_running: u32,
+    max_starts: u32,
+    period_ms: u64,
+}
+
+impl Default for TaskOptions {
+    fn default() -> TaskOptions {
+        TaskOptions::from_head(&TaskHead { limits: NO_DEADLINES, ..TaskHead::default() })
+    }
+}
+
+impl TaskOptions {
+    /// Returns the default options.
+    pub fn new() -> TaskOptions {
+        TaskOptions::default()
+    }
+
+    /// Names the function that runs the task, in at most 255 bytes. Only a worker that has this
+    /// function receives the task. By default, a worker's unnamed function runs it.
+    pub fn name(self, name: impl Into<String>) -> TaskOptions {
+        TaskOptions { name: Some(name.into()), ..self }
+    }
+
+    /// Sets the idempotence key, of at most [`MAX_KEY`] bytes. If a task with the same key is
+    /// waiting, assigned, done or dead, submitting returns that task instead of creating a new one.
+    pub fn key(self, key: impl Into<String>) -> TaskOptions {
+        TaskOptions { key: Some(key.into()), ..self }
+    }
+
+    /// Sets the abilities that a worker must have to receive the task.
+    pub fn needs(self, needs: impl IntoIterator<Item = impl Into<String>>) -> TaskOptions {
+        TaskOptions { needs: needs.into_iter().map(Into::into).collect(), ..self }
+    }
+
+    /// Sets the priority, which defaults to 0. Higher priorities are assigned first, and equal
     /// priorities are assigned oldest first.
     ///
     /// Low priorities do not starve. One in every 16 assignments goes to the longest-waiting task,
     /// if it has waited for more than 10 seconds.
-    pub priority: i32,
-    /// The abilities that a worker must have to receive the task. [`SubmitOptions::with_limit`]
-    /// stores the task's limit as an entry of this list, so replacing the list removes the limit.
-    pub needs: Vec<String>,
-    /// The idempotence key, of at most [`MAX_KEY`] bytes.
-    ///
-    /// If a task with the same key is waiting, assigned, done or dead, submitting returns that task
-    /// instead of creating a new one.
-    pub key: Option<String>,
-    /// How long the task may wait for a worker once it is due. After that, it becomes a dead
-    /// letter. The default, 0, means no limit.
-    pub schedule_to_start_ms: u64,
-    /// How long one attempt may run. After that, the task is reclaimed and the attempt counts as
-    /// failed. With the default, 0, an attempt may run for as long as its worker is alive.
-    pub start_to_close_ms: u64,
-    /// How long a worker may go without reporting progress. After that, the task is reclaimed and
-    /// the attempt counts as failed. The default, 0, disables the check, so a hung worker keeps the
-    /// task.
-    pub heartbeat_ms: u64,
-    /// The name of the function that runs the task, of at most 255 bytes. Only a worker that has
-    /// this function receives the task. `None` selects a worker's unnamed function.
-    pub name: Option<String>,
-}
-
-impl Default for SubmitOptions {
-    fn default() -> SubmitOptions {
-        let backoff = TaskBackoff::default();
-        SubmitOptions {
-            max_attempts: None,
-            initial_backoff_ms: backoff.initial,
-            backoff_factor: backoff.factor,
-            max_backoff_ms: backoff.cap,
-            delay_ms: 0,
-            not_before_ms: None,
-            priority: 0,
-            needs: Vec::new(),
-            key: None,
-            schedule_to_start_ms: 0,
-            start_to_close_ms: 0,
-            heartbeat_ms: 0,
-            name: None,
-        }
+    pub fn priority(self, priority: i32) -> TaskOptions {
+        TaskOptions { priority, ..self }
     }
-}
 
-impl From<&TaskHead> for SubmitOptions {
+    /// Sets how long after submission the task becomes due. By default, it is due at once.
+    pub fn delay(self, delay: Duration) -> TaskOptions {
+        TaskOptions { delay_ms: millis(delay), ..self }
+    }
+
+    /// Sets the earliest time at which the task can be assigned, in milliseconds since the Unix
+    /// epoch. If a delay is also set, the later of the two times applies.
+    pub fn not_before_ms(self, time_ms: i64) -> TaskOptions {
+        TaskOptions { not_before_ms: Some(time_ms), ..self }
+    }
+
+    /// Sets the maximum number of attempts before the task becomes a dead letter. By default, the
+    /// master's limit applies.
+    pub fn max_attempts(self, attempts: u32) -> TaskOptions {
+        TaskOptions { max_attempts: Some(attempts), ..self }
+    }
+
+    /// Sets the delay after the first failed attempt, which defaults to 1 second.
+    pub fn initial_backoff(self, delay: Duration) -> TaskOptions {
+        TaskOptions { initial_backoff_ms: millis(delay), ..self }
+    }
+
+    /// Sets the factor by which the delay grows after each failed attempt. It must be at least 1,
+    /// and defaults to 2.
+    pub fn backoff_factor(self, factor: f64) -> TaskOptions {
+        TaskOptions { backoff_factor: factor, ..self }
+    }
+
+    /// Sets the maximum delay between two attempts, which defaults to 1 minute. While it has the
+    /// default value, a longer initial backoff replaces it.
+    pub fn max_backoff(self, delay: Duration) -> TaskOptions {
+        TaskOptions { max_backoff_ms: millis(delay), ..self }
+    }
+
+    /// Limits how long the task may wait for a worker once it is due. After that, it becomes a dead
+    /// letter. The default, zero, means no limit.
+    pub fn schedule_to_start(self, limit: Duration) -> TaskOptions {
+        TaskOptions { schedule_to_start_ms: millis(limit), ..self }
+    }
+
+    /// Limits how long one attempt may run. After that, the task is reclaimed and the attempt
+    /// counts as failed. The default, zero, means no limit.
+    pub fn start_to_close(self, limit: Duration) -> TaskOptions {
+        TaskOptions { start_to_close_ms: millis(limit), ..self }
+    }
+
+    /// Limits how long a worker may go without reporting progress. After that, the task is
+    /// reclaimed and the attempt counts as failed. With the default, zero, a hung worker keeps it.
+    pub fn heartbeat(self, limit: Duration) -> TaskOptions {
+        TaskOptions { heartbeat_ms: millis(limit), ..self }
+    }
+
+    /// Limits the tasks that share a key. The default, `KeyLimit::default()`, sets no limit.
+    pub fn limit(self, limit: KeyLimit) -> TaskOptions {
+        let KeyLimit { key: limit_key, max_running, max_starts, period_ms } = limit;
+        TaskOptions { limit_key, max_running, max_starts, period_ms, ..self }
+    }
+
+    /// Checks the options as a submission does.
+    ///
+    /// # Errors
+    /// Returns `INVALID_ARGUMENT` with the name of the invalid option.
+    pub fn validate(&self) -> Result<(), Error> {
+        self.check()?;
+        self.stored_needs().map(drop)
+    }
+
     /// Recovers the options from a task's header. The delay is omitted, because it has already
     /// elapsed.
-    fn from(head: &TaskHead) -> SubmitOptions {
-        let name = function_name(&head.needs);
-        let own = function_ability(name);
-        let is_other = |need: &&String| name.is_empty() || **need != own;
-        SubmitOptions {
+    pub(crate) fn from_head(head: &TaskHead) -> TaskOptions {
+        let mut needs = head.needs.clone();
+        let limit = KeyLimit::take_from(&mut needs).unwrap_or_default();
+        let name = Some(function_name(&needs).to_owned()).filter(|name| !name.is_empty());
+        if let Some(function) = name.as_deref().map(function_ability) {
+            needs.retain(|need| *need != function);
+        }
+        TaskOptions {
+            name,
+            key: (!head.key.is_empty()).then(|| head.key.clone()),
+            needs,
+            priority: head.priority,
+            delay_ms: 0,
+            not_before_ms: None,
             max_attempts: head.max,
             initial_backoff_ms: head.backoff.initial,
             backoff_factor: head.backoff.factor,
             max_backoff_ms: head.backoff.cap,
-            delay_ms: 0,
-            not_before_ms: None,
-            priority: head.priority,
-            needs: head.needs.iter().filter(is_other).cloned().collect(),
-            key: (!head.key.is_empty()).then(|| head.key.clone()),
             schedule_to_start_ms: head.limits.start,
             start_to_close_ms: head.limits.close,
             heartbeat_ms: head.limits.beat,
-            name: (!name.is_empty()).then(|| name.to_owned()),
+            limit_key: limit.key,
+            max_running: limit.max_running,
+            max_starts: limit.max_starts,
+            period_ms: limit.period_ms,
         }
-    }
-}
-
-impl SubmitOptions {
-    /// Returns these options with `limit` in place of any previous limit. `KeyLimit::default()`
-    /// sets no limit. The limit is validated when the task is submitted.
-    #[must_use]
-    pub fn with_limit(mut self, limit: KeyLimit) -> SubmitOptions {
-        self.needs.retain(|need| KeyLimit::from_need(need).is_none());
-        if limit != KeyLimit::default() {
-            self.needs.push(limit.to_need());
-        }
-        self
-    }
-
-    /// Returns the limit that was set with [`SubmitOptions::with_limit`], if any.
-    pub fn limit(&self) -> Option<KeyLimit> {
-        self.needs.iter().find_map(|need| KeyLimit::from_need(need))
     }
 
     /// Validates the options and converts them into the header of a task record.
@@ -171,35 +233,36 @@ impl SubmitOptions {
                 close: self.start_to_close_ms,
                 beat: self.heartbeat_ms,
             },
-            // If the servers' time is unknown, readers use the creation time of the task's znode.
-            submitted: client.server_ms().unwrap_or(0),
             ..TaskHead::default()
         })
     }
 
-    /// Validates the needs and the limit, and returns the needs of the task record.
+    fn key_limit(&self) -> KeyLimit {
+        let &TaskOptions { ref limit_key, max_running, max_starts, period_ms, .. } = self;
+        KeyLimit { key: limit_key.clone(), max_running, max_starts, period_ms }
+    }
+
+    /// Validates the needs and the limit, and returns the needs of the task record. Those include
+    /// the name and the limit, so that a program that does not know them leaves the task waiting.
     fn stored_needs(&self) -> Result<Vec<String>, Error> {
-        let (mut needs, mut limits) = (Vec::new(), Vec::new());
-        for need in &self.needs {
-            match KeyLimit::from_need(need) {
-                Some(limit) => limits.push(limit),
-                None => needs.push(need.clone()),
-            }
-        }
-        let bytes: usize = needs.iter().map(String::len).sum();
-        if bytes > MAX_NEEDS || needs.iter().any(String::is_empty) {
+        let bytes: usize = self.needs.iter().map(String::len).sum();
+        if bytes > MAX_NEEDS || self.needs.iter().any(String::is_empty) {
             return Err(invalid_argument(format!(
                 "needs has {bytes} bytes; the limit is {MAX_NEEDS}, and no entry may be empty"
             )));
         }
-        if limits.len() > 1 {
-            let count = limits.len();
-            return Err(invalid_argument(format!("needs has {count} limits, but may have one")));
+        if let Some(need) = self.needs.iter().find(|need| KeyLimit::from_need(need).is_some()) {
+            return Err(invalid_argument(format!(
+                "needs has the entry {need:?}, which is a limit; a task may have one limit, set \
+                 with max_running or max_starts"
+            )));
         }
+        let mut needs = self.needs.clone();
         needs.extend(self.name.as_deref().map(function_ability));
         needs.sort_unstable();
         needs.dedup();
-        if let Some(mut limit) = limits.pop() {
+        let mut limit = self.key_limit();
+        if limit != KeyLimit::default() {
             if limit.key.is_empty() {
                 limit.key = self.name.clone().unwrap_or_default();
             }
@@ -247,4 +310,18 @@ impl SubmitOptions {
             _ => Ok(()),
         }
     }
+}
+
+/// Converts a duration to whole milliseconds, saturating on overflow.
+pub(crate) fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Deserializes an optional value for which 0 or an empty string means that it is not set.
+fn none_if_default<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>
+where
+    D: Deserializer<'de>,
+    T: Deserialize<'de> + Default + PartialEq,
+{
+    Ok(Option::deserialize(deserializer)?.filter(|value| !is_default(value)))
 }

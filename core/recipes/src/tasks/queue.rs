@@ -2,6 +2,7 @@
 
 mod cancellation;
 mod finished;
+mod pause;
 
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
@@ -23,14 +24,14 @@ use crate::tasks::locate::{locate, wait_until_finished};
 use crate::tasks::metrics::{
     QueueCounts, QueueMetrics, counts, dead_bytes, latencies, oldest_waiting,
 };
-use crate::tasks::options::SubmitOptions;
-use crate::tasks::pause;
+use crate::tasks::options::TaskOptions;
+use crate::tasks::options::submit_options::SubmitOptions;
 use crate::tasks::progress::{Progress, TaskProgress, read_progress};
-use crate::tasks::record::{Cause, TaskId};
+use crate::tasks::record::{Cause, TaskHead, TaskId};
 use crate::tasks::results::{Results, TaskResult, read_result};
 use crate::tasks::retention::RecordKind;
 use crate::tasks::status::{TaskStatus, WaitReason, wait_reason};
-use crate::tasks::submission::{Sequencer, Submission};
+use crate::tasks::submission::{Sequencer, Submission, check_distinct_keys};
 use crate::tasks::worker::identity::generate_id;
 
 /// How long to wait after submitting a task before checking that some worker can run it.
@@ -114,9 +115,16 @@ impl TaskQueue {
     ///
     /// The error's outcome is `MaybeApplied` if the call cannot tell whether it created the task.
     /// For example, the task may have finished and been deleted while the client was disconnected.
+    pub async fn submit_with(&self, payload: Bytes, options: TaskOptions) -> Result<TaskId, Error> {
+        self.submit_batch_with(vec![(payload, options)]).await.and_then(only_task)
+    }
+
+    /// Submits a task like [`TaskQueue::submit_with`], with the options as a struct.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::submit_with`].
     pub async fn submit(&self, payload: Bytes, options: SubmitOptions) -> Result<TaskId, Error> {
-        let mut tasks = self.submit_batch(vec![(payload, options)]).await?;
-        tasks.pop().ok_or_else(|| invalid_argument("the submission returned no task ID"))
+        self.submit_with(payload, options.into()).await
     }
 
     /// Submits several tasks in a pipeline and returns their IDs in the order of the payloads.
@@ -124,11 +132,11 @@ impl TaskQueue {
     /// Unless the connection is lost, the tasks are also numbered in that order.
     ///
     /// # Errors
-    /// Returns the same errors as [`TaskQueue::submit`]. The outcome is `MaybeApplied` if some of
+    /// Returns the same errors as [`TaskQueue::submit_with`]. The outcome is `MaybeApplied` if some of
     /// the tasks may have been created.
     pub async fn submit_many(&self, payloads: Vec<Bytes>) -> Result<Vec<TaskId>, Error> {
-        let plain = |payload| (payload, SubmitOptions::default());
-        self.submit_batch(payloads.into_iter().map(plain).collect()).await
+        let plain = |payload| (payload, TaskOptions::new());
+        self.submit_batch_with(payloads.into_iter().map(plain).collect()).await
     }
 
     /// Submits several tasks like [`TaskQueue::submit_many`], but with separate options for each
@@ -137,16 +145,40 @@ impl TaskQueue {
     /// # Errors
     /// Returns `INVALID_ARGUMENT` if two different payloads have the same key, and otherwise the
     /// same errors as [`TaskQueue::submit_many`].
-    pub async fn submit_batch(
+    pub async fn submit_batch_with(
         &self,
-        batch: Vec<(Bytes, SubmitOptions)>,
+        batch: Vec<(Bytes, TaskOptions)>,
     ) -> Result<Vec<TaskId>, Error> {
-        let Inner { client, layout, sequencer, .. } = &*self.inner();
+        let Inner { client, layout, .. } = &*self.inner();
+        check_distinct_keys(&batch)?;
         // The servers' time is only needed to compute when a delay ends.
         if batch.iter().any(|(_, options)| options.delay_ms > 0) {
             ensure_server_time(client, layout).await;
         }
-        let tasks = Submission::new((client, layout), sequencer, batch)?.run().await?;
+        let records =
+            batch.into_iter().map(|(payload, options)| Ok((options.head(client)?, payload)));
+        self.submit_records(records.collect::<Result<_, Error>>()?).await
+    }
+
+    /// Submits several tasks like [`TaskQueue::submit_batch_with`], with the options as structs.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::submit_batch_with`].
+    pub async fn submit_batch(
+        &self,
+        batch: Vec<(Bytes, SubmitOptions)>,
+    ) -> Result<Vec<TaskId>, Error> {
+        let convert = |(payload, options)| (payload, TaskOptions::from(options));
+        self.submit_batch_with(batch.into_iter().map(convert).collect()).await
+    }
+
+    /// Submits a task for each header and payload.
+    pub(crate) async fn submit_records(
+        &self,
+        records: Vec<(TaskHead, Bytes)>,
+    ) -> Result<Vec<TaskId>, Error> {
+        let Inner { client, layout, sequencer, .. } = &*self.inner();
+        let tasks = Submission::new((client, layout), sequencer, records)?.run().await?;
         tasks.last().into_iter().for_each(|task| self.warn_if_unserved(task));
         Ok(tasks)
     }
@@ -224,8 +256,7 @@ impl TaskQueue {
     /// # Errors
     /// Returns an error if the session ends or the server rejects a request.
     pub async fn status(&self, task: &TaskId) -> Result<Option<TaskStatus>, Error> {
-        let inner = self.inner();
-        let (client, layout) = (&inner.client, &inner.layout);
+        let Inner { client, layout, .. } = &*self.inner();
         let found = retry_on_disconnect(client, || locate(client, layout, task)).await?;
         let Some(found) = found else { return Ok(None) };
         let wait =
@@ -244,8 +275,7 @@ impl TaskQueue {
     /// # Errors
     /// Returns an error if the session ends or the server rejects a request.
     pub async fn cancel(&self, task: &TaskId, reason: &str) -> Result<bool, Error> {
-        let inner = self.inner();
-        let (client, layout) = (&inner.client, &inner.layout);
+        let Inner { client, layout, .. } = &*self.inner();
         Cancellation { client, layout, task, reason }.run().await
     }
 
@@ -277,8 +307,7 @@ impl TaskQueue {
     /// # Errors
     /// Returns an error if the session ends or the server rejects a request.
     pub async fn metrics(&self) -> Result<QueueMetrics, Error> {
-        let inner = self.inner();
-        let (client, layout) = (&inner.client, &inner.layout);
+        let Inner { client, layout, .. } = &*self.inner();
         let counts = retry_on_disconnect(client, || self.counts()).await?;
         refresh_server_time(client, layout).await;
         let is_paused = self.is_paused().await?;
@@ -296,86 +325,6 @@ impl TaskQueue {
             done_bytes,
             dead_bytes,
         })
-    }
-
-    /// Pauses the queue, so that no task is assigned or claimed until it is resumed.
-    ///
-    /// The pause takes effect when masters and workers are notified of it, so an assignment that is
-    /// in flight may still succeed. Tasks can still be submitted, assigned tasks keep running, and
-    /// deadlines still apply. The pause outlives this session. The call retries after a disconnect.
-    ///
-    /// # Errors
-    /// Returns an error if the session ends or the server rejects a request.
-    pub async fn pause(&self) -> Result<(), Error> {
-        let inner = self.inner();
-        pause::pause(&inner.client, &inner.layout).await
-    }
-
-    /// Resumes the queue. Does nothing if it is not paused.
-    ///
-    /// # Errors
-    /// Returns the same errors as [`TaskQueue::pause`].
-    pub async fn resume(&self) -> Result<(), Error> {
-        let inner = self.inner();
-        pause::resume(&inner.client, &inner.layout).await
-    }
-
-    /// Returns `true` if the queue is paused.
-    ///
-    /// # Errors
-    /// Returns the same errors as [`TaskQueue::pause`].
-    pub async fn is_paused(&self) -> Result<bool, Error> {
-        let inner = self.inner();
-        pause::is_paused(&inner.client, &inner.layout).await
-    }
-
-    /// Stops assigning new tasks to a worker until [`TaskQueue::resume_worker`] is called.
-    ///
-    /// The pause takes effect when the worker is notified of it, and the worker keeps the tasks
-    /// that it holds. The pause outlives this session, and also applies to any later worker with
-    /// the same ID.
-    ///
-    /// # Errors
-    /// Returns `INVALID_ARGUMENT` if the ID is not a valid znode name, and otherwise the same
-    /// errors as [`TaskQueue::pause`].
-    pub async fn pause_worker(&self, worker: &str) -> Result<(), Error> {
-        let inner = self.inner();
-        pause::pause_worker(&inner.client, &inner.layout, worker).await
-    }
-
-    /// Allows a paused worker to receive tasks again. Does nothing if it is not paused.
-    ///
-    /// # Errors
-    /// Returns the same errors as [`TaskQueue::pause_worker`].
-    pub async fn resume_worker(&self, worker: &str) -> Result<(), Error> {
-        let inner = self.inner();
-        pause::resume_worker(&inner.client, &inner.layout, worker).await
-    }
-
-    /// Pauses a worker and waits until it holds no tasks or is not registered.
-    ///
-    /// An assignment that is in flight may still reach the worker.
-    ///
-    /// # Errors
-    /// Returns the same errors as [`TaskQueue::pause_worker`].
-    pub async fn drain_worker(&self, worker: &str) -> Result<(), Error> {
-        let inner = self.inner();
-        self.pause_worker(worker).await?;
-        pause::worker_drained(&inner.client, &inner.layout, worker).await
-    }
-
-    /// Waits until the queue has no waiting or assigned tasks, then returns its counts.
-    ///
-    /// This does not pause the queue or block new submissions. If no worker takes a task, the call
-    /// waits for as long as that task exists. It uses one watch at a time, and is cancel safe.
-    ///
-    /// # Errors
-    /// Returns the same errors as [`TaskQueue::pause`].
-    pub async fn drain(&self) -> Result<QueueCounts, Error> {
-        let inner = self.inner();
-        let client = &inner.client;
-        pause::drained(client, &inner.layout).await?;
-        retry_on_disconnect(client, || self.counts()).await
     }
 
     /// Returns a stream of a task's progress reports, starting with the latest existing report.
@@ -450,14 +399,19 @@ impl TaskQueue {
     }
 }
 
-/// Submits one task with default options to the queue under `root`. See [`TaskQueue::submit`].
+/// Returns the ID of the task in a batch of one.
+pub(crate) fn only_task(mut tasks: Vec<TaskId>) -> Result<TaskId, Error> {
+    tasks.pop().ok_or_else(|| invalid_argument("the submission returned no task ID"))
+}
+
+/// Submits one task with default options to the queue under `root`. See [`TaskQueue::submit_with`].
 ///
 /// # Errors
-/// Returns the same errors as [`TaskQueue::submit`].
+/// Returns the same errors as [`TaskQueue::submit_with`].
 pub async fn submit(
     client: &Client,
     root: &str,
     payload: impl Into<Bytes>,
 ) -> Result<TaskId, Error> {
-    TaskQueue::new(client.clone(), root).submit(payload.into(), SubmitOptions::default()).await
+    TaskQueue::new(client.clone(), root).submit_with(payload.into(), TaskOptions::new()).await
 }

@@ -53,41 +53,25 @@ pub(crate) async fn read_result(
     kind: RecordKind,
 ) -> Result<Option<(TaskResult, Option<Cause>)>, Error> {
     let found = none_if_missing(client.get(&kind.path(layout, task)).await)?;
-    Ok(found.map(|(data, _)| match kind {
-        RecordKind::Done => {
-            let result = parse_result(task.clone(), &data);
-            let cause = result.result.is_err().then_some(Cause::Unreadable);
-            (result, cause)
-        }
-        RecordKind::Dead => {
-            let cause = decode::<DeadHead>(&data).map_or(Cause::Unreadable, |(head, _)| head.cause);
-            (parse_dead(task.clone(), &data), Some(cause))
-        }
-    }))
+    Ok(found.map(|(data, _)| parse_result(task.clone(), kind, &data)))
 }
 
-pub(crate) fn parse_result(task: TaskId, data: &Bytes) -> TaskResult {
-    match decode::<ResultHead>(data) {
-        Ok((head, body)) => {
-            TaskResult { task, attempt: head.attempt, worker: head.worker, result: Ok(body) }
-        }
-        Err(reason) => invalid_record(task, reason),
-    }
-}
-
-pub(crate) fn parse_dead(task: TaskId, data: &Bytes) -> TaskResult {
-    match decode::<DeadHead>(data) {
-        Ok((head, _)) => {
-            let (attempt, worker) = (head.attempt, head.worker);
-            TaskResult { task, attempt, worker, result: Err(head.reason) }
-        }
-        Err(reason) => invalid_record(task, reason),
-    }
-}
-
-/// Returns the error result for a znode that does not contain a valid record.
-fn invalid_record(task: TaskId, reason: String) -> TaskResult {
-    TaskResult { task, attempt: 0, worker: String::new(), result: Err(reason) }
+/// Decodes a result or a dead letter, and the cause if the task failed. An invalid record counts as
+/// a failure.
+pub(crate) fn parse_result(
+    task: TaskId,
+    kind: RecordKind,
+    data: &Bytes,
+) -> (TaskResult, Option<Cause>) {
+    let decoded = match kind {
+        RecordKind::Done => decode::<ResultHead>(data)
+            .map(|(head, body)| (head.attempt, head.worker, Ok(body), None)),
+        RecordKind::Dead => decode::<DeadHead>(data)
+            .map(|(head, _)| (head.attempt, head.worker, Err(head.reason), Some(head.cause))),
+    };
+    let (attempt, worker, result, cause) =
+        decoded.unwrap_or_else(|reason| (0, String::new(), Err(reason), Some(Cause::Unreadable)));
+    (TaskResult { task, attempt, worker, result }, cause)
 }
 
 /// A stream of a queue's results and dead letters, returned by [`crate::TaskQueue::results`]. Each
@@ -138,8 +122,8 @@ impl Drop for Results {
     }
 }
 
-/// A finished task, and whether it has a dead letter instead of a result.
-type Found = (TaskId, bool);
+/// A finished task, and the kind of its record.
+type Found = (TaskId, RecordKind);
 type Read = (Found, Result<Option<(Bytes, Stat)>, Error>);
 type Reads = FuturesUnordered<Pin<Box<dyn Future<Output = Read> + Send>>>;
 
@@ -150,8 +134,8 @@ struct Follower {
     /// The tasks that we have delivered or queued for delivery. We use this set to filter out
     /// duplicates, because a task can appear in a watch event and in several listings.
     seen: BTreeSet<TaskId>,
-    /// The tasks that have not been read yet, and whether each has a dead letter.
-    todo: BTreeMap<TaskId, bool>,
+    /// The tasks that have not been read yet, and the kind of their records.
+    todo: BTreeMap<TaskId, RecordKind>,
     /// Whether we have logged that a result was deleted before it was read.
     has_warned: bool,
 }
@@ -186,12 +170,11 @@ impl Follower {
             // watches, even for results that have been deleted again.
             let deliverable = async { Some((sender.reserve().await.ok()?, reads.next().await?)) };
             tokio::select! {
-                Some((permit, ((task, is_dead), outcome))) = deliverable => match outcome {
-                    Ok(Some((data, _))) if is_dead => permit.send(Ok(parse_dead(task, &data))),
-                    Ok(Some((data, _))) => permit.send(Ok(parse_result(task, &data))),
+                Some((permit, ((task, kind), outcome))) = deliverable => match outcome {
+                    Ok(Some((data, _))) => permit.send(Ok(parse_result(task, kind, &data).0)),
                     Ok(None) => self.skip(&task),
                     Err(error) => {
-                        self.todo.insert(task, is_dead);
+                        self.todo.insert(task, kind);
                         self.requeue(reads).await;
                         return Err(error);
                     }
@@ -226,37 +209,43 @@ impl Follower {
 
     /// Requeues the reads in flight after an error, so that they are retried later.
     async fn requeue(&mut self, mut reads: Reads) {
-        while let Some(((task, is_dead), _)) = reads.next().await {
-            self.todo.insert(task, is_dead);
+        while let Some(((task, kind), _)) = reads.next().await {
+            self.todo.insert(task, kind);
         }
     }
 
     async fn list(&mut self) -> Result<(), Error> {
         let done = self.client.get_children(&self.layout.results());
         let dead = self.client.get_children(&self.layout.dead());
-        let lists = [(done.await?.0, false), (dead.await?.0, true)].map(|(names, is_dead)| {
-            let tasks = names.iter().filter_map(|name| TaskId::parse(name));
-            (tasks.collect::<BTreeSet<TaskId>>(), is_dead)
-        });
+        let lists = [(done.await?.0, RecordKind::Done), (dead.await?.0, RecordKind::Dead)].map(
+            |(names, kind)| {
+                let tasks = names.iter().filter_map(|name| TaskId::parse(name));
+                (tasks.collect::<BTreeSet<TaskId>>(), kind)
+            },
+        );
         // Remove deleted tasks from `seen`. If the queue's root was deleted, task numbering starts
         // over. Stale entries would then make new tasks look like duplicates.
         self.seen.retain(|task| lists.iter().any(|(tasks, _)| tasks.contains(task)));
-        for (tasks, is_dead) in lists {
-            tasks.into_iter().for_each(|task| self.enqueue(task, is_dead));
+        for (tasks, kind) in lists {
+            tasks.into_iter().for_each(|task| self.enqueue(task, kind));
         }
         Ok(())
     }
 
-    fn enqueue(&mut self, task: TaskId, is_dead: bool) {
+    fn enqueue(&mut self, task: TaskId, kind: RecordKind) {
         if self.seen.insert(task.clone()) {
-            self.todo.insert(task, is_dead);
+            self.todo.insert(task, kind);
         }
     }
 
     fn handle_event(&mut self, event: WatchEvent) {
         match (self.layout.parse_path(&event.path), event.kind) {
-            (Some(QueueNode::Result(task)), EventKind::Created) => self.enqueue(task, false),
-            (Some(QueueNode::Dead(task)), EventKind::Created) => self.enqueue(task, true),
+            (Some(QueueNode::Result(task)), EventKind::Created) => {
+                self.enqueue(task, RecordKind::Done)
+            }
+            (Some(QueueNode::Dead(task)), EventKind::Created) => {
+                self.enqueue(task, RecordKind::Dead)
+            }
             (Some(QueueNode::Result(task) | QueueNode::Dead(task)), EventKind::Deleted) => {
                 // A deleted task cannot appear in a later listing, so stop tracking it.
                 self.seen.remove(&task);
@@ -279,11 +268,7 @@ impl Follower {
     }
 
     fn read(&self, found: Found) -> Pin<Box<dyn Future<Output = Read> + Send>> {
-        let path = match found.1 {
-            false => self.layout.result(&found.0),
-            true => self.layout.dead_letter(&found.0),
-        };
-        let pending = self.client.get(&path);
+        let pending = self.client.get(&found.1.path(&self.layout, &found.0));
         Box::pin(async move { (found, none_if_unreadable(pending.await)) })
     }
 }

@@ -9,6 +9,7 @@
 //! reply, the schedule shows whether the multi was applied.
 
 pub(crate) mod declared;
+pub(crate) mod definition;
 pub(crate) mod due;
 pub(crate) mod overlap;
 pub(crate) mod record;

@@ -16,8 +16,9 @@ use crate::tasks::layout::Layout;
 use crate::tasks::locate::Location;
 use crate::tasks::master::requests::worker_head;
 use crate::tasks::record::starts::StartRecord;
-use crate::tasks::record::{Cause, DeadHead, LastFailure, TaskHead, TaskId, WorkerHead};
-use crate::tasks::results::{parse_dead, parse_result};
+use crate::tasks::record::{Cause, TaskHead, TaskId, WorkerHead};
+use crate::tasks::results::parse_result;
+use crate::tasks::retention::RecordKind;
 use crate::tasks::status::limit::LimitUsage;
 use crate::tasks::worker::needs::{can_run, function_name};
 
@@ -213,48 +214,24 @@ impl TaskStatus {
     }
 
     pub(crate) fn new(task: TaskId, found: Location, waits_for: String) -> TaskStatus {
-        match found {
-            Location::Waiting(data, _) => {
-                let status = unfinished_status(task, TaskState::Waiting, "", &data);
-                TaskStatus { waits_for, ..status }
+        let unfinished = |place, worker, data: &Bytes| match decode::<TaskHead>(data) {
+            Ok((head, _)) => {
+                (place, head.attempt, worker, head.last.map(|last| (last.cause, last.reason)))
             }
+            Err(reason) => (place, 0, worker, Some((Cause::Unreadable, reason))),
+        };
+        let finished = |place, kind, data: &Bytes| {
+            let (record, cause) = parse_result(task.clone(), kind, data);
+            (place, record.attempt, record.worker, cause.zip(record.result.err()))
+        };
+        let (place, attempt, worker, setback) = match found {
+            Location::Waiting(data, _) => unfinished(TaskState::Waiting, String::new(), &data),
             Location::Assigned { worker, data, .. } => {
-                let status = unfinished_status(task, TaskState::Assigned, &worker, &data);
-                TaskStatus { waits_for, ..status }
+                unfinished(TaskState::Assigned, worker, &data)
             }
-            Location::Done(data, _) => {
-                let done = parse_result(task, &data);
-                let setback = done.result.err().map(|reason| (Cause::Unreadable, reason));
-                let (task, attempt, worker) = (done.task, done.attempt, done.worker);
-                TaskStatus { task, place: TaskState::Done, attempt, worker, setback, waits_for }
-            }
-            Location::Dead(data, _) => {
-                let cause = decode::<DeadHead>(&data).map_or(Cause::Unreadable, |(it, _)| it.cause);
-                let dead = parse_dead(task, &data);
-                let setback = dead.result.err().map(|reason| (cause, reason));
-                let (task, attempt, worker) = (dead.task, dead.attempt, dead.worker);
-                TaskStatus { task, place: TaskState::Dead, attempt, worker, setback, waits_for }
-            }
-        }
-    }
-}
-
-/// Returns the status of a waiting or assigned task.
-fn unfinished_status(task: TaskId, place: TaskState, worker: &str, data: &Bytes) -> TaskStatus {
-    let (attempt, last) = match decode::<TaskHead>(data) {
-        Ok((head, _)) => (head.attempt, head.last),
-        Err(reason) => {
-            let (cause, trace) = (Cause::Unreadable, String::new());
-            (0, Some(LastFailure { cause, reason, trace }))
-        }
-    };
-    let setback = last.map(|LastFailure { cause, reason, .. }| (cause, reason));
-    TaskStatus {
-        task,
-        place,
-        attempt,
-        worker: worker.to_owned(),
-        setback,
-        waits_for: String::new(),
+            Location::Done(data, _) => finished(TaskState::Done, RecordKind::Done, &data),
+            Location::Dead(data, _) => finished(TaskState::Dead, RecordKind::Dead, &data),
+        };
+        TaskStatus { task, place, attempt, worker, setback, waits_for }
     }
 }

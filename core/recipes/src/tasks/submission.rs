@@ -26,11 +26,10 @@ use crate::base::session::{
 };
 use crate::base::znode::create_persistent_op;
 use crate::tasks::layout::Layout;
-use crate::tasks::options::SubmitOptions;
 use crate::tasks::record::{TaskHead, TaskId};
 use checkpoint::{Checkpoint, children_created};
-pub(crate) use key::Key;
-use key::{check_distinct_keys, task_of};
+use key::task_of;
+pub(crate) use key::{Key, check_distinct_keys};
 pub(crate) use search::find;
 use search::{Scan, scan};
 pub(crate) use sequencer::Sequencer;
@@ -87,22 +86,21 @@ impl<'a> Submission<'a> {
     pub(crate) fn new(
         (client, layout): (&Client, &'a Layout),
         sequencer: &'a Sequencer,
-        batch: Vec<(Bytes, SubmitOptions)>,
+        mut items: Vec<(TaskHead, Bytes)>,
     ) -> Result<Submission<'a>, Error> {
-        check_distinct_keys(&batch)?;
         // All tasks in the batch share this prefix. The index makes each submission ID unique.
         let guid = unique_id(client);
-        let count = batch.len();
-        let mut items = Vec::with_capacity(count);
-        for (index, (payload, options)) in batch.into_iter().enumerate() {
+        let count = items.len();
+        for (index, (head, payload)) in items.iter_mut().enumerate() {
             let subject = match count {
                 1 => "the payload".to_owned(),
                 _ => format!("payload {} of {count}", index + 1),
             };
-            let checked = check_payload(client, &subject, &payload);
+            let checked = check_payload(client, &subject, payload);
             checked.map_err(|error| error.with_path(layout.tasks()))?;
-            let id = format!("{guid}-{index}");
-            items.push((TaskHead { id, ..options.head(client)? }, payload));
+            head.id = format!("{guid}-{index}");
+            // If the servers' time is unknown, readers use the creation time of the task's znode.
+            head.submitted = client.server_ms().unwrap_or(0);
         }
         Ok(Submission {
             client: client.clone(),
@@ -230,14 +228,12 @@ impl<'a> Submission<'a> {
     /// the order of the batch.
     fn create(&self, index: usize) -> PendingCreate {
         let (head, payload) = &self.items[index];
-        let record = encode(head, payload);
-        let path = format!("{}/t-", self.layout.tasks());
-        let mode = CreateMode::PersistentSequential;
         let (client, layout) = (self.client.clone(), self.layout.clone());
         let last = self.last;
         let sent = SentTask { index, floor: self.sequencer.floor(&self.checkpoint) };
         if head.key.is_empty() {
-            let pending = client.create(&path, record, mode, &Acl::client_default());
+            let (path, mode) = (new_task_path(&layout), CreateMode::PersistentSequential);
+            let pending = client.create(&path, encode(head, payload), mode, &Acl::client_default());
             return Box::pin(async move {
                 let created = async {
                     let task = task_id_from_path(&pending.await?.path)?;
@@ -247,20 +243,12 @@ impl<'a> Submission<'a> {
             });
         }
         let key = Key { path: layout.key(&head.key), id: head.id.clone() };
-        let acl = Acl::client_default();
-        let task = MultiOp::Create { path, data: Some(record), mode, acl, ttl_ms: 0 };
+        let task = new_task_op(&layout, head, payload);
         let pending =
             client.multi(vec![create_persistent_op(key.path.clone(), key.record("")), task]);
         Box::pin(async move {
             let created = async {
-                let task = match pending.await?.get(1) {
-                    Some(MultiResult::Created { path, .. }) => task_id_from_path(path)?,
-                    other => {
-                        return Err(invalid_argument(format!(
-                            "unexpected reply to a create: {other:?}"
-                        )));
-                    }
-                };
+                let task = created_task(pending.await?.get(1))?;
                 let task = check_number(&client, &layout, task, last, Some(&key.path)).await?;
                 key.complete(&client, &task, 0).await;
                 Ok(task)
@@ -383,8 +371,27 @@ fn numbers_exhausted(layout: &Layout) -> Error {
     invalid_argument(message).with_path(layout.tasks())
 }
 
+/// Returns the path to which the server appends the number of a new task.
+fn new_task_path(layout: &Layout) -> String {
+    format!("{}/t-", layout.tasks())
+}
+
+/// Returns the operation that creates a task with the next number.
+pub(crate) fn new_task_op(layout: &Layout, head: &TaskHead, payload: &[u8]) -> MultiOp {
+    let (path, mode) = (new_task_path(layout), CreateMode::PersistentSequential);
+    MultiOp::create(path, encode(head, payload), mode, &Acl::client_default())
+}
+
+/// Extracts the task ID from the result of [`new_task_op`].
+pub(crate) fn created_task(result: Option<&MultiResult>) -> Result<TaskId, Error> {
+    match result {
+        Some(MultiResult::Created { path, .. }) => task_id_from_path(path),
+        other => Err(invalid_argument(format!("unexpected reply to a create: {other:?}"))),
+    }
+}
+
 /// Extracts the task ID from the path that the server returned.
-pub(crate) fn task_id_from_path(path: &str) -> Result<TaskId, Error> {
+fn task_id_from_path(path: &str) -> Result<TaskId, Error> {
     let name = path.rsplit('/').next().unwrap_or_default();
     TaskId::parse(name).ok_or_else(|| {
         invalid_argument(format!("the server returned an invalid task path {path:?}"))
@@ -404,17 +411,17 @@ mod tests {
         let client = Client::connect(Options::new(server.address())).await.expect("connect");
         let layout = Layout::new("/queue");
         let submit = async |sequencer: &Sequencer, key, last| {
-            let batch = vec![(Bytes::new(), SubmitOptions { key, ..SubmitOptions::default() })];
+            let batch = vec![(TaskHead { attempt: 1, key, ..TaskHead::default() }, Bytes::new())];
             let submission = Submission::new((&client, &layout), sequencer, batch).expect("valid");
             Submission { last, ..submission }.run().await
         };
         let (stale, fresh) = (Sequencer::default(), Sequencer::default());
-        submit(&stale, None, 1).await.expect("task number 0 should be allowed");
-        submit(&fresh, None, 1).await.expect("task number 1 should be allowed");
+        submit(&stale, String::new(), 1).await.expect("task number 0 should be allowed");
+        submit(&fresh, String::new(), 1).await.expect("task number 1 should be allowed");
         // `stale` does not know of the second task, so its submissions create a task and only then
         // detect that the number is too high. Those of `fresh` fail before they create a task.
         for sequencer in [&stale, &fresh] {
-            for key in [None, Some("key".to_owned())] {
+            for key in [String::new(), "key".to_owned()] {
                 let error = submit(sequencer, key, 1).await.expect_err("no numbers are left");
                 assert!(error.message().contains("new root"), "{error}");
                 assert_eq!(error.outcome(), Outcome::NotApplied);

@@ -42,6 +42,7 @@ mod tasks {
     mod idempotence;
     mod limits;
     mod master_worker;
+    mod options;
     mod pause;
     mod progress;
     mod queue;

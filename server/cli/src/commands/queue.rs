@@ -6,7 +6,7 @@ use bytes::Bytes;
 use clap::{Args, Subcommand};
 use pinfold_client::Client;
 use pinfold_recipes::{
-    Cause, QueueCounts, SubmitOptions, TaskId, TaskQueue, TaskResult, TaskStatus, max_payload,
+    Cause, QueueCounts, TaskId, TaskOptions, TaskQueue, TaskResult, TaskStatus, max_payload,
 };
 
 use super::Failure;
@@ -235,7 +235,7 @@ async fn submit(arguments: &Submit) -> Result<u8, Failure> {
             Some(payload) => Bytes::from(payload.clone()),
             None => stdin::read_payload(limit).await?,
         };
-        let task = queue.submit(payload, options).await?;
+        let task = queue.submit_with(payload, options).await?;
         if arguments.wait {
             return print_result(&queue.result_with_cause(&task).await?, arguments.json);
         }
@@ -284,27 +284,24 @@ fn id_line(task: &TaskId, json: bool) -> String {
 }
 
 impl Submit {
-    fn options(&self) -> SubmitOptions {
-        let ms = |ms: Option<u64>, time: Duration| {
-            ms.unwrap_or_else(|| u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
-        };
+    fn options(&self) -> TaskOptions {
+        let time = |ms: Option<u64>, time: Duration| ms.map_or(time, Duration::from_millis);
         let legacy = &self.milliseconds;
-        SubmitOptions {
-            max_attempts: self.max_attempts,
-            initial_backoff_ms: ms(legacy.initial_backoff_ms, self.initial_backoff),
-            backoff_factor: self.backoff_factor,
-            max_backoff_ms: ms(legacy.max_backoff_ms, self.max_backoff),
-            delay_ms: ms(legacy.delay_ms, self.delay),
-            not_before_ms: self.not_before_ms,
-            priority: self.priority,
-            needs: self.needs.clone(),
-            key: self.key.clone(),
-            schedule_to_start_ms: ms(legacy.schedule_to_start_ms, self.schedule_to_start),
-            start_to_close_ms: ms(legacy.start_to_close_ms, self.start_to_close),
-            heartbeat_ms: ms(legacy.heartbeat_ms, self.heartbeat),
-            name: self.name.clone(),
-        }
-        .with_limit(self.limit.limit())
+        let mut options = TaskOptions::new()
+            .initial_backoff(time(legacy.initial_backoff_ms, self.initial_backoff))
+            .backoff_factor(self.backoff_factor)
+            .max_backoff(time(legacy.max_backoff_ms, self.max_backoff))
+            .delay(time(legacy.delay_ms, self.delay))
+            .priority(self.priority)
+            .needs(&self.needs)
+            .schedule_to_start(time(legacy.schedule_to_start_ms, self.schedule_to_start))
+            .start_to_close(time(legacy.start_to_close_ms, self.start_to_close))
+            .heartbeat(time(legacy.heartbeat_ms, self.heartbeat))
+            .limit(self.limit.limit());
+        options = self.max_attempts.into_iter().fold(options, TaskOptions::max_attempts);
+        options = self.not_before_ms.into_iter().fold(options, TaskOptions::not_before_ms);
+        options = self.key.iter().fold(options, TaskOptions::key);
+        self.name.iter().fold(options, TaskOptions::name)
     }
 }
 

@@ -1,12 +1,12 @@
 //! Operations on schedules, which submit tasks at recurring times.
 
-use super::task_queue::with_options;
+use super::task_queue::{SUBMIT_OPTIONS, with_options};
 use super::{Arg, Default, Kind, Operation, ROOT, arg, opt};
 
 const SCHEDULE: Arg =
     arg("schedule", Kind::Text, "The name of the schedule. It must not contain a slash.");
 
-const ADD_ARGS: &[Arg] = &with_options::<7, 24>([
+const ADD_ARGS: &[Arg] = &with_options::<7, { 7 + SUBMIT_OPTIONS.len() }>([
     ROOT,
     SCHEDULE,
     arg("payload", Kind::Bytes, "The payload of each task, up to 500,000 bytes."),

@@ -7,7 +7,7 @@ const fn number(name: &'static str, kind: Kind, default: i64, doc: &'static str)
 }
 
 /// The options accepted by every operation that submits tasks.
-pub(super) const SUBMIT_OPTIONS: [Arg; 17] = [
+pub(super) const SUBMIT_OPTIONS: &[Arg] = &[
     number(
         "max_attempts",
         Kind::U32,
@@ -150,7 +150,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         doc: "Submits a task and returns its ID. A lost response never causes a duplicate. If the \
               call cannot tell whether it created the task, the outcome of its error is maybe \
               applied.",
-        args: &with_options::<2, 19>([
+        args: &with_options::<2, { 2 + SUBMIT_OPTIONS.len() }>([
             ROOT,
             arg("payload", Kind::Bytes, "The payload of the task, up to 1,000,000 bytes."),
         ]),
@@ -161,7 +161,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         name: "task_queue_submit_many",
         doc: "Submits several tasks with pipelined requests, and returns their IDs in the order of \
               the payloads. The `key` option is rejected if there is more than one payload.",
-        args: &with_options::<2, 19>([ROOT, PAYLOADS]),
+        args: &with_options::<2, { 2 + SUBMIT_OPTIONS.len() }>([ROOT, PAYLOADS]),
         result: "paths",
         errors: &["INVALID_ARGUMENT"],
     },
@@ -170,7 +170,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         doc: "Submits several tasks, each with its own idempotency key, and returns their IDs in \
               the order of the payloads. The call can be repeated without creating duplicates. The \
               `key` option must be empty.",
-        args: &with_options::<3, 20>([
+        args: &with_options::<3, { 3 + SUBMIT_OPTIONS.len() }>([
             ROOT,
             PAYLOADS,
             arg(

@@ -9,18 +9,16 @@ use std::collections::HashSet;
 use futures::future::join_all;
 use pinfold_client::ErrorCode::{BadVersion, NoNode};
 use pinfold_client::ErrorKind::Protocol;
-use pinfold_client::{Acl, Client, CreateMode, Error, ErrorCode, MultiOp, MultiResult, Outcome};
+use pinfold_client::{Client, Error, ErrorCode, MultiOp, Outcome};
 
-use crate::base::payload::{decode, encode};
+use crate::base::payload::decode;
 use crate::base::retry::{Backoff, retry_on_disconnect};
-use crate::base::session::{
-    ErrorClass, after_partial_write, classify, invalid_argument, wait_for_connection,
-};
+use crate::base::session::{ErrorClass, after_partial_write, classify, wait_for_connection};
 use crate::base::znode::none_if_missing;
 use crate::tasks::dead_letter::{DeadTask, read_dead};
 use crate::tasks::layout::Layout;
 use crate::tasks::record::{KeyHead, TaskHead, TaskId};
-use crate::tasks::submission::{Key, find, task_id_from_path};
+use crate::tasks::submission::{Key, created_task, find, new_task_op};
 
 /// The maximum number of dead letters that are replayed concurrently.
 const MAX_IN_FLIGHT: usize = 64;
@@ -141,25 +139,12 @@ impl Replay<'_> {
             path: self.layout.dead_letter(self.task),
             version: dead.stat.version,
         };
-        let create = MultiOp::Create {
-            path: format!("{}/t-", self.layout.tasks()),
-            data: Some(encode(head, &dead.payload)),
-            mode: CreateMode::PersistentSequential,
-            acl: Acl::client_default(),
-            ttl_ms: 0,
-        };
-        let mut ops = vec![delete, create];
+        let mut ops = vec![delete, new_task_op(self.layout, head, &dead.payload)];
         if let Some((key, version)) = key {
             let (path, data) = (key.path.clone(), Some(key.record("")));
             ops.push(MultiOp::SetData { path, data, version: *version });
         }
-        let results = self.client.multi(ops).await?;
-        let task = match results.get(1) {
-            Some(MultiResult::Created { path, .. }) => task_id_from_path(path)?,
-            other => {
-                return Err(invalid_argument(format!("unexpected reply to a create: {other:?}")));
-            }
-        };
+        let task = created_task(self.client.multi(ops).await?.get(1))?;
         if let Some((key, version)) = key {
             key.complete(self.client, &task, version.wrapping_add(1)).await;
         }

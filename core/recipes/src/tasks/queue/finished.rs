@@ -11,7 +11,7 @@ use crate::base::session::after_partial_write;
 use crate::tasks::clock::refresh_server_time;
 use crate::tasks::dead_letter::replay::{Replay, replay_many};
 use crate::tasks::dead_letter::{DeadLetter, dead_letter, list_dead, read_letters};
-use crate::tasks::queue::TaskQueue;
+use crate::tasks::queue::{Inner, TaskQueue};
 use crate::tasks::record::{Cause, TaskId};
 use crate::tasks::retention::{RecordKind, RetentionSweep};
 
@@ -33,8 +33,7 @@ impl TaskQueue {
         after: Option<&TaskId>,
         limit: usize,
     ) -> Result<Vec<DeadLetter>, Error> {
-        let inner = self.inner();
-        let (client, layout) = (&inner.client, &inner.layout);
+        let Inner { client, layout, .. } = &*self.inner();
         let mut tasks = list_dead(client, layout).await?;
         let floor = after.map_or(0, |task| task.sequence().saturating_add(1));
         tasks.retain(|task| task.sequence() >= floor);
@@ -92,8 +91,7 @@ impl TaskQueue {
     /// Returns `NO_NODE` if the task has no dead letter. Also fails if the session ends or the
     /// server rejects a request.
     pub async fn replay(&self, task: &TaskId) -> Result<TaskId, Error> {
-        let inner = self.inner();
-        let (client, layout) = (&inner.client, &inner.layout);
+        let Inner { client, layout, .. } = &*self.inner();
         Replay { client, layout, task }.run().await
     }
 

@@ -14,29 +14,16 @@ use serde::Deserialize;
 use crate::base::retry::retry_on_disconnect;
 use crate::base::session::invalid_argument;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
-use crate::tasks::key_limit::KeyLimit;
-use crate::tasks::options::SubmitOptions;
-use crate::tasks::schedule::due::{MissedTimes, Timing};
+use crate::tasks::schedule::definition::{Schedule, ScheduleDefinition};
 use crate::tasks::schedule::overlap::Overlap;
-use crate::tasks::schedule::record::{Schedule, ScheduleRecord};
+use crate::tasks::schedule::record::ScheduleRecord;
 use crate::tasks::schedule::schedules::{MAX_IN_FLIGHT, Schedules};
 use crate::tasks::worker::needs::function_name;
 
-/// A schedule that an application declares for one of its tasks. See [`Schedules::declare`].
-///
-/// Programs in other languages pass it as JSON, in which null means the same as a missing field:
-///
-/// ```
-/// let declared: pinfold_recipes::DeclaredSchedule = pinfold_recipes::from_json(br#"{
-///     "name": "nightly", "task": "report", "payload": "{}",
-///     "cron": "30 2 * * *", "zone": "Europe/Berlin", "every_ms": null,
-///     "missed": "skip", "skip_overlap": true, "options": {"max_attempts": 5}
-/// }"#)?;
-/// assert_eq!(declared.schedule.options.name.as_deref(), Some("report"));
-/// # Ok::<(), pinfold_client::Error>(())
-/// ```
+/// A declared schedule as a struct, with the same JSON form as [`ScheduleDefinition`]. See
+/// [`Schedules::declare`].
 #[derive(Clone, Debug, PartialEq, Deserialize)]
-#[serde(try_from = "DeclarationJson")]
+#[serde(from = "ScheduleDefinition")]
 #[non_exhaustive]
 pub struct DeclaredSchedule {
     /// The name of the schedule, which is unique within the queue.
@@ -54,7 +41,35 @@ impl DeclaredSchedule {
     }
 }
 
+impl From<DeclaredSchedule> for ScheduleDefinition {
+    fn from(declared: DeclaredSchedule) -> ScheduleDefinition {
+        ScheduleDefinition::from((declared.name, declared.schedule)).overlap(declared.overlap)
+    }
+}
+
+/// Keeps the options that the struct can express.
+impl From<ScheduleDefinition> for DeclaredSchedule {
+    fn from(definition: ScheduleDefinition) -> DeclaredSchedule {
+        let ScheduleDefinition { name, timing, missed, overlap, payload, options } = definition;
+        let schedule = Schedule { timing, missed, payload, options: options.into_submit_options() };
+        DeclaredSchedule { name, schedule, overlap }
+    }
+}
+
 impl Schedules {
+    /// Declares schedules like [`Schedules::declare_definitions`], given as structs.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Schedules::declare_definitions`].
+    pub async fn declare(
+        &self,
+        tasks: &[String],
+        schedules: &[DeclaredSchedule],
+    ) -> Result<(), Error> {
+        let definitions: Vec<_> = schedules.iter().cloned().map(ScheduleDefinition::from).collect();
+        self.declare_definitions(tasks, &definitions).await
+    }
+
     /// Stores the schedules that a worker declares for the functions in `tasks`, and removes those
     /// that were declared earlier for one of these functions and are missing from `schedules`.
     ///
@@ -69,10 +84,10 @@ impl Schedules {
     /// Returns `INVALID_ARGUMENT` before anything is written if a schedule is invalid, shares its
     /// name with another one, or is for a function that is not in `tasks`. Also fails if the
     /// session ends or the server rejects a request.
-    pub async fn declare(
+    pub async fn declare_definitions(
         &self,
         tasks: &[String],
-        schedules: &[DeclaredSchedule],
+        schedules: &[ScheduleDefinition],
     ) -> Result<(), Error> {
         let mut wanted = BTreeMap::new();
         for declared in schedules {
@@ -97,14 +112,14 @@ impl Schedules {
     fn declared_record(
         &self,
         tasks: &[String],
-        declared: &DeclaredSchedule,
+        declared: &ScheduleDefinition,
     ) -> Result<ScheduleRecord, Error> {
         self.path(&declared.name)?;
-        let task = declared.schedule.options.name.clone().unwrap_or_default();
+        let task = declared.options.name.clone().unwrap_or_default();
         if !tasks.contains(&task) {
             return Err(invalid_argument(format!("the worker has no task named {task:?}")));
         }
-        let mut record = declared.schedule.record(&self.client, declared.overlap)?;
+        let mut record = ScheduleRecord::new(&self.client, declared)?;
         record.mark_declared();
         Ok(record)
     }
@@ -152,97 +167,5 @@ impl Schedules {
                 outcome => return outcome,
             }
         }
-    }
-}
-
-/// The JSON form of a [`DeclaredSchedule`].
-#[derive(Deserialize)]
-struct DeclarationJson {
-    name: String,
-    task: String,
-    payload: String,
-    cron: Option<String>,
-    zone: Option<String>,
-    every_ms: Option<u64>,
-    missed: Option<MissedTimes>,
-    skip_overlap: Option<bool>,
-    options: Option<DeclaredOptions>,
-}
-
-/// The JSON form of [`SubmitOptions`]. As in the bindings, 0 or an empty string leaves an optional
-/// value unset.
-#[derive(Default, Deserialize)]
-struct DeclaredOptions {
-    max_attempts: Option<u32>,
-    initial_backoff_ms: Option<u64>,
-    backoff_factor: Option<f64>,
-    max_backoff_ms: Option<u64>,
-    delay_ms: Option<u64>,
-    not_before_ms: Option<i64>,
-    priority: Option<i32>,
-    needs: Option<Vec<String>>,
-    key: Option<String>,
-    schedule_to_start_ms: Option<u64>,
-    start_to_close_ms: Option<u64>,
-    heartbeat_ms: Option<u64>,
-    limit_key: Option<String>,
-    max_running: Option<u32>,
-    max_starts: Option<u32>,
-    period_ms: Option<u64>,
-}
-
-impl DeclaredOptions {
-    fn for_task(self, task: String) -> SubmitOptions {
-        let default = SubmitOptions::default();
-        let limit = KeyLimit {
-            key: self.limit_key.unwrap_or_default(),
-            max_running: self.max_running.unwrap_or_default(),
-            max_starts: self.max_starts.unwrap_or_default(),
-            period_ms: self.period_ms.unwrap_or_default(),
-        };
-        let options = SubmitOptions {
-            max_attempts: self.max_attempts.filter(|attempts| *attempts != 0),
-            initial_backoff_ms: self.initial_backoff_ms.unwrap_or(default.initial_backoff_ms),
-            backoff_factor: self.backoff_factor.unwrap_or(default.backoff_factor),
-            max_backoff_ms: self.max_backoff_ms.unwrap_or(default.max_backoff_ms),
-            delay_ms: self.delay_ms.unwrap_or_default(),
-            not_before_ms: self.not_before_ms.filter(|at| *at != 0),
-            priority: self.priority.unwrap_or_default(),
-            needs: self.needs.unwrap_or_default(),
-            key: self.key.filter(|key| !key.is_empty()),
-            schedule_to_start_ms: self.schedule_to_start_ms.unwrap_or_default(),
-            start_to_close_ms: self.start_to_close_ms.unwrap_or_default(),
-            heartbeat_ms: self.heartbeat_ms.unwrap_or_default(),
-            name: Some(task),
-        };
-        options.with_limit(limit)
-    }
-}
-
-impl TryFrom<DeclarationJson> for DeclaredSchedule {
-    type Error = String;
-
-    fn try_from(json: DeclarationJson) -> Result<DeclaredSchedule, String> {
-        let name = json.name;
-        let non_empty = |text: Option<String>| text.filter(|text| !text.is_empty());
-        let every_ms = json.every_ms.filter(|every_ms| *every_ms != 0);
-        let timing = match (non_empty(json.cron), non_empty(json.zone), every_ms) {
-            (Some(cron), zone, None) => Timing::Cron { cron, zone: zone.unwrap_or("UTC".into()) },
-            (None, None, Some(every_ms)) => Timing::Every { every_ms },
-            _ => {
-                return Err(format!(
-                    "schedule {name:?} needs either cron (with an optional zone) or every_ms, but \
-                     not both"
-                ));
-            }
-        };
-        let schedule = Schedule {
-            timing,
-            missed: json.missed.unwrap_or_default(),
-            payload: json.payload.into(),
-            options: json.options.unwrap_or_default().for_task(json.task),
-        };
-        let overlap = if json.skip_overlap == Some(true) { Overlap::Skip } else { Overlap::Allow };
-        Ok(DeclaredSchedule { name, schedule, overlap })
     }
 }

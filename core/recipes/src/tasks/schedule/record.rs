@@ -8,16 +8,11 @@ use serde::{Deserialize, Serialize};
 use crate::base::payload::{check_size_limit, decode, encode};
 use crate::base::session::invalid_argument;
 use crate::tasks::clock::now;
-use crate::tasks::options::SubmitOptions;
-use crate::tasks::record::{TaskHead, is_default};
+use crate::tasks::options::TaskOptions;
+use crate::tasks::record::{TaskHead, UnknownFields, is_default};
+use crate::tasks::schedule::definition::{MAX_SCHEDULED_PAYLOAD, Schedule, ScheduleDefinition};
 use crate::tasks::schedule::due::{MissedTimes, Plan, Timing};
 use crate::tasks::schedule::overlap::Overlap;
-
-/// The maximum payload size of a scheduled task, in bytes.
-///
-/// The limit is half of [`crate::MAX_PAYLOAD`], because the multi that submits the task contains
-/// the payload twice: once in the task and once in the schedule.
-pub const MAX_SCHEDULED_PAYLOAD: usize = 500_000;
 
 /// The flag of a schedule with [`Overlap::Skip`].
 ///
@@ -28,77 +23,6 @@ const SKIP_OVERLAP: &str = "skip-overlap";
 
 /// The flag of a schedule that [`crate::Schedules::declare`] manages.
 const DECLARED: &str = "declared";
-
-/// The definition of a recurring task.
-///
-/// ```
-/// use pinfold_recipes::{MissedTimes, Schedule, SubmitOptions};
-///
-/// let nightly = Schedule {
-///     missed: MissedTimes::Skip,
-///     options: SubmitOptions { priority: 5, ..SubmitOptions::default() },
-///     ..Schedule::cron("30 2 * * *", "Europe/Berlin", "report")
-/// };
-/// let often = Schedule::every(15_000, "health check");
-/// assert_ne!(nightly.timing, often.timing);
-/// ```
-#[derive(Clone, Debug, PartialEq)]
-pub struct Schedule {
-    /// The rule that determines when a task is submitted.
-    pub timing: Timing,
-    /// The policy for due times that were missed because no master was running.
-    pub missed: MissedTimes,
-    /// The payload of each task, of at most [`MAX_SCHEDULED_PAYLOAD`] bytes.
-    pub payload: Bytes,
-    /// The options of each task. `key`, `delay_ms` and `not_before_ms` must not be set.
-    pub options: SubmitOptions,
-}
-
-impl Schedule {
-    /// Creates a schedule from a cron expression and a time zone. See [`Timing::Cron`].
-    pub fn cron(
-        cron: impl Into<String>,
-        zone: impl Into<String>,
-        payload: impl Into<Bytes>,
-    ) -> Schedule {
-        Schedule::new(Timing::Cron { cron: cron.into(), zone: zone.into() }, payload)
-    }
-
-    /// Creates a schedule with a fixed interval. See [`Timing::Every`].
-    pub fn every(every_ms: u64, payload: impl Into<Bytes>) -> Schedule {
-        Schedule::new(Timing::Every { every_ms }, payload)
-    }
-
-    fn new(timing: Timing, payload: impl Into<Bytes>) -> Schedule {
-        let (missed, options) = (MissedTimes::default(), SubmitOptions::default());
-        Schedule { timing, missed, payload: payload.into(), options }
-    }
-
-    /// Validates the schedule and returns its initial record.
-    ///
-    /// # Errors
-    /// Returns `INVALID_ARGUMENT` with the name of the invalid field.
-    pub(crate) fn record(
-        &self,
-        client: &Client,
-        overlap: Overlap,
-    ) -> Result<ScheduleRecord, Error> {
-        let SubmitOptions { key, delay_ms, not_before_ms, .. } = &self.options;
-        if key.is_some() || *delay_ms > 0 || not_before_ms.is_some() {
-            let message = "a schedule cannot set key, delay_ms or not_before_ms: each of its \
-                           tasks is submitted once, when it is due";
-            return Err(invalid_argument(message));
-        }
-        check_size_limit("the payload of a schedule", &self.payload, MAX_SCHEDULED_PAYLOAD)?;
-        self.timing.check(now(client))?;
-        let id = if overlap == Overlap::Skip { SKIP_OVERLAP } else { "" }.to_owned();
-        let task = TaskHead { id, submitted: 0, ..self.options.head(client)? };
-        let (timing, missed) = (self.timing.clone(), self.missed);
-        let head =
-            ScheduleHead { timing, missed, task, since: 0, last: 0, offset: None, paused: false };
-        Ok(ScheduleRecord { head, payload: self.payload.clone() })
-    }
-}
 
 /// The definition and current state of a schedule.
 #[derive(Clone, Debug, PartialEq)]
@@ -140,6 +64,8 @@ pub(crate) struct ScheduleHead {
     pub(crate) offset: Option<i32>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) paused: bool,
+    #[serde(flatten)]
+    unknown: UnknownFields,
 }
 
 /// The decoded contents of a schedule's znode.
@@ -150,10 +76,34 @@ pub(crate) struct ScheduleRecord {
 }
 
 impl ScheduleRecord {
+    /// Validates a definition and returns its initial record.
+    ///
+    /// # Errors
+    /// Returns `INVALID_ARGUMENT` with the name of the invalid field.
+    pub(crate) fn new(client: &Client, definition: &ScheduleDefinition) -> Result<Self, Error> {
+        let ScheduleDefinition { timing, missed, overlap, payload, options, .. } =
+            definition.clone();
+        if options.key.is_some() || options.delay_ms > 0 || options.not_before_ms.is_some() {
+            let message = "a schedule cannot set key, delay_ms or not_before_ms: each of its \
+                           tasks is submitted once, when it is due";
+            return Err(invalid_argument(message));
+        }
+        check_size_limit("the payload of a schedule", &payload, MAX_SCHEDULED_PAYLOAD)?;
+        timing.check(now(client))?;
+        let id = if overlap == Overlap::Skip { SKIP_OVERLAP } else { "" }.to_owned();
+        let task = TaskHead { id, ..options.head(client)? };
+        let (since, last, offset, unknown) = (0, 0, None, UnknownFields::new());
+        let head =
+            ScheduleHead { timing, missed, task, since, last, offset, paused: false, unknown };
+        Ok(ScheduleRecord { head, payload })
+    }
+
     /// Decodes and validates a schedule. The error describes why the record or its timing is
     /// invalid.
     pub(crate) fn read(data: &Bytes, stat: &Stat) -> Result<ScheduleRecord, String> {
         let (mut head, payload) = decode::<ScheduleHead>(data)?;
+        // A flattened enum does not consume its fields, so they also appear among the unknown ones.
+        head.unknown.retain(|field, _| !matches!(field.as_str(), "cron" | "zone" | "every_ms"));
         head.timing.due_times(0).map_err(|error| error.message().to_owned())?;
         if head.since == 0 {
             head.since = stat.mtime;
@@ -217,10 +167,16 @@ impl ScheduleRecord {
 
     /// Returns this record as a replacement for `before`.
     ///
-    /// The replacement inherits the last due time and the paused state. If the timing is unchanged,
-    /// it also keeps the same due times.
-    pub(crate) fn replacing(self, before: &ScheduleRecord) -> ScheduleRecord {
-        let ScheduleHead { timing, since, last, offset, paused, .. } = &before.head;
+    /// The replacement inherits the last due time, the paused state and the unknown fields. If the
+    /// timing is unchanged, it also keeps the same due times. The task's unknown options belong to
+    /// its old definition, so they are kept only if its known options are unchanged.
+    pub(crate) fn replacing(mut self, before: &ScheduleRecord) -> ScheduleRecord {
+        let ScheduleHead { timing, task, since, last, offset, paused, unknown, .. } = &before.head;
+        self.head.unknown.clone_from(unknown);
+        self.head.task.unknown.clone_from(&task.unknown);
+        if self.head.task != *task {
+            self.head.task.unknown.clear();
+        }
         let (since, offset) =
             if self.head.timing == *timing { (*since, *offset) } else { (0, None) };
         // If the clock was set back, `last` can be in the future. We keep the value anyway.
@@ -233,7 +189,8 @@ impl ScheduleRecord {
         let next_ms =
             self.plan(now_ms).ok().and_then(|plan| plan.due.first().copied().or(plan.next));
         let ScheduleHead { timing, missed, task, last, paused, .. } = self.head;
-        let (payload, options) = (self.payload, SubmitOptions::from(&task));
+        let (payload, options) =
+            (self.payload, TaskOptions::from_head(&task).into_submit_options());
         ScheduleStatus {
             name,
             schedule: Schedule { timing, missed, payload, options },
@@ -259,14 +216,13 @@ mod tests {
         let lines = [
             r#"{"cron":"0 3 * * *","zone":"UTC","task":{"attempt":1}}"#,
             r#"{"every_ms":500,"missed":"all","task":{"attempt":1},"since":7,"paused":true}"#,
+            // A later release may add fields.
+            r#"{"every_ms":5000,"task":{"attempt":1,"mood":[2,null]},"colour":"red"}"#,
         ];
         for line in lines {
             let record = read(line, 0);
             assert_eq!(record.data(), format!("{line}\npayload"));
         }
-        // Unknown fields, which a later release may add, are ignored.
-        let more = r#"{"every_ms":5000,"colour":"red","task":{"attempt":1,"mood":2}}"#;
-        assert_eq!(read(more, 0).head.timing, Timing::Every { every_ms: 5_000 });
     }
 
     #[test]

@@ -4,18 +4,18 @@ use bytes::Bytes;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
 use pinfold_client::ErrorKind::Protocol;
-use pinfold_client::{Client, CreateMode, Error, ErrorCode, Outcome};
+use pinfold_client::{Client, CreateMode, Error, Outcome};
 
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::invalid_argument;
 use crate::base::znode::{create_at_version_ops, create_path, none_if_missing, none_if_unreadable};
 use crate::tasks::clock::now;
 use crate::tasks::layout::Layout;
-use crate::tasks::options::SubmitOptions;
-use crate::tasks::queue::TaskQueue;
+use crate::tasks::queue::{TaskQueue, only_task};
 use crate::tasks::record::TaskId;
+use crate::tasks::schedule::definition::{Schedule, ScheduleDefinition};
 use crate::tasks::schedule::overlap::Overlap;
-use crate::tasks::schedule::record::{Schedule, ScheduleHead, ScheduleRecord, ScheduleStatus};
+use crate::tasks::schedule::record::{ScheduleRecord, ScheduleStatus};
 
 /// The maximum number of concurrent schedule reads.
 pub(super) const MAX_IN_FLIGHT: usize = 64;
@@ -54,6 +54,20 @@ impl Schedules {
     /// Returns `INVALID_ARGUMENT` if the name is not a valid znode name, the cron expression is
     /// invalid or never due, the time zone is unknown, or an option is invalid. The message names
     /// the field. Also fails if the session ends or the server rejects a request.
+    pub async fn add_definition(&self, definition: &ScheduleDefinition) -> Result<(), Error> {
+        let wanted = ScheduleRecord::new(&self.client, definition)?;
+        self.update(&definition.name, |before| {
+            let Some(Ok(before)) = before else { return Ok(Some(wanted.clone())) };
+            let next = wanted.clone().replacing(&before);
+            Ok((next != before).then_some(next))
+        })
+        .await
+    }
+
+    /// Adds a schedule like [`Schedules::add_definition`], given as a struct.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Schedules::add_definition`].
     pub async fn add(&self, name: &str, schedule: &Schedule) -> Result<(), Error> {
         self.add_with_overlap(name, schedule, Overlap::Allow).await
     }
@@ -69,13 +83,8 @@ impl Schedules {
         schedule: &Schedule,
         overlap: Overlap,
     ) -> Result<(), Error> {
-        let wanted = schedule.record(&self.client, overlap)?;
-        self.update(name, |before| {
-            let Some(Ok(before)) = before else { return Ok(Some(wanted.clone())) };
-            let next = wanted.clone().replacing(&before);
-            Ok((next != before).then_some(next))
-        })
-        .await
+        let definition = ScheduleDefinition::from((name.to_owned(), schedule.clone()));
+        self.add_definition(&definition.overlap(overlap)).await
     }
 
     /// Returns all schedules, sorted by name.
@@ -140,24 +149,20 @@ impl Schedules {
     pub async fn run(&self, name: &str) -> Result<TaskId, Error> {
         let path = self.path(name)?;
         let found = retry_on_disconnect(&self.client, || self.read(&path)).await?;
-        let (record, _) = found.ok_or_else(|| missing_error(name, &path))?;
-        let ScheduleRecord { head, payload } =
-            record.map_err(|reason| unreadable_error(name, &path, &reason))?;
+        let ScheduleRecord { head, payload } = existing(name, &path, found.unzip().0)?;
         let queue = TaskQueue::new(self.client.clone(), self.layout.root());
-        queue.submit(payload, SubmitOptions::from(&head.task)).await
+        queue.submit_records(vec![(head.task, payload)]).await.and_then(only_task)
     }
 
     async fn set_paused(&self, name: &str, paused: bool) -> Result<(), Error> {
         let path = self.path(name)?;
         self.update(name, |before| {
-            let before = before.ok_or_else(|| missing_error(name, &path))?;
-            let ScheduleRecord { head, payload } =
-                before.map_err(|reason| unreadable_error(name, &path, &reason))?;
-            if head.paused == paused {
+            let mut record = existing(name, &path, before)?;
+            if record.head.paused == paused {
                 return Ok(None);
             }
-            let head = ScheduleHead { paused, since: 0, ..head };
-            Ok(Some(ScheduleRecord { head, payload }))
+            (record.head.paused, record.head.since) = (paused, 0);
+            Ok(Some(record))
         })
         .await
     }
@@ -264,11 +269,14 @@ impl Schedules {
     }
 }
 
-fn missing_error(name: &str, path: &str) -> Error {
-    Error::new(ErrorCode::NoNode, format!("schedule {name:?} does not exist")).with_path(path)
-}
-
-fn unreadable_error(name: &str, path: &str, reason: &str) -> Error {
-    invalid_argument(format!("cannot read schedule {name:?}: {reason}; add it again"))
-        .with_path(path)
+/// Returns the record of a schedule, or the error for a schedule that is missing or invalid.
+fn existing(name: &str, path: &str, found: Option<Found>) -> Result<ScheduleRecord, Error> {
+    let error = match found {
+        Some(Ok(record)) => return Ok(record),
+        Some(Err(reason)) => {
+            invalid_argument(format!("cannot read schedule {name:?}: {reason}; add it again"))
+        }
+        None => Error::new(NoNode, format!("schedule {name:?} does not exist")),
+    };
+    Err(error.with_path(path))
 }

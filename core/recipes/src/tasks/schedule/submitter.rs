@@ -7,11 +7,10 @@ use std::time::Duration;
 use futures::stream::{FuturesUnordered, StreamExt};
 use pinfold_client::ErrorCode::{BadVersion, NoNode};
 use pinfold_client::ErrorKind::Protocol;
-use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, Watch};
+use pinfold_client::{Client, Error, MultiOp, Watch};
 use tokio::time::{Instant, sleep};
 
 use crate::base::failpoint::{Failpoint, is_planted};
-use crate::base::payload::encode;
 use crate::base::retry::Backoff;
 use crate::base::session::{ErrorClass, classify, wait_for_watch};
 use crate::base::znode::none_if_missing;
@@ -23,6 +22,7 @@ use crate::tasks::schedule::due::Plan;
 use crate::tasks::schedule::overlap::{LatestTasks, Overlap, submission_id};
 use crate::tasks::schedule::record::ScheduleRecord;
 use crate::tasks::schedule::set_back::{Continuation, SetBack};
+use crate::tasks::submission::new_task_op;
 
 /// Submits the tasks of all schedules, using one multi for each due time.
 pub(crate) struct Submitter<'a> {
@@ -230,13 +230,7 @@ impl<'a> Submitter<'a> {
         let (id, submitted) = (submission_id(name, head.last), now(self.client));
         let task = TaskHead { id, submitted, ..head.task.clone() };
         let mut ops = self.update_ops(name, record, version);
-        ops.push(MultiOp::Create {
-            path: format!("{}/t-", self.layout.tasks()),
-            data: Some(encode(&task, payload)),
-            mode: CreateMode::PersistentSequential,
-            acl: Acl::client_default(),
-            ttl_ms: 0,
-        });
+        ops.push(new_task_op(self.layout, &task, payload));
         let submitted = self.client.multi(ops).await;
         self.latest.on_submit_reply(name, &submitted);
         let is_parent_missing = |error: &Error| error.is(NoNode) && error.op_index() == Some(2);

@@ -15,7 +15,7 @@ use crate::base::retry::Backoff;
 use crate::base::session::invalid_argument;
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
-use crate::tasks::options::SubmitOptions;
+use crate::tasks::options::TaskOptions;
 use crate::tasks::record::{KeyHead, TaskId};
 use crate::tasks::submission::find;
 
@@ -25,7 +25,7 @@ const KEY_READS: u32 = 3;
 
 /// Returns `INVALID_ARGUMENT` if two different payloads have the same key, because only one of them
 /// would become a task.
-pub(super) fn check_distinct_keys(batch: &[(Bytes, SubmitOptions)]) -> Result<(), Error> {
+pub(crate) fn check_distinct_keys(batch: &[(Bytes, TaskOptions)]) -> Result<(), Error> {
     let mut first_use = HashMap::new();
     for (index, (payload, options)) in batch.iter().enumerate() {
         let Some(key) = &options.key else { continue };

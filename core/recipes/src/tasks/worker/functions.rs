@@ -15,7 +15,7 @@ use crate::tasks::worker::needs::function_ability;
 type Function = Box<dyn Fn(Assignment) -> BoxFuture<'static, Result<Bytes, Failure>> + Send + Sync>;
 
 /// A [`Handler`] that dispatches each task to the function registered under the task's
-/// [name](crate::SubmitOptions::name).
+/// [name](crate::TaskOptions::name).
 ///
 /// ```no_run
 /// # async fn doc(client: pinfold_client::Client) -> Result<(), pinfold_client::Error> {

@@ -40,39 +40,8 @@ class TaskQueue:
         ``maybe_applied``.
 
         :param payload: The payload of the task, up to 1,000,000 bytes.
-        :param max_attempts: The maximum number of attempts before the task becomes a dead letter. 0
-            uses the master's setting, or 3 in a queue without a master.
-        :param initial_backoff_ms: The delay after the first failed attempt, in milliseconds.
-        :param backoff_factor: The factor by which the retry delay grows after each failed attempt.
-            Must be at least 1.
-        :param max_backoff_ms: The maximum delay between attempts, in milliseconds. While it has
-            the default value, a longer ``initial_backoff_ms`` replaces it.
-        :param delay_ms: The time after submission before the task can be assigned, in milliseconds.
-        :param not_before_ms: The earliest time at which the task can be assigned, in milliseconds
-            since the Unix epoch.
-        :param priority: The priority of the task. Higher priorities are assigned first, but
-            low-priority tasks are never starved indefinitely.
-        :param needs: The abilities that the task requires. Only a worker that has all of them
-            receives the task.
-        :param key: An idempotency key. If a task with this key already exists, the call returns the
-            ID of that task. A task exists while it is waiting or assigned, and for as long as its
-            result or dead letter is kept.
-        :param schedule_to_start_ms: How long the task may wait for a worker once it is due, in
-            milliseconds. After this time it becomes a dead letter. 0 means no limit.
-        :param start_to_close_ms: The time limit for one attempt, in milliseconds. After this time
-            the task is revoked and the attempt counts as failed. With 0, the task stays assigned
-            for as long as its worker is alive.
-        :param heartbeat_ms: The maximum time between progress reports, in milliseconds. After this
-            time the task is revoked and the attempt counts as failed. 0 means no limit.
-        :param name: The name of the handler for the task, as registered with
-            ``@worker.task(name=...)``.
-        :param limit_key: The key for ``max_running`` and ``max_starts``. Tasks with the same key
-            share these limits, which the master enforces across all workers. Defaults to ``name``.
-        :param max_running: The maximum number of tasks with the same ``limit_key`` that run at
-            once. 0 means no limit.
-        :param max_starts: The maximum number of attempts with the same ``limit_key`` that start
-            within any ``period_ms``. 0 means no limit.
-        :param period_ms: The period of ``max_starts``, in milliseconds.
+        :param options: The task's scheduling, retries, deadlines and limits, such as ``priority``
+            or ``max_attempts``. The README describes each of them under "Task queues without App".
         :raises InvalidArgumentError: If the payload is too large or an option is invalid.
         """
         return submit(self._client, self.root, payload, timeout=timeout, **options)

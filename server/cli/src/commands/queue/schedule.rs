@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use clap::{Args, Subcommand, ValueEnum};
 use jiff::Timestamp;
 use pinfold_recipes::{
-    MissedTimes, Overlap, Schedule, ScheduleStatus, Schedules, SubmitOptions, Timing,
+    MissedTimes, Overlap, ScheduleDefinition, ScheduleStatus, Schedules, TaskOptions, Timing,
 };
 
 use super::limit::LimitArgs;
@@ -143,10 +142,7 @@ pub(crate) async fn run(command: &ScheduleCommand) -> Result<u8, Failure> {
 async fn execute(command: &ScheduleCommand, schedules: &Schedules) -> Result<u8, Failure> {
     let mut status = 0;
     match command {
-        ScheduleCommand::Add(add) => {
-            let overlap = if add.skip_overlap { Overlap::Skip } else { Overlap::Allow };
-            schedules.add_with_overlap(&add.schedule, &add.definition(), overlap).await?;
-        }
+        ScheduleCommand::Add(add) => schedules.add_definition(&add.definition()).await?,
         ScheduleCommand::Ls(args) => {
             let all = schedules.list_with_overlap().await?;
             let lines: String = all.iter().map(|entry| line(entry, args.json)).collect();
@@ -180,31 +176,23 @@ async fn execute(command: &ScheduleCommand, schedules: &Schedules) -> Result<u8,
 }
 
 impl Add {
-    fn definition(&self) -> Schedule {
-        let timing = match (&self.cron, self.every) {
-            (_, Some(every)) => {
-                let every_ms = u64::try_from(every.as_millis()).unwrap_or(u64::MAX);
-                Timing::Every { every_ms }
-            }
-            (cron, None) => {
-                let (cron, zone) = (cron.clone().unwrap_or_default(), self.zone.clone());
-                Timing::Cron { cron, zone }
-            }
+    fn definition(&self) -> ScheduleDefinition {
+        let (name, cron) = (&self.schedule, self.cron.as_deref().unwrap_or_default());
+        let definition = match self.every {
+            Some(every) => ScheduleDefinition::every(name, every),
+            None => ScheduleDefinition::cron(name, cron, &self.zone),
         };
         let missed = match self.missed {
             Missed::Once => MissedTimes::Once,
             Missed::All => MissedTimes::All,
             Missed::Skip => MissedTimes::Skip,
         };
-        let options = SubmitOptions {
-            max_attempts: self.max_attempts,
-            priority: self.priority,
-            needs: self.needs.clone(),
-            name: self.name.clone(),
-            ..SubmitOptions::default()
-        };
-        let options = options.with_limit(self.limit.limit());
-        Schedule { timing, missed, payload: Bytes::from(self.payload.clone()), options }
+        let overlap = if self.skip_overlap { Overlap::Skip } else { Overlap::Allow };
+        let mut options =
+            TaskOptions::new().priority(self.priority).needs(&self.needs).limit(self.limit.limit());
+        options = self.max_attempts.into_iter().fold(options, TaskOptions::max_attempts);
+        options = self.name.iter().fold(options, TaskOptions::name);
+        definition.payload(self.payload.clone()).options(options).missed(missed).overlap(overlap)
     }
 }
 

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::io;
 
 use bytes::Bytes;
-use pinfold_recipes::{MAX_KEY, SubmitOptions, TaskQueue};
+use pinfold_recipes::{MAX_KEY, TaskOptions, TaskQueue};
 use tokio::task::spawn_blocking;
 
 use super::{id_line, print};
@@ -39,7 +39,7 @@ pub(super) async fn read_payload(limit: usize) -> Result<Bytes, Failure> {
 pub(super) async fn submit_lines(
     queue: &TaskQueue,
     mut reader: LineReader,
-    options: &SubmitOptions,
+    options: &TaskOptions,
     json: bool,
 ) -> Result<(), Failure> {
     while !reader.is_at_end {
@@ -55,15 +55,14 @@ pub(super) async fn submit_lines(
         progress.add(submitted);
         let mut ids = String::new();
         let mut tasks = reader.tasks(&part).map(|(key, payload)| {
-            let options = SubmitOptions { key: key.map(str::to_owned), ..options.clone() };
-            (part.slice_ref(payload), options)
+            (part.slice_ref(payload), key.into_iter().fold(options.clone(), TaskOptions::key))
         });
         let outcome = loop {
             let batch: Vec<_> = tasks.by_ref().take(TASKS_PER_CALL).collect();
             if batch.is_empty() {
                 break Ok(());
             }
-            progress.add(match queue.submit_batch(batch).await {
+            progress.add(match queue.submit_batch_with(batch).await {
                 Ok(created) => {
                     ids.extend(created.iter().map(|task| id_line(task, json)));
                     created.len()

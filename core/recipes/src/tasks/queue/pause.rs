@@ -4,6 +4,7 @@ use bytes::Bytes;
 use pinfold_client::ErrorCode::NodeExists;
 use pinfold_client::{Acl, Client, CreateMode, Error, EventKind, Watch};
 
+use super::{Inner, TaskQueue};
 use crate::base::bulk::read_each;
 use crate::base::payload::decode;
 use crate::base::registration::validate_id;
@@ -11,59 +12,105 @@ use crate::base::retry::retry_on_disconnect;
 use crate::base::session::wait_for_connection;
 use crate::base::znode::{create_path, none_if_missing};
 use crate::tasks::layout::Layout;
+use crate::tasks::metrics::QueueCounts;
 use crate::tasks::record::{TaskId, WorkerHead};
 
-/// Pauses the queue. Masters and claiming workers stop assigning tasks once their watches report
-/// the change.
-pub(crate) async fn pause(client: &Client, layout: &Layout) -> Result<(), Error> {
-    retry_on_disconnect(client, || layout.prepare(client)).await?;
-    let path = layout.paused();
-    let mode = CreateMode::Persistent;
-    let create = || client.create(&path, Bytes::new(), mode, &Acl::client_default());
-    match retry_on_disconnect(client, create).await {
-        Err(error) if !error.is(NodeExists) => Err(error),
-        _ => Ok(()),
+impl TaskQueue {
+    /// Pauses the queue, so that no task is assigned or claimed until it is resumed.
+    ///
+    /// The pause takes effect when masters and workers are notified of it, so an assignment that is
+    /// in flight may still succeed. Tasks can still be submitted, assigned tasks keep running, and
+    /// deadlines still apply. The pause outlives this session. The call retries after a disconnect.
+    ///
+    /// # Errors
+    /// Returns an error if the session ends or the server rejects a request.
+    pub async fn pause(&self) -> Result<(), Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        retry_on_disconnect(client, || layout.prepare(client)).await?;
+        let path = layout.paused();
+        let mode = CreateMode::Persistent;
+        let create = || client.create(&path, Bytes::new(), mode, &Acl::client_default());
+        match retry_on_disconnect(client, create).await {
+            Err(error) if !error.is(NodeExists) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// Resumes the queue. Does nothing if it is not paused.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::pause`].
+    pub async fn resume(&self) -> Result<(), Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        let path = layout.paused();
+        none_if_missing(retry_on_disconnect(client, || client.delete(&path, -1)).await).map(drop)
+    }
+
+    /// Returns `true` if the queue is paused.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::pause`].
+    pub async fn is_paused(&self) -> Result<bool, Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        let path = layout.paused();
+        Ok(retry_on_disconnect(client, || client.exists(&path)).await?.is_some())
+    }
+
+    /// Stops assigning new tasks to a worker until [`TaskQueue::resume_worker`] is called.
+    ///
+    /// The pause takes effect when the worker is notified of it, and the worker keeps the tasks
+    /// that it holds. The pause outlives this session, and also applies to any later worker with
+    /// the same ID.
+    ///
+    /// # Errors
+    /// Returns `INVALID_ARGUMENT` if the ID is not a valid znode name, and otherwise the same
+    /// errors as [`TaskQueue::pause`].
+    pub async fn pause_worker(&self, worker: &str) -> Result<(), Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        validate_id(worker)?;
+        let path = layout.paused_worker(worker);
+        retry_on_disconnect(client, || create_path(client, &path)).await
+    }
+
+    /// Allows a paused worker to receive tasks again. Does nothing if it is not paused.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::pause_worker`].
+    pub async fn resume_worker(&self, worker: &str) -> Result<(), Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        validate_id(worker)?;
+        let path = layout.paused_worker(worker);
+        none_if_missing(retry_on_disconnect(client, || client.delete(&path, -1)).await).map(drop)
+    }
+
+    /// Pauses a worker and waits until it holds no tasks or is not registered.
+    ///
+    /// An assignment that is in flight may still reach the worker.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::pause_worker`].
+    pub async fn drain_worker(&self, worker: &str) -> Result<(), Error> {
+        let inner = self.inner();
+        self.pause_worker(worker).await?;
+        worker_drained(&inner.client, &inner.layout, worker).await
+    }
+
+    /// Waits until the queue has no waiting or assigned tasks, then returns its counts.
+    ///
+    /// This does not pause the queue or block new submissions. If no worker takes a task, the call
+    /// waits for as long as that task exists. It uses one watch at a time, and is cancel safe.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::pause`].
+    pub async fn drain(&self) -> Result<QueueCounts, Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        drained(client, layout).await?;
+        retry_on_disconnect(client, || self.counts()).await
     }
 }
 
-pub(crate) async fn resume(client: &Client, layout: &Layout) -> Result<(), Error> {
-    let path = layout.paused();
-    none_if_missing(retry_on_disconnect(client, || client.delete(&path, -1)).await).map(drop)
-}
-
-pub(crate) async fn is_paused(client: &Client, layout: &Layout) -> Result<bool, Error> {
-    let path = layout.paused();
-    Ok(retry_on_disconnect(client, || client.exists(&path)).await?.is_some())
-}
-
-/// Pauses a worker. The worker stops accepting new tasks once its watch reports the change.
-pub(crate) async fn pause_worker(
-    client: &Client,
-    layout: &Layout,
-    worker: &str,
-) -> Result<(), Error> {
-    validate_id(worker)?;
-    let path = layout.paused_worker(worker);
-    retry_on_disconnect(client, || create_path(client, &path)).await
-}
-
-pub(crate) async fn resume_worker(
-    client: &Client,
-    layout: &Layout,
-    worker: &str,
-) -> Result<(), Error> {
-    validate_id(worker)?;
-    let path = layout.paused_worker(worker);
-    none_if_missing(retry_on_disconnect(client, || client.delete(&path, -1)).await).map(drop)
-}
-
 /// Waits until the worker advertises no capacity and holds no tasks, or is not registered.
-pub(crate) async fn worker_drained(
-    client: &Client,
-    layout: &Layout,
-    worker: &str,
-) -> Result<(), Error> {
-    validate_id(worker)?;
+async fn worker_drained(client: &Client, layout: &Layout, worker: &str) -> Result<(), Error> {
     let (registration, parent) = (layout.worker(worker), layout.assignments(worker));
     loop {
         let watched = retry_on_disconnect(client, || client.get_watch(&registration)).await;
@@ -85,7 +132,7 @@ pub(crate) async fn worker_drained(
 }
 
 /// Waits until the queue has no waiting or assigned tasks.
-pub(crate) async fn drained(client: &Client, layout: &Layout) -> Result<(), Error> {
+async fn drained(client: &Client, layout: &Layout) -> Result<(), Error> {
     while let Some((path, mut watch)) =
         retry_on_disconnect(client, || watch_unfinished_task(client, layout)).await?
     {

@@ -1,0 +1,187 @@
+//! Tests of the builders for tasks and schedules, and of options that a later release stores.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use pinfold_client::{Acl, Client, CreateMode, ErrorKind};
+use pinfold_recipes::{
+    Failure, KeyLimit, MissedTimes, Overlap, Schedule, ScheduleDefinition, Schedules,
+    SubmitOptions, TaskId, TaskOptions, TaskQueue, TaskState,
+};
+use serde_json::{Value, json};
+
+use crate::fixture::{Fixture, connect, next_assignment, start_master, start_worker};
+
+const HOUR: Duration = Duration::from_secs(3_600);
+
+/// The value of a field that this release does not know.
+fn later() -> Value {
+    json!({"trace": ["a\nb", u64::MAX, -1, 0.5, null]})
+}
+
+async fn header(client: &Client, path: &str) -> Value {
+    let (data, _) = client.get(path).await.expect("read the record");
+    let line = data.split(|byte| *byte == b'\n').next().expect("a header line");
+    serde_json::from_slice(line).expect("a JSON header")
+}
+
+/// Creates a task as a later release would.
+async fn submit_later_task(client: &Client, root: &str) -> TaskId {
+    pinfold_recipes::ensure_path(client, &format!("{root}/tasks")).await.expect("create the queue");
+    let backoff = json!({"initial": 0, "factor": 1, "cap": 0});
+    let head = json!({"attempt": 1, "max": 5, "backoff": backoff, "later": later()});
+    let (path, mode) = (format!("{root}/tasks/t-"), CreateMode::PersistentSequential);
+    let created = client.create(&path, format!("{head}\npayload"), mode, &Acl::client_default());
+    let path = created.await.expect("create the task").path;
+    path.rsplit('/').next().and_then(TaskId::parse).expect("a task ID")
+}
+
+#[tokio::test]
+async fn builder_sets_the_same_options_as_the_struct() {
+    let limit = KeyLimit { key: "acme".into(), max_running: 2, max_starts: 3, period_ms: 4 };
+    let ms = Duration::from_millis;
+    let built = TaskOptions::new()
+        .name("resize")
+        .key("k")
+        .needs(["gpu"])
+        .priority(-5)
+        .max_attempts(6)
+        .initial_backoff(ms(7))
+        .backoff_factor(8.0)
+        .max_backoff(ms(9))
+        .schedule_to_start(ms(10))
+        .start_to_close(ms(11))
+        .heartbeat(ms(12))
+        .limit(limit.clone());
+    let expected = SubmitOptions {
+        name: Some("resize".into()),
+        key: Some("k".into()),
+        needs: vec!["gpu".into()],
+        priority: -5,
+        max_attempts: Some(6),
+        initial_backoff_ms: 7,
+        backoff_factor: 8.0,
+        max_backoff_ms: 9,
+        schedule_to_start_ms: 10,
+        start_to_close_ms: 11,
+        heartbeat_ms: 12,
+        ..SubmitOptions::default()
+    }
+    .with_limit(limit);
+    let delayed = SubmitOptions { delay_ms: 13, not_before_ms: Some(14), ..expected.clone() };
+    assert_eq!(TaskOptions::from(delayed), built.clone().delay(ms(13)).not_before_ms(14));
+
+    let fixture = Fixture::start();
+    let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
+    let task = queue.submit_with(Bytes::new(), built).await.expect("submit");
+    queue.cancel(&task, "").await.expect("cancel");
+    let letter = queue.dead_letter(&task).await.expect("read").expect("a dead letter");
+    assert_eq!(letter.options, expected);
+    // The released signatures still determine the types of their arguments.
+    queue.submit("payload".into(), Default::default()).await.expect("submit");
+    queue.submit_batch(Vec::new()).await.expect("submit nothing");
+}
+
+#[test]
+fn limit_cannot_be_passed_as_a_need() {
+    let need = r#"limit:{"key":"a","max_running":1}"#;
+    let twice = SubmitOptions { needs: vec![need.into(); 2], ..SubmitOptions::default() };
+    for options in [TaskOptions::new().needs([need]), twice.into()] {
+        let error = options.validate().expect_err("a limit among the needs");
+        assert_eq!(error.kind(), ErrorKind::InvalidArgument);
+        assert!(error.message().contains("max_running or max_starts"), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn schedule_builder_stores_its_definition() {
+    let fixture = Fixture::start();
+    let schedules = Schedules::new(fixture.client().await, &fixture.root("queue"));
+    let definition = ScheduleDefinition::cron("nightly", "30 2 * * *", "Europe/Berlin")
+        .payload("report")
+        .missed(MissedTimes::All)
+        .overlap(Overlap::Skip)
+        .options(TaskOptions::new().priority(5));
+    schedules.add_definition(&definition).await.expect("add");
+    let expected = Schedule {
+        missed: MissedTimes::All,
+        options: SubmitOptions { priority: 5, ..SubmitOptions::default() },
+        ..Schedule::cron("30 2 * * *", "Europe/Berlin", "report")
+    };
+    let (status, overlap) = schedules.list_with_overlap().await.expect("list").remove(0);
+    assert_eq!((&*status.name, status.schedule, overlap), ("nightly", expected, Overlap::Skip));
+}
+
+#[tokio::test]
+async fn claims_dead_letters_and_replays_keep_unknown_fields() {
+    let fixture = Fixture::start();
+    let (root, client) = (fixture.root("queue"), fixture.client().await);
+    let queue = TaskQueue::new(client.clone(), &root);
+    let task = submit_later_task(&client, &root).await;
+
+    queue.claim("w").await.expect("claim").release().await.expect("release");
+    let claim = queue.claim("w").await.expect("claim again");
+    claim.progress(b"half").await.expect("report progress");
+    assert_eq!(header(&client, &format!("{root}/assign/w/{task}")).await["later"], later());
+    claim.fail("try again").await.expect("fail the attempt");
+    let claim = queue.claim("w").await.expect("claim the retry");
+    claim.fail(Failure::fatal("give up")).await.expect("fail the task");
+    let dead = header(&client, &format!("{root}/dead/{task}")).await;
+    assert_eq!((&dead["attempt"], &dead["task"]["later"]), (&json!(2), &later()));
+
+    let replayed = queue.replay(&task).await.expect("replay");
+    queue.cancel(&replayed, "").await.expect("cancel");
+    let status = queue.status(&replayed).await.expect("read").expect("a status");
+    assert_eq!(status.state(), TaskState::Dead);
+    assert_eq!(header(&client, &format!("{root}/dead/{replayed}")).await["task"]["later"], later());
+}
+
+#[tokio::test]
+async fn master_keeps_unknown_fields_when_it_reclaims_a_task() {
+    let fixture = Fixture::start();
+    let (root, client) = (fixture.root("queue"), fixture.client().await);
+    let task = submit_later_task(&client, &root).await;
+    let _master = start_master(&client, &root, "m").await;
+    let relay = fixture.proxy();
+    let vanishing = connect(relay.address()).await;
+    let first = start_worker(&vanishing, &root, "first", 1).await;
+    next_assignment(&first).await;
+    relay.silence();
+
+    let second = start_worker(&client, &root, "second", 1).await;
+    assert_eq!(next_assignment(&second).await.attempt, 2);
+    assert_eq!(header(&client, &format!("{root}/assign/second/{task}")).await["later"], later());
+}
+
+#[tokio::test]
+async fn schedules_and_their_tasks_keep_unknown_fields() {
+    let fixture = Fixture::start();
+    let (root, client) = (fixture.root("queue"), fixture.client().await);
+    let (schedules, path) = (Schedules::new(client.clone(), &root), format!("{root}/schedules/s"));
+    let definition = ScheduleDefinition::every("s", Duration::from_millis(100));
+    schedules.add_definition(&definition).await.expect("add");
+    let mut head = header(&client, &path).await;
+    (head["state"], head["task"]["later"]) = (later(), later());
+    client.set(&path, format!("{head}\n"), -1).await.expect("add unknown fields");
+
+    schedules.add_definition(&definition).await.expect("add the same definition");
+    assert_eq!(client.get(&path).await.expect("read").0, format!("{head}\n"));
+    let _master = start_master(&client, &root, "m").await;
+    let worker = start_worker(&client, &root, "w", 1).await;
+    let due = next_assignment(&worker).await.task;
+    assert_eq!(header(&client, &format!("{root}/assign/w/{due}")).await["later"], later());
+
+    schedules.pause("s").await.expect("pause");
+    let head = header(&client, &path).await;
+    assert_eq!((&head["state"], &head["task"]["later"]), (&later(), &later()));
+    let run = schedules.run("s").await.expect("run");
+    TaskQueue::new(client.clone(), &root).cancel(&run, "").await.expect("cancel");
+    assert_eq!(header(&client, &format!("{root}/dead/{run}")).await["task"]["later"], later());
+
+    // New options replace all of the old ones, but the schedule keeps its own unknown fields.
+    let changed = ScheduleDefinition::every("s", HOUR).options(TaskOptions::new().priority(1));
+    schedules.add_definition(&changed).await.expect("replace");
+    let head = header(&client, &path).await;
+    assert_eq!((&head["state"], &head["task"]["later"]), (&later(), &Value::Null));
+    assert_eq!(head["every_ms"], 3_600_000);
+}
