@@ -757,29 +757,27 @@ typedef void (*pinfold_state_fn)(void *user_data, pinfold_client_t *client, int3
 
 /**
  * Options for creating a client. Initialize the struct with `pinfold_client_options_init`, then
- * override the fields that you need. Strings and buffers must stay valid until the call that takes
+ * override the fields that you need. Strings and lists must stay valid until the call that takes
  * the options returns. Future versions only add fields at the end.
  */
 typedef struct pinfold_client_options_t {
     /** The size of this struct in the caller's header, in bytes. The init function sets it. */
     size_t size;
     /**
-     * The connection string, in the form `host:port,host:port/chroot`. The chroot is optional.
-     * Must not be NULL.
+     * A comma-separated list of `host:port` addresses, optionally followed by a chroot path such
+     * as `/app`. Must not be NULL.
      */
     const char *hosts;
     /**
-     * The session timeout to request, in milliseconds. The server may grant a different timeout.
-     * Defaults to 10,000.
+     * The session timeout to request, in milliseconds. The server may grant a different value.
+     * Defaults to 10000.
      */
     uint32_t session_timeout_ms;
-    /**
-     * How long `pinfold_client_connect` waits for a session, in milliseconds. Defaults to 10,000.
-     */
+    /** The maximum time to wait for the first connection, in milliseconds. Defaults to 10000. */
     uint32_t connect_timeout_ms;
     /**
-     * The maximum number of requests awaiting a reply. Calls that would exceed the limit fail with
-     * `PINFOLD_ERR_IN_FLIGHT_FULL`. Defaults to 16,384.
+     * The maximum number of requests that can await a response. Further calls fail with
+     * `PINFOLD_ERR_IN_FLIGHT_FULL`. Defaults to 16384.
      */
     uint32_t in_flight_limit;
     /**
@@ -787,90 +785,103 @@ typedef struct pinfold_client_options_t {
      * `PINFOLD_CALLBACKS_THREAD`.
      */
     int32_t callbacks;
-    /** Set to 1 to allow connecting to a read-only server. Defaults to 0. */
+    /** Whether the client may connect to a read-only server. Defaults to 0. */
     int32_t read_only;
     /**
      * The scheme of the credentials in `auth`, such as `digest`, or NULL for no credentials. The
-     * client sends the credentials on every connection. Use `pinfold_client_add_auth` to add more.
+     * client sends the credentials on every connection. Use `pinfold_client_add_auth` to add
+     * more.
      */
     const char *auth_scheme;
-    /** The credentials. For the `digest` scheme, the format is `user:password`. */
+    /** The credentials. `digest` expects `user:password`. */
     const void *auth;
     /** The length of `auth`, in bytes. */
     size_t auth_length;
     /**
-     * The function to call when the session state changes, or NULL. It is called in order with the
-     * client's other callbacks.
+     * The function to call when the session state changes, or NULL. It is called in order with
+     * the client's other callbacks.
      */
     pinfold_state_fn on_state;
     /** The first argument of `on_state`. */
     void *on_state_user_data;
     /**
-     * The function that destroys `on_state_user_data` after the client's last callback, or NULL if
-     * no cleanup is needed.
+     * The function that destroys `on_state_user_data` after the client's last callback, or NULL
+     * if no cleanup is needed.
      */
     pinfold_destroy_fn on_state_destroy;
     /**
-     * The path of a PEM, PKCS#12 or JKS file with the certificates to trust, or NULL to use the
-     * operating system's trust store. Setting any `tls_*` option enables TLS for all connections.
+     * The path of a PEM, PKCS12 or JKS file with the CA certificates to trust. If unset, the
+     * client trusts the operating system's certificates. Setting any TLS option enables TLS for
+     * all connections. NULL leaves it unset.
      */
     const char *tls_ca_file;
     /**
-     * The path of the client certificate, or NULL to connect without one. The file is either in
-     * PEM format, or a PKCS#12 or JKS store that also contains the private key.
+     * The path of the client certificate, either a PEM file or a PKCS12 or JKS store that
+     * includes the private key. If unset, the client presents no certificate. NULL leaves it
+     * unset.
      */
     const char *tls_cert_file;
     /**
-     * The path of the client's private key in PEM format, or NULL if `tls_cert_file` contains the
-     * key.
+     * The path of the client's private key, in PEM format. Leave this unset if `tls_cert_file`
+     * contains the key. NULL leaves it unset.
      */
     const char *tls_key_file;
-    /** The password for the stores and for an encrypted private key, or NULL if none is needed. */
+    /**
+     * The password for PKCS12 and JKS stores and for an encrypted private key. NULL leaves it
+     * unset.
+     */
     const char *tls_store_password;
-    /** The name that the server's certificate must match, or NULL to use the server's host name. */
+    /**
+     * The name that the server's certificate must match. If unset, the client uses the server's
+     * host name. NULL leaves it unset.
+     */
     const char *tls_server_name;
     /**
-     * The user name for SASL DIGEST-MD5 authentication, which is repeated on every connection.
-     * NULL disables SASL.
+     * The user name for SASL DIGEST-MD5 authentication, which runs on every connection. If unset,
+     * the client does not use SASL. NULL leaves it unset.
      */
     const char *sasl_user;
-    /** The password of `sasl_user`. Must be NULL if SASL is disabled. */
+    /** The password for `sasl_user`. NULL leaves it unset. */
     const char *sasl_password;
     /**
-     * How to verify the server's certificate, as a `PINFOLD_TLS_VERIFY_*` value. The default, 0,
-     * selects full verification but does not enable TLS by itself.
+     * How to verify the server's certificate. If unset, the client uses `full` verification when
+     * another option enables TLS, and connects without TLS otherwise. Takes a
+     * `PINFOLD_TLS_VERIFY_*` value, or 0 if unset.
      */
     int32_t tls_verify;
     /** Reserved. The library ignores this field. */
     int32_t reserved;
     /**
-     * Set to 1 to open a new session automatically when the session expires. Defaults to 0, in
-     * which case every call fails after the session has expired. This option suits clients that
-     * read and write data, but do not create ephemeral znodes directly.
+     * Whether to open a new session automatically when the session expires, instead of failing
+     * every later call. Watches carry over to the new session, but ephemeral znodes do not. Use
+     * this for clients that read and write data and do not create ephemeral znodes directly.
+     * Defaults to 0.
      */
     int32_t renew_session;
     /**
-     * The maximum time that the application can prevent callbacks from running, in milliseconds.
-     * If this limit is exceeded, the client abandons its session. Other clients can then take over
-     * its locks, leadership and tasks. Defaults to 0, which disables the check.
+     * How long the application may be unresponsive, in milliseconds. If the event loop does not
+     * run or no callback returns within this time, the client abandons its session so that other
+     * clients can acquire its locks, leadership and tasks. 0 disables the check. Defaults to 0.
      */
     uint32_t host_silence_ms;
     /**
-     * The ACL of every znode that a recipe creates, and of every create that passes no ACL. NULL
-     * grants all permissions to everyone.
+     * The ACL of every znode that a recipe creates, and of every create that passes no ACL. If
+     * unset, these znodes grant all permissions to everyone. NULL leaves it unset.
      */
     const pinfold_acl_t *default_acl;
-    /** The number of entries in `default_acl`. */
+    /** The number of elements in `default_acl`. */
     size_t default_acl_count;
     /**
-     * The maximum size of a request, in bytes. Set it to the servers' `jute.maxbuffer`. Defaults
-     * to 1,048,575.
+     * The maximum size of a request, in bytes. Set it to the servers' `jute.maxbuffer`. The limit
+     * on payloads and results is 48,575 bytes lower. Defaults to 1048575.
      */
     uint32_t max_request_bytes;
     /**
-     * The maximum number of watch events that wait for their callbacks. At the limit, a persistent
-     * watch that fires is removed. Its last event is `PINFOLD_EVENT_PERSISTENT_WATCH_REMOVED` with
-     * a zxid of -2. Defaults to 100,000.
+     * The maximum number of events that wait in one iterator, or for the client's callbacks. An
+     * event counts once more for every 1,024 bytes of its path and data. At the limit, a
+     * persistent watch is removed, and an iterator ends with `PINFOLD_ERR_NO_WATCHER`. Must be at
+     * least 16. Defaults to 100000. The last event of a removed watch is
+     * `PINFOLD_EVENT_PERSISTENT_WATCH_REMOVED` with a zxid of -2.
      */
     uint32_t unread_event_limit;
 } pinfold_client_options_t;

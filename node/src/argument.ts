@@ -237,3 +237,45 @@ export function acl(name: string, value: readonly Acl[]): NativeAcl[] {
     return [int32(`${at}.perms`, perms), text(`${at}.scheme`, scheme), text(`${at}.id`, id)];
   });
 }
+
+function credentials(name: string, value: unknown): [string, Buffer][] {
+  return list(name, value).map((pair, index) => {
+    const at = `${name}[${index}]`;
+    const [scheme, secret] = list(at, pair);
+    return [text(`${at} scheme`, scheme), bytes(`${at} secret`, secret)];
+  });
+}
+
+/** The function that checks and converts each type of the API table. */
+const CHECKS = {
+  AclList: (name: string, value: unknown) => acl(name, value as Acl[]),
+  AuthList: credentials,
+  Bool: bool,
+  F64: real,
+  I32: int32,
+  I64: int64,
+  Text: text,
+  TextList: texts,
+  U32: uint32,
+};
+
+/** @internal The type of an option: a name from the API table, or an enumeration's values. */
+export interface OptionType {
+  readonly kind: keyof typeof CHECKS | Record<string, number>;
+  readonly isNullable: boolean;
+}
+
+/** @internal Checks the options that `types` lists, and returns their values in that order. */
+export function inOrder(
+  prefix: string,
+  given: object,
+  types: Record<string, OptionType>,
+): unknown[] {
+  return Object.entries(types).map(([name, { kind, isNullable }]) => {
+    const value = (given as Record<string, unknown>)[name];
+    if (value === undefined || (value === null && isNullable)) return value;
+    if (typeof kind === "string") return CHECKS[kind](prefix + name, value);
+    member(prefix + name, value, kind);
+    return value;
+  });
+}

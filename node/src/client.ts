@@ -16,14 +16,7 @@ import {
   type ReadResult,
   readOps,
 } from "./multi";
-import {
-  type NativeClient,
-  type NativeError,
-  type NativeOptions,
-  type NativeSecurity,
-  native,
-  type Submitted,
-} from "./native";
+import { type NativeClient, type NativeError, native, type Submitted } from "./native";
 import * as record from "./record";
 import { EventStream } from "./stream";
 import {
@@ -31,6 +24,7 @@ import {
   type AclResult,
   type Children,
   CLIENT_DEFAULTS,
+  CLIENT_OPTIONS,
   type ClientOptions,
   CREATE_MODE_VALUES,
   type Created,
@@ -40,7 +34,6 @@ import {
   type Identity,
   type SessionState,
   type Stat,
-  TLS_VERIFY_VALUES,
   WATCH_MODE_VALUES,
   WATCH_TYPE_VALUES,
   type WatchMode,
@@ -138,8 +131,18 @@ export class Client extends EventEmitter<ClientEvents> {
    * before it is connected wait for it. Throws for options that cannot be used.
    */
   static open(hosts: string, options?: ClientOptions): Client {
+    return Client.openWith(hosts, options, null);
+  }
+
+  /** @internal Like `open`, but the variables in `env` fill in the options that are left out. */
+  static openWith(hosts: string, options: ClientOptions | undefined, env: object | null): Client {
     const fields = optionFields(hosts, options);
-    return new Client((wake) => native.open(fields, wake), fields[2], fields[7], fields[11]);
+    return new Client(
+      (wake) => native.open(fields, env, wake),
+      options?.connectTimeoutMs ?? CLIENT_DEFAULTS.connectTimeoutMs,
+      options?.renewSession ?? CLIENT_DEFAULTS.renewSession,
+      options?.unreadEventLimit ?? CLIENT_DEFAULTS.unreadEventLimit,
+    );
   }
 
   /**
@@ -471,53 +474,10 @@ function over(codeName: "AUTH_FAILED" | "SESSION_EXPIRED", message: string): Pin
 }
 
 /** @internal */
-export function optionFields(hosts: string, options: ClientOptions | undefined): NativeOptions {
+export function optionFields(hosts: string, options: ClientOptions | undefined): unknown[] {
   // Programs keep the hosts beside the options, and pass both.
-  const names = { ...CLIENT_DEFAULTS, hosts: "" };
-  const given = { ...CLIENT_DEFAULTS, ...defined(argument.options("options", options, names)) };
-  const auth = argument.list("auth", given.auth).map((pair, index): [string, Buffer] => {
-    const [scheme, secret] = argument.list(`auth[${index}]`, pair);
-    const at = `auth[${index}]`;
-    return [argument.text(`${at} scheme`, scheme), argument.bytes(`${at} secret`, secret)];
-  });
-  return [
-    argument.text("hosts", hosts),
-    argument.uint32("sessionTimeoutMs", given.sessionTimeoutMs),
-    argument.uint32("connectTimeoutMs", given.connectTimeoutMs),
-    auth,
-    argument.bool("readOnly", given.readOnly),
-    argument.uint32("inFlightLimit", given.inFlightLimit),
-    security(given),
-    argument.bool("renewSession", given.renewSession),
-    argument.uint32("hostSilenceMs", given.hostSilenceMs),
-    given.defaultAcl === null ? null : argument.acl("defaultAcl", given.defaultAcl),
-    argument.uint32("maxRequestBytes", given.maxRequestBytes),
-    argument.uint32("unreadEventLimit", given.unreadEventLimit),
-  ];
-}
-
-function security(given: ClientOptions): NativeSecurity {
-  const text = (name: keyof ClientOptions): string | null => {
-    const value = given[name] ?? null;
-    return value === null ? null : argument.text(name, value);
-  };
-  const verify = given.tlsVerify ?? null;
-  return [
-    text("tlsCaFile"),
-    text("tlsCertFile"),
-    text("tlsKeyFile"),
-    text("tlsStorePassword"),
-    text("tlsServerName"),
-    text("saslUser"),
-    text("saslPassword"),
-    verify === null ? null : argument.member("tlsVerify", verify, TLS_VERIFY_VALUES),
-  ];
-}
-
-/** Without the keys whose value is undefined, which would hide a default. */
-function defined<T extends object>(given: T): { [K in keyof T]: Exclude<T[K], undefined> } {
-  const entries = Object.entries(given).filter(([, value]) => value !== undefined);
-  return Object.fromEntries(entries) as { [K in keyof T]: Exclude<T[K], undefined> };
+  const given = argument.options("options", options, CLIENT_OPTIONS);
+  return argument.inOrder("", { ...given, hosts: argument.text("hosts", hosts) }, CLIENT_OPTIONS);
 }
 
 /** What `act` throws becomes a rejection. */

@@ -142,30 +142,6 @@ export interface NativeClient {
   muteTaskEvents(master: number, isMuted: boolean): void;
 }
 
-type Text = string | null;
-
-/** @internal [CA, certificate, key, store password, server name, user, password, verify] */
-export type NativeSecurity = [Text, Text, Text, Text, Text, Text, Text, number | null];
-
-/**
- * @internal [hosts, session timeout, connect timeout, auth, read only, in-flight limit, security,
- * renew session, host silence]
- */
-export type NativeOptions = [
-  string,
-  number,
-  number,
-  [string, Buffer][],
-  boolean,
-  number,
-  NativeSecurity,
-  boolean,
-  number,
-  NativeAcl[] | null,
-  number,
-  number,
-];
-
 /** @internal */
 export interface NativeServer {
   address(): string;
@@ -183,7 +159,10 @@ export interface NativeLog {
 }
 
 interface NativeModule {
-  open(options: NativeOptions, wake: () => void): NativeClient | NativeError;
+  /** `options` are in the order of the API table. `env` fills in those that an App leaves out. */
+  open(options: unknown[], env: object | null, wake: () => void): NativeClient | NativeError;
+  /** Returns the fields `hosts` and `client` that a child reports to `pinfold work`, as JSON. */
+  describeOptions(options: unknown[], env: object): string | NativeError;
   startServer(
     listen: string | null,
     dataDir: string | null,

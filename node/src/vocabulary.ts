@@ -853,6 +853,29 @@ export const CLIENT_DEFAULTS = {
   unreadEventLimit: 100000,
 };
 
+/** @internal The type of each option, in the order of the API table. */
+export const CLIENT_OPTIONS = {
+  hosts: { kind: "Text", isNullable: false },
+  sessionTimeoutMs: { kind: "U32", isNullable: false },
+  connectTimeoutMs: { kind: "U32", isNullable: false },
+  auth: { kind: "AuthList", isNullable: false },
+  readOnly: { kind: "Bool", isNullable: false },
+  inFlightLimit: { kind: "U32", isNullable: false },
+  tlsCaFile: { kind: "Text", isNullable: true },
+  tlsCertFile: { kind: "Text", isNullable: true },
+  tlsKeyFile: { kind: "Text", isNullable: true },
+  tlsStorePassword: { kind: "Text", isNullable: true },
+  tlsVerify: { kind: TLS_VERIFY_VALUES, isNullable: true },
+  tlsServerName: { kind: "Text", isNullable: true },
+  saslUser: { kind: "Text", isNullable: true },
+  saslPassword: { kind: "Text", isNullable: true },
+  renewSession: { kind: "Bool", isNullable: false },
+  hostSilenceMs: { kind: "U32", isNullable: false },
+  defaultAcl: { kind: "AclList", isNullable: true },
+  maxRequestBytes: { kind: "U32", isNullable: false },
+  unreadEventLimit: { kind: "U32", isNullable: false },
+} as const;
+
 /** Options for `Server.start`. */
 export interface ServerOptions {
   /**
@@ -971,6 +994,27 @@ export interface SubmitOptions {
    */
   readonly periodMs?: bigint | number | undefined;
 }
+
+/** @internal The type of each option, in the order of the API table. */
+export const SUBMIT_OPTIONS = {
+  maxAttempts: { kind: "U32", isNullable: false },
+  initialBackoffMs: { kind: "I64", isNullable: false },
+  backoffFactor: { kind: "F64", isNullable: false },
+  maxBackoffMs: { kind: "I64", isNullable: false },
+  delayMs: { kind: "I64", isNullable: false },
+  notBeforeMs: { kind: "I64", isNullable: false },
+  priority: { kind: "I32", isNullable: false },
+  needs: { kind: "TextList", isNullable: false },
+  key: { kind: "Text", isNullable: false },
+  scheduleToStartMs: { kind: "I64", isNullable: false },
+  startToCloseMs: { kind: "I64", isNullable: false },
+  heartbeatMs: { kind: "I64", isNullable: false },
+  name: { kind: "Text", isNullable: false },
+  limitKey: { kind: "Text", isNullable: false },
+  maxRunning: { kind: "U32", isNullable: false },
+  maxStarts: { kind: "U32", isNullable: false },
+  periodMs: { kind: "I64", isNullable: false },
+} as const;
 
 /** The metadata of a znode. */
 export interface Stat {

@@ -9,10 +9,10 @@
 
 use crate::exceptions::{self, Word};
 use crate::failure::Failure;
-use crate::generated::options::pinfold_submit_options_t;
+use crate::generated::options::{pinfold_client_options_t, pinfold_submit_options_t};
 use crate::kinds::{pinfold_acl_t, pinfold_bytes_t, pinfold_destroy_fn};
 use bytes::Bytes;
-use pinfold_glue::Acl;
+use pinfold_glue::{Acl, Argument};
 use std::ffi::{CStr, c_char, c_void};
 
 /// A `const char *` argument that points to a NUL-terminated UTF-8 string. The library borrows the
@@ -152,37 +152,22 @@ fn borrow_array<'a, T>(first: *const T, count: usize, name: &str) -> Result<&'a 
 /// An options struct that can grow between releases.
 ///
 /// The first field holds the size of the struct, as defined by the caller's version of the header.
+/// Fields that the caller's header lacks have their default values.
 ///
 /// # Safety
 ///
 /// The type must be `repr(C)`, its first field must be the size as a `usize`, and every bit pattern
 /// must be a valid value.
-pub(crate) unsafe trait Extensible: Copy {
-    /// Returns the default options. If the caller was compiled against an older header, its struct
-    /// lacks some fields. We use the defaults for those fields.
-    fn defaults() -> Self;
-}
+pub(crate) unsafe trait Extensible: Copy + Default {}
 
 // Safety: the struct is `repr(C)`, starts with its size, and contains only numbers and pointers.
-unsafe impl Extensible for crate::kinds::pinfold_client_options_t {
-    fn defaults() -> Self {
-        Self::default()
-    }
-}
+unsafe impl Extensible for pinfold_client_options_t {}
 
 // Safety: the struct is `repr(C)`, starts with its size, and contains only numbers and pointers.
-unsafe impl Extensible for crate::kinds::pinfold_server_options_t {
-    fn defaults() -> Self {
-        Self::default()
-    }
-}
+unsafe impl Extensible for crate::kinds::pinfold_server_options_t {}
 
 // Safety: the struct is `repr(C)`, starts with its size, and contains only numbers and pointers.
-unsafe impl Extensible for pinfold_submit_options_t {
-    fn defaults() -> Self {
-        Self::default()
-    }
-}
+unsafe impl Extensible for pinfold_submit_options_t {}
 
 /// Copies the caller's options struct. Returns `None` if the pointer is NULL.
 ///
@@ -198,7 +183,7 @@ fn read_options<T: Extensible>(raw_options: *const T) -> Result<Option<T>, Failu
     // Safety: the pointer is non-null and aligned, and the struct starts with its size.
     let size = unsafe { raw_options.cast::<usize>().read() };
     check_size(size)?;
-    let mut options = T::defaults();
+    let mut options = T::default();
     let copy_length = size.min(size_of::<T>());
     // Safety: the caller guarantees that `size` bytes are readable. The copy is limited to the size
     // of `T`, and every bit pattern is a valid `T`.
@@ -218,7 +203,7 @@ fn init_options<T: Extensible>(target: *mut T, size: usize) -> Result<(), Failur
         return Err(Failure::argument("options is NULL or misaligned".into()));
     }
     check_size(size)?;
-    let defaults = T::defaults();
+    let defaults = T::default();
     // Safety: the caller guarantees that `size` bytes are writable, and we write no more than that.
     // If the caller's header is newer than this library, we set the extra fields to zero. Every
     // future field must therefore treat zero as its default.
@@ -243,7 +228,7 @@ fn check_size(size: usize) -> Result<(), Failure> {
 /// A `pinfold_client_options_t *` argument that the library initializes.
 #[repr(transparent)]
 #[derive(Clone, Copy)]
-pub struct CClientOptionsOut(*mut crate::kinds::pinfold_client_options_t);
+pub struct CClientOptionsOut(*mut pinfold_client_options_t);
 
 impl CClientOptionsOut {
     /// Writes the default client options into the first `size` bytes of the struct.
@@ -255,12 +240,12 @@ impl CClientOptionsOut {
 /// A `const pinfold_client_options_t *` argument that is borrowed for the duration of the call.
 #[repr(transparent)]
 #[derive(Clone, Copy)]
-pub struct CClientOptions(*const crate::kinds::pinfold_client_options_t);
+pub struct CClientOptions(*const pinfold_client_options_t);
 
 impl CClientOptions {
     /// Copies the options, using defaults for fields that are missing from the caller's header.
     /// Returns an error if the pointer is NULL.
-    pub(crate) fn read(self) -> Result<crate::kinds::pinfold_client_options_t, Failure> {
+    pub(crate) fn read(self) -> Result<pinfold_client_options_t, Failure> {
         read_options(self.0)?.ok_or_else(|| Failure::argument("options is NULL".into()))
     }
 }
@@ -331,9 +316,13 @@ pub(crate) fn acls(pointer: *const pinfold_acl_t) -> CAcls {
     CAcls(pointer)
 }
 
-/// Wraps a buffer field of an options struct. The struct must have come from C in the current call.
-pub(crate) fn bytes(pointer: *const c_void) -> CBytes {
-    CBytes(pointer)
+/// Copies the credentials of the client options, which must have come from C in the current call.
+pub(crate) fn credentials(options: &pinfold_client_options_t) -> Result<Argument, Failure> {
+    let Some(scheme) = text(options.auth_scheme).optional("options.auth_scheme")? else {
+        return Ok(Argument::Credentials(Vec::new()));
+    };
+    let auth = CBytes(options.auth).copied(options.auth_length, "options.auth")?;
+    Ok(Argument::Credentials(vec![(scheme, auth)]))
 }
 
 /// The `user_data` pointer of a callback, together with its destroy function.

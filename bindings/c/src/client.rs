@@ -1,16 +1,13 @@
 //! Functions that open, inspect, poll and close a client.
 
-use crate::argconv::{CClientOptions, CClientOptionsOut, acls, bytes, text};
+use crate::argconv::{CClientOptions, CClientOptionsOut};
 use crate::callbacks::StateListener;
 use crate::dispatch::{Client, flush_batches};
 use crate::failure::{Failure, catch_panic, guard};
-use crate::kinds::{
-    CALLBACKS_POLL, CALLBACKS_THREAD, pinfold_client_options_t, pinfold_client_t, pinfold_status_t,
-};
+use crate::kinds::{CALLBACKS_POLL, CALLBACKS_THREAD, pinfold_client_t, pinfold_status_t};
 use crate::registry;
 use crate::signals::BlockedSignals;
-use pinfold_glue::enumeration::tls_verify;
-use pinfold_glue::{self as glue, Options, Security};
+use pinfold_glue as glue;
 use std::ffi::c_int;
 use std::mem::MaybeUninit;
 use std::sync::Arc;
@@ -83,7 +80,7 @@ fn open(
         }
     };
     let blocked = BlockedSignals::block();
-    let glue = glue::Client::open(convert_options(&raw)?)?;
+    let glue = glue::Client::open(raw.to_glue()?)?;
     let handle = Client::start(glue.clone(), is_polled, on_state)?;
     drop(blocked);
     if should_wait && let Err(error) = wait_connected(&glue) {
@@ -99,38 +96,6 @@ fn open(
 fn wait_connected(client: &glue::Client) -> Result<(), Failure> {
     flush_batches();
     Ok(client.wait_connected()?)
-}
-
-fn convert_options(raw: &pinfold_client_options_t) -> Result<Options, Failure> {
-    let mut options = Options::new(text(raw.hosts).required("options.hosts")?);
-    options.session_timeout_ms = raw.session_timeout_ms;
-    options.connect_timeout_ms = raw.connect_timeout_ms;
-    options.in_flight_limit = raw.in_flight_limit;
-    options.read_only = raw.read_only != 0;
-    options.renew_session = raw.renew_session != 0;
-    options.host_silence_ms = raw.host_silence_ms;
-    options.default_acl = acls(raw.default_acl).optional(raw.default_acl_count)?;
-    options.max_request_bytes = raw.max_request_bytes;
-    options.unread_event_limit = raw.unread_event_limit;
-    if let Some(scheme) = text(raw.auth_scheme).optional("options.auth_scheme")? {
-        let auth = bytes(raw.auth).copied(raw.auth_length, "options.auth")?;
-        options.auth.push((scheme, auth.to_vec()));
-    }
-    options.security = convert_security(raw)?;
-    Ok(options)
-}
-
-fn convert_security(raw: &pinfold_client_options_t) -> Result<Security, Failure> {
-    Ok(Security {
-        tls_ca_file: text(raw.tls_ca_file).optional("options.tls_ca_file")?,
-        tls_cert_file: text(raw.tls_cert_file).optional("options.tls_cert_file")?,
-        tls_key_file: text(raw.tls_key_file).optional("options.tls_key_file")?,
-        tls_store_password: text(raw.tls_store_password).optional("options.tls_store_password")?,
-        tls_verify: tls_verify(raw.tls_verify)?,
-        tls_server_name: text(raw.tls_server_name).optional("options.tls_server_name")?,
-        sasl_user: text(raw.sasl_user).optional("options.sasl_user")?,
-        sasl_password: text(raw.sasl_password).optional("options.sasl_password")?,
-    })
 }
 
 /// Starts closing the client and returns immediately. The session's ephemeral znodes are deleted,

@@ -255,131 +255,11 @@ pub struct pinfold_bytes_t {
     pub length: usize,
 }
 
-/// Options for creating a client. Initialize the struct with `pinfold_client_options_init`, then
-/// override the fields that you need. Strings and buffers must stay valid until the call that takes
-/// the options returns. Future versions only add fields at the end.
-#[repr(C)]
-#[derive(Clone, Copy)]
-pub struct pinfold_client_options_t {
-    /// The size of this struct in the caller's header, in bytes. The init function sets it.
-    pub size: usize,
-    /// The connection string, in the form `host:port,host:port/chroot`. The chroot is optional.
-    /// Must not be NULL.
-    pub hosts: *const c_char,
-    /// The session timeout to request, in milliseconds. The server may grant a different timeout.
-    /// Defaults to 10,000.
-    pub session_timeout_ms: u32,
-    /// How long `pinfold_client_connect` waits for a session, in milliseconds. Defaults to 10,000.
-    pub connect_timeout_ms: u32,
-    /// The maximum number of requests awaiting a reply. Calls that would exceed the limit fail with
-    /// `PINFOLD_ERR_IN_FLIGHT_FULL`. Defaults to 16,384.
-    pub in_flight_limit: u32,
-    /// Where callbacks run, as a `PINFOLD_CALLBACKS_*` value. Defaults to
-    /// `PINFOLD_CALLBACKS_THREAD`.
-    pub callbacks: i32,
-    /// Set to 1 to allow connecting to a read-only server. Defaults to 0.
-    pub read_only: i32,
-    /// The scheme of the credentials in `auth`, such as `digest`, or NULL for no credentials. The
-    /// client sends the credentials on every connection. Use `pinfold_client_add_auth` to add more.
-    pub auth_scheme: *const c_char,
-    /// The credentials. For the `digest` scheme, the format is `user:password`.
-    pub auth: *const c_void,
-    /// The length of `auth`, in bytes.
-    pub auth_length: usize,
-    /// The function to call when the session state changes, or NULL. It is called in order with the
-    /// client's other callbacks.
-    pub on_state: pinfold_state_fn,
-    /// The first argument of `on_state`.
-    pub on_state_user_data: *mut c_void,
-    /// The function that destroys `on_state_user_data` after the client's last callback, or NULL if
-    /// no cleanup is needed.
-    pub on_state_destroy: pinfold_destroy_fn,
-    /// The path of a PEM, PKCS#12 or JKS file with the certificates to trust, or NULL to use the
-    /// operating system's trust store. Setting any `tls_*` option enables TLS for all connections.
-    pub tls_ca_file: *const c_char,
-    /// The path of the client certificate, or NULL to connect without one. The file is either in
-    /// PEM format, or a PKCS#12 or JKS store that also contains the private key.
-    pub tls_cert_file: *const c_char,
-    /// The path of the client's private key in PEM format, or NULL if `tls_cert_file` contains the
-    /// key.
-    pub tls_key_file: *const c_char,
-    /// The password for the stores and for an encrypted private key, or NULL if none is needed.
-    pub tls_store_password: *const c_char,
-    /// The name that the server's certificate must match, or NULL to use the server's host name.
-    pub tls_server_name: *const c_char,
-    /// The user name for SASL DIGEST-MD5 authentication, which is repeated on every connection.
-    /// NULL disables SASL.
-    pub sasl_user: *const c_char,
-    /// The password of `sasl_user`. Must be NULL if SASL is disabled.
-    pub sasl_password: *const c_char,
-    /// How to verify the server's certificate, as a `PINFOLD_TLS_VERIFY_*` value. The default, 0,
-    /// selects full verification but does not enable TLS by itself.
-    pub tls_verify: i32,
-    /// Reserved. The library ignores this field.
-    pub reserved: i32,
-    /// Set to 1 to open a new session automatically when the session expires. Defaults to 0, in
-    /// which case every call fails after the session has expired. This option suits clients that
-    /// read and write data, but do not create ephemeral znodes directly.
-    pub renew_session: i32,
-    /// The maximum time that the application can prevent callbacks from running, in milliseconds.
-    /// If this limit is exceeded, the client abandons its session. Other clients can then take over
-    /// its locks, leadership and tasks. Defaults to 0, which disables the check.
-    pub host_silence_ms: u32,
-    /// The ACL of every znode that a recipe creates, and of every create that passes no ACL. NULL
-    /// grants all permissions to everyone.
-    pub default_acl: *const pinfold_acl_t,
-    /// The number of entries in `default_acl`.
-    pub default_acl_count: usize,
-    /// The maximum size of a request, in bytes. Set it to the servers' `jute.maxbuffer`. Defaults
-    /// to 1,048,575.
-    pub max_request_bytes: u32,
-    /// The maximum number of watch events that wait for their callbacks. At the limit, a persistent
-    /// watch that fires is removed. Its last event is `PINFOLD_EVENT_PERSISTENT_WATCH_REMOVED` with
-    /// a zxid of -2. Defaults to 100,000.
-    pub unread_event_limit: u32,
-}
-
 /// The callback mode in which the library runs callbacks on a dedicated thread for each client.
 pub(crate) const CALLBACKS_THREAD: i32 = 0;
 /// The callback mode in which callbacks run on the application's thread, inside
 /// `pinfold_client_poll`.
 pub(crate) const CALLBACKS_POLL: i32 = 1;
-
-impl Default for pinfold_client_options_t {
-    fn default() -> Self {
-        let defaults = pinfold_glue::Options::new("");
-        pinfold_client_options_t {
-            size: size_of::<Self>(),
-            hosts: ptr::null(),
-            session_timeout_ms: defaults.session_timeout_ms,
-            connect_timeout_ms: defaults.connect_timeout_ms,
-            in_flight_limit: defaults.in_flight_limit,
-            callbacks: CALLBACKS_THREAD,
-            read_only: 0,
-            auth_scheme: ptr::null(),
-            auth: ptr::null(),
-            auth_length: 0,
-            on_state: None,
-            on_state_user_data: ptr::null_mut(),
-            on_state_destroy: None,
-            tls_ca_file: ptr::null(),
-            tls_cert_file: ptr::null(),
-            tls_key_file: ptr::null(),
-            tls_store_password: ptr::null(),
-            tls_server_name: ptr::null(),
-            sasl_user: ptr::null(),
-            sasl_password: ptr::null(),
-            tls_verify: 0,
-            reserved: 0,
-            renew_session: 0,
-            host_silence_ms: defaults.host_silence_ms,
-            default_acl: ptr::null(),
-            default_acl_count: 0,
-            max_request_bytes: defaults.max_request_bytes,
-            unread_event_limit: defaults.unread_event_limit,
-        }
-    }
-}
 
 /// Options for starting an embedded server. Initialize the struct with
 /// `pinfold_server_options_init`, then override the fields that you need. Strings must stay valid
@@ -420,6 +300,7 @@ impl Default for pinfold_server_options_t {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::generated::options::pinfold_client_options_t;
 
     #[test]
     fn struct_layouts_are_stable() {
@@ -429,6 +310,9 @@ mod tests {
         assert_eq!(size_of::<pinfold_counts_t>(), 24);
         assert_eq!(size_of::<pinfold_watcher_t>(), 3 * size_of::<usize>());
         assert_eq!(std::mem::offset_of!(pinfold_client_options_t, size), 0);
+        assert_eq!(std::mem::offset_of!(pinfold_client_options_t, on_state), 64);
+        assert_eq!(std::mem::offset_of!(pinfold_client_options_t, renew_session), 152);
+        assert_eq!(std::mem::offset_of!(pinfold_client_options_t, unread_event_limit), 180);
         assert_eq!(std::mem::offset_of!(pinfold_server_options_t, size), 0);
         assert_eq!(std::mem::offset_of!(pinfold_watch_event_t, size), 0);
         assert_eq!(std::mem::offset_of!(pinfold_recipe_event_t, size), 0);

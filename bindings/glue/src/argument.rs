@@ -1,10 +1,11 @@
-//! Arguments of recipe operations, and their validation against the API table.
+//! Arguments of recipe operations and client options, and their validation against the API table.
 
 use bytes::Bytes;
-use pinfold_client::MultiOp;
+use pinfold_client::{Acl, MultiOp};
+use serde_json::{Value as Json, json};
 
 use crate::api::{API, Arg, Default as DefaultValue, Kind, Operation, Recipe};
-use crate::enumeration::value_of;
+use crate::enumeration::{name_of, value_of};
 use crate::error::Error;
 
 /// A dynamically typed argument passed in by a binding.
@@ -28,6 +29,10 @@ pub enum Argument {
     Payloads(Vec<Bytes>),
     /// The operations of a `multi` transaction.
     MultiOps(Vec<MultiOp>),
+    /// The entries of an ACL.
+    Acl(Vec<Acl>),
+    /// A list of `(scheme, credentials)` pairs.
+    Credentials(Vec<(String, Bytes)>),
 }
 
 impl Argument {
@@ -73,6 +78,8 @@ impl Argument {
             Kind::TextList => return self.check_type(arg, matches!(self, Self::Texts(_))),
             Kind::BytesList => return self.check_type(arg, matches!(self, Self::Payloads(_))),
             Kind::MultiOps => return self.check_type(arg, matches!(self, Self::MultiOps(_))),
+            Kind::AclList => return self.check_type(arg, matches!(self, Self::Acl(_))),
+            Kind::AuthList => return self.check_type(arg, matches!(self, Self::Credentials(_))),
             Kind::I32 => (i32::MIN.into(), i32::MAX.into()),
             Kind::U32 => (0, u32::MAX.into()),
             Kind::Recipe | Kind::Watch => (0, i64::MAX),
@@ -91,6 +98,33 @@ impl Argument {
         }
         let message = format!("{} is {number}, but must be between {low} and {high}", arg.name);
         Err(Error::invalid_argument(message))
+    }
+
+    /// Converts the value of the option `arg` to JSON.
+    ///
+    /// An enum variant becomes its name. Bytes become a string if they are valid UTF-8, and an
+    /// array of numbers otherwise.
+    pub(crate) fn to_json(&self, arg: &Arg) -> Json {
+        let bytes = |it: &Bytes| str::from_utf8(it).map_or_else(|_| json!(it[..]), Json::from);
+        let entry = |it: &Acl| json!({"perms": it.perms, "scheme": it.id.scheme, "id": it.id.id});
+        match self {
+            // No option has the type `MultiOps`.
+            Argument::Absent | Argument::MultiOps(_) => Json::Null,
+            Argument::Text(text) => json!(text),
+            Argument::Bytes(data) => bytes(data),
+            Argument::Number(number) => match (arg.kind.enumeration(), i32::try_from(*number)) {
+                (Some(enumeration), Ok(value)) => json!(name_of(enumeration, value)),
+                _ => json!(number),
+            },
+            Argument::Real(number) => json!(number),
+            Argument::Bool(flag) => json!(flag),
+            Argument::Texts(texts) => json!(texts),
+            Argument::Payloads(payloads) => payloads.iter().map(bytes).collect(),
+            Argument::Acl(acl) => acl.iter().map(entry).collect(),
+            Argument::Credentials(pairs) => {
+                pairs.iter().map(|(scheme, secret)| json!([scheme, bytes(secret)])).collect()
+            }
+        }
     }
 
     /// Returns the integer value, or `None` if the argument has another type.
@@ -177,6 +211,18 @@ impl From<Vec<Bytes>> for Argument {
 impl From<Vec<MultiOp>> for Argument {
     fn from(ops: Vec<MultiOp>) -> Argument {
         Argument::MultiOps(ops)
+    }
+}
+
+impl From<Vec<Acl>> for Argument {
+    fn from(acl: Vec<Acl>) -> Argument {
+        Argument::Acl(acl)
+    }
+}
+
+impl<T: Into<Argument>> From<Option<T>> for Argument {
+    fn from(value: Option<T>) -> Argument {
+        value.map_or(Argument::Absent, Into::into)
     }
 }
 

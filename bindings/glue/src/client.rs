@@ -54,18 +54,18 @@ impl Client {
     /// Returns `BAD_ARGUMENTS` or `INVALID_ARGUMENT` if the hosts, the chroot or another option is
     /// invalid.
     pub fn open(options: Options) -> Result<Client, Error> {
-        let host_silence = Duration::from_millis(options.host_silence_ms.into());
-        Client::start(options.into_client()?, host_silence)
+        let host_silence = options.host_silence();
+        Client::start(options.into_builder()?, host_silence)
     }
 
-    fn start(options: core::Options, host_silence: Duration) -> Result<Client, Error> {
+    fn start(builder: core::ClientBuilder, host_silence: Duration) -> Result<Client, Error> {
         let runtime = runtime::handle()?;
         let inbox = Arc::new(Inbox::default());
         let (sender, ended) = watch::channel(false);
         let sink = Arc::new(SessionSink { inbox: inbox.clone(), ended: sender });
         let session = {
             let _runtime_guard = runtime.enter();
-            core::Client::start(options, Some(sink))?
+            builder.start(Some(sink))?
         };
         let recipes = Recipes::new(session.clone(), inbox.clone(), runtime.clone());
         if !host_silence.is_zero() {
@@ -413,7 +413,7 @@ impl Client {
     /// Fails for the same reasons as [`Client::open`].
     pub fn renew(&self) -> Result<Client, Error> {
         self.0.owner.check()?;
-        Client::start(self.0.session.renewal(), self.0.host_silence)
+        Client::start(self.0.session.to_builder(), self.0.host_silence)
     }
 
     /// Starts shutting down the client's recipes and its session.

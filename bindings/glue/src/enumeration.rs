@@ -1,6 +1,6 @@
 //! Conversions between the names, numeric values and Rust types of the enums in the API table.
 
-use pinfold_client::{AddWatchMode, CreateMode, Verify, WatcherType};
+use pinfold_client::{AddWatchMode, CreateMode, WatcherType};
 
 use crate::Error;
 use crate::api::API;
@@ -51,23 +51,6 @@ pub fn watch_mode(value: i32) -> Result<AddWatchMode, Error> {
 /// Returns `INVALID_ARGUMENT` if `value` is not a valid watch type.
 pub fn watch_type(value: i32) -> Result<WatcherType, Error> {
     require_variant("watch_type", value, WatcherType::from_i32(value))
-}
-
-/// Converts a `tls_verify` value to a certificate verification level. The value 0 means that the
-/// option was not set, and returns `None`.
-///
-/// # Errors
-///
-/// Returns `INVALID_ARGUMENT` if `value` is not a valid verification level.
-pub fn tls_verify(value: i32) -> Result<Option<Verify>, Error> {
-    let verify = match value {
-        0 => Some(None),
-        1 => Some(Some(Verify::Full)),
-        2 => Some(Some(Verify::Ca)),
-        3 => Some(Some(Verify::None)),
-        _ => None,
-    };
-    require_variant("tls_verify", value, verify)
 }
 
 fn require_variant<T>(enumeration: &str, value: i32, found: Option<T>) -> Result<T, Error> {
@@ -128,11 +111,7 @@ mod tests {
         let mode = |name| value_of("watch_mode", name).and_then(watch_mode);
         assert_eq!(mode("persistent"), Ok(AddWatchMode::Persistent));
         assert_eq!(mode("persistent_recursive"), Ok(AddWatchMode::PersistentRecursive));
-        let verify = |name| value_of("tls_verify", name).and_then(tls_verify);
-        assert_eq!(verify("full"), Ok(Some(Verify::Full)));
-        assert_eq!(verify("ca"), Ok(Some(Verify::Ca)));
-        assert_eq!(verify("none"), Ok(Some(Verify::None)));
-        assert!(tls_verify(4).is_err() && create_mode(-1).is_err() && watch_mode(2).is_err());
+        assert!(create_mode(-1).is_err() && watch_mode(2).is_err());
         assert!(value_of("create_mode", "none").is_err());
     }
 }

@@ -26,7 +26,6 @@ mod op;
 mod options;
 mod recipe;
 pub mod runtime;
-mod security;
 mod server;
 mod slot;
 mod value;
@@ -41,9 +40,8 @@ pub use op::Op;
 pub use options::Options;
 pub use pinfold_client::{
     Acl, AddWatchMode, ClientInfo, CreateMode, EventKind, Id, MultiOp, MultiResult, ReadOp,
-    ReadResult, Request, SessionState, Stat, Verify as TlsVerify, WatchEvent, WatcherType,
+    ReadResult, Request, SessionState, Stat, WatchEvent, WatcherType,
 };
-pub use security::Security;
 pub use server::{Server, ServerOptions};
 pub use value::{Field, Item, RecipeEvent, RecipeEventKind, Record, Value};
 pub use waker::Waker;

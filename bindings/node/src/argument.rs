@@ -3,39 +3,11 @@
 
 use bytes::Bytes;
 use napi::bindgen_prelude::BufferSlice;
-use pinfold_glue::enumeration::{create_mode, tls_verify};
-use pinfold_glue::{Acl, Error, Id, MultiOp, ReadOp, Security};
+use pinfold_glue::enumeration::create_mode;
+use pinfold_glue::{Acl, Error, Id, MultiOp, ReadOp};
 
 /// An ACL entry, passed as `[perms, scheme, id]`.
 pub(crate) type AclEntry = (i32, String, String);
-
-/// The TLS and SASL options, passed as `[ca_file, cert_file, key_file, store_password, server_name,
-/// user, password, verify]`.
-pub(crate) type SecurityFields = (
-    Option<String>,
-    Option<String>,
-    Option<String>,
-    Option<String>,
-    Option<String>,
-    Option<String>,
-    Option<String>,
-    Option<i32>,
-);
-
-pub(crate) fn security(fields: SecurityFields) -> Result<Security, Error> {
-    let (ca_file, cert_file, key_file, store_password, server_name, user, password, verify) =
-        fields;
-    Ok(Security {
-        tls_ca_file: ca_file,
-        tls_cert_file: cert_file,
-        tls_key_file: key_file,
-        tls_store_password: store_password,
-        tls_verify: tls_verify(verify.unwrap_or(0))?,
-        tls_server_name: server_name,
-        sasl_user: user,
-        sasl_password: password,
-    })
-}
 
 /// One operation of a `multi`, passed as `[kind, path, data, mode or version, acl, ttl_ms]`.
 pub(crate) type MultiEntry<'env> =

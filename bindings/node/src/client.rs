@@ -7,15 +7,15 @@ use std::cell::RefCell;
 use std::time::Duration;
 use std::vec::IntoIter;
 
-use napi::bindgen_prelude::{BufferSlice, Either, Function};
+use napi::bindgen_prelude::{BufferSlice, Either, Function, Object, Unknown};
 use napi::threadsafe_function::ThreadsafeFunctionCallMode;
 use napi_derive::napi;
-use pinfold_glue::{Client, Connecting, Error, Item, Op, Options, Request, Waker, enumeration};
+use pinfold_glue::{Client, Connecting, Error, Item, Op, Request, Waker, enumeration};
 
-use crate::argument::{self, AclEntry, MultiEntry, SecurityFields};
+use crate::argument::{self, AclEntry, MultiEntry};
 use crate::error::{ErrorFields, Submitted, catch_panic, to_fields};
-use crate::item;
 use crate::writer::Writer;
+use crate::{item, options};
 
 /// The maximum number of items to take from the inbox at once.
 const BATCH_SIZE: usize = 1024;
@@ -30,52 +30,18 @@ pub struct NativeClient {
     connecting: RefCell<Option<Connecting>>,
 }
 
-/// The client options, passed as `[hosts, session_timeout_ms, connect_timeout_ms, auth, read_only,
-/// in_flight_limit, security, renew_session, host_silence_ms, default_acl, max_request_bytes,
-/// unread_event_limit]`.
-type OptionFields<'env> = (
-    String,
-    u32,
-    u32,
-    Vec<(String, BufferSlice<'env>)>,
-    bool,
-    u32,
-    SecurityFields,
-    bool,
-    u32,
-    Option<Vec<AclEntry>>,
-    u32,
-    u32,
-);
-
-/// Opens a client. `wake` is called on the JavaScript thread whenever the inbox needs to be
-/// drained.
+/// Opens a client. An App passes `variables`, which fill in the options that it leaves out. `wake`
+/// is called on the JavaScript thread whenever the inbox needs to be drained.
 #[napi]
 pub(crate) fn open(
-    options: OptionFields<'_>,
+    options: Vec<Unknown<'_>>,
+    variables: Option<Object<'_>>,
     wake: Function<'_, (), ()>,
 ) -> napi::Result<Either<NativeClient, ErrorFields>> {
-    let (hosts, session_timeout_ms, connect_timeout_ms, auth, read_only, in_flight_limit, ..) =
-        options;
-    let (_, _, _, _, _, _, security, renew_session, host_silence_ms, ..) = options;
-    let (.., default_acl, max_request_bytes, unread_event_limit) = options;
-    let auth = auth.into_iter().map(|(scheme, secret)| (scheme, secret.to_vec())).collect();
-    let options = Options {
-        session_timeout_ms,
-        connect_timeout_ms,
-        auth,
-        read_only,
-        in_flight_limit,
-        renew_session,
-        host_silence_ms,
-        default_acl: default_acl.map(argument::acl),
-        max_request_bytes,
-        unread_event_limit,
-        ..Options::new(hosts)
-    };
-    let client = catch_panic(|| {
-        let security = argument::security(security)?;
-        Client::open(Options { security, ..options })
+    let options = options::convert(options)?;
+    let client = catch_panic(|| match variables {
+        Some(variables) => Client::open(options?.with_environment(options::lookup(variables))?),
+        None => Client::open(options?),
     });
     attach_waker(client, wake)
 }

@@ -15,6 +15,7 @@ mod client;
 mod error;
 mod item;
 mod log;
+mod options;
 mod recipe;
 mod server;
 mod value;

@@ -58,7 +58,7 @@ impl NativeClient {
 ///
 /// The return type has two nested `Result`s. The outer one is an error if the value has the wrong
 /// JavaScript type. The inner one is an error if the type is correct but the value is invalid.
-fn convert_argument(
+pub(crate) fn convert_argument(
     arg: &Arg,
     value: Unknown<'_>,
 ) -> napi::Result<Result<Argument, pinfold_glue::Error>> {
@@ -82,6 +82,11 @@ fn convert_argument(
         Kind::BytesList => {
             let list = Vec::<BufferSlice<'_>>::from_unknown(value)?;
             Argument::Payloads(list.into_iter().map(bytes).collect())
+        }
+        Kind::AclList => Argument::Acl(argument::acl(Vec::from_unknown(value)?)),
+        Kind::AuthList => {
+            let pairs = Vec::<(String, BufferSlice<'_>)>::from_unknown(value)?.into_iter();
+            Argument::Credentials(pairs.map(|(scheme, secret)| (scheme, bytes(secret))).collect())
         }
         Kind::MultiOps => {
             let entries = Vec::<MultiEntry<'_>>::from_unknown(value)?;

@@ -3,7 +3,7 @@
 use crate::multi;
 use bytes::Bytes;
 use pinfold_glue::api::{Arg, Kind};
-use pinfold_glue::{Acl, Argument, CreateMode, Error, Security, WatcherType, enumeration};
+use pinfold_glue::{Acl, Argument, CreateMode, Error, WatcherType, enumeration};
 use pyo3::exceptions::{PyOverflowError, PyTypeError, PyValueError};
 use pyo3::prelude::*;
 use pyo3::types::{PyByteArray, PyBytes, PyMemoryView, PyTuple};
@@ -64,7 +64,7 @@ pub(crate) fn convert_arguments(
     values.iter().zip(args).map(convert).collect()
 }
 
-fn convert_argument(arg: &Arg, value: &Bound<'_, PyAny>) -> PyResult<Argument> {
+pub(crate) fn convert_argument(arg: &Arg, value: &Bound<'_, PyAny>) -> PyResult<Argument> {
     if value.is_none() {
         return Ok(Argument::Absent);
     }
@@ -108,35 +108,6 @@ pub(crate) fn watch_type(name: &str) -> PyResult<WatcherType> {
     variant("watch_type", name, enumeration::watch_type)
 }
 
-/// The TLS and SASL options, passed as `(ca_file, cert_file, key_file, store_password, server_name,
-/// user, password, verify)`.
-pub(crate) type SecurityFields = (
-    Option<String>,
-    Option<String>,
-    Option<String>,
-    Option<String>,
-    Option<String>,
-    Option<String>,
-    Option<String>,
-    Option<String>,
-);
-
-pub(crate) fn security(fields: SecurityFields) -> PyResult<Security> {
-    let (ca_file, cert_file, key_file, store_password, server_name, user, password, verify) =
-        fields;
-    let verify = verify.map(|name| variant("tls_verify", &name, enumeration::tls_verify));
-    Ok(Security {
-        tls_ca_file: ca_file,
-        tls_cert_file: cert_file,
-        tls_key_file: key_file,
-        tls_store_password: store_password,
-        tls_verify: verify.transpose()?.flatten(),
-        tls_server_name: server_name,
-        sasl_user: user,
-        sasl_password: password,
-    })
-}
-
 /// Converts a sequence of `(perms, scheme, id)` tuples to an ACL.
 pub(crate) fn acl(value: &Bound<'_, PyAny>) -> PyResult<Vec<Acl>> {
     let mut list = Vec::new();
@@ -145,12 +116,6 @@ pub(crate) fn acl(value: &Bound<'_, PyAny>) -> PyResult<Vec<Acl>> {
         list.push(Acl { perms, id: pinfold_glue::Id { scheme, id } });
     }
     Ok(list)
-}
-
-/// Converts the `default_acl` option, and names it in a conversion error.
-pub(crate) fn default_acl(value: &Bound<'_, PyAny>) -> PyResult<Vec<Acl>> {
-    let name = "default_acl must be a sequence of pinfold.Acl";
-    acl(value).map_err(|error| with_argument_name(value.py(), name, error))
 }
 
 /// Converts the ACL of a create, where `None` stands for the client's default ACL.
@@ -191,14 +156,18 @@ where
             PyOverflowError::new_err(format!(
                 "{name} is {value}, but must be between {min} and {max}"
             ))
+        } else if let Ok(kind) = value.get_type().name()
+            && error.is_instance_of::<PyTypeError>(value.py())
+        {
+            PyTypeError::new_err(format!("{name} must be an int, not {kind}"))
         } else {
-            with_argument_name(value.py(), name, error)
+            error
         }
     })
 }
 
 /// Prefixes the message of a Python exception with the name of the argument that caused it.
-fn with_argument_name(py: Python<'_>, name: &str, error: PyErr) -> PyErr {
+pub(crate) fn with_argument_name(py: Python<'_>, name: &str, error: PyErr) -> PyErr {
     let kind = error.get_type(py);
     // Adding the prefix means creating a new exception from a message. This does not work for types
     // that need more arguments, such as `UnicodeEncodeError`.

@@ -1,12 +1,11 @@
 //! The native client, which submits operations, makes blocking calls and drains the inbox.
 
-use crate::argument::{SecurityFields, extract_u32};
 use crate::error::to_py_err;
 use crate::op::Op;
-use crate::{argument, item, value};
+use crate::{argument, item, options, value};
 use pinfold_glue as glue;
 use pyo3::prelude::*;
-use pyo3::types::PyList;
+use pyo3::types::{PyDict, PyList};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -45,43 +44,16 @@ impl Client {
 
 #[pymethods]
 impl Client {
+    /// Opens a client. An App passes `environ`, which fills in the options that it leaves out.
     #[new]
-    #[allow(clippy::too_many_arguments, reason = "each client option is a separate argument")]
-    fn new(
-        py: Python<'_>,
-        hosts: String,
-        session_timeout_ms: &Bound<'_, PyAny>,
-        connect_timeout_ms: &Bound<'_, PyAny>,
-        auth: Vec<(String, Bound<'_, PyAny>)>,
-        read_only: bool,
-        in_flight_limit: &Bound<'_, PyAny>,
-        security: SecurityFields,
-        renew_session: bool,
-        host_silence_ms: &Bound<'_, PyAny>,
-        default_acl: Option<&Bound<'_, PyAny>>,
-        max_request_bytes: &Bound<'_, PyAny>,
-        unread_event_limit: &Bound<'_, PyAny>,
-    ) -> PyResult<Client> {
-        let mut credentials = Vec::with_capacity(auth.len());
-        for (scheme, secret) in auth {
-            credentials.push((scheme, argument::data(&secret)?.to_vec()));
-        }
-        let options = glue::Options {
-            session_timeout_ms: extract_u32("session_timeout_ms", session_timeout_ms)?,
-            connect_timeout_ms: extract_u32("connect_timeout_ms", connect_timeout_ms)?,
-            auth: credentials,
-            read_only,
-            in_flight_limit: extract_u32("in_flight_limit", in_flight_limit)?,
-            security: argument::security(security)?,
-            renew_session,
-            host_silence_ms: extract_u32("host_silence_ms", host_silence_ms)?,
-            default_acl: default_acl.map(argument::default_acl).transpose()?,
-            max_request_bytes: extract_u32("max_request_bytes", max_request_bytes)?,
-            unread_event_limit: extract_u32("unread_event_limit", unread_event_limit)?,
-            ..glue::Options::new(hosts)
+    fn new(options: &Bound<'_, PyDict>, environ: Option<&Bound<'_, PyAny>>) -> PyResult<Client> {
+        let given = options::convert(options)?;
+        let completed = match environ {
+            Some(environ) => given.with_environment(options::lookup(environ)),
+            None => Ok(given),
         };
-        let opened = glue::Client::open(options).map_err(|error| to_py_err(py, &error))?;
-        Ok(opened.into())
+        let opened = completed.and_then(glue::Client::open);
+        opened.map(Client::from).map_err(|error| to_py_err(options.py(), &error))
     }
 
     /// Reserves a ticket, so that a callback can be registered before its operation is submitted.

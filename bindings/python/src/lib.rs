@@ -17,6 +17,7 @@ mod item;
 mod log;
 mod multi;
 mod op;
+mod options;
 mod recipe;
 mod server;
 mod stat;
@@ -38,6 +39,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<op::Op>()?;
     module.add_class::<server::Server>()?;
     module.add_function(wrap_pyfunction!(api_json, module)?)?;
+    module.add_function(wrap_pyfunction!(options::describe_options, module)?)?;
     module.add_function(wrap_pyfunction!(log::next_log_record, module)?)?;
     module.add_function(wrap_pyfunction!(log::end_log, module)?)?;
     module.add("VERSION", env!("CARGO_PKG_VERSION"))?;

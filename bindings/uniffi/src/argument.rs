@@ -72,14 +72,6 @@ impl Arguments {
         }
     }
 
-    /// Reads the numeric value of an optional enum variant. Null is returned as 0.
-    pub(crate) fn int_or_zero(&mut self) -> Result<i32, Error> {
-        match self.0.next() {
-            Some(Value::Null) => Ok(0),
-            actual => Arguments::new(actual.into_iter().collect()).int(),
-        }
-    }
-
     pub(crate) fn boolean(&mut self) -> Result<bool, Error> {
         match self.0.next() {
             Some(Value::Truth { value }) => Ok(value),
@@ -104,13 +96,6 @@ impl Arguments {
             let perms = it.int()?;
             Ok(Acl { perms, id: Id { scheme: it.text()?, id: it.text()? } })
         })
-    }
-
-    pub(crate) fn acl_or_null(&mut self) -> Result<Option<Vec<Acl>>, Error> {
-        match self.0.next() {
-            Some(Value::Null) => Ok(None),
-            actual => Arguments::new(actual.into_iter().collect()).acl().map(Some),
-        }
     }
 
     pub(crate) fn multi_ops(&mut self) -> Result<Vec<MultiOp>, Error> {
@@ -148,6 +133,13 @@ impl Arguments {
         Ok(match (arg.kind, self.0.next()) {
             (Kind::MultiOps, Some(value)) => {
                 Argument::MultiOps(Arguments::new(vec![value]).multi_ops()?)
+            }
+            (Kind::AclList, Some(value @ Value::Sequence { .. })) => {
+                Argument::Acl(Arguments::new(vec![value]).acl()?)
+            }
+            (Kind::AuthList, Some(value)) => {
+                let pair = |it: &mut Arguments| Ok((it.text()?, it.data()?.unwrap_or_default()));
+                Argument::Credentials(Arguments::new(vec![value]).each(pair)?)
             }
             (Kind::TextList, Some(value)) => {
                 let texts = elements(value)?.map(|it| Arguments::new(it).text());

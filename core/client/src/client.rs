@@ -1,5 +1,6 @@
 //! The [`Client`] handle and its request methods.
 
+mod builder;
 mod convert;
 mod retry;
 mod size;
@@ -15,13 +16,14 @@ use tokio::sync::{oneshot, watch};
 
 use crate::pending::{Pending, Watch};
 use crate::session_chain::SessionChain;
-use crate::shared::{Call, Completion, Config, Shared};
+use crate::shared::{Call, Completion, Shared};
 use crate::watches::channel::event_channel;
 use crate::watches::{Target, WatchKey};
 use crate::{
     Error, ErrorKind, MultiOp, MultiResult, Options, ReadOp, ReadResult, Request, Response,
     SessionState, SessionToken, Sink,
 };
+pub use builder::ClientBuilder;
 use convert::{to_children, to_created, to_data, to_exists, to_nullable, to_stat};
 
 /// A handle to a ZooKeeper session.
@@ -75,9 +77,7 @@ impl Client {
     /// - `SESSION_EXPIRED` if the session given in [`Options::session`] has expired.
     /// - `AUTH_FAILED` if authentication fails.
     pub async fn connect(options: Options) -> Result<Client, Error> {
-        let client = Client::start(options, None)?;
-        client.connected().await?;
-        Ok(client)
+        ClientBuilder::from(options).connect().await
     }
 
     /// Creates a client that connects in the background.
@@ -89,13 +89,7 @@ impl Client {
     /// Returns `BAD_ARGUMENTS` if the connect string is invalid. Returns `INVALID_ARGUMENT` if a
     /// certificate file cannot be loaded or if there is no current runtime.
     pub fn start(options: Options, sink: Option<Arc<dyn Sink>>) -> Result<Client, Error> {
-        let config = Config::load(options)?;
-        let runtime = tokio::runtime::Handle::try_current()
-            .map_err(|error| Error::new(ErrorKind::InvalidArgument, error.to_string()))?;
-        let auto_renew = config.options.renew_session;
-        let shared = Arc::new(Shared::new(config, sink));
-        let chain = SessionChain::start(runtime, shared.clone());
-        Ok(Client { chain, shared, auto_renew })
+        ClientBuilder::from(options).start(sink)
     }
 
     /// Waits until the session is connected.
@@ -532,13 +526,17 @@ impl Client {
     /// # Errors
     /// Returns the same errors as [`Client::connect`].
     pub async fn renew(&self) -> Result<Client, Error> {
-        Client::connect(self.renewal()).await
+        self.to_builder().connect().await
     }
 
     /// Returns the options that [`Client::renew`] would use for the new client.
     pub fn renewal(&self) -> Options {
-        let auth = self.shared().identity.credentials();
-        Options { session: None, auth, ..self.options().clone() }
+        Options::clone(&self.to_builder())
+    }
+
+    /// Returns the complete configuration that [`Client::renew`] would use for the new client.
+    pub fn to_builder(&self) -> ClientBuilder {
+        self.shared.config.options.for_new_session(self.shared().identity.credentials())
     }
 
     /// Closes the session and reports it as expired, so that other clients can take over its locks.

@@ -77,6 +77,8 @@ mod request;
 mod sasl;
 mod session;
 mod session_chain;
+#[doc(hidden)]
+pub mod settings;
 mod shared;
 #[doc(hidden)]
 pub mod simulation;
@@ -86,7 +88,7 @@ mod tls;
 mod watches;
 mod wire;
 
-pub use client::{Client, Created};
+pub use client::{Client, ClientBuilder, Created};
 pub use error::{Error, ErrorKind, Outcome};
 pub use event::{EventKind, SessionState, WatchEvent};
 pub use options::{Options, SessionToken};

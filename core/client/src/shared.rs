@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::time::Instant;
 
 use crate::watches::WatchKey;
-use crate::{Error, Options, Request, Response, SessionState, Sink};
+use crate::{Error, Request, Response, SessionState, Sink};
 use clock::SessionClock;
 pub(crate) use config::Config;
 use identity::Identity;
@@ -55,8 +55,7 @@ impl Shared {
     /// session. In that case, the caller passes this session's sink as `sink`.
     pub(crate) fn successor(&self, sink: Option<Arc<dyn Sink>>) -> Shared {
         let Config { options, hosts, connector } = &self.config;
-        let options =
-            Options { session: None, auth: self.identity.credentials(), ..options.clone() };
+        let options = options.for_new_session(self.identity.credentials());
         let config = Config { options, hosts: hosts.clone(), connector: connector.clone() };
         Shared::from_parts(config, sink, self.lifecycle.successor(), self.next_watch.clone())
     }
@@ -209,7 +208,7 @@ mod tests {
 
     #[test]
     fn only_the_first_call_and_the_end_of_a_turn_wake_the_task() {
-        let shared = Shared::new(Config::load(Options::new("a")).unwrap(), None);
+        let shared = Shared::new(Config::load(crate::Options::new("a")).unwrap(), None);
         let take = || {
             let mut calls = Vec::new();
             shared.queue.take_all(&mut calls);

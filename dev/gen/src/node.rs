@@ -89,6 +89,7 @@ fn vocabulary() -> String {
     API.enums.iter().for_each(|entry| enumeration(&mut out, entry));
     let client = "Options for `Client.connect`.";
     options(&mut out, "ClientOptions", "CLIENT_DEFAULTS", client, API.options);
+    kinds(&mut out, "client_options", API.options);
     let server = "Options for `Server.start`.";
     options(&mut out, "ServerOptions", "SERVER_DEFAULTS", server, API.server_options);
     API.option_sets.iter().for_each(|set| option_set(&mut out, set));
@@ -174,6 +175,23 @@ fn option_set(out: &mut String, set: &OptionSet) {
         let _ = writeln!(out, "  readonly {}?: {kind} | undefined;", camel(arg.name));
     }
     let _ = writeln!(out, "}}");
+    kinds(out, set.name, set.options);
+}
+
+/// Appends the type of each option, which selects the function that checks its value.
+fn kinds(out: &mut String, name: &str, options: &[Arg]) {
+    doc(out, "", "@internal The type of each option, in the order of the API table.");
+    let _ = writeln!(out, "export const {} = {{", name.to_uppercase());
+    for arg in options {
+        let kind = match arg.kind.enumeration() {
+            Some(name) => format!("{}_VALUES", name.to_uppercase()),
+            None => format!("\"{:?}\"", arg.kind),
+        };
+        let is_nullable = matches!(arg.default, Some(Default::Null));
+        let name = camel(arg.name);
+        let _ = writeln!(out, "  {name}: {{ kind: {kind}, isNullable: {is_nullable} }},");
+    }
+    let _ = writeln!(out, "}} as const;");
 }
 
 /// Formats the default value of an option for documentation.

@@ -1,9 +1,15 @@
 // The session of an App. It opens on first use, and keeps the process alive only while in use.
 
-import { Client } from "../client";
-import { type Target, withEnvironment } from "./environment";
+import { Client, optionFields } from "../client";
+import { PinfoldError } from "../error";
+import { native } from "../native";
+import type { ClientOptions } from "../vocabulary";
 
-const DEFAULT_HOSTS = "127.0.0.1:2181";
+/** The servers to connect to, and the options of the client. */
+export interface Target {
+  readonly hosts: string | undefined;
+  readonly client: ClientOptions;
+}
 
 /** An open client, and the number of calls and workers that are using it. */
 interface Session {
@@ -44,12 +50,21 @@ export class Connection {
     await session?.client.close();
   }
 
+  /** Returns the servers and the client options, in the form that `pinfold work` reads. */
+  describe(): object {
+    const { hosts = "", client } = this.configured;
+    const described = native.describeOptions(optionFields(hosts, client), process.env);
+    if (typeof described !== "string") throw PinfoldError.fromNative(described);
+    return JSON.parse(described) as object;
+  }
+
   #open(): Session {
     // A client does not recover from rejected credentials, but their file may have been corrected.
     if (this.#session?.client.state === "auth_failed") void this.close();
     if (this.#session) return this.#session;
-    const { hosts = DEFAULT_HOSTS, client } = this.override ?? withEnvironment(this.configured);
-    this.#session = { client: Client.open(hosts, { ...client, renewSession: true }), users: 0 };
+    const { hosts = "", client } = this.override ?? this.configured;
+    const [options, env] = [{ ...client, renewSession: true }, this.override ? null : process.env];
+    this.#session = { client: Client.openWith(hosts, options, env), users: 0 };
     return this.#session;
   }
 }

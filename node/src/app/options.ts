@@ -1,8 +1,7 @@
 // The options of an App's tasks, and their translation into the options of a `TaskQueue`.
 
 import * as argument from "../argument";
-import { CHECKS } from "../recipes/tasks/queue";
-import type { SubmitOptions } from "../vocabulary";
+import { SUBMIT_OPTIONS, type SubmitOptions } from "../vocabulary";
 
 /** A key, or a function that computes it from the arguments of the task. */
 export type TaskKey<Args extends unknown[]> = string | ((...args: Args) => string);
@@ -30,22 +29,8 @@ export interface CallOptions<Args extends unknown[] = unknown[]> extends JobOpti
   readonly signal?: AbortSignal | undefined;
 }
 
-const { name: _name, startToCloseMs: _limit, ...SHARED_CHECKS } = CHECKS;
-
-function checkKey(name: string, value: unknown): unknown {
-  return typeof value === "function" ? value : argument.text(name, value);
-}
-
-function checkDuration(name: string, value: unknown): void {
-  if (argument.int64(name, value) < 0n) throw argument.invalid(`${name} must not be negative`);
-}
-
-const JOB_CHECKS: Readonly<Record<string, (name: string, value: unknown) => unknown>> = {
-  ...SHARED_CHECKS,
-  timeLimitMs: checkDuration,
-  key: checkKey,
-  limitKey: checkKey,
-};
+const { name: _name, startToCloseMs: TIME_LIMIT, ...SHARED_OPTIONS } = SUBMIT_OPTIONS;
+const JOB_OPTIONS = { ...SHARED_OPTIONS, timeLimitMs: TIME_LIMIT };
 
 /**
  * @internal Checks the names and types of job options, and returns those that are defined.
@@ -56,10 +41,16 @@ export function checkJobOptions<Options extends object>(
   options: Options | undefined,
   otherNames: Readonly<Record<string, unknown>> = {},
 ): Partial<Options> {
-  const names = { ...JOB_CHECKS, ...otherNames } as argument.Names<Options>;
-  const given = Object.entries(argument.options(subject, options, names));
+  const names = { ...JOB_OPTIONS, ...otherNames };
+  const given = Object.entries(argument.options<object>(subject, options, names));
   const defined = given.filter(([, value]) => value !== undefined);
-  for (const [name, value] of defined) JOB_CHECKS[name]?.(`${subject}.${name}`, value);
+  const isComputedKey = ([name, value]: [string, unknown]): boolean =>
+    (name === "key" || name === "limitKey") && typeof value === "function";
+  const plain: JobOptions = Object.fromEntries(defined.filter((entry) => !isComputedKey(entry)));
+  argument.inOrder(`${subject}.`, plain, JOB_OPTIONS);
+  if ((plain.timeLimitMs ?? 0) < 0) {
+    throw argument.invalid(`${subject}.timeLimitMs must not be negative`);
+  }
   return Object.fromEntries(defined) as Partial<Options>;
 }
 

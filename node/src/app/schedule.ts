@@ -65,8 +65,8 @@ export function declare<Args extends unknown[]>(
   };
 }
 
-/** @internal Converts options to JSON values under the snake_case names of the API table. */
-export function toTableNames(options: object): Record<string, unknown> {
+/** Converts options to JSON values under the snake_case names of the API table. */
+function toTableNames(options: object): Record<string, unknown> {
   const entries = Object.entries(options).map(([name, value]) => [
     name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`),
     typeof value === "bigint" ? Number(value) : value,

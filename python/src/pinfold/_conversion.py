@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Sequence
 from functools import partial
 from typing import Any
@@ -24,7 +23,6 @@ from ._vocabulary import (
     Schedule,
     Stat,
     TaskStatus,
-    TlsVerify,
 )
 from .errors import Error
 
@@ -53,21 +51,6 @@ def read_results(value: list[Any]) -> list[Data | list[str] | Error]:
 def identities(value: list[tuple[str, str]]) -> list[Identity]:
     """Who the server takes the connection for."""
     return [Identity._make(entry) for entry in value]
-
-
-def security(
-    ca_file: str | os.PathLike[str] | None,
-    cert_file: str | os.PathLike[str] | None,
-    key_file: str | os.PathLike[str] | None,
-    store_password: str | None,
-    server_name: str | None,
-    user: str | None,
-    password: str | None,
-    verify: TlsVerify | None,
-) -> tuple[str | None, ...]:
-    """The options of TLS and SASL, as the native module takes them."""
-    files = (None if file is None else os.fspath(file) for file in (ca_file, cert_file, key_file))
-    return (*files, store_password, server_name, user, password, verify)
 
 
 def cached(value: tuple[Any, Any] | None) -> Data | None:

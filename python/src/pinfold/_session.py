@@ -8,6 +8,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from ._client.backlog import Backlog, removal_error
+from ._client.table import Constructor
 from ._native import Op
 from ._operations import Operations
 from ._router import GONE, REMOVALS, checked
@@ -18,7 +19,7 @@ if TYPE_CHECKING:
     from ._router import Callback, Router
 
 
-class Session(Operations):
+class Session(Constructor, Operations):
     """The part of a client that does not depend on how answers are waited for."""
 
     _native: _native.Client

@@ -3,12 +3,12 @@ from collections.abc import Callable, Sequence
 from typing import Any, Generic, TypeVar
 
 from ._native import Call, MultiOp, ReadOp
-from ._vocabulary import (
+from pinfold._vocabulary import (
     Acl,
     AclResult,
     Children,
-    Created,
     CreateMode,
+    Created,
     Data,
     Identity,
     Stat,

@@ -10,7 +10,7 @@ const LONG: Option<Duration> = Some(Duration::from_secs(30));
 fn connect() -> (Server, Client) {
     let server = Server::start(ServerOptions::default()).unwrap();
     let mut options = Options::new(server.address());
-    options.session_timeout_ms = 40_000;
+    options.set("session_timeout_ms", 40_000_u32).unwrap();
     let client = Client::open(options).unwrap();
     client.wait_connected().unwrap();
     (server, client)

@@ -11,7 +11,7 @@ const TIMEOUT: Option<Duration> = Some(Duration::from_secs(60));
 
 fn open(server: &Server) -> Client {
     let mut options = Options::new(server.address());
-    options.session_timeout_ms = 40_000;
+    options.set("session_timeout_ms", 40_000_u32).unwrap();
     let client = Client::open(options).unwrap();
     client.wait_connected().unwrap();
     client

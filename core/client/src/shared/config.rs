@@ -5,7 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use super::default_acl;
 use crate::connector::Connector;
 use crate::hosts::Hosts;
-use crate::{Error, ErrorKind, Options};
+use crate::{ClientBuilder, Error, ErrorKind};
 
 /// The smallest `unread_event_limit`. The events of a single multi arrive together, so with a lower
 /// limit, the recipes would overflow their own watches with every write.
@@ -13,7 +13,7 @@ const MIN_UNREAD_EVENTS: usize = 16;
 
 /// The client's options, together with the values parsed and loaded from them.
 pub(crate) struct Config {
-    pub(crate) options: Options,
+    pub(crate) options: ClientBuilder,
     pub(crate) hosts: Hosts,
     /// The TLS connector, or `None` if connections are not encrypted.
     pub(crate) connector: Option<Connector>,
@@ -21,7 +21,8 @@ pub(crate) struct Config {
 
 impl Config {
     /// Parses the connect string and loads the TLS certificates.
-    pub(crate) fn load(options: Options) -> Result<Config, Error> {
+    pub(crate) fn load(options: impl Into<ClientBuilder>) -> Result<Config, Error> {
+        let options = options.into();
         let hosts = Hosts::parse(&options.hosts)?;
         if options.unread_event_limit < MIN_UNREAD_EVENTS {
             let message = format!(

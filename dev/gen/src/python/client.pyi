@@ -1,31 +1,12 @@
-from collections.abc import Callable, Iterable, Sequence
-from os import PathLike
+from collections.abc import Callable, Sequence
 from typing import TypeVar
 
-from ._native import MultiOp, ReadOp  # sync
-from ._session import Session  # sync
-from ._stream import Stream  # sync
-from ._vocabulary import (  # sync
-from .._native import MultiOp, ReadOp  # asyncio
-from .._session import Session  # asyncio
-from .._stream import AsyncStream  # asyncio
-from .._vocabulary import (  # asyncio
-    Acl,
-    AclResult,
-    Children,
-    Created,
-    CreateMode,
-    Data,
-    Identity,
-    SessionState,
-    Stat,
-    TlsVerify,
-    WatchEvent,
-    WatchMode,
-    WatchType,
-)
-from .errors import Error  # sync
-from ..errors import Error  # asyncio
+from pinfold._native import MultiOp, ReadOp
+from pinfold._session import Session
+from pinfold._stream import Stream  # sync
+from pinfold._stream import AsyncStream  # asyncio
+# vocabulary
+from pinfold.errors import Error
 from .answer import Answer  # asyncio
 from .pipeline import Pipeline  # sync
 
@@ -44,29 +25,6 @@ class Watch(AsyncStream[WatchEvent]):  # asyncio
     async def __aexit__(self, kind: object, *_: object) -> None: ...  # asyncio
 
 class Client(Session):
-    def __init__(
-        self,
-        hosts: str,
-        *,
-        session_timeout_ms: int = 10000,
-        connect_timeout_ms: int = 10000,
-        auth: Iterable[tuple[str, bytes]] = (),
-        read_only: bool = False,
-        in_flight_limit: int = 16384,
-        tls_ca_file: str | PathLike[str] | None = None,
-        tls_cert_file: str | PathLike[str] | None = None,
-        tls_key_file: str | PathLike[str] | None = None,
-        tls_store_password: str | None = None,
-        tls_verify: TlsVerify | None = None,
-        tls_server_name: str | None = None,
-        sasl_user: str | None = None,
-        sasl_password: str | None = None,
-        renew_session: bool = False,
-        host_silence_ms: int = 0,
-        default_acl: Sequence[Acl] | None = None,
-        max_request_bytes: int = 1048575,
-        unread_event_limit: int = 100000,
-    ) -> None: ...
     async def connect(self, timeout: float | None = None) -> Client: ...
     def renew(self) -> Client: ...
     def pipeline(self) -> Pipeline: ...  # sync

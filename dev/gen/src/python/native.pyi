@@ -1,6 +1,6 @@
 """The native module: conversion only. It is private; use the package."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, Final, final
 
 from ._vocabulary import Acl
@@ -20,6 +20,7 @@ __all__ = [
     "VERSION",
     "WATCH",
     "api_json",
+    "describe_options",
     "end_log",
     "next_log_record",
 ]
@@ -33,6 +34,7 @@ RECIPE: Final[int]
 CLOSED: Final[int]
 
 def api_json() -> str: ...
+def describe_options(options: dict[str, Any], environ: Mapping[str, str]) -> str: ...
 def next_log_record(timeout: float) -> tuple[str, str, str] | None: ...
 def end_log() -> None: ...
 
@@ -81,21 +83,7 @@ class Server:
 
 @final
 class Client:
-    def __new__(
-        cls,
-        hosts: str,
-        session_timeout_ms: int,
-        connect_timeout_ms: int,
-        auth: Sequence[tuple[str, bytes]],
-        read_only: bool,
-        in_flight_limit: int,
-        security: tuple[str | None, ...],
-        renew_session: bool,
-        host_silence_ms: int,
-        default_acl: Sequence[Acl] | None,
-        max_request_bytes: int,
-        unread_event_limit: int,
-    ) -> Client: ...
+    def __new__(cls, options: dict[str, Any], environ: Mapping[str, str] | None) -> Client: ...
     def reserve(self) -> int: ...
     def submit(self, op: Op) -> int: ...
     def submit_as(self, ticket: int, op: Op) -> None: ...

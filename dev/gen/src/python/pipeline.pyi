@@ -2,18 +2,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, Generic, TypeVar
 
 from ._native import Call, MultiOp, ReadOp
-from ._vocabulary import (
-    Acl,
-    AclResult,
-    Children,
-    Created,
-    CreateMode,
-    Data,
-    Identity,
-    Stat,
-    WatchEvent,
-    WatchType,
-)
+# vocabulary
 from .client import Client
 from .errors import Error
 

@@ -1,93 +1,20 @@
-from collections.abc import (  # asyncio
-    AsyncIterator,  # asyncio
-    Awaitable,  # asyncio
-    Callable,  # asyncio
-    Iterable,  # asyncio
-    Sequence,  # asyncio
-)  # asyncio
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence  # sync
+from collections.abc import AsyncIterator  # asyncio
+from collections.abc import Iterator  # sync
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Any, Generic, TypeAlias, TypedDict, TypeVar, overload
 
 from typing_extensions import Self, Unpack
 
-from . import _recipes  # sync
-from ._native import MultiOp  # sync
-from ._recipes import Fatal as Fatal, GiveBack as GiveBack, to_json as to_json  # sync
-from ._stream import Stream  # sync
-from ._vocabulary import (  # sync
-from .. import _recipes  # asyncio
-from .._native import MultiOp  # asyncio
-from .._recipes import Fatal as Fatal, GiveBack as GiveBack, to_json as to_json  # asyncio
-from .._stream import AsyncStream  # asyncio
-from .._vocabulary import (  # asyncio
-    AssignmentStrategy,
-    CreateMode,
-    Created,
-    Data,
-    DeadLetter,
-    ElectionLayout,
-    FreeWorker,
-    KeptNode,
-    Leader,
-    LockLayout,
-    Member,
-    MissedTimes,
-    Participant,
-    Partition,
-    QueueCounts,
-    QueueItem,
-    QueueMetrics,
-    RecipeEvent,
-    Schedule,
-    Stat,
-    TaskResult,
-    TaskStatus,
-    WaitingTask,
-)
+from pinfold import _recipes
+from pinfold._native import MultiOp
+from pinfold._recipes import Fatal as Fatal, GiveBack as GiveBack, to_json as to_json
+from pinfold._stream import Stream  # sync
+from pinfold._stream import AsyncStream  # asyncio
+# vocabulary
 from .answer import Answer  # asyncio
 from .client import Client
 
-__all__ = [
-    "Assignment",
-    "Barrier",
-    "Claim",
-    "Consumption",
-    "Counter",
-    "DoubleBarrier",
-    "Fatal",
-    "GiveBack",
-    "Group",
-    "Hold",
-    "LeaderElection",
-    "Leadership",
-    "Lock",
-    "LockingQueue",
-    "Master",
-    "Members",
-    "Membership",
-    "Observer",
-    "Partitioner",
-    "PersistentNode",
-    "PriorityQueue",
-    "Queue",
-    "ReadWriteLock",
-    "Results",
-    "Round",
-    "Schedules",
-    "Semaphore",
-    "TaskQueue",
-    "Term",
-    "TreeCache",
-    "Worker",
-    "copy_tree",
-    "delete_tree",
-    "ensure_path",
-    "partitioner",
-    "persistent_node",
-    "submit",
-    "to_json",
-    "tree_cache",
-]
+# exports
 
 class _ContextManager:
     def wait_lost(self, timeout: float | None = None) -> bool: ...  # sync

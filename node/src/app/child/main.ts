@@ -2,8 +2,6 @@
 
 import { syncBuiltinESMExports } from "node:module";
 import type { App } from "../app";
-import { withEnvironment } from "../environment";
-import { toTableNames } from "../schedule";
 import { Channel } from "./channel";
 import { describeLoadError, loadApp, settleImport } from "./load";
 import { Runner } from "./runner";
@@ -72,13 +70,9 @@ function rejectOnUncaughtError<Result>(step: () => Promise<Result>): Promise<Res
 /** Returns the fields of the `ready` frame. */
 function describeApp(app: App): Record<string, unknown> {
   const { root, keepResultsMs, abilities, definitions } = app.manifest();
-  // The module may have set variables that the supervisor does not have, for example with dotenv.
-  const { hosts = null, client } = withEnvironment(app.connection.configured);
-  const auth = client.auth?.map(([scheme, secret]) => [scheme, Buffer.from(secret).toString()]);
   return {
     root,
-    hosts,
-    client: toTableNames({ ...client, auth }),
+    ...app.connection.describe(),
     keep_results_ms: keepResultsMs,
     abilities,
     tasks: definitions.map(({ name, isExclusive }) => ({ name, is_async: !isExclusive })),

@@ -5,14 +5,15 @@ import { Inbox, SIGNAL } from "../../inbox";
 import type { NativeValue } from "../../native";
 import * as record from "../../record";
 import type { EventStream } from "../../stream";
-import type {
-  DeadLetter,
-  QueueCounts,
-  QueueMetrics,
-  RecipeEvent,
-  SubmitOptions,
-  TaskResult,
-  TaskStatus,
+import {
+  type DeadLetter,
+  type QueueCounts,
+  type QueueMetrics,
+  type RecipeEvent,
+  SUBMIT_OPTIONS,
+  type SubmitOptions,
+  type TaskResult,
+  type TaskStatus,
 } from "../../vocabulary";
 import type { WaitOptions } from "../hold";
 import { Claim } from "./claim";
@@ -308,32 +309,8 @@ export function submit(
 
 /** @internal The options in the order of the table; undefined stands for a default. */
 export function submitOptions(options: SubmitOptions): unknown[] {
-  return Object.entries(CHECKS).map(([name, check]) => {
-    const value = options[name as keyof SubmitOptions];
-    return value === undefined ? undefined : check(`options.${name}`, value);
-  });
+  return argument.inOrder("options.", options, SUBMIT_OPTIONS);
 }
 
-/** @internal In the order of the table. */
-export const CHECKS: Record<keyof SubmitOptions, (name: string, value: unknown) => unknown> = {
-  maxAttempts: argument.uint32,
-  initialBackoffMs: argument.int64,
-  backoffFactor: argument.real,
-  maxBackoffMs: argument.int64,
-  delayMs: argument.int64,
-  notBeforeMs: argument.int64,
-  priority: argument.int32,
-  needs: argument.texts,
-  key: argument.text,
-  scheduleToStartMs: argument.int64,
-  startToCloseMs: argument.int64,
-  heartbeatMs: argument.int64,
-  name: argument.text,
-  limitKey: argument.text,
-  maxRunning: argument.uint32,
-  maxStarts: argument.uint32,
-  periodMs: argument.int64,
-};
-
-const SUBMIT_NAMES = { ...CHECKS, ...SIGNAL };
+const SUBMIT_NAMES = { ...SUBMIT_OPTIONS, ...SIGNAL };
 const SUBMIT_MANY_NAMES = { ...SUBMIT_NAMES, keys: 1 };

@@ -3,9 +3,14 @@ import * as argument from "../../argument";
 import type { Client } from "../../client";
 import { Inbox, SIGNAL } from "../../inbox";
 import * as record from "../../record";
-import type { MissedTimes, Schedule, SubmitOptions } from "../../vocabulary";
+import {
+  type MissedTimes,
+  type Schedule,
+  SUBMIT_OPTIONS,
+  type SubmitOptions,
+} from "../../vocabulary";
 import type { WaitOptions } from "../hold";
-import { CHECKS, submitOptions } from "./queue";
+import { submitOptions } from "./queue";
 
 /**
  * Options for `Schedules.add`. Set either `cron` or `everyMs` to specify when tasks are due. The
@@ -33,7 +38,7 @@ export interface ScheduleOptions
 }
 
 const TIMING_NAMES = { cron: 1, zone: 1, everyMs: 1, missed: 1, skipOverlap: 1 };
-const OPTION_NAMES = { ...TIMING_NAMES, ...CHECKS, ...SIGNAL };
+const OPTION_NAMES = { ...TIMING_NAMES, ...SUBMIT_OPTIONS, ...SIGNAL };
 
 /**
  * The recurring schedules of a task queue. The leading `Master` submits exactly one task each time

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, TypeVar, overload
 
 from .. import _conversion as to
 from .._client.duration import Duration, to_milliseconds
+from .._client.table import ClientOptions
 from .._recipes.tasks.shutdown import SHUTDOWN_GRACE_SECONDS
 from .connection import Connection
 from .importing import refuse_during_import
@@ -17,7 +18,6 @@ from .job import Job, JsonData
 from .json_form.signature import Signature, any_call
 from .local_worker import LocalWorker
 from .options import TaskOptions
-from .settings import ClientOptions, checked_options
 from .task import AsyncTask, DefinedTask, RemoteTask, Task
 
 if TYPE_CHECKING:
@@ -86,7 +86,7 @@ class App:
             if self._keep_results_ms == 0:
                 raise ValueError("keep_results must be positive, or None to keep results forever")
         self._abilities = to.words("abilities", abilities)
-        self._connection = Connection(hosts, checked_options(client_options))
+        self._connection = Connection(hosts, client_options)
         self._tasks: dict[str, DefinedTask[..., Any]] = {}
         self._schedules: dict[str, dict[str, Any]] = {}
 

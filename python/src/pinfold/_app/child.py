@@ -29,7 +29,6 @@ from . import attempt
 from .app import App
 from .attempt import RunningTask
 from .loader import LoadError, load_app
-from .settings import options_as_json, resolve_hosts, with_environment
 from .task import AsyncTask
 
 _SOCKET = 3
@@ -209,15 +208,11 @@ class _Child:
 
 def _ready(app: App) -> Frame:
     tasks = app._tasks.items()
-    # The module may have set variables that the supervisor does not have, for example with dotenv.
-    # The supervisor also takes the TLS and SASL options as a whole, so they must be complete.
-    hosts, options = app._connection.hosts, with_environment(app._connection.options)
     return {
         "type": "ready",
         "protocol": _PROTOCOL,
         "root": app.root,
-        "hosts": resolve_hosts(hosts or os.environ.get("PINFOLD_WORK_HOSTS")),
-        "client": options_as_json(options),
+        **app._connection.describe(),
         "keep_results_ms": app._keep_results_ms,
         "abilities": app._abilities,
         "tasks": [{"name": name, "is_async": isinstance(task, AsyncTask)} for name, task in tasks],

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 import threading
 import weakref
@@ -13,10 +14,10 @@ from functools import partial
 from typing import Any, TypeVar
 
 from .._client.limit import LATE, seconds
-from .._native import Op
+from .._client.table import ClientOptions
+from .._native import Op, describe_options
 from .._vocabulary import CallTimeoutError, CancelledError, SessionState
 from ..client import Client
-from .settings import client_arguments
 
 T = TypeVar("T")
 
@@ -37,7 +38,7 @@ class Connection:
     """Opens a client on first use, and another after a fork or after that client has ended."""
 
     def __init__(self, hosts: str | None, options: Mapping[str, Any]) -> None:
-        self.hosts, self.options = hosts, options
+        self._options = _checked(options) | {"hosts": hosts or ""}
         self.test_hosts: str | None = None
         """The address of a test's server. It replaces the hosts and the client options."""
         # The keys are process IDs, because a forked process cannot use its parent's client and
@@ -50,7 +51,13 @@ class Connection:
         """Returns a new client, which the caller must close."""
         if self.test_hosts is not None:
             return Client(self.test_hosts, renew_session=True)
-        return Client(**client_arguments(self.hosts, self.options))
+        client = Client.__new__(Client)
+        client._open(self._options | {"renew_session": True}, os.environ)
+        return client
+
+    def describe(self) -> dict[str, Any]:
+        """Returns the servers and the client options, in the form that ``pinfold work`` reads."""
+        return dict(json.loads(describe_options(self._options, os.environ)))
 
     def client(self) -> Client:
         """Returns this process's client. Does not wait for the connection."""
@@ -79,6 +86,18 @@ class Connection:
     async def call_async(self, op: Op, timeout: float | None) -> Any:
         """Runs an operation without blocking the event loop."""
         return await call_async(self.client(), op, timeout)
+
+
+def _checked(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Returns the options that are set. Raises :class:`TypeError` if one has the wrong type."""
+    if unknown := options.keys() - ClientOptions.__optional_keys__:
+        valid = ", ".join(["hosts", "keep_results", "abilities", *ClientOptions.__annotations__])
+        raise TypeError(f"App has no option {min(unknown)!r}; valid options are {valid}")
+    given = {name: value for name, value in options.items() if value is not None}
+    # Every process opens a client, so an iterator would be empty for the second one.
+    given |= {name: list(given[name]) for name in given.keys() & {"auth", "default_acl"}}
+    describe_options(given, {})
+    return given
 
 
 class _Replies:

@@ -6,31 +6,26 @@ import asyncio
 import os
 import warnings
 from asyncio import _get_running_loop
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
-from os import PathLike
 from typing import Any
 
-from .. import _conversion as to
 from .. import _native
 from .. import _vocabulary as vocabulary
 from .._client.limit import BACKLOG_TRIES, LATE, SERVED, TRIES, seconds
 from .._client.log import LOG
-from .._client.options import documented
 from .._client.signatures import tell_types
 from .._router import GONE, Callback, Router
 from .._session import Session
 from .._stream import AsyncStream
 from .._vocabulary import (
-    Acl,
     CallTimeoutError,
     CancelledError,
     ClosedError,
     ForkedError,
     Outcome,
     RecipeEventKind,
-    TlsVerify,
     WatchEvent,
     WatchMode,
 )
@@ -77,60 +72,12 @@ class Client(Session):
 
     _watch = Watch
 
-    @documented(vocabulary.CLIENT_OPTIONS)
-    def __init__(
-        self,
-        hosts: str,
-        *,
-        session_timeout_ms: int = vocabulary.SESSION_TIMEOUT_MS,
-        connect_timeout_ms: int = vocabulary.CONNECT_TIMEOUT_MS,
-        auth: Iterable[tuple[str, bytes]] = (),
-        read_only: bool = vocabulary.READ_ONLY,
-        in_flight_limit: int = vocabulary.IN_FLIGHT_LIMIT,
-        tls_ca_file: str | PathLike[str] | None = vocabulary.TLS_CA_FILE,
-        tls_cert_file: str | PathLike[str] | None = vocabulary.TLS_CERT_FILE,
-        tls_key_file: str | PathLike[str] | None = vocabulary.TLS_KEY_FILE,
-        tls_store_password: str | None = vocabulary.TLS_STORE_PASSWORD,
-        tls_verify: TlsVerify | None = vocabulary.TLS_VERIFY,
-        tls_server_name: str | None = vocabulary.TLS_SERVER_NAME,
-        sasl_user: str | None = vocabulary.SASL_USER,
-        sasl_password: str | None = vocabulary.SASL_PASSWORD,
-        renew_session: bool = vocabulary.RENEW_SESSION,
-        host_silence_ms: int = vocabulary.HOST_SILENCE_MS,
-        default_acl: Sequence[Acl] | None = vocabulary.DEFAULT_ACL,
-        max_request_bytes: int = vocabulary.MAX_REQUEST_BYTES,
-        unread_event_limit: int = vocabulary.UNREAD_EVENT_LIMIT,
-    ) -> None:
-        """Starts to connect, and returns at once. Calls wait for the connection."""
+    def _open(self, options: dict[str, Any], environ: Mapping[str, str] | None) -> None:
         # First, so that nothing is missed of what is said.
         LOG.start()
-        self._unread_event_limit = unread_event_limit
-        self._own(
-            _native.Client(
-                hosts,
-                session_timeout_ms,
-                connect_timeout_ms,
-                list(auth),
-                read_only,
-                in_flight_limit,
-                to.security(
-                    tls_ca_file,
-                    tls_cert_file,
-                    tls_key_file,
-                    tls_store_password,
-                    tls_server_name,
-                    sasl_user,
-                    sasl_password,
-                    tls_verify,
-                ),
-                renew_session,
-                host_silence_ms,
-                default_acl,
-                max_request_bytes,
-                unread_event_limit,
-            ),
-            renew_session,
-        )
+        self._unread_event_limit = options.get("unread_event_limit", vocabulary.UNREAD_EVENT_LIMIT)
+        native = _native.Client(options, environ)
+        self._own(native, options["renew_session"])
 
     def _own(self, native: _native.Client, renews: bool) -> None:
         self._native = native

@@ -5,19 +5,17 @@ mod request_limit;
 mod tls;
 
 use std::ops::ControlFlow;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
-use bytes::Bytes;
 use clap::Args;
+use pinfold_client::settings::text;
 use pinfold_client::{Client, ErrorCode, Options, Sasl};
 use pinfold_proto::path;
 
 use super::Failure;
 use super::duration::parse_duration;
 use super::signals::{SHUTDOWN_SIGNALS, Signals, killed_by, propagate_status};
-use super::text::parse_acls;
-use crate::input::read_small_file;
 pub(super) use request_limit::{RAISE_LIMIT, input_failure};
 pub(super) use tls::TlsArgs;
 
@@ -176,20 +174,23 @@ impl Session {
     /// Builds the client options from the command line, the environment and any files that they
     /// name.
     pub(crate) fn options(&self) -> Result<Options, Failure> {
-        let mut options = Options::new(match self.hosts.strip_prefix('@') {
-            Some(file) => read_lines("--hosts", Path::new(file))?.join(","),
-            None => self.hosts.clone(),
-        });
+        let invalid = |flag| move |reason| Failure::System(format!("{flag}: {reason}"));
+        let mut options = Options::new(text::hosts(&self.hosts).map_err(invalid("--hosts"))?);
         options.connect_timeout = self.connect_timeout;
         options.session_timeout = self
             .session_timeout_ms
             .map_or(self.session_timeout, |ms| Duration::from_millis(ms.into()));
-        options.auth = self.credentials()?;
+        for Secret(line) in &self.auth {
+            options.auth.extend(text::credentials(line).map_err(invalid("--auth"))?);
+        }
+        for file in &self.auth_file {
+            options.auth.extend(text::credentials_in(file).map_err(invalid("--auth-file"))?);
+        }
         options.tls = self.tls.options();
         options.max_request = self.max_request();
         if !self.default_acl.is_empty() {
-            options.default_acl = parse_acls(&self.default_acl)
-                .map_err(|error| Failure::System(format!("--default-acl: {error}")))?;
+            let acl = text::acl(self.default_acl.iter().map(String::as_str));
+            options.default_acl = acl.map_err(invalid("--default-acl"))?;
         }
         if let Some(user) = &self.sasl_user {
             let password = std::env::var("PINFOLD_SASL_PASSWORD").map_err(|_| {
@@ -204,37 +205,4 @@ impl Session {
     pub(crate) fn max_request(&self) -> usize {
         self.max_request_bytes.unwrap_or_else(request_limit::from_java_flags)
     }
-
-    /// Returns the credentials as `(scheme, bytes)` pairs. Errors never quote the input, because it
-    /// may contain a password.
-    fn credentials(&self) -> Result<Vec<(String, Bytes)>, Failure> {
-        let mut entries = Vec::new();
-        for Secret(text) in &self.auth {
-            match text.strip_prefix('@') {
-                Some(file) => entries.extend(read_lines("--auth", Path::new(file))?),
-                None => entries.push(text.clone()),
-            }
-        }
-        for file in &self.auth_file {
-            entries.extend(read_lines("--auth-file", file)?);
-        }
-        let credentials = entries.iter().filter(|text| !text.is_empty()).map(|text| {
-            let (scheme, rest) = text.split_once(':').filter(|(scheme, _)| !scheme.is_empty())?;
-            Some((scheme.to_owned(), Bytes::copy_from_slice(rest.as_bytes())))
-        });
-        credentials.collect::<Option<_>>().ok_or_else(|| {
-            let reason =
-                "credentials must start with a scheme and a colon, as in digest:USER:PASSWORD";
-            Failure::System(format!("--auth: {reason}"))
-        })
-    }
-}
-
-/// Returns the non-empty lines of `file`, trimmed. `option` is the flag to name in errors.
-fn read_lines(option: &str, file: &Path) -> Result<Vec<String>, Failure> {
-    let text = read_small_file(file).map_err(|error| {
-        Failure::System(format!("{option}: cannot read {}: {error}", file.display()))
-    })?;
-    let lines = text.lines().map(|line| line.trim().to_owned());
-    Ok(lines.filter(|line| !line.is_empty()).collect())
 }

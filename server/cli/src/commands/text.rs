@@ -3,21 +3,13 @@
 use std::io;
 
 use jiff::Timestamp;
-use pinfold_client::{Acl, Perms, Stat};
+use pinfold_client::settings::text::{self, PERMISSION_LETTERS};
+use pinfold_client::{Acl, Stat};
 use serde_json::{Value, json};
 
 use crate::commands::Failure;
 use crate::output;
 pub(super) use crate::output::escape::{data, hex, line};
-
-/// The permission bits and their letters, in the order that zkCli prints them.
-const LETTERS: [(i32, char); 5] = [
-    (Perms::CREATE, 'c'),
-    (Perms::DELETE, 'd'),
-    (Perms::READ, 'r'),
-    (Perms::WRITE, 'w'),
-    (Perms::ADMIN, 'a'),
-];
 
 /// Writes `text` to standard output. Returns `false` if the reader has closed the pipe.
 pub(super) fn write_stdout(text: &str) -> Result<bool, Failure> {
@@ -104,54 +96,19 @@ pub(super) fn stat_object(stat: &Stat) -> Value {
 
 /// Formats an ACL entry as `scheme:id:perms`.
 pub(super) fn acl(acl: &Acl) -> String {
-    let granted = LETTERS.iter().filter(|(bit, _)| acl.perms & bit != 0);
+    let granted = PERMISSION_LETTERS.iter().filter(|(bit, _)| acl.perms & bit != 0);
     let granted: String = granted.map(|(_, letter)| letter).collect();
     format!("{}:{}:{granted}", acl.id.scheme, acl.id.id)
 }
 
-/// Parses an ACL entry in the format that [`acl`] produces.
-pub(super) fn parse_acl(entry: &str) -> Result<Acl, Failure> {
-    let parse = || {
-        let (scheme, rest) = entry.split_once(':')?;
-        let (id, letters) = rest.rsplit_once(':')?;
-        let bit = |letter: char| {
-            LETTERS.iter().find(|(_, candidate)| *candidate == letter).map(|(bit, _)| *bit)
-        };
-        let bits: Vec<i32> = letters.chars().map(bit).collect::<Option<_>>()?;
-        Some(Acl::new(bits.iter().fold(0, |all, bit| all | bit), scheme, id))
-    };
-    parse().ok_or_else(|| {
-        let form = "SCHEME:ID:PERMISSIONS, with permissions from cdrwa, such as world:anyone:r";
-        Failure::System(format!("invalid ACL entry \"{}\": expected {form}", line(entry)))
-    })
-}
-
 /// Parses an ACL that has been split at every comma, including those in a certificate's subject.
 pub(super) fn parse_acls(pieces: &[String]) -> Result<Vec<Acl>, Failure> {
-    let mut entries: Vec<String> = Vec::new();
-    for piece in pieces {
-        match entries.last_mut() {
-            Some(entry) if continues_subject(entry, piece) => {
-                entry.push(',');
-                entry.push_str(piece);
-            }
-            _ => entries.push(piece.clone()),
-        }
-    }
-    entries.iter().map(|entry| parse_acl(entry)).collect()
-}
-
-/// Returns `true` if `entry` is an incomplete `x509` entry, and `piece` is more of its subject:
-/// another attribute such as `O=Acme`, or the text after an escaped comma.
-fn continues_subject(entry: &str, piece: &str) -> bool {
-    let is_attribute = piece.split(':').next().is_some_and(|start| start.contains('='));
-    let is_incomplete = entry.starts_with("x509:") && parse_acl(entry).is_err();
-    is_incomplete && (is_attribute || entry.ends_with('\\'))
+    text::acl(pieces.iter().map(String::as_str)).map_err(Failure::System)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{acl, parse_acl, parse_acls, unhex};
+    use super::{acl, parse_acls, unhex};
 
     #[test]
     fn only_pairs_of_hexadecimal_digits_are_decoded() {
@@ -162,10 +119,10 @@ mod tests {
     #[test]
     fn acl_entries_round_trip() {
         for entry in ["world:anyone:cdrwa", "digest:bob:hash=:r", "ip:10.0.0.0/8:"] {
-            assert_eq!(acl(&parse_acl(entry).unwrap()), entry);
+            assert_eq!(acl(&parse_acls(&[entry.to_owned()]).unwrap()[0]), entry);
         }
         for invalid in ["world", "world:anyone", "world:anyone:x"] {
-            assert!(parse_acl(invalid).is_err(), "{invalid}");
+            assert!(parse_acls(&[invalid.to_owned()]).is_err(), "{invalid}");
         }
     }
 

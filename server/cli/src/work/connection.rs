@@ -3,13 +3,14 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use pinfold_client::{Client, Error, ErrorCode, ErrorKind, Options};
+use pinfold_client::{Client, ClientBuilder, Error, ErrorCode, ErrorKind};
 use pinfold_recipes::{Master, MasterOptions, Schedules, Worker, WorkerOptions};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use super::arguments::WorkArgs;
+use super::client_options;
 use super::protocol::AppDefinition;
 use crate::commands::{Failure, close};
 
@@ -38,10 +39,10 @@ impl QueueConnection {
         app: Box<AppDefinition>,
     ) -> Result<QueueConnection, Failure> {
         let mut options = arguments.session.options()?;
-        app.client.clone().apply(&mut options, &arguments.given);
         if let Some(hosts) = hosts.or(app.hosts.as_deref()) {
             hosts.clone_into(&mut options.hosts);
         }
+        let options = client_options::combine(options, app.client.clone(), &arguments.given)?;
         if arguments.dev && (options.tls.is_some() || options.sasl.is_some()) {
             return Err(Failure::System(
                 "the server of --dev has no TLS or SASL; remove those options from the App, the \
@@ -123,8 +124,8 @@ impl QueueConnection {
 }
 
 /// Opens a session, and warns while no server responds.
-async fn connect(options: Options) -> Result<Client, Error> {
-    let client = Client::start(options, None)?;
+async fn connect(options: ClientBuilder) -> Result<Client, Error> {
+    let client = options.start(None)?;
     if timeout(WARNING_DELAY, client.connected()).await.is_err() {
         let hosts = &client.options().hosts;
         tracing::warn!(hosts, "waiting for a server; use --dev to start a temporary one");
@@ -151,7 +152,7 @@ async fn register(
     app: &AppDefinition,
 ) -> Result<(Master, Worker), Error> {
     let names: Vec<String> = app.tasks.iter().map(|task| task.name.clone()).collect();
-    Schedules::new(client.clone(), &app.root).declare(&names, &app.schedules).await?;
+    Schedules::new(client.clone(), &app.root).declare_definitions(&names, &app.schedules).await?;
     let mut options = WorkerOptions::new(arguments.id.clone().unwrap_or_default(), 0)
         .with_functions(names.iter().map(String::as_str));
     options.abilities.extend(app.abilities.iter().chain(&arguments.abilities).cloned());

@@ -3,10 +3,9 @@
 //! Payloads, results and progress reports are strings that contain JSON text, so the supervisor
 //! never parses them and their numbers pass unchanged. Unknown fields are ignored.
 
-use pinfold_recipes::{Assignment, DeclaredSchedule};
+use pinfold_client::settings::Settings;
+use pinfold_recipes::{Assignment, ScheduleDefinition};
 use serde::{Deserialize, Serialize};
-
-use super::client_options::AppClientOptions;
 
 /// The version of the protocol, which changes if an older peer would misread a message.
 const PROTOCOL_VERSION: u64 = 1;
@@ -17,14 +16,14 @@ pub(super) struct AppDefinition {
     pub(super) root: String,
     pub(super) hosts: Option<String>,
     #[serde(default)]
-    pub(super) client: AppClientOptions,
+    pub(super) client: Settings,
     /// How long results are kept, in milliseconds. `None` and 0 keep them forever.
     pub(super) keep_results_ms: Option<u64>,
     #[serde(default)]
     pub(super) abilities: Vec<String>,
     pub(super) tasks: Vec<TaskDefinition>,
     #[serde(default)]
-    pub(super) schedules: Vec<DeclaredSchedule>,
+    pub(super) schedules: Vec<ScheduleDefinition>,
 }
 
 #[derive(Clone, Deserialize)]

@@ -1,0 +1,67 @@
+//! The successor of [`Options`], which can gain options without breaking its callers.
+
+use std::ops::Deref;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::session_chain::SessionChain;
+use crate::shared::{Config, Shared};
+use crate::{Client, Error, ErrorKind, Options, Sink};
+
+/// The complete configuration of a [`Client`].
+///
+/// Callers can construct [`Options`] field by field, so that struct cannot grow. Any further option
+/// is a method of this builder. Create the builder with `ClientBuilder::from(options)`.
+#[derive(Debug, Clone)]
+pub struct ClientBuilder {
+    options: Options,
+}
+
+impl From<Options> for ClientBuilder {
+    fn from(options: Options) -> ClientBuilder {
+        ClientBuilder { options }
+    }
+}
+
+impl Deref for ClientBuilder {
+    type Target = Options;
+
+    fn deref(&self) -> &Options {
+        &self.options
+    }
+}
+
+impl ClientBuilder {
+    /// Creates a client and waits until its session is connected.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Client::connect`].
+    pub async fn connect(self) -> Result<Client, Error> {
+        let client = self.start(None)?;
+        client.connected().await?;
+        Ok(client)
+    }
+
+    /// Creates a client that connects in the background, like [`Client::start`].
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Client::start`].
+    pub fn start(self, sink: Option<Arc<dyn Sink>>) -> Result<Client, Error> {
+        let config = Config::load(self)?;
+        let runtime = tokio::runtime::Handle::try_current()
+            .map_err(|error| Error::new(ErrorKind::InvalidArgument, error.to_string()))?;
+        let auto_renew = config.options.renew_session;
+        let shared = Arc::new(Shared::new(config, sink));
+        let chain = SessionChain::start(runtime, shared.clone());
+        Ok(Client { chain, shared, auto_renew })
+    }
+
+    /// Returns the configuration of a new session that authenticates with `auth`.
+    pub(crate) fn for_new_session(&self, auth: Vec<(String, Bytes)>) -> ClientBuilder {
+        let mut builder = self.clone();
+        builder.options.session = None;
+        builder.options.auth = auth;
+        builder
+    }
+}
