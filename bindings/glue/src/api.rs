@@ -62,9 +62,11 @@ pub struct Api {
 impl Api {
     /// Looks up a recipe operation by name, and returns it along with its recipe.
     pub fn recipe(&self, name: &str) -> Option<(&'static Recipe, &'static Operation)> {
-        let with_operations =
-            self.recipes.iter().flat_map(|it| it.operations.iter().map(move |one| (it, one)));
-        with_operations.into_iter().find(|(_, operation)| operation.name == name)
+        self.recipes.iter().find_map(|recipe| {
+            let private = if recipe.name == "worker" { recipes::host::OPERATIONS } else { &[] };
+            let mut operations = recipe.operations.iter().chain(private);
+            Some((recipe, operations.find(|operation| operation.name == name)?))
+        })
     }
 
     /// Returns the variants of the named enumeration, or an empty slice if the name is unknown.

@@ -122,6 +122,8 @@ pub use tasks::worker::assignment::{
 };
 pub use tasks::worker::functions::Functions;
 pub use tasks::worker::handler::Handler;
+#[doc(hidden)]
+pub use tasks::worker::outcome::HandlerOutcome;
 pub use tasks::worker::slots::OFFER_TIMEOUT;
 pub use tasks::worker::worker::Worker;
 pub use tasks::worker::worker::supervision::AttemptTerms;

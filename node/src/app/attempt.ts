@@ -3,24 +3,13 @@
 
 import { inspect, types } from "node:util";
 import * as argument from "../argument";
-import { FatalError, GiveBackError, RetryError, trace } from "../recipes/tasks/failure";
+import { type Ending, endingOf, failed } from "../recipes/tasks/failure";
 import { type RunningTask, runAs } from "./current";
 import type { Definition } from "./definition";
 import { decodeCall, encodeValue } from "./values";
 
-/** A failed attempt. */
-export interface Failed {
-  readonly type: "failed";
-  readonly reason: string;
-  readonly trace: string;
-  readonly retryable: boolean;
-  /** The delay before the next attempt, or null for the task's backoff. */
-  readonly delay_ms: number | null;
-}
-
 /** How an attempt ended, with the fields of the frame that reports it to `pinfold work`. */
-export type AttemptOutcome =
-  { readonly type: "done"; readonly result: string } | { readonly type: "give_back" } | Failed;
+export type AttemptOutcome = { readonly type: "done"; readonly result: string } | Ending;
 
 /** Decodes the payload, calls the handler and encodes its result. Never rejects. */
 export async function runAttempt(
@@ -42,7 +31,7 @@ export async function runAttempt(
     // A thenable, such as a query builder, starts its work in `then`, which needs the context too.
     result = await runAs(attempt, publish, async () => await handler(...args));
   } catch (error) {
-    return outcomeOf(error);
+    return endingOf(error, describeThrown);
   }
   try {
     const subject = `the result of task ${JSON.stringify(definition.name)}`;
@@ -50,26 +39,6 @@ export async function runAttempt(
   } catch (error) {
     return fatal(error);
   }
-}
-
-/** Returns the outcome for any value that a handler throws. */
-export function outcomeOf(thrown: unknown): AttemptOutcome {
-  try {
-    if (thrown instanceof GiveBackError) return { type: "give_back" };
-    return {
-      ...failed(describeThrown(thrown), !(thrown instanceof FatalError)),
-      trace: trace(thrown),
-      delay_ms: thrown instanceof RetryError ? thrown.delayMs : null,
-    };
-  } catch {
-    // Inspecting a value such as a revoked proxy throws. The attempt must still fail.
-    return failed(argument.reason(thrown), true);
-  }
-}
-
-/** Returns a failure without a stack trace. */
-export function failed(reason: string, retryable: boolean): Failed {
-  return { type: "failed", reason, trace: "", retryable, delay_ms: null };
 }
 
 /** Describes a thrown value as Node does in the first line of a stack trace. */
@@ -84,6 +53,6 @@ export function describeThrown(thrown: unknown): string {
 }
 
 /** Returns the failure for invalid JSON, which another attempt would only repeat. */
-function fatal(error: unknown): Failed {
+function fatal(error: unknown): Ending {
   return failed(argument.reason(error), false);
 }

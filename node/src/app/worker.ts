@@ -1,11 +1,11 @@
 // Runs the tasks of an App inside the calling process.
 
 import type { Client } from "../client";
-import { FatalError, GiveBackError, RetryError } from "../recipes/tasks/failure";
+import { EndingError } from "../recipes/tasks/failure";
 import { Master } from "../recipes/tasks/master";
 import { type Assignment, type TaskFunction, Worker } from "../recipes/tasks/worker";
 import * as record from "../record";
-import { type Failed, runAttempt } from "./attempt";
+import { runAttempt } from "./attempt";
 import type { Definition } from "./definition";
 
 /** The settings and tasks of an App that its workers use. */
@@ -58,13 +58,6 @@ function asFunction(definition: Definition): TaskFunction {
       (progress) => void assignment.progress(progress),
     );
     if (outcome.type === "done") return outcome.result;
-    throw outcome.type === "give_back" ? new GiveBackError() : asError(outcome);
+    throw new EndingError(outcome);
   };
-}
-
-/** Returns the error for which `Worker` records exactly this failure. */
-function asError({ reason, trace, retryable, delay_ms }: Failed): Error {
-  let error = retryable ? new Error(reason) : new FatalError(reason);
-  if (delay_ms !== null) error = new RetryError(delay_ms, reason);
-  return Object.assign(error, { stack: trace });
 }

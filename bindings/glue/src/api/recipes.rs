@@ -4,6 +4,7 @@ mod barrier;
 mod claim;
 mod election;
 mod group;
+pub(super) mod host;
 mod lock;
 mod master;
 mod partitioner;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use pinfold_recipes::{TaskId, Worker, WorkerOptions};
+use pinfold_recipes::{HandlerOutcome, TaskId, Worker, WorkerOptions};
 use tokio::time::timeout;
 
 use super::claim::failure;
@@ -20,9 +20,14 @@ impl Recipes {
         mut call: RecipeCall,
     ) -> Result<Value, Error> {
         match verb {
-            "start" => {
+            "start" | "serve" => {
                 let options = WorkerOptions::new(call.text("id"), call.u32("capacity"));
-                let options = WorkerOptions { abilities: call.strings("abilities"), ..options };
+                let mut options = WorkerOptions { abilities: call.strings("abilities"), ..options };
+                let handlers = if verb == "serve" { call.strings("handlers") } else { Vec::new() };
+                // A worker that declares no handler already receives the unnamed tasks.
+                if handlers != [""] {
+                    options = options.with_functions(handlers.iter().map(String::as_str));
+                }
                 let worker = Worker::start(&self.session, &call.text("root"), options).await?;
                 self.services.add::<HostedWorker>(ticket);
                 self.register(ticket, HostedWorker::new(worker, self.inbox.clone()));
@@ -122,26 +127,31 @@ impl Recipes {
             return Ok(Value::Done);
         }
         let worker = &running.borrow(recipe).await?.worker;
-        match verb {
-            "complete" => worker.report(task, Ok(call.bytes("result"))).await?,
-            "fail" => {
-                let (failure, trace) = failure(&mut call);
-                worker.fail_traced(&task, failure, trace).await?;
-            }
-            "retry" => {
-                let delay = Duration::from_millis(call.milliseconds("delay_ms")?);
-                worker.retry_after(&task, delay, call.text("reason"), call.text("trace")).await?;
-            }
-            "release" => worker.release(&task).await?,
-            _ => return Err(not_implemented(&call)),
-        }
+        worker.finish(task, outcome(verb, &mut call)?).await?;
         Ok(Value::Done)
     }
 }
 
+/// Reads how a handler ended from the arguments of the operation that reports it.
+fn outcome(verb: &str, call: &mut RecipeCall) -> Result<HandlerOutcome, Error> {
+    let ((failure, trace), delay_ms) = match verb {
+        "complete" => return Ok(HandlerOutcome::Done(call.bytes("result"))),
+        "release" => return Ok(HandlerOutcome::GivenBack),
+        "settle" if call.text("ending") == "give_back" => return Ok(HandlerOutcome::GivenBack),
+        "settle" => (failure(call), call.number("delay_ms").try_into().ok()),
+        "fail" => (failure(call), None),
+        "retry" => {
+            let failure = (call.text("reason").into(), call.text("trace"));
+            (failure, Some(call.milliseconds("delay_ms")?))
+        }
+        _ => return Err(not_implemented(call)),
+    };
+    Ok(HandlerOutcome::Failed { failure, trace, delay: delay_ms.map(Duration::from_millis) })
+}
+
 /// Returns `true` for the operations of [`Recipes::run_task_report`].
 pub(super) fn is_task_report(verb: &str) -> bool {
-    matches!(verb, "complete" | "fail" | "retry" | "release" | "progress")
+    matches!(verb, "complete" | "fail" | "retry" | "release" | "settle" | "progress")
 }
 
 /// Identifies an assignment by its task ID and, optionally, its fencing token.

@@ -333,3 +333,34 @@ fn stalled_host_never_gets_a_revocation_without_its_assignment() {
         }
     }
 }
+
+#[test]
+fn ending_of_a_handler_decides_the_settlement() {
+    let server = Server::start(ServerOptions::default()).unwrap();
+    let client = open(&server);
+    call(&client, "master_start", vec!["/app".into(), "m".into()]).unwrap();
+    let (abilities, handlers) = (Vec::<String>::new(), vec![String::new(), "mail".to_owned()]);
+    let serve = vec!["/app".into(), "w".into(), 1_u32.into(), abilities.into(), handlers.into()];
+    let worker = call(&client, "worker_serve", serve).unwrap().handle().unwrap();
+    // With an hour of backoff, only an explicit delay leads to another attempt within the test.
+    let hour = || Argument::from(3_600_000_i64);
+    let submit =
+        vec!["/app".into(), Bytes::new().into(), 9_u32.into(), hour(), Argument::Absent, hour()];
+    let Value::Task(task) = call(&client, "task_queue_submit", submit).unwrap() else { panic!() };
+
+    let endings = [(1, "give_back", true), (1, "failed", true), (2, "failed", false)];
+    for (attempt, ending, is_retryable) in endings {
+        let mut events = std::iter::repeat_with(|| event(&client, worker));
+        let assigned = events.find(|event| event.kind == RecipeEventKind::Assigned).unwrap();
+        assert_eq!(assigned.attempt, attempt);
+        let mut settle = vec![worker.into(), task.as_str().into(), assigned.token.into()];
+        settle.extend([ending, "no such mailbox", ""].map(Argument::from));
+        settle.extend([is_retryable.into(), 0_i64.into()]);
+        call(&client, "worker_settle", settle).unwrap();
+    }
+
+    // A delay does not turn a permanent failure into a retry.
+    let wait = vec!["/app".into(), task.as_str().into()];
+    let error = call(&client, "task_queue_result", wait).unwrap_err();
+    assert!(error.message.contains("no such mailbox"), "{error}");
+}

@@ -6,6 +6,7 @@ pub(crate) mod handler;
 pub(crate) mod held_tasks;
 pub(crate) mod identity;
 pub(crate) mod needs;
+pub(crate) mod outcome;
 pub(crate) mod prefetch;
 pub(crate) mod slots;
 pub(crate) mod table;

@@ -3,8 +3,9 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { lost } from "../../error";
 import { setImmediate } from "../../host/timers";
+import { endingOf, failed } from "../../recipes/tasks/failure";
 import { ProgressReports } from "../../recipes/tasks/progress";
-import { type AttemptOutcome, describeThrown, failed, outcomeOf, runAttempt } from "../attempt";
+import { type AttemptOutcome, describeThrown, runAttempt } from "../attempt";
 import type { Definition } from "../definition";
 import type { CancelFrame, Channel, StartFrame } from "./channel";
 
@@ -60,7 +61,7 @@ export class Runner {
     const { signal } = run.abort;
     const isAbort = signal.aborted && [error, Object(error).cause].includes(signal.reason);
     if (!isAbort) void this.#channel.send({ type: "retire" });
-    if (this.#report(run, outcomeOf(error))) {
+    if (this.#report(run, endingOf(error, describeThrown))) {
       this.#abort(run, describeThrown(error));
     } else if (!isAbort) {
       const { name, id } = run.start;

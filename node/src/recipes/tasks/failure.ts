@@ -35,6 +35,50 @@ export class RetryError extends Error {
   }
 }
 
+/**
+ * @internal How a handler ended without a result. The core chooses the settlement from these
+ * fields, which are also those of a child's frame.
+ */
+export interface Ending {
+  readonly type: "failed" | "give_back";
+  readonly reason?: string;
+  readonly trace?: string;
+  readonly retryable?: boolean;
+  /** The delay before the next attempt, or null for the task's backoff. */
+  readonly delay_ms?: number | null;
+}
+
+/** @internal Thrown by a handler that has already described its ending. */
+export class EndingError extends Error {
+  readonly ending: Ending;
+
+  constructor(ending: Ending) {
+    super(ending.reason);
+    this.ending = ending;
+  }
+}
+
+/** @internal Returns the ending for any thrown value. `describe` gives its reason. */
+export function endingOf(thrown: unknown, describe: (thrown: unknown) => string): Ending {
+  try {
+    if (thrown instanceof EndingError) return thrown.ending;
+    if (thrown instanceof GiveBackError) return { type: "give_back" };
+    return {
+      ...failed(describe(thrown), !(thrown instanceof FatalError)),
+      trace: trace(thrown),
+      delay_ms: thrown instanceof RetryError ? thrown.delayMs : null,
+    };
+  } catch {
+    // Inspecting a value such as a revoked proxy throws. The attempt must still fail.
+    return failed(argument.reason(thrown), true);
+  }
+}
+
+/** @internal Returns a failure without a stack trace. */
+export function failed(reason: string, retryable: boolean): Ending {
+  return { type: "failed", reason, trace: "", retryable, delay_ms: null };
+}
+
 /** The maximum number of nested `cause` errors to follow when formatting a stack trace. */
 const MAX_CAUSE_DEPTH = 8;
 

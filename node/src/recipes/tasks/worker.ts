@@ -10,7 +10,7 @@ import { end, isOver } from "../followed";
 import type { WaitOptions } from "../hold";
 import { Recipe } from "../recipe";
 import { currentTask, refuseOwnEnd } from "./context";
-import { FatalError, failureReason, GiveBackError, once, RetryError, trace } from "./failure";
+import { endingOf, failureReason, GiveBackError, once } from "./failure";
 import { ownName } from "./identity";
 import { ProgressReports } from "./progress";
 import { Running } from "./running";
@@ -145,17 +145,16 @@ export class Worker extends Recipe {
     let id: string;
     let functions: ReadonlyMap<string, TaskFunction>;
     return inbox.recipe(
-      "worker_start",
+      "worker_serve",
       ({ capacity = 1, abilities = [], ...rest }) => {
         id = argument.text("id", rest.id ?? ownName());
         functions = byName(given);
-        // A worker that names its functions says so also of the one without a name.
-        const names = [...functions.keys()].filter((name) => name !== "" || functions.size > 1);
         return [
           argument.text("root", root),
           id,
           argument.uint32("capacity", capacity),
-          [...argument.texts("abilities", abilities), ...names.map((name) => `${name}()`)],
+          argument.texts("abilities", abilities),
+          [...functions.keys()],
         ];
       },
       (value) => {
@@ -310,7 +309,15 @@ export class Worker extends Recipe {
       const result = once(() => written("the result", answer ?? ""));
       report = this.#tell("worker_complete", task, () => [result, token]);
     } catch (error) {
-      report = this.#fail(assignment, error);
+      const { type, reason, trace, retryable, delay_ms } = endingOf(error, failureReason);
+      report = this.#tell("worker_settle", task, () => [
+        token,
+        type,
+        reason,
+        trace,
+        retryable,
+        delay_ms,
+      ]);
     }
     try {
       await report;
@@ -319,22 +326,6 @@ export class Worker extends Recipe {
       running.abort(error);
     }
     if (this.#running.get(task) === running) this.#running.delete(task);
-  }
-
-  #fail({ task, token }: Assignment, error: unknown): Promise<void> {
-    let said: unknown[];
-    try {
-      if (error instanceof GiveBackError) return this.#tell("worker_release", task, () => [token]);
-      if (error instanceof RetryError) {
-        const args = [BigInt(error.delayMs), failureReason(error), trace(error), token];
-        return this.#tell("worker_retry", task, () => args);
-      }
-      said = [failureReason(error), token, !(error instanceof FatalError), trace(error)];
-    } catch {
-      // Inspecting a value such as a revoked proxy throws. The attempt must still fail.
-      said = [argument.reason(error), token];
-    }
-    return this.#tell("worker_fail", task, () => said);
   }
 
   #progress(task: string, reports: ProgressReports, data: unknown): Promise<void> {

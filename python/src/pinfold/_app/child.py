@@ -23,7 +23,7 @@ from contextvars import copy_context
 from functools import partial
 from typing import Any
 
-from .._recipes.tasks.failure import Fatal, GiveBack, Retry, failure_reason, trace
+from .._recipes.tasks.failure import ending_of, failure_reason, trace
 from .._recipes.tasks.signals import SIGNALS, on_signal
 from . import attempt
 from .app import App
@@ -183,7 +183,7 @@ class _Child:
                 raise LookupError(f"this worker has no task named {name}")
             outcome = _done(attempt.run(app._tasks[name], self._running[run], start["payload"]))
         except BaseException as error:
-            outcome = _failed(error)
+            outcome = ending_of(error)
         self._finish(run, outcome)
 
     def _spawn(self, app: App, start: Frame) -> None:
@@ -197,7 +197,7 @@ class _Child:
         try:
             outcome = _done(await attempt.run_async(task, self._running[run], start["payload"]))
         except BaseException as error:
-            outcome = _failed(error)
+            outcome = ending_of(error)
         self._finish(run, outcome)
 
     def _finish(self, run: int, outcome: Frame) -> None:
@@ -222,18 +222,6 @@ def _ready(app: App) -> Frame:
 
 def _done(result: bytes) -> Frame:
     return {"type": "done", "result": result.decode()}
-
-
-def _failed(error: BaseException) -> Frame:
-    if isinstance(error, GiveBack):
-        return {"type": "give_back"}
-    return {
-        "type": "failed",
-        "reason": failure_reason(error),
-        "trace": trace(error),
-        "retryable": not isinstance(error, Fatal),
-        "delay_ms": error.delay_ms if isinstance(error, Retry) else None,
-    }
 
 
 def _load_error(error: BaseException) -> Frame:

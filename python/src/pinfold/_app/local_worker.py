@@ -19,7 +19,6 @@ from ..errors import Error
 from ..recipes import Assignment, Master, Worker
 from . import attempt
 from .attempt import RunningTask
-from .connection import call_async
 from .json_form.values import dump
 from .task import AsyncTask, DefinedTask
 
@@ -122,8 +121,7 @@ class _Runner(Worker):
             self.task(name=name)(partial(self._attempt, task))
 
     def _attempt(self, task: DefinedTask[..., Any], it: Assignment) -> bytes:
-        reports = _Reports(self._client, it)
-        running = RunningTask(it.task, it.name, it.attempt, it.token, reports.send)
+        running = RunningTask(it.task, it.name, it.attempt, it.token, partial(self._progress, it))
         self._running[it] = running
         try:
             if it.reason is not None:
@@ -134,6 +132,16 @@ class _Runner(Worker):
             return _run_on(self._shared_loop, attempt.run_async(task, running, it.payload))
         finally:
             del self._running[it]
+
+    def _progress(self, it: Assignment, data: bytes) -> None:
+        """Reports progress without blocking an event loop. The core coalesces the reports."""
+        if asyncio._get_running_loop() is None:
+            it.progress(data)
+            return
+        # If the job is lost, the handler learns that through its cancellation.
+        with suppress(Error):
+            op = it._op("worker_progress", data, it.token)
+            self._client._dispatcher.submit(op, lambda *_: None)
 
     def _revoked(self, assignment: Any) -> None:
         if (running := self._running.get(assignment)) is not None:
@@ -155,33 +163,6 @@ def _run_on(loop: asyncio.AbstractEventLoop, handler: Coroutine[Any, Any, bytes]
     if isinstance(outcome := outcomes.get(), BaseException):
         raise outcome
     return outcome
-
-
-class _Reports:
-    """Sends the progress reports of one attempt in order, and never blocks an event loop."""
-
-    def __init__(self, client: Client, assignment: Assignment) -> None:
-        self._client, self._assignment = client, assignment
-        self._latest: bytes | None = None
-        self._sender: asyncio.Task[None] | None = None
-
-    def send(self, data: bytes) -> None:
-        loop = asyncio._get_running_loop()
-        if loop is None:
-            self._assignment.progress(data)
-            return
-        self._latest = data
-        if self._sender is None or self._sender.done():
-            self._sender = loop.create_task(self._send_latest())
-
-    async def _send_latest(self) -> None:
-        assignment = self._assignment
-        while (data := self._latest) is not None:
-            self._latest = None
-            # If the job is lost, the handler learns that through its cancellation.
-            with suppress(Error):
-                op = assignment._op("worker_progress", data, assignment.token)
-                await call_async(self._client, op, None)
 
 
 class _LoopThread:

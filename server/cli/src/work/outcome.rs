@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use pinfold_client::{Error, ErrorKind};
-use pinfold_recipes::{Assignment, Cause, Failure, Worker};
+use pinfold_recipes::{Assignment, Cause, Failure, HandlerOutcome, Worker};
 
 use super::pool::Ending;
 use crate::output::log_details;
@@ -24,14 +24,9 @@ pub(super) async fn record(worker: &Worker, task: &Assignment, ending: Ending, d
             Err(error) => ("done", String::new(), String::new(), Err(error)),
         },
         Ending::Failed { reason, trace, is_retryable, delay } => {
-            let recorded = match delay.filter(|_| is_retryable) {
-                Some(delay) => worker.retry_after(task, delay, &reason, &trace).await,
-                None => {
-                    let failure = Failure { reason: reason.clone(), retryable: is_retryable };
-                    worker.fail_traced(task, failure, &trace).await
-                }
-            };
-            ("failed", reason, trace, recorded)
+            let failure = Failure { reason: reason.clone(), retryable: is_retryable };
+            let failed = HandlerOutcome::Failed { failure, trace: trace.clone(), delay };
+            ("failed", reason, trace, worker.finish(task.clone(), failed).await)
         }
         Ending::TimedOut(reason) => {
             let recorded = worker.time_out(task, reason.clone()).await;

@@ -40,6 +40,22 @@ class Retry(Exception):  # noqa: N818 - the name is an instruction to the worker
         return self.reason or f"the handler asked for a retry after {self.delay_ms / 1000:g} s"
 
 
+def ending_of(error: BaseException) -> dict[str, object]:
+    """Describes the exception that a handler raised, from which the core chooses the settlement.
+
+    The items are the fields of a child's frame, and the last arguments of ``worker_settle``.
+    """
+    if isinstance(error, GiveBack):
+        return {"type": "give_back"}
+    return {
+        "type": "failed",
+        "reason": failure_reason(error),
+        "trace": trace(error),
+        "retryable": not isinstance(error, Fatal),
+        "delay_ms": error.delay_ms if isinstance(error, Retry) else None,
+    }
+
+
 def failure_reason(error: BaseException) -> str:
     """Formats an exception as a task's failure reason, even if ``str(error)`` raises."""
     name = type(error).__name__

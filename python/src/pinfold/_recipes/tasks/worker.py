@@ -19,7 +19,7 @@ from ...errors import Error
 from ..recipe import Recipe
 from .context import check_self_wait, current_task
 from .coroutines import CoroutineRunner
-from .failure import Fatal, GiveBack, Retry, failure_reason, trace
+from .failure import Fatal, GiveBack, Retry, ending_of, failure_reason
 from .identity import unique_id
 from .payload import JsonPayload, decoded, encoded
 from .shutdown import SHUTDOWN_GRACE_SECONDS
@@ -159,16 +159,8 @@ class Worker(Recipe):
         if self.handler is None and not self._named_handlers:
             raise TypeError(f"worker {self.id} has no handler; pass one or use @worker.task")
         abilities = to.words("abilities", self.abilities)
-        # Tasks are routed to handlers through abilities. A handler named `name` adds the ability
-        # `name()`. Once a worker has named handlers, it only receives unnamed tasks if it also
-        # lists the ability `()`.
-        names = (
-            [*self._named_handlers, ""]
-            if self._named_handlers and self.handler
-            else self._named_handlers
-        )
-        abilities += [f"{name}()" for name in names]
-        return Op.recipe("worker_start", self.root, self.id, self.capacity, abilities)
+        names = [*self._named_handlers, *([] if self.handler is None else [""])]
+        return Op.recipe("worker_serve", self.root, self.id, self.capacity, abilities, names)
 
     def _handle(self, event: RecipeEvent) -> None:
         if event.kind is RecipeEventKind.ASSIGNED:
@@ -275,17 +267,14 @@ class Assignment(JsonPayload):
 
     def _failure(self, error: BaseException) -> Op:
         # The worker itself interrupts the handler of a revoked task, which is not a failure.
-        is_revocation = self.reason is not None and isinstance(error, _INTERRUPTIONS)
-        if is_revocation or isinstance(error, GiveBack):
-            return self._op("worker_release", self.token)
+        if self.reason is not None and isinstance(error, _INTERRUPTIONS):
+            error = GiveBack()
         context = (self.attempt, self.task, self._worker.id)
         if isinstance(error, Retry):
             logger.info("attempt %d of task %s asked for a retry on worker %s", *context)
-            retry = (error.delay_ms, failure_reason(error), trace(error), self.token)
-            return self._op("worker_retry", *retry)
-        logger.error("attempt %d of task %s failed on worker %s", *context, exc_info=error)
-        failure = (failure_reason(error), self.token, not isinstance(error, Fatal), trace(error))
-        return self._op("worker_fail", *failure)
+        elif not isinstance(error, GiveBack):
+            logger.error("attempt %d of task %s failed on worker %s", *context, exc_info=error)
+        return self._op("worker_settle", self.token, *ending_of(error).values())
 
     def __repr__(self) -> str:
         return f"<Assignment of {self.task}, attempt {self.attempt}>"
