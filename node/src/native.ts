@@ -171,6 +171,8 @@ interface NativeModule {
   ): Promise<NativeServer | NativeError>;
   listen(wake: () => void): NativeLog;
   api(): string;
+  /** Returns a new unique ID for a worker or master. */
+  defaultId(): string;
 }
 
 /** @internal */

@@ -42,6 +42,8 @@ pub use pinfold_client::{
     Acl, AddWatchMode, ClientInfo, CreateMode, EventKind, Id, MultiOp, MultiResult, ReadOp,
     ReadResult, Request, SessionState, Stat, WatchEvent, WatcherType,
 };
+#[doc(hidden)]
+pub use pinfold_recipes::default_id;
 pub use server::{Server, ServerOptions};
 pub use value::{Field, Item, RecipeEvent, RecipeEventKind, Record, Value};
 pub use waker::Waker;

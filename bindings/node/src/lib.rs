@@ -33,3 +33,9 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 pub fn api() -> String {
     pinfold_glue::api::json()
 }
+
+/// Returns a new unique ID for a worker or master.
+#[napi]
+pub fn default_id() -> String {
+    pinfold_glue::default_id()
+}

@@ -42,6 +42,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(options::describe_options, module)?)?;
     module.add_function(wrap_pyfunction!(log::next_log_record, module)?)?;
     module.add_function(wrap_pyfunction!(log::end_log, module)?)?;
+    module.add_function(wrap_pyfunction!(default_id, module)?)?;
     module.add("VERSION", env!("CARGO_PKG_VERSION"))?;
     item::add_constants(module)
 }
@@ -50,4 +51,9 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
 #[pyfunction]
 fn api_json() -> String {
     pinfold_glue::api::json()
+}
+
+#[pyfunction]
+fn default_id() -> String {
+    pinfold_glue::default_id()
 }

@@ -123,6 +123,8 @@ pub use tasks::worker::assignment::{
 pub use tasks::worker::functions::Functions;
 pub use tasks::worker::handler::Handler;
 #[doc(hidden)]
+pub use tasks::worker::identity::default_id;
+#[doc(hidden)]
 pub use tasks::worker::outcome::HandlerOutcome;
 pub use tasks::worker::slots::OFFER_TIMEOUT;
 pub use tasks::worker::worker::Worker;

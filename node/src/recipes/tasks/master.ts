@@ -3,12 +3,12 @@ import type { Client } from "../../client";
 import { LISTENER_ADDED } from "../../host/context";
 import { runUntilSignal } from "../../host/signals";
 import { Inbox } from "../../inbox";
+import { native } from "../../native";
 import * as record from "../../record";
 import type { FreeWorker, RecipeEvent, WaitingTask } from "../../vocabulary";
 import { AssignmentStrategy } from "../../vocabulary";
 import { end } from "../followed";
 import { Recipe } from "../recipe";
-import { ownName } from "./identity";
 
 /**
  * Chooses who gets a task: answers the id of one of `workers`, or a promise of it. With null or
@@ -82,7 +82,7 @@ export class Master extends Recipe {
       () => {
         const given = argument.options("options", options, START);
         const { maxAttempts = 3, strategy, keepResultsMs = 0, keepDeadMs = 0 } = given;
-        id = argument.text("id", given.id ?? ownName());
+        id = argument.text("id", given.id ?? native.defaultId());
         if (typeof strategy === "function") own = strategy;
         return [
           argument.text("root", root),

@@ -4,6 +4,7 @@ import type { Client } from "../../client";
 import { lost, type PinfoldError } from "../../error";
 import { runUntilSignal } from "../../host/signals";
 import { Inbox, SIGNAL } from "../../inbox";
+import { native } from "../../native";
 import * as record from "../../record";
 import type { RecipeEvent } from "../../vocabulary";
 import { end, isOver } from "../followed";
@@ -11,7 +12,6 @@ import type { WaitOptions } from "../hold";
 import { Recipe } from "../recipe";
 import { currentTask, refuseOwnEnd } from "./context";
 import { endingOf, failureReason, GiveBackError, once } from "./failure";
-import { ownName } from "./identity";
 import { ProgressReports } from "./progress";
 import { Running } from "./running";
 
@@ -147,7 +147,7 @@ export class Worker extends Recipe {
     return inbox.recipe(
       "worker_serve",
       ({ capacity = 1, abilities = [], ...rest }) => {
-        id = argument.text("id", rest.id ?? ownName());
+        id = argument.text("id", rest.id ?? native.defaultId());
         functions = byName(given);
         return [
           argument.text("root", root),
@@ -344,7 +344,7 @@ export class Worker extends Recipe {
 
   #tell(operation: string, task: string, args: () => unknown[]): Promise<void> {
     return this.#inbox.call(
-      (native) => native.recipe(operation, [this.#recipe, task, ...args()]),
+      (client) => client.recipe(operation, [this.#recipe, task, ...args()]),
       record.done,
     );
   }

@@ -8,10 +8,9 @@ from typing import Any
 
 from ... import _vocabulary as vocabulary
 from ..._dispatcher import logger
-from ..._native import Op
+from ..._native import Op, default_id
 from ..._vocabulary import AssignmentStrategy, FreeWorker, RecipeEvent, RecipeEventKind, WaitingTask
 from ..recipe import Recipe
-from .identity import unique_id
 
 Strategy = Callable[[WaitingTask, list[FreeWorker]], Any]
 """A function that returns the ID of the worker for a task, or ``None`` to leave it waiting."""
@@ -58,7 +57,7 @@ class Master(Recipe):
             keeps dead letters forever.
         :param on_event: A function that is called with each :class:`RecipeEvent`.
         """
-        super().__init__(client, root, id or unique_id(), on_event)
+        super().__init__(client, root, id or default_id(), on_event)
         self.max_attempts, self.strategy = max_attempts, strategy
         self.keep_results_ms, self.keep_dead_ms = keep_results_ms, keep_dead_ms
 

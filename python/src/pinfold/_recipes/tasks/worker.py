@@ -13,14 +13,13 @@ from ... import _conversion as to
 from ... import _vocabulary as vocabulary
 from ..._client.limit import milliseconds
 from ..._dispatcher import logger
-from ..._native import Op
+from ..._native import Op, default_id
 from ..._vocabulary import ClaimLostError, RecipeEvent, RecipeEventKind
 from ...errors import Error
 from ..recipe import Recipe
 from .context import check_self_wait, current_task
 from .coroutines import CoroutineRunner
 from .failure import Fatal, GiveBack, Retry, ending_of, failure_reason
-from .identity import unique_id
 from .payload import JsonPayload, decoded, encoded
 from .shutdown import SHUTDOWN_GRACE_SECONDS
 
@@ -60,7 +59,7 @@ class Worker(Recipe):
             generated.
         :param capacity: The maximum number of tasks that the worker processes at the same time.
         """
-        super().__init__(client, root, id or unique_id(), on_event)
+        super().__init__(client, root, id or default_id(), on_event)
         self.handler, self.capacity, self.abilities = handler, capacity, abilities
         self._named_handlers: dict[str, Handler] = {}
         self._handler_contexts: dict[str, Context] = {}
