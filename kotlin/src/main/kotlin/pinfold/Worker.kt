@@ -14,12 +14,13 @@ import pinfold.internal.EventBroadcaster
 import pinfold.internal.Running
 import pinfold.internal.Session
 import pinfold.internal.isAlreadyEnded
+import pinfold.internal.long
 import pinfold.internal.runUntilSignal
 import pinfold.internal.value
+import pinfold.internal.values
 import pinfold.internal.workerDrain
 import pinfold.internal.workerPause
 import pinfold.internal.workerResume
-import pinfold.internal.workerStart
 import pinfold.internal.workerStop
 import java.util.concurrent.ConcurrentHashMap
 import kotlin.coroutines.ContinuationInterceptor
@@ -177,11 +178,16 @@ public class Worker private constructor(
             val broadcaster = EventBroadcaster(session, "worker_stop", ::workerEvent)
             val marker = HandlerMarker(session, root)
             val runner = HandlerRunner(session, broadcaster, handlers, marker, context)
-            // Tasks are routed to handlers through abilities. A handler named `NAME` adds the
-            // ability `NAME()`. Once a worker has named handlers, it only receives unnamed tasks if
-            // it also declares the ability `()`.
-            val names = handlers.keys.filter { it != "" || handlers.size > 1 }.map { "$it()" }
-            val handle = session.workerStart(runner, root, id, capacity, abilities + names)
+            val handle =
+                session.start(
+                    runner,
+                    "worker_serve",
+                    value(root),
+                    value(id),
+                    value(capacity),
+                    values(abilities) { value(it) },
+                    values(handlers.keys.toList()) { value(it) },
+                ).long
             return Worker(session, handle, marker, broadcaster)
         }
     }
