@@ -15,28 +15,29 @@
  *  [8] Persistent watches, and checking and removing watches.
  *  [9] Multi: building atomic transactions and batched reads.
  * [10] Replies: reading the results of operations.
- * [11] The embedded server.
- * [12] Fault injection for tests.
- * [13] JSON functions for payloads and results.
- * [14] Logging.
- * [15] Task options.
- * [16] Leader election among the clients that campaign at the same path.
- * [17] Locks, read-write locks and semaphores, granted in request order.
- * [18] Barriers that block clients until they are removed or until enough clients arrive.
- * [19] Shared counters that apply each update exactly once.
- * [20] Groups that track their live members, each with its own data and capacity.
- * [21] Caches that keep a local copy of a znode or subtree and report changes.
- * [22] Recursive operations that create a path, or delete or copy a subtree.
- * [23] Persistent nodes, which recreate a znode whenever it disappears.
- * [24] Partitioners, which assign each item to one live member of a group at a time.
- * [25] FIFO and priority queues that deliver each item to one consumer.
- * [26] Locking queues, which keep each item until a consumer completes it.
- * [27] Task queues, in which every task ends with one result or one dead letter.
- * [28] Retention of the results and dead letters of a task queue.
- * [29] Schedules that submit tasks to a task queue at recurring times.
- * [30] Claims, which let clients take tasks from a task queue without a master.
- * [31] Masters, which assign the tasks of a task queue to workers.
- * [32] Workers, which process the tasks that a master assigns to them.
+ * [11] Named accessors.
+ * [12] The embedded server.
+ * [13] Fault injection for tests.
+ * [14] JSON functions for payloads and results.
+ * [15] Logging.
+ * [16] Task options.
+ * [17] Leader election among the clients that campaign at the same path.
+ * [18] Locks, read-write locks and semaphores, granted in request order.
+ * [19] Barriers that block clients until they are removed or until enough clients arrive.
+ * [20] Shared counters that apply each update exactly once.
+ * [21] Groups that track their live members, each with its own data and capacity.
+ * [22] Caches that keep a local copy of a znode or subtree and report changes.
+ * [23] Recursive operations that create a path, or delete or copy a subtree.
+ * [24] Persistent nodes, which recreate a znode whenever it disappears.
+ * [25] Partitioners, which assign each item to one live member of a group at a time.
+ * [26] FIFO and priority queues that deliver each item to one consumer.
+ * [27] Locking queues, which keep each item until a consumer completes it.
+ * [28] Task queues, in which every task ends with one result or one dead letter.
+ * [29] Retention of the results and dead letters of a task queue.
+ * [30] Schedules that submit tasks to a task queue at recurring times.
+ * [31] Claims, which let clients take tasks from a task queue without a master.
+ * [32] Masters, which assign the tasks of a task queue to workers.
+ * [33] Workers, which process the tasks that a master assigns to them.
  *
  * The following rules apply to every function unless its documentation states otherwise.
  *
@@ -423,7 +424,7 @@ enum {
     /** This client lost a lock, lease, queue item, group membership or place in a double
      * barrier. Stop the work that depends on it immediately. */
     PINFOLD_RECIPE_EVENT_LOST = 2,
-    /** The leader changed. `payload` is the new leader's data and `token` is its fencing token.
+    /** The leader changed. `data` is the new leader's data and `token` is its fencing token.
      * `token` is 0 if there is no leader. */
     PINFOLD_RECIPE_EVENT_LEADER_CHANGED = 3,
     /** This master became the leader. `token` is its fencing token. */
@@ -442,7 +443,7 @@ enum {
     PINFOLD_RECIPE_EVENT_TASK_COMPLETED = 16,
     /** A task failed permanently and became a dead letter. */
     PINFOLD_RECIPE_EVENT_TASK_DEAD = 17,
-    /** A worker reported progress on a task. `payload` is the progress data. */
+    /** A worker reported progress on a task. `data` is the report. */
     PINFOLD_RECIPE_EVENT_TASK_PROGRESS = 18,
     /** The master needs a worker for `task`. Respond by calling `master_assign`. `payload` is a
      * JSON object with the fields `task`, `priority`, `attempt`, `needs`, `size` and `workers`.
@@ -454,25 +455,22 @@ enum {
     PINFOLD_RECIPE_EVENT_REVOKED = 21,
     /** The recipe's session has ended or may be about to expire. All of the recipe's work has
      * been revoked. A watch on results or progress emits this event for any error that ends it,
-     * with the error's code in `token`, its name in `item` and its message in `reason`. */
+     * with its `error_code`, its `error_name` and its message in `reason`. */
     PINFOLD_RECIPE_EVENT_SESSION_LOST = 22,
     /** The recipe resumed in a new session. */
     PINFOLD_RECIPE_EVENT_SESSION_RENEWED = 23,
     /** This worker failed an attempt at a task. `reason` describes the failure and `payload` is
      * the stack trace. */
     PINFOLD_RECIPE_EVENT_TASK_FAILED = 24,
-    /** A member joined the group. `worker` is its ID, `payload` is its data and `attempt` is its
-     * capacity. */
+    /** `member` joined the group with `data` and `capacity`. */
     PINFOLD_RECIPE_EVENT_MEMBER_JOINED = 40,
-    /** A member's data changed. `worker` is its ID, `payload` is its new data and `attempt` is
-     * its capacity. */
+    /** `member` has new `data`. `capacity` is also set. */
     PINFOLD_RECIPE_EVENT_MEMBER_UPDATED = 41,
-    /** A member left the group. `worker` is its ID. */
+    /** `member` left the group. */
     PINFOLD_RECIPE_EVENT_MEMBER_LEFT = 42,
-    /** A znode was added to the cache. `payload` is its data and `token` is its `mzxid`. */
+    /** A znode was added to the cache, with `data` and `mzxid`. */
     PINFOLD_RECIPE_EVENT_NODE_ADDED = 50,
-    /** The data of a cached znode was set. `payload` is the new data and `token` is the new
-     * `mzxid`. */
+    /** A cached znode has new `data` and a new `mzxid`. */
     PINFOLD_RECIPE_EVENT_NODE_CHANGED = 51,
     /** A znode was deleted and removed from the cache. */
     PINFOLD_RECIPE_EVENT_NODE_REMOVED = 52,
@@ -481,7 +479,7 @@ enum {
     /** The persistent node's znode is missing and is being recreated. */
     PINFOLD_RECIPE_EVENT_NODE_GONE = 54,
     /** A znode with a different owner occupies the persistent node's path, so the recipe waits
-     * for it to be deleted. `token` is the owner's session ID, or 0 if that znode is persistent. */
+     * for it to be deleted. `ephemeral_owner` identifies the owner. */
     PINFOLD_RECIPE_EVENT_NODE_WAITING = 55,
     /** This member acquired `item` and can start working on it. `token` is the fencing token. */
     PINFOLD_RECIPE_EVENT_PARTITION_GAINED = 70,
@@ -684,16 +682,6 @@ typedef struct pinfold_counts_t {
 } pinfold_counts_t;
 
 /**
- * Receives a log record. `level` is a `PINFOLD_LOG_LEVEL_*` value, and `source` names the
- * component that wrote the record (`client`, `recipes` or `server`). The strings are valid only
- * until the callback returns.
- */
-typedef void (*pinfold_log_fn)(void *user_data,
-                               int32_t level,
-                               const char *source,
-                               const char *message);
-
-/**
  * A recipe event. Fields that do not apply to the event are 0 or empty, and pointers are never
  * NULL. Future versions may add fields at the end, so use `size` to check which fields are
  * present.
@@ -730,6 +718,16 @@ typedef struct pinfold_recipe_event_t {
     /** The affected item, for partitioner events. */
     const char *item;
 } pinfold_recipe_event_t;
+
+/**
+ * Receives a log record. `level` is a `PINFOLD_LOG_LEVEL_*` value, and `source` names the
+ * component that wrote the record (`client`, `recipes` or `server`). The strings are valid only
+ * until the callback returns.
+ */
+typedef void (*pinfold_log_fn)(void *user_data,
+                               int32_t level,
+                               const char *source,
+                               const char *message);
 
 /** Receives a recipe event. The event and its data are valid only until the callback returns. */
 typedef void (*pinfold_recipe_fn)(void *user_data, const pinfold_recipe_event_t *event);
@@ -2141,10 +2139,7 @@ int32_t pinfold_reply_holds(const pinfold_reply_t *reply);
  */
 int64_t pinfold_reply_number(const pinfold_reply_t *reply);
 
-/**
- * Returns the state of a task, which is `waiting`, `assigned`, `done` or `dead`. Returns NULL if
- * the reply has no task state. The string is valid until the reply is freed.
- */
+/** The former name of `pinfold_reply_state`. */
 const char *pinfold_reply_place(const pinfold_reply_t *reply);
 
 /**
@@ -2263,7 +2258,65 @@ const char *pinfold_reply_result_child(const pinfold_reply_t *reply,
                                        size_t child);
 
 /* ===============================================================================================
- * [11] The embedded server.
+ * [11] Named accessors.
+ * =============================================================================================== */
+
+/**
+ * The state of the task, one of `waiting`, `assigned`, `done` or `dead`. NULL for other replies.
+ * The string is valid until the reply is freed.
+ */
+const char *pinfold_reply_state(const pinfold_reply_t *reply);
+
+/**
+ * The ID of the group member. Set for `member_joined`, `member_updated`, `member_left`. An empty
+ * string for other events.
+ */
+const char *pinfold_recipe_event_member(const pinfold_recipe_event_t *event);
+
+/** The member's capacity. Set for `member_joined`, `member_updated`. 0 for other events. */
+uint32_t pinfold_recipe_event_capacity(const pinfold_recipe_event_t *event);
+
+/**
+ * The data of the leader, member, znode or progress report. Set for `leader_changed`,
+ * `member_joined`, `member_updated`, `node_added`, `node_changed`, `task_progress`. The data is
+ * not NUL-terminated. `*length` is its length, or 0 for other events.
+ */
+const uint8_t *pinfold_recipe_event_data(const pinfold_recipe_event_t *event,
+                                         size_t *length);
+
+/** The zxid that last set the data. Set for `node_added`, `node_changed`. 0 for other events. */
+int64_t pinfold_recipe_event_mzxid(const pinfold_recipe_event_t *event);
+
+/**
+ * The ID of the session that owns the other znode, or 0 if that znode is persistent. Set for
+ * `node_waiting`. 0 for other events.
+ */
+int64_t pinfold_recipe_event_ephemeral_owner(const pinfold_recipe_event_t *event);
+
+/**
+ * The name of the task's handler, if it has one. Set for `assigned`. An empty string for other
+ * events.
+ */
+const char *pinfold_recipe_event_name(const pinfold_recipe_event_t *event);
+
+/**
+ * The result, in a watch on results. Set for `task_completed`. The data is not NUL-terminated.
+ * `*length` is its length, or 0 for other events.
+ */
+const uint8_t *pinfold_recipe_event_result(const pinfold_recipe_event_t *event,
+                                           size_t *length);
+
+/** The code of the error that ended a watch. Set for `session_lost`. 0 for other events. */
+int64_t pinfold_recipe_event_error_code(const pinfold_recipe_event_t *event);
+
+/**
+ * The name of the error that ended a watch. Set for `session_lost`. An empty string for other
+ * events.
+ */
+const char *pinfold_recipe_event_error_name(const pinfold_recipe_event_t *event);
+
+/* ===============================================================================================
+ * [12] The embedded server.
  * =============================================================================================== */
 
 /**
@@ -2308,7 +2361,7 @@ pinfold_status_t pinfold_server_stop(pinfold_server_t *server);
 pinfold_status_t pinfold_server_free(pinfold_server_t *server);
 
 /* ===============================================================================================
- * [12] Fault injection for tests.
+ * [13] Fault injection for tests.
  * =============================================================================================== */
 
 /**
@@ -2398,7 +2451,7 @@ pinfold_status_t pinfold_server_crash(pinfold_server_t *server);
 pinfold_status_t pinfold_server_restart(pinfold_server_t *server);
 
 /* ===============================================================================================
- * [13] JSON functions for payloads and results.
+ * [14] JSON functions for payloads and results.
  * =============================================================================================== */
 
 /**
@@ -2530,7 +2583,7 @@ pinfold_status_t pinfold_json_set_truth(pinfold_json_t *json,
 const char *pinfold_json_encode(const pinfold_json_t *json, size_t *length);
 
 /* ===============================================================================================
- * [14] Logging.
+ * [15] Logging.
  * =============================================================================================== */
 
 /**
@@ -2553,7 +2606,7 @@ pinfold_status_t pinfold_log_listen(int32_t level,
                                     pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [15] Task options.
+ * [16] Task options.
  * =============================================================================================== */
 
 /**
@@ -2564,7 +2617,7 @@ pinfold_status_t pinfold_log_listen(int32_t level,
 pinfold_status_t pinfold_submit_options_init(pinfold_submit_options_t *options, size_t size);
 
 /* ===============================================================================================
- * [16] Leader election among the clients that campaign at the same path.
+ * [17] Leader election among the clients that campaign at the same path.
  * =============================================================================================== */
 
 /**
@@ -2866,7 +2919,7 @@ pinfold_status_t pinfold_election_ignore_async(pinfold_client_t *client,
                                                pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [17] Locks, read-write locks and semaphores, granted in request order.
+ * [18] Locks, read-write locks and semaphores, granted in request order.
  * =============================================================================================== */
 
 /**
@@ -3318,7 +3371,7 @@ pinfold_status_t pinfold_hold_release_async(pinfold_client_t *client,
                                             pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [18] Barriers that block clients until they are removed or until enough clients arrive.
+ * [19] Barriers that block clients until they are removed or until enough clients arrive.
  * =============================================================================================== */
 
 /**
@@ -3489,7 +3542,7 @@ pinfold_status_t pinfold_double_barrier_leave_async(pinfold_client_t *client,
                                                     pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [19] Shared counters that apply each update exactly once.
+ * [20] Shared counters that apply each update exactly once.
  * =============================================================================================== */
 
 /**
@@ -3611,7 +3664,7 @@ pinfold_status_t pinfold_counter_compare_and_set_async(pinfold_client_t *client,
                                                        pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [20] Groups that track their live members, each with its own data and capacity.
+ * [21] Groups that track their live members, each with its own data and capacity.
  * =============================================================================================== */
 
 /**
@@ -3801,7 +3854,7 @@ pinfold_status_t pinfold_group_ignore_async(pinfold_client_t *client,
                                             pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [21] Caches that keep a local copy of a znode or subtree and report changes.
+ * [22] Caches that keep a local copy of a znode or subtree and report changes.
  * =============================================================================================== */
 
 /**
@@ -4006,7 +4059,7 @@ pinfold_status_t pinfold_cache_stop_async(pinfold_client_t *client,
                                           pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [22] Recursive operations that create a path, or delete or copy a subtree.
+ * [23] Recursive operations that create a path, or delete or copy a subtree.
  * =============================================================================================== */
 
 /**
@@ -4101,7 +4154,7 @@ pinfold_status_t pinfold_tree_copy_async(pinfold_client_t *client,
                                          pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [23] Persistent nodes, which recreate a znode whenever it disappears.
+ * [24] Persistent nodes, which recreate a znode whenever it disappears.
  * =============================================================================================== */
 
 /**
@@ -4262,7 +4315,7 @@ pinfold_status_t pinfold_persistent_node_close_async(pinfold_client_t *client,
                                                      pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [24] Partitioners, which assign each item to one live member of a group at a time.
+ * [25] Partitioners, which assign each item to one live member of a group at a time.
  * =============================================================================================== */
 
 /**
@@ -4433,7 +4486,7 @@ pinfold_status_t pinfold_partitioner_close_async(pinfold_client_t *client,
                                                  pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [25] FIFO and priority queues that deliver each item to one consumer.
+ * [26] FIFO and priority queues that deliver each item to one consumer.
  * =============================================================================================== */
 
 /**
@@ -4632,7 +4685,7 @@ pinfold_status_t pinfold_queue_length_async(pinfold_client_t *client,
                                             pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [26] Locking queues, which keep each item until a consumer completes it.
+ * [27] Locking queues, which keep each item until a consumer completes it.
  * =============================================================================================== */
 
 /**
@@ -4831,7 +4884,7 @@ pinfold_status_t pinfold_locking_queue_length_async(pinfold_client_t *client,
                                                     pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [27] Task queues, in which every task ends with one result or one dead letter.
+ * [28] Task queues, in which every task ends with one result or one dead letter.
  * =============================================================================================== */
 
 /**
@@ -5108,7 +5161,7 @@ pinfold_status_t pinfold_task_queue_counts_async(pinfold_client_t *client,
  * - `task`: The ID of the task.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. Read the result with `pinfold_reply_task`,
- *   `pinfold_reply_place`, `pinfold_reply_attempt`, `pinfold_reply_worker`,
+ *   `pinfold_reply_state`, `pinfold_reply_attempt`, `pinfold_reply_worker`,
  *   `pinfold_reply_cause`, `pinfold_reply_reason` and `pinfold_reply_text` ("waits_for"). If the
  *   result is null, `pinfold_reply_task` returns NULL.
  *
@@ -5122,7 +5175,7 @@ pinfold_status_t pinfold_task_queue_status(pinfold_client_t *client,
 
 /**
  * Asynchronous form of `pinfold_task_queue_status`. Returns immediately and passes the reply to
- * `callback`. Read the result with `pinfold_reply_task`, `pinfold_reply_place`,
+ * `callback`. Read the result with `pinfold_reply_task`, `pinfold_reply_state`,
  * `pinfold_reply_attempt`, `pinfold_reply_worker`, `pinfold_reply_cause`, `pinfold_reply_reason`
  * and `pinfold_reply_text` ("waits_for"). If the result is null, `pinfold_reply_task` returns
  * NULL. If this function returns a status other than `PINFOLD_OK`, nothing was submitted and
@@ -5462,7 +5515,7 @@ pinfold_status_t pinfold_task_queue_metrics_async(pinfold_client_t *client,
                                                   pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [28] Retention of the results and dead letters of a task queue.
+ * [29] Retention of the results and dead letters of a task queue.
  * =============================================================================================== */
 
 /**
@@ -5694,7 +5747,7 @@ pinfold_status_t pinfold_task_queue_forget_dead_async(pinfold_client_t *client,
                                                       pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [29] Schedules that submit tasks to a task queue at recurring times.
+ * [30] Schedules that submit tasks to a task queue at recurring times.
  * =============================================================================================== */
 
 /**
@@ -6002,7 +6055,7 @@ pinfold_status_t pinfold_schedule_run_async(pinfold_client_t *client,
                                             pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [30] Claims, which let clients take tasks from a task queue without a master.
+ * [31] Claims, which let clients take tasks from a task queue without a master.
  * =============================================================================================== */
 
 /**
@@ -6217,7 +6270,7 @@ pinfold_status_t pinfold_claim_progress_async(pinfold_client_t *client,
                                               pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [31] Masters, which assign the tasks of a task queue to workers.
+ * [32] Masters, which assign the tasks of a task queue to workers.
  * =============================================================================================== */
 
 /**
@@ -6335,7 +6388,7 @@ pinfold_status_t pinfold_master_stop_async(pinfold_client_t *client,
                                            pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [32] Workers, which process the tasks that a master assigns to them.
+ * [33] Workers, which process the tasks that a master assigns to them.
  * =============================================================================================== */
 
 /**

@@ -248,7 +248,7 @@ enum class RecipeEventKind : std::int32_t {
     /// This client lost a lock, lease, queue item, group membership or place in a double barrier.
     /// Stop the work that depends on it immediately.
     lost = 2,
-    /// The leader changed. `payload` is the new leader's data and `token` is its fencing token.
+    /// The leader changed. `data` is the new leader's data and `token` is its fencing token.
     /// `token` is 0 if there is no leader.
     leader_changed = 3,
     /// This master became the leader. `token` is its fencing token.
@@ -267,7 +267,7 @@ enum class RecipeEventKind : std::int32_t {
     task_completed = 16,
     /// A task failed permanently and became a dead letter.
     task_dead = 17,
-    /// A worker reported progress on a task. `payload` is the progress data.
+    /// A worker reported progress on a task. `data` is the report.
     task_progress = 18,
     /// The master needs a worker for `task`. Respond by calling `master_assign`. `payload` is a
     /// JSON object with the fields `task`, `priority`, `attempt`, `needs`, `size` and `workers`.
@@ -279,25 +279,22 @@ enum class RecipeEventKind : std::int32_t {
     revoked = 21,
     /// The recipe's session has ended or may be about to expire. All of the recipe's work has been
     /// revoked. A watch on results or progress emits this event for any error that ends it, with
-    /// the error's code in `token`, its name in `item` and its message in `reason`.
+    /// its `error_code`, its `error_name` and its message in `reason`.
     session_lost = 22,
     /// The recipe resumed in a new session.
     session_renewed = 23,
     /// This worker failed an attempt at a task. `reason` describes the failure and `payload` is the
     /// stack trace.
     task_failed = 24,
-    /// A member joined the group. `worker` is its ID, `payload` is its data and `attempt` is its
-    /// capacity.
+    /// `member` joined the group with `data` and `capacity`.
     member_joined = 40,
-    /// A member's data changed. `worker` is its ID, `payload` is its new data and `attempt` is its
-    /// capacity.
+    /// `member` has new `data`. `capacity` is also set.
     member_updated = 41,
-    /// A member left the group. `worker` is its ID.
+    /// `member` left the group.
     member_left = 42,
-    /// A znode was added to the cache. `payload` is its data and `token` is its `mzxid`.
+    /// A znode was added to the cache, with `data` and `mzxid`.
     node_added = 50,
-    /// The data of a cached znode was set. `payload` is the new data and `token` is the new
-    /// `mzxid`.
+    /// A cached znode has new `data` and a new `mzxid`.
     node_changed = 51,
     /// A znode was deleted and removed from the cache.
     node_removed = 52,
@@ -306,7 +303,7 @@ enum class RecipeEventKind : std::int32_t {
     /// The persistent node's znode is missing and is being recreated.
     node_gone = 54,
     /// A znode with a different owner occupies the persistent node's path, so the recipe waits for
-    /// it to be deleted. `token` is the owner's session ID, or 0 if that znode is persistent.
+    /// it to be deleted. `ephemeral_owner` identifies the owner.
     node_waiting = 55,
     /// This member acquired `item` and can start working on it. `token` is the fencing token.
     partition_gained = 70,
@@ -785,7 +782,7 @@ struct TaskResult {
 struct TaskStatus {
     /// The ID of the task.
     std::string task{};
-    /// The state of the task, one of `waiting`, `assigned`, `done` or `dead`.
+    /// The former name of `state`, one of `waiting`, `assigned`, `done` or `dead`.
     std::string place{};
     /// The number of the next attempt for a waiting task, the current attempt for an assigned task,
     /// or the last attempt for a finished task.
@@ -803,6 +800,10 @@ struct TaskStatus {
     /// registered worker can process it. Empty if the task is only waiting for its turn. For an
     /// assigned task, this is empty once the worker has started it.
     std::string waits_for{};
+    /// The state of the task, one of `waiting`, `assigned`, `done` or `dead`.
+    std::string state() const {
+        return place;
+    }
 };
 
 /// The number of tasks in each state, and the workers and master of a queue.
@@ -949,6 +950,53 @@ struct RecipeEvent {
     /// The name of the item for partitioner events, or the name of the task's handler for
     /// `assigned`.
     std::string item{};
+    /// The ID of the group member. Set for `member_joined`, `member_updated`, `member_left`.
+    std::string member() const {
+        return kind == RecipeEventKind::member_joined ||
+               kind == RecipeEventKind::member_updated ||
+               kind == RecipeEventKind::member_left ? worker : std::string();
+    }
+    /// The member's capacity. Set for `member_joined`, `member_updated`.
+    std::uint32_t capacity() const {
+        return kind == RecipeEventKind::member_joined ||
+               kind == RecipeEventKind::member_updated ? attempt : std::uint32_t();
+    }
+    /// The data of the leader, member, znode or progress report. Set for `leader_changed`,
+    /// `member_joined`, `member_updated`, `node_added`, `node_changed`, `task_progress`.
+    std::string data() const {
+        return kind == RecipeEventKind::leader_changed ||
+               kind == RecipeEventKind::member_joined ||
+               kind == RecipeEventKind::member_updated ||
+               kind == RecipeEventKind::node_added ||
+               kind == RecipeEventKind::node_changed ||
+               kind == RecipeEventKind::task_progress ? payload : std::string();
+    }
+    /// The zxid that last set the data. Set for `node_added`, `node_changed`.
+    std::int64_t mzxid() const {
+        return kind == RecipeEventKind::node_added ||
+               kind == RecipeEventKind::node_changed ? token : std::int64_t();
+    }
+    /// The ID of the session that owns the other znode, or 0 if that znode is persistent. Set for
+    /// `node_waiting`.
+    std::int64_t ephemeral_owner() const {
+        return kind == RecipeEventKind::node_waiting ? token : std::int64_t();
+    }
+    /// The name of the task's handler, if it has one. Set for `assigned`.
+    std::string name() const {
+        return kind == RecipeEventKind::assigned ? item : std::string();
+    }
+    /// The result, in a watch on results. Set for `task_completed`.
+    std::string result() const {
+        return kind == RecipeEventKind::task_completed ? payload : std::string();
+    }
+    /// The code of the error that ended a watch. Set for `session_lost`.
+    std::int64_t error_code() const {
+        return kind == RecipeEventKind::session_lost ? token : std::int64_t();
+    }
+    /// The name of the error that ended a watch. Set for `session_lost`.
+    std::string error_name() const {
+        return kind == RecipeEventKind::session_lost ? item : std::string();
+    }
 };
 
 /// The result of one operation in a multi.
@@ -1101,7 +1149,7 @@ inline bool is_present(Source source, const TaskResult*) { return pinfold_reply_
 
 inline void read(Source source, TaskStatus& value) {
     value.task = text(pinfold_reply_task(source.reply));
-    value.place = text(pinfold_reply_place(source.reply));
+    value.place = text(pinfold_reply_state(source.reply));
     value.attempt = static_cast<std::uint32_t>(pinfold_reply_attempt(source.reply));
     value.worker = text(pinfold_reply_worker(source.reply));
     value.cause = text(pinfold_reply_cause(source.reply));

@@ -10,4 +10,4 @@ with pinfold.Client(os.environ.get("PINFOLD_HOSTS", "127.0.0.1:2181")) as client
     with suppress(KeyboardInterrupt):
         for change in pinfold.tree_cache(client, "/color", max_depth=0):
             if change.path:
-                print("color:", change.payload.decode(), flush=True)
+                print("color:", change.data.decode(), flush=True)

@@ -43,7 +43,7 @@ const rows = {
   async state(queue) {
     const task = await queue.submitJson(21, { name: "double" });
     await queue.result(task);
-    const isDone = (await queue.status(task)).place === "done";
+    const isDone = (await queue.status(task)).state === "done";
 
     return isDone;
   },

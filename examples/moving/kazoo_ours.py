@@ -103,7 +103,7 @@ def watch_data(client: Client) -> object:
     first = next(changes).payload  # Keep iterating to get later values.
 
     client.set("/app", b"off")
-    return first, next(change.payload for change in changes if change.path)
+    return first, next(change.data for change in changes if change.path)
 
 
 def watch_children(client: Client) -> object:

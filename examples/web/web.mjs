@@ -19,10 +19,10 @@ async function start(request) {
 }
 
 async function show(job) {
-  const { place, reason } = await job.status();
+  const { state, reason } = await job.status();
   const progress = await job.progress();
-  const result = place === "done" ? await job.result() : null;
-  return [200, { state: place, progress, result, error: place === "dead" ? reason : null }];
+  const result = state === "done" ? await job.result() : null;
+  return [200, { state, progress, result, error: state === "dead" ? reason : null }];
 }
 
 async function cancel(job) {

@@ -36,10 +36,10 @@ def show(job_id: str) -> Response:
     job = build_report.job(job_id)
     status = job.status()
     return HTTPStatus.OK, {
-        "state": status.place,
+        "state": status.state,
         "progress": job.progress(),
-        "result": asdict(job.result()) if status.place == "done" else None,
-        "error": status.reason if status.place == "dead" else None,
+        "result": asdict(job.result()) if status.state == "done" else None,
+        "error": status.reason if status.state == "dead" else None,
     }
 
 

@@ -13,6 +13,7 @@ import {
   type Submitted,
 } from "./native";
 import { drain } from "./reader";
+import { withAccessors } from "./record";
 import {
   type ErrorName,
   EVENT_KIND_NAMES,
@@ -114,7 +115,7 @@ function isTask(item: NativeItem | undefined): boolean {
 /** Passes a recipe's event to its sink. An exception does not affect the following events. */
 function deliver(sink: RecipeSink, item: NativeItem): void {
   const kind = RECIPE_EVENT_KIND_NAMES[item[2] as number] as RecipeEvent["kind"];
-  const event: RecipeEvent = jsonable({
+  const fields = withAccessors({
     kind,
     task: item[3] as string,
     worker: item[4] as string,
@@ -125,6 +126,7 @@ function deliver(sink: RecipeSink, item: NativeItem): void {
     path: item[9] as string,
     item: item[10] as string,
   });
+  const event: RecipeEvent = jsonable(fields);
   try {
     sink.event(event);
   } catch (error) {

@@ -15,12 +15,16 @@ const IDS: ReadonlySet<string> = new Set<Id>([
 /**
  * The shape of a record after `JSON.stringify`. A 64-bit identifier, such as a zxid, session ID or
  * fencing token, becomes a decimal string. Other 64-bit values, such as times and counts, become
- * numbers.
+ * numbers. The `state` of a task is serialized as `place`.
  */
 export type Json<T> = {
   readonly [Name in keyof T as T[Name] extends Date | null | Method
     ? never
-    : Name]: T[Name] extends bigint ? (Name extends Id ? string : number) : T[Name];
+    : Exclude<Name, "state">]: T[Name] extends bigint
+    ? Name extends Id
+      ? string
+      : number
+    : T[Name];
 };
 
 type Method = (...args: never[]) => unknown;

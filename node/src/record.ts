@@ -5,6 +5,7 @@ import { jsonable } from "./json";
 import type { MultiResult, ReadResult } from "./multi";
 import { MultiKind, type NativeAcl, type NativeError, type NativeValue, ReadKind } from "./native";
 import {
+  ACCESSORS,
   type Acl,
   type AclResult,
   type Children,
@@ -148,6 +149,26 @@ function dateOf(time: bigint): Date | null {
   return time === 0n ? null : new Date(Number(time));
 }
 
+/** The names and fields of the accessors for each event kind. Other records have no kind. */
+const ACCESSORS_BY_KIND = new Map<unknown, [string, string][]>();
+for (const [name, [field, ...kinds]] of Object.entries(ACCESSORS)) {
+  for (const kind of kinds.length > 0 ? kinds : [undefined]) {
+    ACCESSORS_BY_KIND.set(kind, [...(ACCESSORS_BY_KIND.get(kind) ?? []), [name, field]]);
+  }
+}
+
+/**
+ * @internal Adds the named accessors to a record. They are not enumerable, so a deep comparison and
+ * `toJSON` see only the fields.
+ */
+export function withAccessors<T extends Record<string, unknown>>(fields: T): T {
+  const { kind } = fields;
+  for (const [name, field] of ACCESSORS_BY_KIND.get(kind) ?? []) {
+    if (field in fields) Object.defineProperty(fields, name, { value: fields[field] });
+  }
+  return fields;
+}
+
 function one<T>(names: readonly string[]): Decode<T> {
   const dates = [...DATES].filter(([name]) => names.includes(name));
   return (value) => {
@@ -157,7 +178,7 @@ function one<T>(names: readonly string[]): Decode<T> {
       // Hidden, as in a stat: the record is what was told.
       Object.defineProperty(fields, date, { value: dateOf(fields[name] as bigint) });
     }
-    return jsonable(fields) as T;
+    return jsonable(withAccessors(fields)) as T;
   };
 }
 

@@ -584,8 +584,8 @@ export const RecipeEventKind = {
    */
   LOST: "lost",
   /**
-   * The leader changed. `payload` is the new leader's data and `token` is its fencing token.
-   * `token` is 0 if there is no leader.
+   * The leader changed. `data` is the new leader's data and `token` is its fencing token. `token`
+   * is 0 if there is no leader.
    */
   LEADER_CHANGED: "leader_changed",
   /** This master became the leader. `token` is its fencing token. */
@@ -604,7 +604,7 @@ export const RecipeEventKind = {
   TASK_COMPLETED: "task_completed",
   /** A task failed permanently and became a dead letter. */
   TASK_DEAD: "task_dead",
-  /** A worker reported progress on a task. `payload` is the progress data. */
+  /** A worker reported progress on a task. `data` is the report. */
   TASK_PROGRESS: "task_progress",
   /**
    * The master needs a worker for `task`. Respond by calling `master_assign`. `payload` is a JSON
@@ -618,8 +618,8 @@ export const RecipeEventKind = {
   REVOKED: "revoked",
   /**
    * The recipe's session has ended or may be about to expire. All of the recipe's work has been
-   * revoked. A watch on results or progress emits this event for any error that ends it, with the
-   * error's code in `token`, its name in `item` and its message in `reason`.
+   * revoked. A watch on results or progress emits this event for any error that ends it, with its
+   * `error_code`, its `error_name` and its message in `reason`.
    */
   SESSION_LOST: "session_lost",
   /** The recipe resumed in a new session. */
@@ -629,23 +629,15 @@ export const RecipeEventKind = {
    * stack trace.
    */
   TASK_FAILED: "task_failed",
-  /**
-   * A member joined the group. `worker` is its ID, `payload` is its data and `attempt` is its
-   * capacity.
-   */
+  /** `member` joined the group with `data` and `capacity`. */
   MEMBER_JOINED: "member_joined",
-  /**
-   * A member's data changed. `worker` is its ID, `payload` is its new data and `attempt` is its
-   * capacity.
-   */
+  /** `member` has new `data`. `capacity` is also set. */
   MEMBER_UPDATED: "member_updated",
-  /** A member left the group. `worker` is its ID. */
+  /** `member` left the group. */
   MEMBER_LEFT: "member_left",
-  /** A znode was added to the cache. `payload` is its data and `token` is its `mzxid`. */
+  /** A znode was added to the cache, with `data` and `mzxid`. */
   NODE_ADDED: "node_added",
-  /**
-   * The data of a cached znode was set. `payload` is the new data and `token` is the new `mzxid`.
-   */
+  /** A cached znode has new `data` and a new `mzxid`. */
   NODE_CHANGED: "node_changed",
   /** A znode was deleted and removed from the cache. */
   NODE_REMOVED: "node_removed",
@@ -655,7 +647,7 @@ export const RecipeEventKind = {
   NODE_GONE: "node_gone",
   /**
    * A znode with a different owner occupies the persistent node's path, so the recipe waits for it
-   * to be deleted. `token` is the owner's session ID, or 0 if that znode is persistent.
+   * to be deleted. `ephemeral_owner` identifies the owner.
    */
   NODE_WAITING: "node_waiting",
   /** This member acquired `item` and can start working on it. `token` is the fencing token. */
@@ -1220,7 +1212,7 @@ export interface TaskResult {
 export interface TaskStatus {
   /** The ID of the task. */
   readonly task: string;
-  /** The state of the task, one of `waiting`, `assigned`, `done` or `dead`. */
+  /** The former name of `state`, one of `waiting`, `assigned`, `done` or `dead`. @hidden */
   readonly place: "waiting" | "assigned" | "done" | "dead";
   /**
    * The number of the next attempt for a waiting task, the current attempt for an assigned task, or
@@ -1245,6 +1237,8 @@ export interface TaskStatus {
    * assigned task, this is empty once the worker has started it.
    */
   readonly waitsFor: string;
+  /** The state of the task, one of `waiting`, `assigned`, `done` or `dead`. */
+  readonly state: "waiting" | "assigned" | "done" | "dead";
 }
 
 /** The number of tasks in each state, and the workers and master of a queue. */
@@ -1456,6 +1450,30 @@ export interface RecipeEvent {
    * The name of the item for partitioner events, or the name of the task's handler for `assigned`.
    */
   readonly item: string;
+  /** The ID of the group member. Set for `member_joined`, `member_updated`, `member_left`. */
+  readonly member?: string;
+  /** The member's capacity. Set for `member_joined`, `member_updated`. */
+  readonly capacity?: number;
+  /**
+   * The data of the leader, member, znode or progress report. Set for `leader_changed`,
+   * `member_joined`, `member_updated`, `node_added`, `node_changed`, `task_progress`.
+   */
+  readonly data?: Buffer;
+  /** The zxid that last set the data. Set for `node_added`, `node_changed`. */
+  readonly mzxid?: bigint;
+  /**
+   * The ID of the session that owns the other znode, or 0 if that znode is persistent. Set for
+   * `node_waiting`.
+   */
+  readonly ephemeralOwner?: bigint;
+  /** The name of the task's handler, if it has one. Set for `assigned`. */
+  readonly name?: string;
+  /** The result, in a watch on results. Set for `task_completed`. */
+  readonly result?: Buffer;
+  /** The code of the error that ended a watch. Set for `session_lost`. */
+  readonly errorCode?: bigint;
+  /** The name of the error that ended a watch. Set for `session_lost`. */
+  readonly errorName?: string;
   /**
    * Converts the record for `JSON.stringify`. IDs become strings, and times and counts become
    * numbers.
@@ -1509,6 +1527,23 @@ export const DATES: ReadonlyMap<string, string> = new Map([
   ["lastMs", "last"],
   ["nextMs", "next"],
 ]);
+
+/** Maps each accessor to the field that it reads, and to the event kinds that have it. */
+export const ACCESSORS = {
+  state: ["place"],
+  member: ["worker", "member_joined", "member_updated", "member_left"],
+  capacity: ["attempt", "member_joined", "member_updated"],
+  data: [
+    "payload", "leader_changed", "member_joined", "member_updated", "node_added", "node_changed",
+    "task_progress",
+  ],
+  mzxid: ["token", "node_added", "node_changed"],
+  ephemeralOwner: ["token", "node_waiting"],
+  name: ["item", "assigned"],
+  result: ["payload", "task_completed"],
+  errorCode: ["token", "session_lost"],
+  errorName: ["item", "session_lost"],
+} as const;
 
 /** @internal Every operation, with its arguments in call order. */
 export const OPERATIONS: Record<string, readonly string[]> = {

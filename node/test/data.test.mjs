@@ -45,6 +45,18 @@ test("whole parts of the tree: made, copied, deleted", async (t) => {
   await assert.rejects(deleteTree(client, "/"), failing("INVALID_ARGUMENT"));
 });
 
+test("an event has the accessors of its kind, which are not serialized", async (t) => {
+  const client = await connect(t);
+  const group = new Group(client, `${await room(client)}/group`);
+  await group.join("me", { data: "one", capacity: 3 });
+  const events = await group.watch();
+  const joined = await next(events);
+  assert.deepEqual([joined.member, joined.data.toString(), joined.capacity], ["me", "one", 3]);
+  assert.equal(joined.mzxid, undefined);
+  assert.equal("member" in joined.toJSON(), false);
+  await events.return();
+});
+
 test("group: who comes, changes and goes", async (t) => {
   const [one, two] = [await connect(t), await connect(t)];
   const path = `${await room(one)}/group`;

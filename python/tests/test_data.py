@@ -56,6 +56,8 @@ async def test_groups_and_caches(flavour: Flavour, hosts: str) -> None:
         events = await settle(group.watch())
         joined = await settle(events.next())
         assert (joined.kind, joined.worker, joined.payload) == (kinds.MEMBER_JOINED, "me", b"one")
+        assert (joined.member, joined.data, joined.capacity) == ("me", b"one", 3)
+        assert (joined.mzxid, joined.result) == (0, b""), "these belong to other kinds of event"
         assert (await settle(events.next())).kind is kinds.INITIALIZED
         await settle(mine.update(b"two"))
         assert (await settle(events.next())).payload == b"two"
@@ -69,6 +71,7 @@ async def test_groups_and_caches(flavour: Flavour, hosts: str) -> None:
         cache = await settle(module.tree_cache(client, "/tree"))
         added = await settle(cache.next())
         assert (added.kind, added.path, added.payload) == (kinds.NODE_ADDED, "/tree", b"root")
+        assert (added.data, added.mzxid) == (b"root", (await settle(client.exists("/tree"))).mzxid)
         assert (await settle(cache.next())).kind is kinds.INITIALIZED
         await settle(client.create("/tree/leaf", b"green"))
         assert (await settle(cache.next())).path == "/tree/leaf"

@@ -501,8 +501,7 @@ pub extern "C" fn pinfold_reply_number(reply: *const pinfold_reply_t) -> i64 {
     field(reply, 0, |reply| reply.number)
 }
 
-/// Returns the state of a task, which is `waiting`, `assigned`, `done` or `dead`. Returns NULL if
-/// the reply has no task state. The string is valid until the reply is freed.
+/// The former name of `pinfold_reply_state`.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_reply_place(reply: *const pinfold_reply_t) -> *const c_char {
     field(reply, ptr::null(), |reply| pointer(reply.place.as_ref()))

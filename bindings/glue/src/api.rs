@@ -20,6 +20,7 @@
 //! - A text field with a fixed set of values lists them as "one of `a`, `b` or `c`." The Node
 //!   generator turns the list into a union type.
 
+mod accessors;
 mod enums;
 mod errors;
 mod operations;
@@ -30,6 +31,8 @@ mod server;
 
 use crate::Outcome;
 use serde::Serialize;
+
+pub use accessors::Accessor;
 
 /// The last sentence in the documentation of every operation that has a `wait_ms` argument.
 pub const NULL_ON_TIMEOUT: &str = "Returns null if `wait_ms` elapses first.";

@@ -1,6 +1,7 @@
 //! Generates the C library's `extern "C"` functions, the C header and the C++ wrapper from the API
 //! table.
 
+mod accessors;
 mod comment;
 mod controls;
 mod function;
@@ -22,6 +23,7 @@ pub(super) fn outputs() -> Outputs {
         recipes::outputs(),
         options::outputs(),
         controls::outputs(),
+        accessors::outputs(),
         wrapper::outputs(),
     ]
     .concat()

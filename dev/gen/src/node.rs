@@ -98,6 +98,7 @@ fn vocabulary() -> String {
         |entry: &&RecordType| entry.fields.iter().all(|field| field.kind != Kind::Recipe);
     API.records.iter().filter(has_no_handle).for_each(|entry| record(&mut out, entry));
     fields(&mut out, API.records.iter().filter(has_no_handle));
+    accessors(&mut out);
     operations(&mut out);
     out
 }
@@ -206,17 +207,24 @@ fn record(out: &mut String, entry: &RecordType) {
     doc(out, "", entry.doc);
     let _ = writeln!(out, "export interface {} {{", pascal(entry.name));
     for field in entry.fields {
+        let hidden = if entry.hides(field) { " @hidden" } else { "" };
         let kind = match field.enumeration().filter(|_| field.kind == Kind::I32) {
             Some(entry) => {
                 doc(out, "  ", entry.doc);
                 pascal(entry.name)
             }
             None => {
-                doc(out, "  ", field.doc);
+                doc(out, "  ", &format!("{}{hidden}", field.doc));
                 choices(field).unwrap_or_else(|| field_type(field.kind).to_owned())
             }
         };
         let _ = writeln!(out, "  readonly {}: {kind};", camel(field.name));
+    }
+    for (accessor, field) in entry.accessors() {
+        let kind = choices(field).unwrap_or_else(|| field_type(field.kind).to_owned());
+        let optional = if accessor.kinds.is_empty() { "" } else { "?" };
+        doc(out, "  ", &accessor.doc());
+        let _ = writeln!(out, "  readonly {}{optional}: {kind};", camel(accessor.name));
     }
     let dates = DATES.iter().filter(|(record, _)| *record == entry.name);
     for (name, time) in dates.flat_map(|(_, dates)| *dates) {
@@ -260,6 +268,21 @@ fn fields<'a>(out: &mut String, records: impl Iterator<Item = &'a RecordType>) {
         let _ = writeln!(out, "  [\"{}\", \"{name}\"],", camel(time));
     }
     let _ = writeln!(out, "]);");
+}
+
+/// Appends the field and the event kinds of each accessor.
+fn accessors(out: &mut String) {
+    doc(
+        out,
+        "",
+        "Maps each accessor to the field that it reads, and to the event kinds that have it.",
+    );
+    let _ = writeln!(out, "export const ACCESSORS = {{");
+    for (accessor, field) in API.records.iter().flat_map(RecordType::accessors) {
+        let kinds = accessor.kinds.iter().map(|kind| (*kind).to_owned());
+        list(out, &camel(accessor.name), [camel(field.name)].into_iter().chain(kinds));
+    }
+    let _ = writeln!(out, "}} as const;");
 }
 
 /// Appends an object property whose value is an array of strings.

@@ -8,6 +8,8 @@
 
 mod options;
 
+mod accessors;
+
 use crate::Outputs;
 use pinfold_glue::api::{
     API, Arg, Default, Enum, ErrorCode, FieldType, Kind, Operation, RecordType,
@@ -180,14 +182,17 @@ fn record(out: &mut String, entry: &RecordType, names: &mut Vec<String>) {
     let is_plain_tuple = attributes.is_empty() && !is_stat;
     let tuple_name = if is_plain_tuple { name.clone() } else { format!("_{name}") };
     let _ = writeln!(out, "\n\nclass {tuple_name}(NamedTuple):\n    \"\"\"{}\"\"\"\n", entry.doc);
-    first.into_iter().for_each(|field| record_field(out, field));
+    for field in first {
+        record_field(out, field, entry.hides(field));
+    }
+    entry.accessors().for_each(|(accessor, field)| accessors::property(out, accessor, field));
     if !attributes.is_empty() {
         let _ = writeln!(
             out,
             "\n\nclass {name}(Extended, {tuple_name}):\n    \"\"\"{}\"\"\"\n",
             entry.doc
         );
-        attributes.into_iter().for_each(|field| record_field(out, field));
+        attributes.into_iter().for_each(|field| record_field(out, field, false));
     }
     if is_stat {
         out.push_str(include_str!("python/stat.py"));
@@ -195,14 +200,15 @@ fn record(out: &mut String, entry: &RecordType, names: &mut Vec<String>) {
     names.push(name);
 }
 
-fn record_field(out: &mut String, field: &FieldType) {
+fn record_field(out: &mut String, field: &FieldType, is_hidden: bool) {
     let enumeration = field.enumeration().filter(|_| field.kind == Kind::I32);
     let (kind, doc) = match enumeration {
         Some(entry) => (pascal(entry.name), entry.doc),
         None => (kind_name(field.kind, false).to_owned(), field.doc),
     };
     let _ = writeln!(out, "    {}: {kind}", field.name);
-    let _ = writeln!(out, "    \"\"\"{}\"\"\"", doc.replace('`', "``"));
+    let meta = if is_hidden { "\n\n    :meta private:\n    " } else { "" };
+    let _ = writeln!(out, "    \"\"\"{}{meta}\"\"\"", doc.replace('`', "``"));
 }
 
 // The base class that provides the operations of both clients (`_operations.py`).

@@ -76,7 +76,7 @@ export class Job<Result = unknown> {
     const late = await within(DIAGNOSIS_MS, signal, async (limited) => {
       const status = await this.status({ signal: limited });
       state = describe(status);
-      const isFinished = status.place === "done" || status.place === "dead";
+      const isFinished = status.state === "done" || status.state === "dead";
       return isFinished ? { value: await this.#read(limited) } : undefined;
     });
     if (late?.value) return late.value.value;
@@ -161,10 +161,10 @@ function hasCode(error: unknown, codeName: PinfoldError["codeName"]): error is P
 }
 
 /** Describes why a job has no result yet. */
-function describe({ place, attempt, worker, reason, waitsFor }: TaskStatus): string {
+function describe({ state, attempt, worker, reason, waitsFor }: TaskStatus): string {
   const previous = reason && `; the previous attempt failed: ${reason}`;
   if (waitsFor) return `it is waiting because ${waitsFor}${previous}`;
-  if (place === "waiting") return `it is waiting for a free worker${previous}`;
+  if (state === "waiting") return `it is waiting for a free worker${previous}`;
   return `attempt ${attempt} is running on worker ${worker}${previous}`;
 }
 

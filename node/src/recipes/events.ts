@@ -1,4 +1,4 @@
-import type { RecipeEvent, RecipeEventKind } from "../vocabulary";
+import type { ACCESSORS, RecipeEvent, RecipeEventKind } from "../vocabulary";
 
 /**
  * Maps each event kind to the fields that are populated for that kind. All other fields are empty
@@ -23,6 +23,13 @@ interface FieldsByKind {
   readonly initialized: never;
 }
 
+type Accessor = keyof typeof ACCESSORS & keyof RecipeEvent;
+
+/** The names of the accessors that events of this kind have. */
+type AccessorOf<Kind> = {
+  [Name in Accessor]: Kind extends (typeof ACCESSORS)[Name][number] ? Name : never;
+}[Accessor];
+
 type Empty<Value> = Value extends string
   ? ""
   : Value extends number
@@ -37,31 +44,27 @@ type Empty<Value> = Value extends string
  */
 export type EventOf<Kind extends RecipeEventKind> = {
   [K in Kind]: {
-    readonly [Field in keyof RecipeEvent]: Field extends "kind"
+    readonly [Field in Exclude<keyof RecipeEvent, Accessor>]: Field extends "kind"
       ? K
       : K extends keyof FieldsByKind
         ? Field extends FieldsByKind[K]
           ? RecipeEvent[Field]
           : Empty<RecipeEvent[Field]>
         : RecipeEvent[Field];
+  } & {
+    readonly [Name in AccessorOf<K>]: NonNullable<RecipeEvent[Name]>;
   };
 }[Kind];
 
 /** The events that a recipe emits when it loses its session and resumes in a new one. */
 type SessionEventKind = "session_lost" | "session_renewed";
 
-/**
- * An event emitted by a `TreeCache`. `payload` is the data of the znode at `path`, and `token` is
- * its `mzxid`.
- */
+/** An event emitted by a `TreeCache`, with the `path`, `data` and `mzxid` of a znode. */
 export type CacheEvent = EventOf<
   "node_added" | "node_changed" | "node_removed" | "initialized" | SessionEventKind
 >;
 
-/**
- * An event emitted by `Group.watch`. `worker` is the member's ID, `payload` is its data and
- * `attempt` is its capacity.
- */
+/** An event emitted by `Group.watch`, with the `member`, its `data` and its `capacity`. */
 export type MemberEvent = EventOf<
   "member_joined" | "member_updated" | "member_left" | "initialized" | SessionEventKind
 >;

@@ -56,7 +56,7 @@ export class Group {
 
   /**
    * Follows who is there: an event for each that is, `initialized`, and then who comes, changes
-   * and goes. The member's name is `worker`, its data `payload`, its capacity `attempt`. Nothing
+   * and goes. The member's name is `member`, with its `data` and its `capacity`. Nothing
    * is missed, also not over a broken connection.
    */
   watch(): Promise<EventStream<MemberEvent>> {

@@ -206,7 +206,7 @@ test("keys are computed from the arguments, and limit the running jobs", async (
   await started;
   const blocked = await task.submit("ann");
   await run(keyed, "bob");
-  assert.equal((await blocked.status()).place, "waiting");
+  assert.equal((await blocked.status()).state, "waiting");
   events.emit("finish");
   await blocked.result();
 });

@@ -362,7 +362,7 @@ class RecipeEventKind(str, Enum):
     LOST = "lost"
     """This client lost a lock, lease, queue item, group membership or place in a double barrier. Stop the work that depends on it immediately."""
     LEADER_CHANGED = "leader_changed"
-    """The leader changed. `payload` is the new leader's data and `token` is its fencing token. `token` is 0 if there is no leader."""
+    """The leader changed. `data` is the new leader's data and `token` is its fencing token. `token` is 0 if there is no leader."""
     MASTER_ELECTED = "master_elected"
     """This master became the leader. `token` is its fencing token."""
     MASTER_DEPOSED = "master_deposed"
@@ -380,7 +380,7 @@ class RecipeEventKind(str, Enum):
     TASK_DEAD = "task_dead"
     """A task failed permanently and became a dead letter."""
     TASK_PROGRESS = "task_progress"
-    """A worker reported progress on a task. `payload` is the progress data."""
+    """A worker reported progress on a task. `data` is the report."""
     WORKER_WANTED = "worker_wanted"
     """The master needs a worker for `task`. Respond by calling `master_assign`. `payload` is a JSON object with the fields `task`, `priority`, `attempt`, `needs`, `size` and `workers`. Each element of `workers` has the fields `worker`, `load`, `capacity` and `abilities`."""
     ASSIGNED = "assigned"
@@ -388,21 +388,21 @@ class RecipeEventKind(str, Enum):
     REVOKED = "revoked"
     """A task was taken away from this worker. Stop working on the task."""
     SESSION_LOST = "session_lost"
-    """The recipe's session has ended or may be about to expire. All of the recipe's work has been revoked. A watch on results or progress emits this event for any error that ends it, with the error's code in `token`, its name in `item` and its message in `reason`."""
+    """The recipe's session has ended or may be about to expire. All of the recipe's work has been revoked. A watch on results or progress emits this event for any error that ends it, with its `error_code`, its `error_name` and its message in `reason`."""
     SESSION_RENEWED = "session_renewed"
     """The recipe resumed in a new session."""
     TASK_FAILED = "task_failed"
     """This worker failed an attempt at a task. `reason` describes the failure and `payload` is the stack trace."""
     MEMBER_JOINED = "member_joined"
-    """A member joined the group. `worker` is its ID, `payload` is its data and `attempt` is its capacity."""
+    """`member` joined the group with `data` and `capacity`."""
     MEMBER_UPDATED = "member_updated"
-    """A member's data changed. `worker` is its ID, `payload` is its new data and `attempt` is its capacity."""
+    """`member` has new `data`. `capacity` is also set."""
     MEMBER_LEFT = "member_left"
-    """A member left the group. `worker` is its ID."""
+    """`member` left the group."""
     NODE_ADDED = "node_added"
-    """A znode was added to the cache. `payload` is its data and `token` is its `mzxid`."""
+    """A znode was added to the cache, with `data` and `mzxid`."""
     NODE_CHANGED = "node_changed"
-    """The data of a cached znode was set. `payload` is the new data and `token` is the new `mzxid`."""
+    """A cached znode has new `data` and a new `mzxid`."""
     NODE_REMOVED = "node_removed"
     """A znode was deleted and removed from the cache."""
     NODE_KEPT = "node_kept"
@@ -410,7 +410,7 @@ class RecipeEventKind(str, Enum):
     NODE_GONE = "node_gone"
     """The persistent node's znode is missing and is being recreated."""
     NODE_WAITING = "node_waiting"
-    """A znode with a different owner occupies the persistent node's path, so the recipe waits for it to be deleted. `token` is the owner's session ID, or 0 if that znode is persistent."""
+    """A znode with a different owner occupies the persistent node's path, so the recipe waits for it to be deleted. `ephemeral_owner` identifies the owner."""
     PARTITION_GAINED = "partition_gained"
     """This member acquired `item` and can start working on it. `token` is the fencing token."""
     PARTITION_REVOKED = "partition_revoked"
@@ -968,7 +968,10 @@ class _TaskStatus(NamedTuple):
     task: str
     """The ID of the task."""
     place: str
-    """The state of the task, one of ``waiting``, ``assigned``, ``done`` or ``dead``."""
+    """The former name of ``state``, one of ``waiting``, ``assigned``, ``done`` or ``dead``.
+
+    :meta private:
+    """
     attempt: int
     """The number of the next attempt for a waiting task, the current attempt for an assigned task, or the last attempt for a finished task."""
     worker: str
@@ -977,6 +980,11 @@ class _TaskStatus(NamedTuple):
     """The reason why the task became a dead letter or its previous attempt failed, one of ``failed``, ``vanished``, ``deadline``, ``cancelled`` or ``unreadable``. Empty if no attempt has failed."""
     reason: str
     """A human-readable description of the failure."""
+
+    @property
+    def state(self) -> str:
+        """The state of the task, one of ``waiting``, ``assigned``, ``done`` or ``dead``."""
+        return self.place
 
 
 class TaskStatus(Extended, _TaskStatus):
@@ -1151,6 +1159,51 @@ class RecipeEvent(NamedTuple):
     """The path of the znode, for cache and persistent node events."""
     item: str
     """The name of the item for partitioner events, or the name of the task's handler for ``assigned``."""
+
+    @property
+    def member(self) -> str:
+        """The ID of the group member. Set for ``member_joined``, ``member_updated``, ``member_left``."""
+        return self.worker if self.kind in ["member_joined", "member_updated", "member_left"] else ""
+
+    @property
+    def capacity(self) -> int:
+        """The member's capacity. Set for ``member_joined``, ``member_updated``."""
+        return self.attempt if self.kind in ["member_joined", "member_updated"] else 0
+
+    @property
+    def data(self) -> bytes:
+        """The data of the leader, member, znode or progress report. Set for ``leader_changed``, ``member_joined``, ``member_updated``, ``node_added``, ``node_changed``, ``task_progress``."""
+        return self.payload if self.kind in ["leader_changed", "member_joined", "member_updated", "node_added", "node_changed", "task_progress"] else b""
+
+    @property
+    def mzxid(self) -> int:
+        """The zxid that last set the data. Set for ``node_added``, ``node_changed``."""
+        return self.token if self.kind in ["node_added", "node_changed"] else 0
+
+    @property
+    def ephemeral_owner(self) -> int:
+        """The ID of the session that owns the other znode, or 0 if that znode is persistent. Set for ``node_waiting``."""
+        return self.token if self.kind in ["node_waiting"] else 0
+
+    @property
+    def name(self) -> str:
+        """The name of the task's handler, if it has one. Set for ``assigned``."""
+        return self.item if self.kind in ["assigned"] else ""
+
+    @property
+    def result(self) -> bytes:
+        """The result, in a watch on results. Set for ``task_completed``."""
+        return self.payload if self.kind in ["task_completed"] else b""
+
+    @property
+    def error_code(self) -> int:
+        """The code of the error that ended a watch. Set for ``session_lost``."""
+        return self.token if self.kind in ["session_lost"] else 0
+
+    @property
+    def error_name(self) -> str:
+        """The name of the error that ended a watch. Set for ``session_lost``."""
+        return self.item if self.kind in ["session_lost"] else ""
 
 
 class Perms(IntFlag):

@@ -243,7 +243,7 @@ def test_limit_holds_across_workers(app: pinfold.App) -> None:
         eventually(bill.submit("ann", True).progress)
         blocked = bill.submit("ann")
         bill.submit("bob").result()
-        assert blocked.status().place == "waiting"
+        assert blocked.status().state == "waiting"
         released.set()
         blocked.result()
 

@@ -15,8 +15,16 @@ static tally_t joined;
 static void on_event(void *user_data, const pinfold_recipe_event_t *event)
 {
     seen_t *seen = user_data;
-    if (event->kind == PINFOLD_RECIPE_EVENT_MEMBER_JOINED)
+    if (event->kind == PINFOLD_RECIPE_EVENT_MEMBER_JOINED) {
+        size_t length;
+        EXPECT(strcmp(pinfold_recipe_event_member(event), "me") == 0);
+        EXPECT(pinfold_recipe_event_capacity(event) == 7);
+        EXPECT(pinfold_recipe_event_data(event, &length) == event->payload && length == 3);
+        /* The accessors of other kinds return empty values. */
+        EXPECT(event->token != 0 && pinfold_recipe_event_mzxid(event) == 0);
+        EXPECT(pinfold_recipe_event_result(event, &length) != NULL && length == 0);
         tally_post(&joined);
+    }
     if (event->kind != seen->kind)
         return;
     const char *subject = event->path[0] != '\0' ? event->path : event->worker;

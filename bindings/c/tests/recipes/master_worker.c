@@ -87,6 +87,7 @@ static void test_claims(pinfold_client_t *client)
     EXPECT(strncmp(pinfold_last_path(), "/c-queue/dead/t-", 16) == 0);
     EXPECT_OK(pinfold_reply_free(reply));
     EXPECT_OK(pinfold_task_queue_status(client, "/c-queue", bad, SOON, &reply));
+    EXPECT(strcmp(pinfold_reply_state(reply), "dead") == 0);
     EXPECT(strcmp(pinfold_reply_place(reply), "dead") == 0);
     EXPECT(pinfold_reply_attempt(reply) == 3 && strcmp(pinfold_reply_cause(reply), "failed") == 0);
     EXPECT_OK(pinfold_reply_free(reply));

@@ -256,7 +256,7 @@ pub(super) static ENUMS: &[Enum] = &[
             variant(
                 "leader_changed",
                 3,
-                "The leader changed. `payload` is the new leader's data and `token` is its fencing \
+                "The leader changed. `data` is the new leader's data and `token` is its fencing \
                  token. `token` is 0 if there is no leader.",
             ),
             variant(
@@ -282,7 +282,7 @@ pub(super) static ENUMS: &[Enum] = &[
             variant(
                 "task_progress",
                 18,
-                "A worker reported progress on a task. `payload` is the progress data.",
+                "A worker reported progress on a task. `data` is the report.",
             ),
             variant(
                 "worker_wanted",
@@ -308,8 +308,8 @@ pub(super) static ENUMS: &[Enum] = &[
                 22,
                 "The recipe's session has ended or may be about to expire. All of the recipe's \
                  work has been revoked. A watch on results or progress emits this event for any \
-                 error that ends it, with the error's code in `token`, its name in `item` and its \
-                 message in `reason`.",
+                 error that ends it, with its `error_code`, its `error_name` and its message in \
+                 `reason`.",
             ),
             variant("session_renewed", 23, "The recipe resumed in a new session."),
             variant(
@@ -318,30 +318,11 @@ pub(super) static ENUMS: &[Enum] = &[
                 "This worker failed an attempt at a task. `reason` describes the failure and \
                  `payload` is the stack trace.",
             ),
-            variant(
-                "member_joined",
-                40,
-                "A member joined the group. `worker` is its ID, `payload` is its data and \
-                 `attempt` is its capacity.",
-            ),
-            variant(
-                "member_updated",
-                41,
-                "A member's data changed. `worker` is its ID, `payload` is its new data and \
-                 `attempt` is its capacity.",
-            ),
-            variant("member_left", 42, "A member left the group. `worker` is its ID."),
-            variant(
-                "node_added",
-                50,
-                "A znode was added to the cache. `payload` is its data and `token` is its `mzxid`.",
-            ),
-            variant(
-                "node_changed",
-                51,
-                "The data of a cached znode was set. `payload` is the new data and `token` is the \
-                 new `mzxid`.",
-            ),
+            variant("member_joined", 40, "`member` joined the group with `data` and `capacity`."),
+            variant("member_updated", 41, "`member` has new `data`. `capacity` is also set."),
+            variant("member_left", 42, "`member` left the group."),
+            variant("node_added", 50, "A znode was added to the cache, with `data` and `mzxid`."),
+            variant("node_changed", 51, "A cached znode has new `data` and a new `mzxid`."),
             variant("node_removed", 52, "A znode was deleted and removed from the cache."),
             variant("node_kept", 53, "The persistent node's znode exists. `token` is its `czxid`."),
             variant(
@@ -353,8 +334,7 @@ pub(super) static ENUMS: &[Enum] = &[
                 "node_waiting",
                 55,
                 "A znode with a different owner occupies the persistent node's path, so the recipe \
-                 waits for it to be deleted. `token` is the owner's session ID, or 0 if that znode \
-                 is persistent.",
+                 waits for it to be deleted. `ephemeral_owner` identifies the owner.",
             ),
             variant(
                 "partition_gained",

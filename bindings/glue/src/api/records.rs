@@ -304,7 +304,7 @@ pub(super) static RECORDS: &[RecordType] = &[
             field(
                 "place",
                 Kind::Text,
-                "The state of the task, one of `waiting`, `assigned`, `done` or `dead`.",
+                "The former name of `state`, one of `waiting`, `assigned`, `done` or `dead`.",
             ),
             field(
                 "attempt",

@@ -64,6 +64,7 @@ fn sections() -> Vec<Section> {
             &["multi", "multi_read"],
         ),
         Section::handwritten("Replies: reading the results of operations.", &["reply", "result"]),
+        Section::functions("Named accessors.", vec![rust::generated_path("accessors")]),
         Section::handwritten("The embedded server.", &["server"]),
         Section::functions("Fault injection for tests.", vec![rust::generated_path("controls")]),
         Section::handwritten("JSON functions for payloads and results.", &["json"]),

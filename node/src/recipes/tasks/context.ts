@@ -9,7 +9,7 @@ export interface TaskContext {
   /** Name of the worker that has it. */
   readonly worker: string;
   /** Whether the worker still has it. */
-  readonly isInHand: () => boolean;
+  readonly isAssigned: () => boolean;
 }
 
 /** The task whose handler runs here, or has begun what runs here. */
@@ -24,7 +24,7 @@ const trimmed = (root: string): string => root.replace(/\/+$/, "");
  */
 export function refuseOwnEnd(inbox: Inbox, root: string, worker?: string): void {
   const own = currentTask.getStore();
-  if (!own?.isInHand() || own.inbox !== inbox || trimmed(own.root) !== trimmed(root)) return;
+  if (!own?.isAssigned() || own.inbox !== inbox || trimmed(own.root) !== trimmed(root)) return;
   if (worker !== undefined && worker !== own.worker) return;
   throw new PinfoldError("WOULD_DEADLOCK", "a handler would wait for its own end");
 }

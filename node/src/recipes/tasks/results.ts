@@ -32,8 +32,8 @@ class PacedStream extends EventStream<RecipeEvent> {
 
   #receive(event: RecipeEvent): void {
     if (event.kind === "session_lost") {
-      const details = { code: Number(event.token), path: event.path || null };
-      this.end(new PinfoldError(event.item as ErrorName, event.reason, details));
+      const details = { code: Number(event.errorCode), path: event.path || null };
+      this.end(new PinfoldError(event.errorName as ErrorName, event.reason, details));
     } else if (event.kind === "ended") this.end();
     else this.push(event);
   }

@@ -250,7 +250,7 @@ export class Worker extends Recipe {
   /** Whoever stops a worker in one of its own handlers would wait for itself. */
   #grace(wanted: number): number {
     const own = currentTask.getStore();
-    const isOwn = own?.inbox === this.#inbox && own.worker === this.id && own.isInHand();
+    const isOwn = own?.inbox === this.#inbox && own.worker === this.id && own.isAssigned();
     return isOwn ? 0 : wanted;
   }
 
@@ -270,7 +270,7 @@ export class Worker extends Recipe {
     }
   }
 
-  #begin({ task, payload, attempt, token, item: name }: RecipeEvent): void {
+  #begin({ task, payload, attempt, token, name = "" }: RecipeEvent): void {
     const running = new Running(token, () =>
       this.#inbox.native.holdsTask(this.#recipe, task, token),
     );
@@ -294,7 +294,7 @@ export class Worker extends Recipe {
       inbox: this.#inbox,
       root: this.#root,
       worker: this.id,
-      isInHand: () => this.#running.get(task) === running,
+      isAssigned: () => this.#running.get(task) === running,
     };
     void currentTask.run(context, () => this.#attempt(assignment, running));
   }

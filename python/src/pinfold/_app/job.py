@@ -132,11 +132,11 @@ class Job(Generic[R_co]):
             raise
         except Error:
             return "its state is unknown, because no server responds"
-        if status.place in ("done", "dead"):
+        if status.state in ("done", "dead"):
             return None
         if status.waits_for:
             state = status.waits_for
-        elif status.place == "assigned":
+        elif status.state == "assigned":
             state = f"attempt {status.attempt} is running on worker {status.worker}"
         else:
             state = "it is waiting for a free worker"
@@ -172,7 +172,7 @@ class Job(Generic[R_co]):
             await self._status(call, timeout)
             return None
         try:
-            return load(recipe_event(report).payload or b"null")
+            return load(recipe_event(report).data or b"null")
         except MismatchError as error:
             raise TypeError(error.describe(f"the progress of job {self.id}")) from None
 

@@ -121,4 +121,4 @@ class Observer(Followed):
             super()._on_event(event)
 
     def _item(self, event: RecipeEvent) -> Leader:
-        return Leader(event.payload, event.token)
+        return Leader(event.data, event.token)

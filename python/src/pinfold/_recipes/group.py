@@ -71,8 +71,7 @@ class Membership(Held):
 class Members(Followed):
     """An iterator that yields a :class:`RecipeEvent` for each change in a group.
 
-    In each event, ``worker`` is the member's ID, ``payload`` is its data and ``attempt`` is its
-    capacity.
+    In each event, ``member`` is the member's ID. ``data`` and ``capacity`` describe the member.
     """
 
     _stop_op = "group_ignore"

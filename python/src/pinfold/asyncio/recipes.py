@@ -257,7 +257,7 @@ class Membership(_ContextManager, _recipes.Membership):
 
 class Members(_RecipeStream, _recipes.Members):
     """What happens in a group, as an iterator of :class:`RecipeEvent`: the member's name is
-    ``worker``, its data ``payload``, its capacity ``attempt``."""
+    ``member``, with its ``data`` and its ``capacity``."""
 
 
 class Group(_recipes.Group):
@@ -347,7 +347,7 @@ class Claim(_ContextManager, _recipes.Claim):
 
 class Results(_RecipeStream, _recipes.Results):
     """What becomes of the tasks of a queue, as an iterator of :class:`RecipeEvent` of the kinds
-    ``TASK_COMPLETED``, with the result as ``payload``, and ``TASK_DEAD``, with the ``reason``."""
+    ``TASK_COMPLETED``, with the ``result``, and ``TASK_DEAD``, with the ``reason``."""
 
 
 class TaskQueue(_recipes.TaskQueue):

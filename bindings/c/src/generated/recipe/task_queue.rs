@@ -420,7 +420,7 @@ pub extern "C" fn pinfold_task_queue_counts_async(
 /// - `task`: The ID of the task.
 /// - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
 /// - `reply`: Receives the reply. Read the result with `pinfold_reply_task`,
-///   `pinfold_reply_place`, `pinfold_reply_attempt`, `pinfold_reply_worker`,
+///   `pinfold_reply_state`, `pinfold_reply_attempt`, `pinfold_reply_worker`,
 ///   `pinfold_reply_cause`, `pinfold_reply_reason` and `pinfold_reply_text` ("waits_for"). If the
 ///   result is null, `pinfold_reply_task` returns NULL.
 ///
@@ -443,7 +443,7 @@ pub extern "C" fn pinfold_task_queue_status(
 }
 
 /// Asynchronous form of `pinfold_task_queue_status`. Returns immediately and passes the reply to
-/// `callback`. Read the result with `pinfold_reply_task`, `pinfold_reply_place`,
+/// `callback`. Read the result with `pinfold_reply_task`, `pinfold_reply_state`,
 /// `pinfold_reply_attempt`, `pinfold_reply_worker`, `pinfold_reply_cause`, `pinfold_reply_reason`
 /// and `pinfold_reply_text` ("waits_for"). If the result is null, `pinfold_reply_task` returns
 /// NULL. If this function returns a status other than `PINFOLD_OK`, nothing was submitted and

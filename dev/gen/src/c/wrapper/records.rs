@@ -62,6 +62,21 @@ fn structure(out: &mut String, record: &RecordType) {
         comment(out, "    ", field.doc);
         let _ = writeln!(out, "    {} {}{{}};", kind(record, field), without_unit(field.name));
     }
+    for (accessor, field) in record.accessors() {
+        let is_kind = |kind: &&str| format!("kind == RecipeEventKind::{kind}");
+        let kinds: Vec<String> = accessor.kinds.iter().map(is_kind).collect();
+        let (kind, name) = (kind(record, field), field.name);
+        let value = match kinds.join(" ||\n               ") {
+            any if any.is_empty() => name.to_owned(),
+            any => format!("{any} ? {name} : {kind}()"),
+        };
+        comment(out, "    ", &accessor.doc());
+        let _ = writeln!(
+            out,
+            "    {kind} {}() const {{\n        return {value};\n    }}",
+            accessor.name
+        );
+    }
     out.push_str("};\n\n");
 }
 

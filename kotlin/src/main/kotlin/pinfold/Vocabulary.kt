@@ -430,8 +430,8 @@ internal enum class RecipeEventKind(internal val value: Int) {
      */
     LOST(2),
     /**
-     * The leader changed. `payload` is the new leader's data and `token` is its fencing token.
-     * `token` is 0 if there is no leader.
+     * The leader changed. `data` is the new leader's data and `token` is its fencing token. `token`
+     * is 0 if there is no leader.
      */
     LEADER_CHANGED(3),
     /** This master became the leader. `token` is its fencing token. */
@@ -450,7 +450,7 @@ internal enum class RecipeEventKind(internal val value: Int) {
     TASK_COMPLETED(16),
     /** A task failed permanently and became a dead letter. */
     TASK_DEAD(17),
-    /** A worker reported progress on a task. `payload` is the progress data. */
+    /** A worker reported progress on a task. `data` is the report. */
     TASK_PROGRESS(18),
     /**
      * The master needs a worker for `task`. Respond by calling `master_assign`. `payload` is a JSON
@@ -464,8 +464,8 @@ internal enum class RecipeEventKind(internal val value: Int) {
     REVOKED(21),
     /**
      * The recipe's session has ended or may be about to expire. All of the recipe's work has been
-     * revoked. A watch on results or progress emits this event for any error that ends it, with the
-     * error's code in `token`, its name in `item` and its message in `reason`.
+     * revoked. A watch on results or progress emits this event for any error that ends it, with its
+     * `error_code`, its `error_name` and its message in `reason`.
      */
     SESSION_LOST(22),
     /** The recipe resumed in a new session. */
@@ -475,23 +475,15 @@ internal enum class RecipeEventKind(internal val value: Int) {
      * stack trace.
      */
     TASK_FAILED(24),
-    /**
-     * A member joined the group. `worker` is its ID, `payload` is its data and `attempt` is its
-     * capacity.
-     */
+    /** `member` joined the group with `data` and `capacity`. */
     MEMBER_JOINED(40),
-    /**
-     * A member's data changed. `worker` is its ID, `payload` is its new data and `attempt` is its
-     * capacity.
-     */
+    /** `member` has new `data`. `capacity` is also set. */
     MEMBER_UPDATED(41),
-    /** A member left the group. `worker` is its ID. */
+    /** `member` left the group. */
     MEMBER_LEFT(42),
-    /** A znode was added to the cache. `payload` is its data and `token` is its `mzxid`. */
+    /** A znode was added to the cache, with `data` and `mzxid`. */
     NODE_ADDED(50),
-    /**
-     * The data of a cached znode was set. `payload` is the new data and `token` is the new `mzxid`.
-     */
+    /** A cached znode has new `data` and a new `mzxid`. */
     NODE_CHANGED(51),
     /** A znode was deleted and removed from the cache. */
     NODE_REMOVED(52),
@@ -501,7 +493,7 @@ internal enum class RecipeEventKind(internal val value: Int) {
     NODE_GONE(54),
     /**
      * A znode with a different owner occupies the persistent node's path, so the recipe waits for
-     * it to be deleted. `token` is the owner's session ID, or 0 if that znode is persistent.
+     * it to be deleted. `ephemeral_owner` identifies the owner.
      */
     NODE_WAITING(55),
     /** This member acquired `item` and can start working on it. `token` is the fencing token. */
@@ -1210,7 +1202,7 @@ internal fun taskResultOf(value: Value): TaskResult {
 public data class TaskStatus(
     /** The ID of the task. */
     public val task: String,
-    /** The state of the task, one of `waiting`, `assigned`, `done` or `dead`. */
+    /** @suppress The former name of `state`, one of `waiting`, `assigned`, `done` or `dead`. */
     public val place: String,
     /**
      * The number of the next attempt for a waiting task, the current attempt for an assigned task,
@@ -1235,7 +1227,10 @@ public data class TaskStatus(
      * assigned task, this is empty once the worker has started it.
      */
     public val waitsFor: String,
-)
+) {
+    /** The state of the task, one of `waiting`, `assigned`, `done` or `dead`. */
+    public val state: String get() = place
+}
 
 internal fun taskStatusOf(value: Value): TaskStatus {
     val fields = value.list

@@ -19,7 +19,7 @@ _READ_AHEAD = 64
 class Results(Followed):
     """An iterator that yields a :class:`RecipeEvent` for each task that finishes.
 
-    A ``TASK_COMPLETED`` event has the result in ``payload``. A ``TASK_DEAD`` event has the cause of
+    A ``TASK_COMPLETED`` event has the task's ``result``. A ``TASK_DEAD`` event has the cause of
     the failure in ``reason``. If the watch fails, the iterator raises the error.
     """
 
@@ -50,6 +50,7 @@ class Results(Followed):
         if event.kind is RecipeEventKind.SESSION_LOST:
             self._has_failed = True
             path, outcome = event.path or None, Outcome.NOT_APPLIED.value
-            self.end(from_native(event.token, event.item, event.reason, path, outcome, None))
+            code, name = event.error_code, event.error_name
+            self.end(from_native(code, name, event.reason, path, outcome, None))
         elif not self._has_failed:
             super()._on_event(event)

@@ -1,0 +1,22 @@
+//! Generates the Python properties for the named accessors of records.
+
+use super::kind_name;
+use pinfold_glue::api::{Accessor, FieldType, Kind};
+use std::fmt::Write as _;
+
+/// Appends a property that reads `field`.
+pub(super) fn property(out: &mut String, accessor: &Accessor, field: &FieldType) {
+    let (name, kind) = (accessor.name, kind_name(field.kind, false));
+    let _ = writeln!(out, "\n    @property\n    def {name}(self) -> {kind}:");
+    let _ = writeln!(out, "        \"\"\"{}\"\"\"", accessor.doc().replace('`', "``"));
+    let empty = match field.kind {
+        Kind::Text => "\"\"",
+        Kind::Bytes => "b\"\"",
+        _ => "0",
+    };
+    let condition = match accessor.kinds {
+        [] => String::new(),
+        kinds => format!(" if self.kind in {kinds:?} else {empty}"),
+    };
+    let _ = writeln!(out, "        return self.{}{condition}", field.name);
+}
