@@ -117,8 +117,10 @@ pub use tasks::settlement::FAILED_ATTEMPT;
 #[doc(hidden)]
 pub use tasks::status::TaskState as TaskPlace;
 pub use tasks::status::{TaskState, TaskStatus};
+#[doc(hidden)]
+pub use tasks::worker::assignment::InHand;
 pub use tasks::worker::assignment::{
-    Assignment, FailedAttempt, Failure, InHand, WorkerEvent, WorkerOptions,
+    Assignment, FailedAttempt, Failure, TaskRef, WorkerEvent, WorkerOptions,
 };
 pub use tasks::worker::functions::Functions;
 pub use tasks::worker::handler::Handler;

@@ -160,7 +160,7 @@ struct AssignmentRef {
     token: Option<i64>,
 }
 
-impl pinfold_recipes::InHand for AssignmentRef {
+impl pinfold_recipes::TaskRef for AssignmentRef {
     fn task(&self) -> &TaskId {
         &self.task
     }

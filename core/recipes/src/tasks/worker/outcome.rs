@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_client::Error;
 
-use crate::tasks::worker::assignment::{Failure, InHand};
+use crate::tasks::worker::assignment::{Failure, TaskRef};
 use crate::tasks::worker::worker::Worker;
 
 /// The way in which a handler ended.
@@ -34,7 +34,7 @@ impl Worker {
     /// # Errors
     /// Returns the same errors as [`Worker::report`].
     #[doc(hidden)]
-    pub async fn finish(&self, held: impl InHand, outcome: HandlerOutcome) -> Result<(), Error> {
+    pub async fn finish(&self, held: impl TaskRef, outcome: HandlerOutcome) -> Result<(), Error> {
         match outcome {
             HandlerOutcome::Done(result) => self.report(held, Ok(result)).await,
             HandlerOutcome::Failed { failure, trace, delay: Some(delay) } if failure.retryable => {
