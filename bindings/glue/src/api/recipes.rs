@@ -45,7 +45,7 @@ pub(super) static OPTION_SETS: &[OptionSet] = &[OptionSet {
     doc: "Options that control the scheduling, retries and deadlines of a task. The leading master \
           enforces the deadlines. In a queue without a master, the clients that claim tasks \
           enforce them.",
-    options: &task_queue::SUBMIT_OPTIONS,
+    options: task_queue::SUBMIT_OPTIONS,
 }];
 
 pub(super) static RECIPES: &[Recipe] = &[
