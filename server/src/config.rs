@@ -15,6 +15,7 @@ mod parse;
 mod properties;
 #[doc(hidden)] // Only exported for `cargo x gen`.
 pub mod reference;
+mod resolved;
 mod sasl;
 mod setting;
 mod storage;
@@ -37,6 +38,7 @@ pub use listen::ListenSource;
 use listen::is_consistent;
 pub use metrics::{Audit, Metrics};
 pub use origins::Origins;
+pub(crate) use resolved::Settings;
 pub(crate) use sasl::DEFAULT_SECTION;
 pub use sasl::Sasl;
 pub(crate) use storage::INITIALIZE;
@@ -47,6 +49,8 @@ pub use words::Words;
 use crate::error::ServerError;
 
 /// The complete configuration of a server.
+///
+/// This struct and its parts never gain fields. Use [`Config::property`] for a setting without one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
     /// The `host:port` of the plaintext client port (`clientPortAddress` and `clientPort`), or an
@@ -146,7 +150,7 @@ pub struct Config {
     /// The path of the zoo.cfg, or `None` if no file was read. Membership changes made by
     /// `reconfig` are saved next to this file.
     pub file: Option<PathBuf>,
-    /// The source of each setting, for use in errors and warnings.
+    /// The text and the source of each setting that was given by name.
     pub origins: Origins,
 }
 

@@ -416,6 +416,10 @@ impl Listener {
         match self {
             Listener::Tcp(listener) => {
                 let (stream, address) = listener.accept().await?;
+                // On macOS, an accepted socket does not inherit the listener's keepalive timers.
+                if cfg!(target_os = "macos") {
+                    enable_keepalive(&stream);
+                }
                 Ok((Socket::Tcp(stream), address))
             }
             Listener::Virtual(listener, _) => {
@@ -565,7 +569,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn accepted_sockets_inherit_the_listener_options() {
+    async fn accepted_sockets_have_nodelay_and_keepalive() {
         let listener = Environment::default().bind("127.0.0.1:0").unwrap();
         let address = listener.address().unwrap();
         let _client = tokio::net::TcpStream::connect(&address).await.unwrap();

@@ -79,6 +79,7 @@ pub mod environment;
 mod error;
 mod listener;
 mod lock;
+#[doc(hidden)] // Only exported for the offline commands of the `pinfold` program.
 pub mod log_store;
 mod message;
 mod peers;

@@ -13,7 +13,7 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::Instant;
 
 use crate::audit::AuditLog;
-use crate::config::Config;
+use crate::config::{Config, Settings};
 use crate::connection::{Backlog, Connections, Reads, RequestMemory};
 use crate::environment::{Environment, ServerClock};
 use crate::lock::lock;
@@ -70,6 +70,7 @@ pub(crate) struct Shared {
     /// The ID of this server.
     pub(crate) id: NodeId,
     pub(crate) config: Config,
+    pub(crate) settings: Settings,
     pub(crate) environment: Environment,
     pub(crate) clock: ServerClock,
     pub(crate) security: Security,
@@ -110,16 +111,18 @@ impl Shared {
     ) -> Shared {
         let listed = config.ensemble.founders().voters.len();
         let missing = if config.ensemble.has_peers() { listed } else { 0 };
+        let settings = Settings::from(&config);
         Shared {
             id,
             max_leaderless_ms: max_leaderless_time(&config).as_millis() as i64,
             backlog: Backlog::new(&config.limits),
             request_memory: RequestMemory::new(
-                config.extra_limits().partial_request_bytes,
+                settings.partial_request_bytes,
                 config.limits.frame_bytes,
             ),
-            connections: Connections::new(config.total_unread_bytes()),
+            connections: Connections::new(settings.total_unread_bytes),
             config,
+            settings,
             environment,
             clock: ServerClock::start(),
             security,

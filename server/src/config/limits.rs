@@ -1,16 +1,10 @@
 //! Resource limits for individual clients and for the server as a whole.
 
-use std::time::Duration;
-
-use crate::config::Config;
 use crate::config::setting::Setting;
 use crate::error::ServerError;
 
 /// ZooKeeper's default for `jute.maxbuffer`, in bytes.
 const DEFAULT_MAX_FRAME: usize = 0xf_ffff;
-
-/// The default of `pinfold.unreadBytes`, and the lowest default of `pinfold.totalUnreadBytes`.
-const DEFAULT_UNREAD_BYTES: usize = 1 << 30;
 
 /// Resource limits. Depending on the limit, excess requests are either delayed or rejected. Both
 /// cases are counted in the metrics.
@@ -60,7 +54,7 @@ impl Default for Limits {
             outstanding_requests: 0,
             outstanding_bytes: 256 << 20,
             connection_bytes: 8 << 20,
-            unread_bytes: DEFAULT_UNREAD_BYTES,
+            unread_bytes: 1 << 30,
             watches_per_connection: 1_000_000,
             enforce_quota: false,
         }
@@ -103,65 +97,5 @@ impl Limits {
             _ => return Ok(false),
         }
         Ok(true)
-    }
-}
-
-/// The limits that can only be set by name, as in zoo.cfg or with [`Config::property`].
-///
-/// Programs build [`Limits`] and [`Config`] with struct literals, so a new field in either would
-/// break them. These limits are stored in the private part of [`Origins`](super::Origins) instead.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ExtraLimits {
-    /// The value of `pinfold.totalUnreadBytes`, if it is set. See [`Config::total_unread_bytes`].
-    total_unread_bytes: Option<usize>,
-    /// The maximum memory for the requests of all connections that have not been decoded yet, in
-    /// bytes (`pinfold.partialRequestBytes`). Defaults to 256 MiB, and 0 means unlimited.
-    pub(crate) partial_request_bytes: usize,
-    /// The time limit for a new connection to send its handshake (`nio.sessionlessCnxnTimeout`).
-    /// Defaults to 10 seconds.
-    pub(crate) sessionless_timeout: Duration,
-}
-
-impl Default for ExtraLimits {
-    fn default() -> ExtraLimits {
-        ExtraLimits {
-            total_unread_bytes: None,
-            partial_request_bytes: 256 << 20,
-            sessionless_timeout: Duration::from_secs(10),
-        }
-    }
-}
-
-impl ExtraLimits {
-    /// Applies a limit setting. Returns `false` if the setting is not recognized.
-    ///
-    /// # Errors
-    ///
-    /// Returns [`ServerError::Setting`] if the value is invalid.
-    pub(crate) fn set(&mut self, setting: &Setting) -> Result<bool, ServerError> {
-        let bytes = || setting.bytes(usize::MAX);
-        match setting.name() {
-            "pinfold.totalUnreadBytes" => self.total_unread_bytes = Some(bytes()?),
-            "pinfold.partialRequestBytes" => self.partial_request_bytes = bytes()?,
-            "nio.sessionlessCnxnTimeout" => match setting.number::<u32>()? {
-                0 => return Err(setting.invalid("must be at least 1")),
-                ms => self.sessionless_timeout = Duration::from_millis(ms.into()),
-            },
-            _ => return Ok(false),
-        }
-        Ok(true)
-    }
-}
-
-impl Config {
-    pub(crate) fn extra_limits(&self) -> &ExtraLimits {
-        &self.origins.extra_limits
-    }
-
-    /// Returns the maximum memory for the unread output of all connections, in bytes, or 0 if it is
-    /// unlimited. The default is 1 GiB, or the limit for one connection if that is higher.
-    pub(crate) fn total_unread_bytes(&self) -> usize {
-        let default = self.limits.unread_bytes.max(DEFAULT_UNREAD_BYTES);
-        self.extra_limits().total_unread_bytes.unwrap_or(default)
     }
 }

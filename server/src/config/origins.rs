@@ -1,9 +1,8 @@
-//! Tracks the source of each setting, and which settings this server ignores.
+//! Tracks the text and the source of each setting, and which settings this server ignores.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::config::limits::ExtraLimits;
 use crate::config::properties;
 use crate::config::setting::Setting;
 use crate::error::ServerError;
@@ -120,7 +119,7 @@ fn is_secret(name: &str) -> bool {
     name.ends_with("password") || name.ends_with("superdigest")
 }
 
-/// The source of each setting in a configuration.
+/// The text and the source of each setting in a configuration.
 ///
 /// A comparison of two configurations ignores where their settings came from.
 #[derive(Clone, Default)]
@@ -129,7 +128,6 @@ pub struct Origins {
     pub(crate) file: Option<String>,
     /// The contents of the zoo.cfg.
     pub(crate) text: String,
-    pub(crate) extra_limits: ExtraLimits,
     settings: BTreeMap<String, Origin>,
 }
 
@@ -138,13 +136,42 @@ struct Origin {
     place: String,
     value: String,
     is_in_file: bool,
-    /// The reason that the setting is ignored, or `None` if it has an effect.
-    ignored: Option<&'static str>,
+    effect: Effect,
+}
+
+/// What the server does with a setting.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Effect {
+    /// The value was stored in a field of the configuration.
+    Applied,
+    /// The value is resolved into [`Settings`](super::Settings) when the server starts.
+    Deferred,
+    /// The setting is ignored for this reason.
+    Ignored(&'static str),
+}
+
+impl Effect {
+    /// Returns the effect of a setting that the server does not implement.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ServerError::Setting`] if ZooKeeper would reject the value.
+    pub(super) fn ignored(setting: &Setting) -> Result<Effect, ServerError> {
+        let name = setting.name();
+        if STRICT_BOOLEANS.contains(&name) {
+            setting.strict_bool()?;
+        }
+        let is_match = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
+        let known = IGNORED.iter().find(|(_, prefixes)| is_match(prefixes));
+        Ok(Effect::Ignored(known.map_or(UNKNOWN, |(reason, _)| reason)))
+    }
 }
 
 impl PartialEq for Origins {
+    /// Compares only the values that no field of the configuration holds.
     fn eq(&self, other: &Origins) -> bool {
-        self.extra_limits == other.extra_limits
+        let others = other.deferred().map(|setting| (setting.key, setting.value));
+        self.deferred().map(|setting| (setting.key, setting.value)).eq(others)
     }
 }
 
@@ -152,8 +179,7 @@ impl Eq for Origins {}
 
 impl fmt::Debug for Origins {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut fields = formatter.debug_struct("Origins");
-        fields.field("extra_limits", &self.extra_limits).finish_non_exhaustive()
+        formatter.debug_struct("Origins").finish_non_exhaustive()
     }
 }
 
@@ -161,8 +187,8 @@ impl fmt::Display for Origins {
     /// Lists the ignored settings, grouped by reason.
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut reasons = BTreeMap::<&str, Vec<String>>::new();
-        for (name, Origin { place, ignored, .. }) in &self.settings {
-            if let Some(reason) = ignored {
+        for (name, Origin { place, effect, .. }) in &self.settings {
+            if let Effect::Ignored(reason) = effect {
                 reasons.entry(reason).or_default().push(format!("{name} ({place})"));
             }
         }
@@ -172,29 +198,17 @@ impl fmt::Display for Origins {
 }
 
 impl Origins {
-    /// Records the source and value of a setting. `is_in_file` is `true` if it came from zoo.cfg.
-    pub(crate) fn record(&mut self, setting: &Setting, is_in_file: bool) {
+    /// Records a valid setting. `is_in_file` is `true` if it came from zoo.cfg.
+    pub(super) fn record(&mut self, setting: &Setting, is_in_file: bool, effect: Effect) {
         let (place, value) = (setting.place.to_owned(), setting.value.to_owned());
-        let origin = Origin { place, value, is_in_file, ignored: None };
+        let origin = Origin { place, value, is_in_file, effect };
         self.settings.insert(setting.name().to_owned(), origin);
     }
 
-    /// Marks a previously recorded setting as ignored.
-    ///
-    /// # Errors
-    ///
-    /// Returns [`ServerError::Setting`] if ZooKeeper would reject the value.
-    pub(crate) fn mark_ignored(&mut self, setting: &Setting) -> Result<(), ServerError> {
-        let name = setting.name();
-        if STRICT_BOOLEANS.contains(&name) {
-            setting.strict_bool()?;
-        }
-        let is_match = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
-        let known = IGNORED.iter().find(|(_, prefixes)| is_match(prefixes));
-        if let Some(origin) = self.settings.get_mut(name) {
-            origin.ignored = Some(known.map_or(UNKNOWN, |(reason, _)| reason));
-        }
-        Ok(())
+    /// Returns the settings whose effect is [`Effect::Deferred`], each with its last value.
+    pub(super) fn deferred(&self) -> impl Iterator<Item = Setting<'_>> {
+        let deferred = self.settings.iter().filter(|(_, origin)| origin.effect == Effect::Deferred);
+        deferred.map(|(key, Origin { place, value, .. })| Setting { place, key, value })
     }
 
     /// Returns the source of the named setting, or `None` if it is not set.

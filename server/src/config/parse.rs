@@ -4,8 +4,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::config::listen::Listen;
+use crate::config::origins::Effect;
 use crate::config::setting::Setting;
-use crate::config::{Config, ListenSource, properties, text};
+use crate::config::{Config, ListenSource, Settings, properties, text};
 use crate::error::ServerError;
 
 impl Config {
@@ -35,7 +36,7 @@ impl Config {
         let mut dynamic = None;
         (config.origins.file, config.origins.text) = (Some(name.to_owned()), text.to_owned());
         properties::for_each(text, name, |setting| {
-            config.origins.record(setting, true);
+            let mut effect = Effect::Applied;
             match setting.key {
                 "clientPort" => plain.port = Some(setting.number()?),
                 "clientPortAddress" => plain.host = Some(setting.value.to_owned()),
@@ -44,8 +45,9 @@ impl Config {
                 "dynamicConfigFile" => {
                     dynamic = Some((setting.place.to_owned(), setting.value.to_owned()));
                 }
-                _ => config.set(setting)?,
+                _ => effect = config.set(setting)?,
             }
+            config.origins.record(setting, true, effect);
             Ok(())
         })?;
         if let Some((place, value)) = dynamic {
@@ -74,8 +76,9 @@ impl Config {
     /// Returns [`ServerError::Setting`] if a known setting has an invalid value.
     pub fn property(&mut self, place: &str, name: &str, value: &str) -> Result<(), ServerError> {
         let setting = Setting { place, key: name, value };
-        self.origins.record(&setting, false);
-        self.set(&setting)
+        let effect = self.set(&setting)?;
+        self.origins.record(&setting, false, effect);
+        Ok(())
     }
 
     /// Applies the `-Dname=value` options in a string such as `JVMFLAGS`. All other options are
@@ -106,13 +109,15 @@ impl Config {
         Ok(())
     }
 
-    /// Applies one setting, or records it as ignored if no part of the configuration handles it.
+    /// Validates one setting, and applies it if the configuration has a field for it.
     ///
     /// Every key that is handled here or in another `set` method needs an entry in
     /// `reference/entries.rs`.
-    fn set(&mut self, setting: &Setting) -> Result<(), ServerError> {
+    fn set(&mut self, setting: &Setting) -> Result<Effect, ServerError> {
+        if Settings::defaults(self).set(setting)? {
+            return Ok(Effect::Deferred);
+        }
         let is_handled = self.limits.set(setting)?
-            || self.origins.extra_limits.set(setting)?
             || self.ensemble.set(setting)?
             || self.four_letter_words.set(setting)
             || self.authentication.set(setting)?
@@ -125,17 +130,11 @@ impl Config {
             || self.metrics.set(setting)?
             || self.audit.set(setting);
         if is_handled {
-            return Ok(());
+            return Ok(Effect::Applied);
         }
         match setting.name() {
             "dataDir" => self.data_dir = PathBuf::from(setting.value),
-            "tickTime" => {
-                let ticks: u32 = setting.number()?;
-                if ticks == 0 {
-                    return Err(setting.invalid("must be at least 1"));
-                }
-                self.tick_time_ms = ticks;
-            }
+            "tickTime" => self.tick_time_ms = setting.positive()?,
             "minSessionTimeout" => self.min_session_timeout_ms = setting.timeout_ms()?,
             "maxSessionTimeout" => self.max_session_timeout_ms = setting.timeout_ms()?,
             "readonlymode.enabled" => self.read_only = setting.is_true(),
@@ -152,18 +151,13 @@ impl Config {
                 self.collect_interval = Duration::from_millis(setting.number()?);
             }
             "znode.container.maxNeverUsedIntervalMs" => self.unused_after_ms = setting.number()?,
-            "znode.container.maxPerMinute" => {
-                self.collect_per_minute = setting.number()?;
-                if self.collect_per_minute == 0 {
-                    return Err(setting.invalid("must be at least 1"));
-                }
-            }
+            "znode.container.maxPerMinute" => self.collect_per_minute = setting.positive()?,
             "quorumListenOnAllIPs" => self.listens_to_peers_everywhere = setting.strict_bool()?,
             "initLimit" => self.init_limit = setting.number()?,
             "syncLimit" => self.sync_limit = setting.number()?,
-            _ => self.origins.mark_ignored(setting)?,
+            _ => return Effect::ignored(setting),
         }
-        Ok(())
+        Ok(Effect::Applied)
     }
 }
 
@@ -241,14 +235,6 @@ mod tests {
                         #ssl.keyStore.password=*****\nssl.quorum.keyStore.password=*****\n\
                         tickTime 1000\n";
         assert_eq!(shown, expected);
-    }
-
-    #[test]
-    fn total_unread_limit_follows_a_raised_limit_per_connection() {
-        let total = |text: &str| Config::parse(text, "zoo.cfg").unwrap().total_unread_bytes();
-        assert_eq!(total("pinfold.unreadBytes=1000"), 1 << 30);
-        assert_eq!(total("pinfold.unreadBytes=2000000000"), 2_000_000_000);
-        assert_eq!(total("pinfold.totalUnreadBytes=1000"), 1000);
     }
 
     #[test]

@@ -5,6 +5,8 @@
 
 mod entries;
 
+use crate::config::{Config, Settings};
+
 pub use crate::config::origins::IGNORED;
 pub use entries::{DEFAULTS_WITHOUT_FILE, REJECTED, SILENTLY_IGNORED, TOPICS};
 
@@ -31,6 +33,12 @@ pub struct SettingDoc {
     pub effect: &'static str,
 }
 
+/// Returns every value that a server with `config` would use. Compare the `Debug` output of two
+/// results to see the effect of a setting.
+pub fn resolve(config: &Config) -> impl std::fmt::Debug {
+    (config, Settings::from(config))
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -38,7 +46,6 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::config::Config;
     use crate::error::ServerError;
 
     fn settings() -> impl Iterator<Item = &'static SettingDoc> {
@@ -62,6 +69,10 @@ mod tests {
 
     fn parse(key: &str, value: &str) -> Result<Config, ServerError> {
         Config::parse(&format!("{key}={value}"), "zoo.cfg")
+    }
+
+    fn values(config: &Config) -> String {
+        format!("{:#?}", resolve(config))
     }
 
     /// Returns `true` if the parser handles `key`, even if it rejects `value`.
@@ -133,18 +144,18 @@ mod tests {
             // `listen_source` only records whether `clientPort` was present.
             let listen_source = default.listen_source;
             let config = Config { listen_source, ..parse(&key, value).unwrap() };
-            assert!(config == default, "{key} does not default to {value}");
+            assert!(values(&config) == values(&default), "{key} does not default to {value}");
         }
     }
 
     #[test]
     fn settings_without_a_documented_default_are_unset() {
-        let default = format!("{:#?}", Config::parse("", "zoo.cfg").unwrap());
+        let default = values(&Config::parse("", "zoo.cfg").unwrap());
         for (key, _) in examples(settings()).filter(|(_, value)| value.is_none()) {
             for config in ["7", "TLSv1.2", "a:1:2"].iter().flat_map(|value| parse(&key, value)) {
                 // Compare the `Debug` output of the default and the changed configuration. The
                 // first line that differs contains the default value of the setting's field.
-                let changed = format!("{config:#?}");
+                let changed = values(&config);
                 let difference = default.lines().zip(changed.lines()).find(|(old, new)| old != new);
                 let Some((old, _)) = difference else { continue };
                 let is_unset = ["None", "[]", "{}"].iter().any(|empty| old.contains(empty));

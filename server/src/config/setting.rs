@@ -51,6 +51,14 @@ impl<'a> Setting<'a> {
         self.value.parse().map_err(|_| self.invalid("must be an integer within the valid range"))
     }
 
+    /// Parses a number that must be at least 1.
+    pub(crate) fn positive(&self) -> Result<u32, ServerError> {
+        match self.number()? {
+            0 => Err(self.invalid("must be at least 1")),
+            number => Ok(number),
+        }
+    }
+
     /// Parses a limit. Zero and negative values are returned as 0, which means unlimited.
     pub(crate) fn limit(&self) -> Result<usize, ServerError> {
         Ok(usize::try_from(self.number::<i64>()?).unwrap_or(0))

@@ -163,8 +163,8 @@ const LIMITS: &[SettingDoc] = settings! {
     "pinfold.unreadBytes" = "1073741824" in "bytes";
     /// The maximum memory for unread responses and events across all connections. When it is
     /// exceeded, the server disconnects the clients that have left the most unread for the longest
-    /// time. If unset, it is 1 GiB, or `pinfold.unreadBytes` if that is higher. 0 means unlimited.
-    "pinfold.totalUnreadBytes" in "bytes";
+    /// time. A higher `pinfold.unreadBytes` raises the default to that value. 0 means unlimited.
+    "pinfold.totalUnreadBytes" = "1073741824" in "bytes";
     /// The time after which the server closes a connection that has not sent its handshake, or that
     /// does not read the response to a four-letter word. At least 1.
     "nio.sessionlessCnxnTimeout" = "10000" in "ms";

@@ -1,0 +1,107 @@
+//! The settings that [`Config`] has no field for.
+//!
+//! Programs build `Config` and its parts with struct literals, so those structs cannot grow. A
+//! `Config` keeps the text of every property, and the server resolves that text when it starts.
+
+use std::time::Duration;
+
+use crate::config::Config;
+use crate::config::setting::Setting;
+use crate::error::ServerError;
+
+/// The settings that can only be set by name, as in zoo.cfg or with [`Config::property`].
+#[derive(Debug)]
+pub(crate) struct Settings {
+    /// The maximum memory for the unread output of all connections, in bytes
+    /// (`pinfold.totalUnreadBytes`). Defaults to 1 GiB, or to the limit for one connection if that
+    /// is higher. 0 means unlimited.
+    pub(crate) total_unread_bytes: usize,
+    /// The maximum memory for the requests of all connections that have not been decoded yet, in
+    /// bytes (`pinfold.partialRequestBytes`). Defaults to 256 MiB, and 0 means unlimited.
+    pub(crate) partial_request_bytes: usize,
+    /// The time limit for a new connection to send its handshake (`nio.sessionlessCnxnTimeout`).
+    /// Defaults to 10 seconds.
+    pub(crate) sessionless_timeout: Duration,
+}
+
+impl Settings {
+    /// Returns the defaults, which may depend on the fields of `config`.
+    pub(super) fn defaults(config: &Config) -> Settings {
+        Settings {
+            total_unread_bytes: config.limits.unread_bytes.max(1 << 30),
+            partial_request_bytes: 256 << 20,
+            sessionless_timeout: Duration::from_secs(10),
+        }
+    }
+
+    /// Applies a setting. Returns `false` if the setting is not recognized.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ServerError::Setting`] if the value is invalid.
+    pub(super) fn set(&mut self, setting: &Setting) -> Result<bool, ServerError> {
+        match setting.name() {
+            "pinfold.totalUnreadBytes" => self.total_unread_bytes = setting.bytes(usize::MAX)?,
+            "pinfold.partialRequestBytes" => {
+                self.partial_request_bytes = setting.bytes(usize::MAX)?;
+            }
+            "nio.sessionlessCnxnTimeout" => {
+                self.sessionless_timeout = Duration::from_millis(setting.positive()?.into());
+            }
+            _ => return Ok(false),
+        }
+        Ok(true)
+    }
+}
+
+impl From<&Config> for Settings {
+    fn from(config: &Config) -> Settings {
+        let mut settings = Settings::defaults(config);
+        for setting in config.origins.deferred() {
+            settings.set(&setting).expect("a configuration only records valid values");
+        }
+        settings
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn total_unread_limit_follows_a_raised_limit_per_connection() {
+        let total = |config: &Config| Settings::from(config).total_unread_bytes;
+        let parse = |text: &str| Config::parse(text, "zoo.cfg").unwrap();
+        assert_eq!(total(&parse("pinfold.unreadBytes=1000")), 1 << 30);
+        assert_eq!(total(&parse("pinfold.unreadBytes=2000000000")), 2_000_000_000);
+        assert_eq!(total(&parse("pinfold.totalUnreadBytes=1000")), 1000);
+        let mut config = Config::default();
+        config.limits.unread_bytes = 3 << 30;
+        assert_eq!(total(&config), 3 << 30);
+    }
+
+    #[test]
+    fn last_valid_value_is_resolved() {
+        const KEY: &str = "nio.sessionlessCnxnTimeout";
+        let timeout_ms = |config: &Config| Settings::from(config).sessionless_timeout.as_millis();
+        let mut config = Config::parse(&format!("{KEY}=1\nzookeeper.{KEY}=2"), "zoo.cfg").unwrap();
+        config.java_flags("JVMFLAGS", &format!("-D{KEY}=3")).unwrap();
+        assert_eq!(timeout_ms(&config), 2);
+        config.property("command line", KEY, "4").unwrap();
+        let error = config.property("command line", KEY, "0").unwrap_err().to_string();
+        assert!(error.contains("must be at least 1"), "{error}");
+        assert_eq!(timeout_ms(&Config { tick_time_ms: 1, ..config }), 4);
+    }
+
+    #[test]
+    fn configurations_are_compared_by_value_and_not_by_source() {
+        let with = |place: &str, value: &str| {
+            let mut config = Config::default();
+            config.property(place, "pinfold.partialRequestBytes", value).unwrap();
+            config
+        };
+        assert_eq!(with("here", "7"), with("there", "7"));
+        assert_ne!(with("here", "7"), with("here", "8"));
+        assert_ne!(with("here", "7"), Config::default());
+    }
+}
