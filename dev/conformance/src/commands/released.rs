@@ -25,12 +25,13 @@ use clap::ValueEnum;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::SystemTime;
 use tempfile::TempDir;
 use xtask::build::workspace;
 use xtask::step::{self, Steps};
 
 /// The released commits, oldest first.
-const RELEASES: &[&str] = &["267d2b5", "10b8943"];
+const RELEASES: &[&str] = &["267d2b5", "10b8943", "55977a68"];
 
 /// The intentional differences from the releases. Each entry is a released commit and the exact
 /// message that a check reports for the difference.
@@ -207,6 +208,25 @@ impl Release {
         }
         Ok(())
     }
+}
+
+/// Runs cargo in `sources`, which must be a temporary copy, and returns the target directory.
+///
+/// All releases use one target directory and the same settings, to share compiled dependencies.
+fn run_cargo(sources: &Path, cargo: &mut Command) -> Result<PathBuf> {
+    // Cargo detects changed sources only by modification time.
+    for file in files_below(sources)? {
+        fs::File::open(file)?.set_modified(SystemTime::now())?;
+    }
+    let target = workspace::target_dir()?.join("released");
+    // The development profiles of the releases differ, and override some packages by name.
+    cargo.args(["--quiet", "--locked", "--release"]).env("RUSTFLAGS", "--cfg tokio_unstable");
+    cargo.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0").env("CARGO_PROFILE_RELEASE_LTO", "false");
+    cargo.env("CARGO_PROFILE_RELEASE_STRIP", "none").env_remove("RUSTC_WORKSPACE_WRAPPER");
+    // rustdoc's JSON output is unstable. Build scripts read this variable, so it is always set.
+    cargo.env("RUSTC_BOOTSTRAP", "1");
+    step::run(cargo.current_dir(sources).arg("--target-dir").arg(&target))?;
+    Ok(target)
 }
 
 /// Returns the directory that holds the lists and the data archives.

@@ -2,17 +2,16 @@
 //! released examples. The full check uses the `public-api` crate to list and compare all public
 //! items.
 
-use super::{Comparison, files_below, read, words};
+use super::{Comparison, RELEASES, files_below, read, run_cargo, words};
 use anyhow::{Context, Result};
 use cargo_metadata::Message;
 use public_api::PublicItem;
 use public_api::tokens::Token;
 use serde_json::Value;
-use std::collections::BTreeSet;
-use std::fs::{self, File};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::time::SystemTime;
 use xtask::build::{cache, workspace};
 use xtask::step;
 
@@ -26,6 +25,9 @@ const PROTO: &str = "pinfold_proto";
 /// auto traits, and implementations of unstable auto traits. A program on a stable toolchain cannot
 /// depend on them.
 const UNOBSERVABLE: &[&str] = &[" !", " Freeze for ", " UnsafeUnpin for "];
+
+/// The text between the name of an item and its [`closed_set`].
+const HAS_ONLY: &str = "has only the";
 
 /// The other crates that the released examples use.
 const EXAMPLE_DEPENDENCIES: &[&str] = &["bytes", "serde_json", "tokio"];
@@ -67,7 +69,8 @@ pub(super) fn prepare_examples() -> Result<Comparison> {
 
 /// Reports every public item of a release that is missing or has a different signature.
 ///
-/// Additions pass, including new fields and variants.
+/// Additions pass, unless they break programs as [`closed_set`] describes. An item that a release
+/// documented may become hidden.
 pub(super) fn prepare_api() -> Result<Comparison> {
     let (sources, json) = (tempfile::tempdir()?, tempfile::tempdir()?);
     for file in workspace::files()? {
@@ -75,39 +78,31 @@ pub(super) fn prepare_api() -> Result<Comparison> {
         fs::create_dir_all(copy.parent().unwrap_or(sources.path()))?;
         fs::copy(workspace::root().join(file), copy)?;
     }
-    document(sources.path(), json.path())?;
-    let current = public_items(json.path())?;
+    document(sources.path(), json.path(), "--document-hidden-items")?;
+    let aliases = aliases(json.path())?;
+    let current = public_items(json.path(), &aliases)?;
     let toolchain = step::output(Command::new("rustdoc").arg("--version"))?;
     Ok(Box::new(move |release| {
         let name = format!("rustdoc-{}", release.commit);
         let json =
-            cache::get_or_create(&name, &toolchain, |json| document(&release.path(""), json))?;
-        Ok(public_items(&json)?.difference(&current).cloned().collect())
+            cache::get_or_create(&name, &toolchain, |json| document(&release.path(""), json, ""))?;
+        let mut released = public_items(&json, &aliases)?;
+        // A member that a later release has added cannot be removed again.
+        let is_newest = RELEASES.last() == Some(&release.commit);
+        released.retain(|item| is_newest || !item.contains(HAS_ONLY));
+        Ok(released.difference(&current).cloned().collect())
     }))
 }
 
 /// Generates rustdoc JSON for the crates in `sources` and writes it to the directory `json`.
 /// `sources` must be a temporary copy.
-fn document(sources: &Path, json: &Path) -> Result<()> {
-    // All releases use one target directory to share their compiled dependencies. Cargo detects
-    // changed sources only by modification time, so we touch every file to force a rebuild.
-    for file in files_below(sources)? {
-        File::open(file)?.set_modified(SystemTime::now())?;
-    }
-    let target = workspace::target_dir()?.join("released");
-    let mut cargo = workspace::cargo(&["doc", "--quiet", "--locked", "--no-deps", "--lib"]);
+fn document(sources: &Path, json: &Path, flags: &str) -> Result<()> {
+    let mut cargo = workspace::cargo(&["doc", "--no-deps", "--lib"]);
     for name in CRATES.iter().chain([&PROTO]) {
         cargo.args(["-p", &name.replace('_', "-")]);
     }
-    // The releases have different development profiles and compiler flags. We use the same settings
-    // for all of them, so that they can share compiled dependencies.
-    cargo.arg("--release").env("RUSTFLAGS", "--cfg tokio_unstable");
-    cargo.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0").env("CARGO_PROFILE_RELEASE_LTO", "false");
-    cargo.env("CARGO_PROFILE_RELEASE_STRIP", "none");
-    // JSON output is unstable, and `RUSTC_BOOTSTRAP` enables it on a stable toolchain.
-    cargo.env("RUSTC_BOOTSTRAP", "1");
-    cargo.env("RUSTDOCFLAGS", "-Zunstable-options --output-format=json --cap-lints=allow");
-    step::run(cargo.current_dir(sources).arg("--target-dir").arg(&target))?;
+    let flags = format!("-Zunstable-options --output-format=json --cap-lints=allow {flags}");
+    let target = run_cargo(sources, cargo.env("RUSTDOCFLAGS", flags))?;
     for name in CRATES.iter().chain([&PROTO]) {
         let file = format!("{name}.json");
         fs::write(json.join(&file), read(&target.join("doc").join(file))?)?;
@@ -116,7 +111,7 @@ fn document(sources: &Path, json: &Path) -> Result<()> {
 }
 
 /// Returns the signature of every public item described in the directory `json`.
-fn public_items(json: &Path) -> Result<BTreeSet<String>> {
+fn public_items(json: &Path, aliases: &Aliases) -> Result<BTreeSet<String>> {
     let list = |name: &str| -> Result<Vec<String>> {
         let builder = public_api::Builder::from_rustdoc_json(json.join(format!("{name}.json")));
         let api = builder.omit_blanket_impls(true).build();
@@ -127,7 +122,7 @@ fn public_items(json: &Path) -> Result<BTreeSet<String>> {
     let mut items = BTreeSet::new();
     for name in CRATES {
         items.extend(list(name)?);
-        items.extend(trait_requirements(&json.join(format!("{name}.json")))?);
+        items.extend(closed_sets(&index(json, name)?, name));
     }
     // `public-api` lists an item from another crate only as a `pub use`, without its members.
     let is_reexported = |item: &String| {
@@ -135,27 +130,85 @@ fn public_items(json: &Path) -> Result<BTreeSet<String>> {
         let name = words(subject).skip_while(|word| *word != PROTO).nth(1);
         name.is_some_and(|name| items.contains(&format!("pub use pinfold_client::{name}")))
     };
-    let reexported: Vec<String> = list(PROTO)?.into_iter().filter(is_reexported).collect();
-    items.extend(reexported);
-    Ok(items)
+    let proto = list(PROTO)?.into_iter().chain(closed_sets(&index(json, PROTO)?, PROTO));
+    let reexported: Vec<String> = proto.filter(is_reexported).collect();
+    Ok(items.iter().chain(&reexported).map(|item| without_aliases(item, aliases)).collect())
 }
 
-/// Returns the required methods of each public trait.
-///
-/// Adding a required method breaks every implementation of the trait. We need this separate list
-/// because `public-api` does not distinguish required methods from provided methods.
-fn trait_requirements(json: &Path) -> Result<Vec<String>> {
-    let index = &serde_json::from_str::<Value>(&read(json)?)?["index"];
-    let describe = |item: &Value| {
-        let members = item["inner"]["trait"]["items"].as_array()?.iter();
-        let required = members
-            .map(|id| &index[id.to_string()])
-            .filter(|member| member["inner"]["function"]["has_body"] == false);
-        let names: BTreeSet<&str> = required.filter_map(|method| method["name"].as_str()).collect();
-        Some(format!("trait {} requires only {names:?}", item["name"].as_str()?))
-    };
+/// Returns the items of the crate `name` by their ID.
+fn index(json: &Path, name: &str) -> Result<Value> {
+    let text = read(&json.join(format!("{name}.json")))?;
+    Ok(serde_json::from_str::<Value>(&text)?["index"].take())
+}
+
+fn own_items(index: &Value) -> impl Iterator<Item = &Value> {
     let items = index.as_object().into_iter().flat_map(|index| index.values());
-    Ok(items.filter(|item| item["crate_id"] == 0).filter_map(describe).collect())
+    items.filter(|item| item["crate_id"] == 0)
+}
+
+/// Maps `Old` to `New` for each `pub use New as Old`, which keeps the name of a renamed type.
+type Aliases = BTreeMap<String, String>;
+
+fn aliases(json: &Path) -> Result<Aliases> {
+    let mut aliases = Aliases::new();
+    for name in CRATES {
+        let index = index(json, name)?;
+        aliases.extend(own_items(&index).filter_map(|item| {
+            let export = &item["inner"]["use"];
+            let target = index[export["id"].to_string()]["name"].as_str()?;
+            let alias = export["name"].as_str().filter(|alias| *alias != target)?;
+            Some((alias.to_owned(), target.to_owned()))
+        }));
+    }
+    Ok(aliases)
+}
+
+fn without_aliases(item: &str, aliases: &Aliases) -> String {
+    let is_separator = |c: char| !c.is_alphanumeric() && c != '_';
+    let rename = |piece: &str| {
+        let (word, rest) = piece.split_at(piece.trim_end_matches(is_separator).len());
+        format!("{}{rest}", aliases.get(word).map_or(word, String::as_str))
+    };
+    item.split_inclusive(is_separator).map(rename).collect()
+}
+
+/// Returns the [`closed_set`] of every item of the crate `home` that has one.
+fn closed_sets(index: &Value, home: &str) -> Vec<String> {
+    let describe = |item: &Value| {
+        let (kind, members) = closed_set(index, item)?;
+        Some(format!("{home}::{} {HAS_ONLY} {kind} {members:?}", item["name"].as_str()?))
+    };
+    own_items(index).filter(|item| item["inner"]["variant"].is_null()).filter_map(describe).collect()
+}
+
+/// Returns the members that a program must list in full, so that adding one breaks the program.
+///
+/// These are the required methods of a trait, the fields of a struct without private fields, and
+/// the variants of an enum with their fields. `#[non_exhaustive]` lifts the restriction.
+fn closed_set(index: &Value, item: &Value) -> Option<(&'static str, BTreeSet<String>)> {
+    let inner = item["inner"].as_object()?.values().next()?;
+    // Only a variant can have the kind `struct`, and only a struct has the object `plain`.
+    let named = inner["kind"].get("struct").or_else(|| inner["kind"].get("plain"));
+    let (kind, ids) = match named {
+        Some(named) if named["has_stripped_fields"] == true => return None,
+        Some(named) => ("fields", &named["fields"]),
+        None if item["inner"]["trait"].is_object() => ("required methods", &inner["items"]),
+        None if item["inner"]["enum"].is_object() => ("variants", &inner["variants"]),
+        None => ("fields", &inner["kind"]["tuple"]),
+    };
+    let ids = ids.as_array()?;
+    // A private field of a tuple has no ID.
+    if item["attrs"].as_array()?.contains(&"non_exhaustive".into()) || ids.contains(&Value::Null) {
+        return None;
+    }
+    let describe = |member: &Value| {
+        let fields = closed_set(index, member).map(|(_, fields)| Vec::from_iter(fields).join(" "));
+        let fields = fields.map(|fields| format!("({fields})")).unwrap_or_default();
+        Some(format!("{}{fields}", member["name"].as_str()?))
+    };
+    let members = ids.iter().map(|id| &index[id.to_string()]);
+    let is_required = |member: &&Value| member["inner"]["function"]["has_body"] != true;
+    Some((kind, members.filter(is_required).filter_map(describe).collect()))
 }
 
 /// Formats the signature of an item from the crate `home`.
@@ -178,4 +231,55 @@ fn signature(item: &PublicItem, home: &str) -> String {
     // We treat a tuple struct with a private field like any other opaque struct, because programs
     // cannot tell the difference.
     text.trim_end_matches("(_)").to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns what the check reports when a crate changes from `released` to `current`.
+    fn reported(released: &str, current: &str) -> Vec<String> {
+        let [released, current] = [released, current].map(|source| {
+            let dir = tempfile::tempdir().unwrap();
+            fs::write(dir.path().join("a.rs"), source).unwrap();
+            let mut rustdoc = Command::new("rustdoc");
+            rustdoc.current_dir(dir.path()).env("RUSTC_BOOTSTRAP", "1");
+            rustdoc.args(["-Zunstable-options", "--output-format=json", "-o", ".", "a.rs"]);
+            step::output(&mut rustdoc).unwrap();
+            BTreeSet::from_iter(closed_sets(&index(dir.path(), "a").unwrap(), "a"))
+        });
+        released.difference(&current).cloned().collect()
+    }
+
+    #[test]
+    fn addition_is_reported_only_if_the_type_is_frozen() {
+        let released = "
+            pub struct Frozen { pub a: u8, /* pub b: u8 */ }
+            pub struct Sealed { pub a: u8, /* b: u8 */ }
+            pub struct Tuple(pub u8, /* pub u8 */);
+            pub enum Choice { A, /* B */ }
+            pub enum Event { A { a: u8, /* b: u8 */ } }
+            pub trait Required { /* fn a(); */ }
+
+            pub struct Opaque { a: u8, /* pub b: u8 */ }
+            pub struct OpaqueTuple(u8, /* pub u8 */);
+            #[non_exhaustive] pub struct Open { pub a: u8, /* pub b: u8 */ }
+            #[non_exhaustive] pub enum OpenChoice { A, /* B */ }
+            pub trait Provided { /* fn a() {} */ }";
+        let expected = [
+            r#"a::Choice has only the variants {"A"}"#,
+            r#"a::Event has only the variants {"A(a)"}"#,
+            r#"a::Frozen has only the fields {"a"}"#,
+            r#"a::Required has only the required methods {}"#,
+            r#"a::Sealed has only the fields {"a"}"#,
+            r#"a::Tuple has only the fields {"0"}"#,
+        ];
+        assert_eq!(reported(released, &released.replace("/*", "").replace("*/", "")), expected);
+    }
+
+    #[test]
+    fn alias_is_replaced_only_as_a_whole_word() {
+        let aliases = Aliases::from([("Old".to_owned(), "New".to_owned())]);
+        assert_eq!(without_aliases("fn Old::f(Older) -> Old", &aliases), "fn New::f(Older) -> New");
+    }
 }

@@ -7,7 +7,7 @@
 use super::Comparison;
 use super::list::{self, Entries};
 use anyhow::Result;
-use pinfold_server::config::reference::{REJECTED, SILENTLY_IGNORED, TOPICS};
+use pinfold_server::config::reference::{REJECTED, SILENTLY_IGNORED, TOPICS, resolve};
 use pinfold_server::{Config, ServerError};
 
 pub(super) const LIST: &str = "settings.txt";
@@ -53,10 +53,10 @@ fn describe(name: &str) -> Vec<String> {
     let mut claims = vec!["is read from zoo.cfg".to_owned()];
     claims.extend(is_known(name, as_property).then(|| "is read from -D".to_owned()));
     let Ok(default) = Config::parse("", "") else { return claims };
+    let values = |config: &Config| format!("{:?}", resolve(config));
     let changed = VALUES.iter().flat_map(|value| in_file(name, value)).find(|it| *it != default);
-    claims.extend(changed.map(|changed| {
-        format!("defaults to {}", replaced_value(&format!("{default:?}"), &format!("{changed:?}")))
-    }));
+    let replaced = changed.map(|changed| replaced_value(&values(&default), &values(&changed)));
+    claims.extend(replaced.map(|value| format!("defaults to {value}")));
     claims
 }
 

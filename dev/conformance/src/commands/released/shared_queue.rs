@@ -4,7 +4,7 @@
 //! while processes are killed in the middle of their work. Every task must end with its own result,
 //! and both masters must run the schedules that either version has stored.
 
-use super::{Comparison, RELEASES, Release, read};
+use super::{Comparison, RELEASES, Release, read, run_cargo};
 use anyhow::{Context, Result, anyhow, ensure};
 use bytes::Bytes;
 use pinfold_client::{Client, Options};
@@ -16,7 +16,6 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use xtask::build::{cache, workspace};
-use xtask::step;
 
 const SOURCE: &str = "dev/conformance/drivers/queue_process.rs";
 const ROOT: &str = "/shared";
@@ -49,10 +48,9 @@ fn build(release: &Release) -> Result<PathBuf> {
         eprintln!("building the client of {}; this takes a few minutes", release.commit);
         fs::create_dir_all(release.path("core/recipes/src/bin"))?;
         fs::write(release.path("core/recipes/src/bin/process.rs"), &source)?;
-        let mut cargo = workspace::cargo(&["build", "--quiet", "--locked", "--bin", "process"]);
-        cargo.args(["-p", "pinfold-recipes", "--no-default-features", "--target-dir", "target"]);
-        step::run(cargo.current_dir(release.path("")))?;
-        fs::copy(release.path("target/debug/process"), directory.join("process"))?;
+        let mut cargo = workspace::cargo(&["build", "-p", "pinfold-recipes", "--bin", "process"]);
+        let target = run_cargo(&release.path(""), cargo.arg("--no-default-features"))?;
+        fs::copy(target.join("release/process"), directory.join("process"))?;
         Ok(())
     })?;
     Ok(directory.join("process"))

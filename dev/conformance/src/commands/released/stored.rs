@@ -31,6 +31,9 @@ const SUPER_USER: &str = "super:admin";
 /// The root of the task queue in every archive.
 const QUEUE: &str = "/app";
 
+/// The root of an App whose only task is `triple(number)`. The earliest archives have no App.
+const APP: &str = "/shop";
+
 /// The maximum time for checking one archive after its servers have started.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -45,6 +48,9 @@ struct Expected {
     tree: BTreeMap<String, Value>,
     /// The ID of each waiting task, and the result that the task must produce.
     waiting: BTreeMap<String, i64>,
+    /// The ID and the result of each finished or waiting job of the App at [`APP`].
+    #[serde(default)]
+    jobs: BTreeMap<String, i64>,
 }
 
 pub(super) fn prepare() -> Result<Comparison> {
@@ -93,7 +99,11 @@ fn check_archive(binary: &Path, archive: &Path) -> Result<()> {
             compare_tree(server.address(), &expected).await?;
         }
         resume_session(&servers, &expected).await?;
-        run_waiting_tasks(servers[0].address(), &expected).await
+        let address = servers[0].address();
+        let double = |number: Value| Some(2 * number.as_i64()?);
+        run_waiting_tasks(address, QUEUE, &expected.waiting, double).await?;
+        let triple = |call: Value| Some(3 * call["args"][0].as_i64()?);
+        run_waiting_tasks(address, APP, &expected.jobs, triple).await
     };
     let runtime = tokio::runtime::Runtime::new()?;
     runtime.block_on(async { tokio::time::timeout(TIMEOUT, checks).await })?
@@ -104,11 +114,15 @@ fn check_archive(binary: &Path, archive: &Path) -> Result<()> {
 /// The peer ports stay as archived, because the ensemble's membership is part of the data.
 fn start_server(binary: &Path, directory: &Path, config: &Path) -> Result<ServerProcess> {
     let text = read(config)?;
-    let data = text.lines().find_map(|line| Path::new(line.strip_prefix("dataDir=")?).file_name());
+    let data = text.lines().find_map(|line| line.strip_prefix("dataDir=")).map(Path::new);
     let data = data.with_context(|| format!("{} has no dataDir", config.display()))?;
+    // Relative paths in the configuration start at the archive's directory or at its parent.
+    let starts_at_parent = directory.file_name().is_some_and(|name| data.starts_with(name));
+    let base = directory.join(if starts_at_parent { ".." } else { "." });
+    let data = directory.join(data.file_name().unwrap_or_default());
     let log = config.with_extension("log");
     let mut command = Command::new(binary);
-    command.current_dir(directory).stderr(File::create(&log)?);
+    command.current_dir(base).stderr(File::create(&log)?);
     command.args(["serve", "--listen", "127.0.0.1:0", "--data-dir"]).arg(data);
     command.arg("--config").arg(config).arg("-Dadmin.enableServer=false");
     command.arg(format!("-Dzookeeper.DigestAuthenticationProvider.superDigest={SUPER_DIGEST}"));
@@ -202,22 +216,30 @@ async fn resume_session(servers: &[ServerProcess], expected: &Expected) -> Resul
     Ok(other.close().await?)
 }
 
-/// Checks that a current master and worker complete the waiting tasks. Each task doubles a number.
-async fn run_waiting_tasks(address: &str, expected: &Expected) -> Result<()> {
+/// Checks that a current master and worker complete the waiting tasks of the queue at `root`, and
+/// that every task has its expected result. `handler` computes a result from a JSON payload.
+async fn run_waiting_tasks(
+    address: &str,
+    root: &str,
+    expected: &BTreeMap<String, i64>,
+    handler: fn(Value) -> Option<i64>,
+) -> Result<()> {
     let client = Client::connect(Options::new(address)).await?;
-    let master = Master::start(&client, QUEUE, MasterOptions::new("current")).await?;
-    let worker = Worker::start(&client, QUEUE, WorkerOptions::new("current", 2)).await?;
+    let master = Master::start(&client, root, MasterOptions::new("current")).await?;
+    let abilities = vec!["()".to_owned(), "triple()".to_owned()];
+    let options = WorkerOptions { abilities, ..WorkerOptions::new("current", 2) };
+    let worker = Worker::start(&client, root, options).await?;
     let work = async {
         while let Some(event) = worker.next().await {
             let WorkerEvent::Assigned(task) = event else { continue };
-            let number: i64 = std::str::from_utf8(&task.payload)?.parse()?;
-            worker.complete(&task, (2 * number).to_string().into()).await?;
+            let result = handler(serde_json::from_slice(&task.payload)?);
+            worker.complete(&task, result.context("invalid payload")?.to_string().into()).await?;
         }
         Err(anyhow!("the worker stopped before all tasks were complete"))
     };
     let results = async {
-        let queue = TaskQueue::new(client.clone(), QUEUE);
-        for (name, wanted) in &expected.waiting {
+        let queue = TaskQueue::new(client.clone(), root);
+        for (name, wanted) in expected {
             let task = TaskId::parse(name).with_context(|| format!("invalid task ID {name}"))?;
             let result = queue.result(&task).await?.result;
             if result.as_deref() != Ok(wanted.to_string().as_bytes()) {
