@@ -50,33 +50,10 @@ jobs:
           if-no-files-found: error
 
   suite:
-    name: Run the complete test suite
-    runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    name: Run the test suite
+    uses: ./.github/workflows/test.yml
     permissions:
       contents: read
-    container:
-      image: rust:1.95-bookworm
-      # The chaos tests create network namespaces. Other tests need orphans to be reaped.
-      options: --privileged --init
-    steps:
-      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
-        with:
-          # The compatibility tests build earlier releases.
-          fetch-depth: 0
-          persist-credentials: false
-      - uses: actions/setup-node@48b55a011bda9f5d6aeb4c2d9c7362e8dae4041e # v6.4.0
-        with:
-          node-version: 20
-          package-manager-cache: false
-      - name: Install the tools
-        run: |
-          git config --global --add safe.directory "$GITHUB_WORKSPACE"
-          rustup component add clippy rustfmt
-          apt-get update
-          apt-get install --yes --no-install-recommends \
-            chromium cmake iproute2 maven openjdk-17-jdk-headless python3-dev python3-venv
-      - run: .ci/run
 
   platform:
     name: Test ${{ matrix.target }}

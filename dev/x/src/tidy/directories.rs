@@ -13,6 +13,8 @@ const TOP_LEVEL: &[&str] = &[
     "Cargo.lock",
     "LICENSE",
     "README.md",
+    "SECURITY.md",
+    "THIRD-PARTY-NOTICES",
     // npm needs a manifest at the root to install a package from a git URL.
     "package.json",
     "docs",

@@ -1,0 +1,17 @@
+# Runs the long forms of all tests, and checks the dependencies for known vulnerabilities.
+name: Scheduled
+
+on:
+  schedule:
+    - cron: "17 3 * * 1"
+  workflow_dispatch:
+
+permissions: {}
+
+jobs:
+  test:
+    uses: ./.github/workflows/test.yml
+    with:
+      commands: '["test --all", "check deny --advisories"]'
+    permissions:
+      contents: read

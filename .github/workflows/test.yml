@@ -1,0 +1,67 @@
+# Runs both levels of `cargo x test` in parallel jobs. The other workflows call this one.
+name: Test
+
+on:
+  pull_request:
+  push:
+    branches: [main]
+  workflow_call:
+    inputs:
+      commands:
+        description: A JSON array with the arguments of `cargo x` for each job
+        type: string
+
+permissions: {}
+
+concurrency:
+  group: test-${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+env:
+  CARGO_INCREMENTAL: "0"
+  CARGO_PROFILE_DEV_DEBUG: "false"
+  PINFOLD_CACHE: /var/cache/pinfold
+
+jobs:
+  test:
+    name: cargo x ${{ matrix.command }}
+    strategy:
+      fail-fast: false
+      matrix:
+        command: ${{ fromJSON(inputs.commands || '["test", "test --extended"]') }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: ${{ inputs.commands && 360 || 90 }}
+    permissions:
+      contents: read
+    container:
+      image: rust:1.95-bookworm
+      # The chaos tests create network namespaces. Other tests need orphans to be reaped.
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+        with:
+          # The compatibility tests build earlier releases.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-node@48b55a011bda9f5d6aeb4c2d9c7362e8dae4041e # v6.4.0
+        with:
+          node-version: 20
+          package-manager-cache: false
+      # A pull request starts from the cache of the main branch. A release uses no cache.
+      - uses: actions/cache@668228422ae6a00e4ad889ee87cd7109ec5666a7 # v5.0.4
+        if: github.ref_type != 'tag'
+        with:
+          path: |
+            /usr/local/cargo/registry
+            /var/cache/pinfold
+            target
+          key: ${{ matrix.command }}-${{ hashFiles('Cargo.*', '.cargo/*', 'dev/x/src/**', '.github/workflows/test.yml') }}
+          restore-keys: ${{ matrix.command }}-
+      - name: Install the tools
+        run: |
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+          rustup component add clippy rustfmt
+          apt-get update
+          apt-get install --yes --no-install-recommends \
+            chromium cmake iproute2 maven openjdk-17-jdk-headless python3-dev python3-venv
+      - run: cargo x ${{ matrix.command }}
