@@ -77,6 +77,13 @@
         </includes>
         <targetPath>META-INF</targetPath>
       </resource>
+      <resource>
+        <directory>${project.basedir}/../server/packaging</directory>
+        <includes>
+          <include>THIRD-PARTY-NOTICES</include>
+        </includes>
+        <targetPath>META-INF</targetPath>
+      </resource>
     </resources>
     <plugins>
       <plugin>

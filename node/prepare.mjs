@@ -4,7 +4,7 @@
 // npm shows the script's output only on failure or with `--foreground-scripts`. npm runs the script
 // twice, but cargo has nothing to rebuild on the second run.
 import { spawnSync } from "node:child_process";
-import { chmodSync, copyFileSync, mkdirSync } from "node:fs";
+import { chmodSync, copyFileSync, mkdirSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -38,6 +38,20 @@ function artifactPath(messages, kind, name) {
   return messages.find(isWanted).filenames[0];
 }
 
+/**
+ * Installs a copy of `source` as the file `name` in `native`. The copy is renamed into place,
+ * because macOS kills a process whose signed file has been overwritten.
+ *
+ * @param {string} source
+ * @param {string} name
+ */
+function install(source, name) {
+  const partial = join(native, `${name}.${process.pid}.partial`);
+  copyFileSync(source, partial);
+  chmodSync(partial, 0o755);
+  renameSync(partial, join(native, name));
+}
+
 async function build() {
   console.error("pinfold: compiling the TypeScript");
   run(
@@ -56,6 +70,8 @@ async function build() {
   const flags = platform.endsWith("-musl")
     ? ['--config=build.rustflags=["-Ctarget-feature=-crt-static"]']
     : [];
+  // The release profile does not strip, because stripping can damage a file for macOS.
+  if (process.platform === "linux") process.env.CARGO_PROFILE_RELEASE_STRIP ??= "debuginfo";
   const lines = run(
     "cargo",
     ["build", "--release", "--locked", messageFormat, ...flags, ...targets],
@@ -67,10 +83,8 @@ async function build() {
     .filter(Boolean)
     .map((line) => JSON.parse(line));
   mkdirSync(native, { recursive: true });
-  const module = `pinfold.${platform}.node`;
-  copyFileSync(artifactPath(messages, "cdylib", "pinfold_node"), join(native, module));
-  copyFileSync(artifactPath(messages, "bin", "pinfold"), join(native, "pinfold"));
-  chmodSync(join(native, "pinfold"), 0o755);
+  install(artifactPath(messages, "cdylib", "pinfold_node"), `pinfold.${platform}.node`);
+  install(artifactPath(messages, "bin", "pinfold"), "pinfold");
 }
 
 try {

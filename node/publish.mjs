@@ -57,7 +57,9 @@ function checkConsistency(sources) {
 function platformPackage({ dir: source, manifest, platform }) {
   const dir = `${source}-binaries`;
   renameSync(join(source, "native"), dir);
-  copyFileSync(join(source, "LICENSE"), join(dir, "LICENSE"));
+  for (const file of ["LICENSE", "THIRD-PARTY-NOTICES"]) {
+    copyFileSync(join(source, file), join(dir, file));
+  }
   const { version, license, engines, os, cpu, libc } = manifest;
   const name = `pinfold-${platform}`;
   writeManifest(dir, {

@@ -1,4 +1,4 @@
-# Build from the repository root: docker build -f server/packaging/Dockerfile -t pinfold:0.1.0 .
+# Build from the repository root: docker build -f server/packaging/Dockerfile -t pinfold .
 # The first stage cross-compiles, so --platform linux/amd64,linux/arm64 needs no emulation.
 FROM --platform=$BUILDPLATFORM rust:1.95-slim-bookworm AS build
 # hadolint ignore=DL3008
@@ -20,6 +20,7 @@ RUN case "$TARGETARCH" in \
     && cargo zigbuild --release --locked --target "$target" -p pinfold --bin pinfold \
     && install -D "target/$target/release/pinfold" /image/usr/local/bin/pinfold \
     && install -D -m 644 /etc/ssl/certs/ca-certificates.crt /image/etc/ssl/certs/ca-certificates.crt \
+    && install -D -m 644 -t /image/usr/share/doc/pinfold LICENSE server/packaging/THIRD-PARTY-NOTICES \
     && echo 'pinfold:x:10001:10001::/data:' > /image/etc/passwd \
     && install -d -m 1777 /image/tmp \
     && mkdir /empty

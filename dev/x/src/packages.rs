@@ -41,6 +41,9 @@ use toolchain::Build;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
+/// The files of the repository that every package must contain.
+const LICENCES: [&str; 2] = ["LICENSE", "server/packaging/THIRD-PARTY-NOTICES"];
+
 const REQUIREMENTS: &str = "\
 Building needs rustup, a C compiler, Python with venv, and Node with npm. The first run downloads \
 zig and maturin, and compiles cargo-sbom. If rustup cannot provide a target's standard library, \

@@ -39,7 +39,8 @@ function standIn(platform, overrides = {}) {
   const fields = Object.entries(PLATFORMS[platform]).map(([name, value]) => [name, [value]]);
   const manifest = { name: "pinfold", version, ...Object.fromEntries(fields), ...overrides };
   writeFileSync(join(dir, "package/package.json"), JSON.stringify(manifest));
-  for (const file of ["LICENSE", "native/pinfold", `native/pinfold.${platform}.node`]) {
+  const licences = ["LICENSE", "THIRD-PARTY-NOTICES"];
+  for (const file of [...licences, "native/pinfold", `native/pinfold.${platform}.node`]) {
     writeFileSync(join(dir, "package", file), "");
   }
   execFileSync("tar", ["-czf", "stand-in.tgz", "package"], { cwd: dir });

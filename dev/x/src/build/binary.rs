@@ -23,6 +23,8 @@ pub(crate) struct Binary {
     pub(crate) minimum_version: Option<(u32, u32)>,
     /// Whether the file has a Mach-O code signature.
     pub(crate) is_signed: bool,
+    /// The position of the Mach-O string table in the file, or 0 if there is none.
+    pub(crate) string_table_offset: u32,
 }
 
 impl Binary {
@@ -43,6 +45,7 @@ impl Binary {
             name: None,
             minimum_version: None,
             is_signed: false,
+            string_table_offset: 0,
         };
         for export in file.exports()? {
             binary.exports.extend(export?.name().into_name().map(c_name));
@@ -83,6 +86,9 @@ impl Binary {
                 LoadCommandVariant::BuildVersion(build, ..) => {
                     let version = build.minos.get(endian);
                     self.minimum_version = Some((version.major().into(), version.minor().into()));
+                }
+                LoadCommandVariant::Symtab(table) => {
+                    self.string_table_offset = table.stroff.get(endian);
                 }
                 _ => {}
             }

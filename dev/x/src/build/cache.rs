@@ -82,6 +82,8 @@ pub(crate) fn cargo_tool(name: &str, version: &str, args: &[&str]) -> Result<Pat
         let mut install = workspace::cargo(&["install", "--quiet", "--version", version]);
         // The tool is not part of this workspace, so it is not built in `target`.
         install.env_remove("CARGO_TARGET_DIR");
+        // Stripping can damage the tool and its macros on macOS; see the profiles in Cargo.toml.
+        install.env("CARGO_PROFILE_DEV_STRIP", "none").env("CARGO_PROFILE_RELEASE_STRIP", "none");
         step::run(install.args(args).arg("--root").arg(dir))
     })?;
     Ok(entry.join("bin").join(name))

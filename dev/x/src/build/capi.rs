@@ -186,7 +186,8 @@ pub(crate) fn symbols() -> Result<BTreeSet<String>> {
     Ok(text.lines().map(str::to_owned).collect())
 }
 
-/// Installs the links to the shared library, the headers, and the pkg-config and CMake files.
+/// Installs the links to the shared library, the licences, the headers, and the pkg-config and
+/// CMake files.
 ///
 /// The installed tree contains no absolute paths, so it can be moved.
 pub(crate) fn install_interface(target: Target, prefix: &Path) -> Result<()> {
@@ -196,6 +197,8 @@ pub(crate) fn install_interface(target: Target, prefix: &Path) -> Result<()> {
     }
     let sources = workspace::root().join("include");
     for (from, to) in [
+        ("../LICENSE", "share/doc/pinfold/LICENSE"),
+        ("../server/packaging/THIRD-PARTY-NOTICES", "share/doc/pinfold/THIRD-PARTY-NOTICES"),
         ("pinfold.h", "include/pinfold.h"),
         ("pinfold.hpp", "include/pinfold.hpp"),
         ("cmake/PinfoldConfig.cmake", "lib/cmake/Pinfold/PinfoldConfig.cmake"),

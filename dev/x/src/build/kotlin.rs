@@ -189,13 +189,17 @@ fn parse_test_count(output: &str) -> usize {
     last.and_then(|(_, rest)| rest.split(',').next()?.parse().ok()).unwrap_or(0)
 }
 
-/// Copies the native library, without debug information, to where JNA expects it inside the jar.
+/// Copies the native library to where JNA expects it inside the jar. On Linux, the copy has no
+/// debug information.
 fn stage_library(library: &Path) -> Result<()> {
     let os = if cfg!(target_os = "macos") { "darwin" } else { OS };
     let platform = format!("{os}-{}", ARCH.replace('_', "-"));
     let staged = build_dir()?.join("native").join(platform).join(library_name());
     if files::is_newer(&staged, library) {
         return Ok(());
+    }
+    if !cfg!(target_os = "linux") {
+        return files::copy(library, &staged);
     }
     let mut strip = Command::new("strip");
     strip.args(["--strip-debug", "-o"]);

@@ -60,6 +60,13 @@ fn check_platform(binary: &Binary, artifact: Artifact, target: Target) -> Result
         needed.is_some() == oldest.is_some() && needed <= oldest,
         "it needs the system version {needed:?}, but the package promises {oldest:?}"
     );
+    // The stripping of Rust 1.95 to 1.97 causes this (rust-lang/rust#157750).
+    let offset = binary.string_table_offset;
+    ensure!(
+        offset.is_multiple_of(8),
+        "its string table is at offset {offset}, but macOS 27 requires a multiple of 8; do not \
+         strip the file"
+    );
     let needs_signature = is_macos && target.cpu == Cpu::Aarch64;
     ensure!(binary.is_signed || !needs_signature, "it has no code signature, which macOS requires");
     Ok(())
@@ -102,6 +109,7 @@ mod tests {
             name: Some("@rpath/libpinfold.0.dylib".into()),
             minimum_version: Some(MACOS),
             is_signed: true,
+            string_table_offset: 4096,
         }
     }
 
@@ -123,6 +131,41 @@ mod tests {
         assert!(verdict(|it| it.is_signed = false).contains("signature"));
         assert!(verdict(|it| it.name = Some("/tmp/lib.dylib".into())).contains("/tmp/lib"));
         assert!(verdict(|it| it.exports.extend(["mi_free".into()])).contains("mi_free"));
+    }
+
+    #[test]
+    fn misaligned_string_table_in_a_file_is_rejected() {
+        let audit = |string_table_offset: u32| {
+            let header = [0xfeed_facf, 0x0100_0007, 3, 2, 2, 48, 0, 0];
+            let build_version = [0x32, 24, 1, MACOS.0 << 16, 0, 0];
+            let symbol_table = [2, 24, 80, 0, string_table_offset, 4];
+            let words = [&header[..], &build_version, &symbol_table, &[0; 4]].concat();
+            let bytes: Vec<u8> = words.into_iter().flat_map(u32::to_le_bytes).collect();
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, bytes).unwrap();
+            check(file.path(), Artifact::Program, Target { cpu: Cpu::X86_64, ..MAC })
+        };
+        audit(88).unwrap();
+        let error = format!("{:#}", audit(84).unwrap_err());
+        assert!(error.contains("string table is at offset 84"), "{error}");
+    }
+
+    /// Cargo strips by default, and every override of a profile restores that default.
+    #[test]
+    fn no_profile_strips() {
+        let manifest = crate::build::workspace::root().join("Cargo.toml");
+        let manifest = std::fs::read_to_string(manifest).unwrap();
+        let tables: Vec<&str> = manifest.split("\n[profile.").skip(1).collect();
+        assert!(!tables.is_empty());
+        for table in tables {
+            let parts = match table.split_once(".package]\n") {
+                Some((_, rest)) => rest.lines().filter(|line| line.contains(" = ")).collect(),
+                None => vec![table],
+            };
+            for part in parts {
+                assert!(part.contains("strip = \"none\""), "add strip = \"none\" to {part}");
+            }
+        }
     }
 
     #[test]

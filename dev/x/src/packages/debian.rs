@@ -38,6 +38,7 @@ fn test_package(job: &Job) -> Result<()> {
     let program = dir.join("usr/bin/pinfold");
     trial::check_version(Command::new(&program).arg("--version"))?;
     check_libc(&package, &program)?;
+    trial::check_licences(&dir.join("usr/share/doc/pinfold"))?;
     let unit = dir.join("lib/systemd/system/pinfold.service");
     let unit =
         if unit.exists() { unit } else { dir.join("usr/lib/systemd/system/pinfold.service") };

@@ -45,13 +45,19 @@ fn words(dockerfile: &str, instruction: &str) -> Result<Vec<String>> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::toolchain::TOOLS;
+    use super::super::toolchain::CROSS_TOOLS;
 
     #[test]
     fn dockerfile_uses_the_same_zig_as_the_packages() {
         let dockerfile = super::dockerfile().unwrap();
-        for tool in TOOLS.iter().filter(|tool| tool.contains("zig")) {
+        for tool in CROSS_TOOLS {
             assert!(dockerfile.contains(tool), "the Dockerfile does not install {tool}");
         }
+    }
+
+    #[test]
+    fn dockerfile_installs_the_licences() {
+        let install = format!("/image/usr/share/doc/pinfold {}", super::super::LICENCES.join(" "));
+        assert!(super::dockerfile().unwrap().contains(&install));
     }
 }

@@ -2,14 +2,17 @@
 
 use super::size::Size;
 use super::toolchain::Build;
-use super::{Job, Kind, Step};
+use super::{Job, Kind, Step, VERSION, trial};
 use crate::build::{kotlin, workspace};
 use crate::step;
 use anyhow::Result;
+use std::path::PathBuf;
 use std::process::Command;
 
-pub(super) const STEPS: &[Step] =
-    &[Step { description: "building the jar", kind: Kind::Build, run: jar }];
+pub(super) const STEPS: &[Step] = &[
+    Step { description: "building the jar", kind: Kind::Build, run: jar },
+    Step { description: "checking the jar's licences", kind: Kind::Install, run: check_licences },
+];
 
 fn jar(job: &Job) -> Result<()> {
     step::require(kotlin::TOOLS)?;
@@ -17,8 +20,16 @@ fn jar(job: &Job) -> Result<()> {
     step::run(command.arg("kotlin").args((job.build == Build::Portable).then_some("--release")))
 }
 
+fn file() -> Result<PathBuf> {
+    Ok(kotlin::repository()?.join(format!("pinfold/pinfold/{VERSION}/pinfold-{VERSION}.jar")))
+}
+
+fn check_licences(job: &Job) -> Result<()> {
+    let dir = job.dir("jar")?;
+    step::run(Command::new("jar").current_dir(&dir).arg("-xf").arg(file()?).arg("META-INF"))?;
+    trial::check_licences(&dir.join("META-INF"))
+}
+
 pub(super) fn size(_: &Job) -> Result<Size> {
-    let version = env!("CARGO_PKG_VERSION");
-    let jar = format!("pinfold/pinfold/{version}/pinfold-{version}.jar");
-    Size::new("Pinfold, Kotlin, the jar", Some(&kotlin::repository()?.join(jar)), &[])
+    Size::new("Pinfold, Kotlin, the jar", Some(&file()?), &[])
 }

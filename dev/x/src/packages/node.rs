@@ -5,8 +5,9 @@
 //! and its optional dependencies while it publishes them.
 
 use super::size::Size;
+use super::toolchain::Artifact;
 use super::trial::{self, Trial};
-use super::{Job, Kind, Step, sources};
+use super::{Job, Kind, LICENCES, Step, sources};
 use crate::build::target::Target;
 use crate::build::{node, third_party, workspace};
 use crate::guides::applications::check_sum;
@@ -38,9 +39,8 @@ pub(super) const REGISTRY_STEPS: &[Step] = &[Step {
 /// The registry and the other package managers. Later versions of Verdaccio need Node 22.
 const REGISTRY_TOOLS: &[&str] = &["bun@1.5.0", "pnpm@12.30.1", "verdaccio@6.8.0"];
 
-/// The contents of the package, apart from the native module and the program.
-const FILES: &[&str] =
-    &["node/dist", "node/index.mjs", "node/index.d.mts", "node/README.md", "LICENSE"];
+/// The contents of the package, apart from the licences, the native module and the program.
+const FILES: &[&str] = &["node/dist", "node/index.mjs", "node/index.d.mts", "node/README.md"];
 
 /// The sources of an application, and the calls that the type checker must accept or reject.
 const APPLICATION: &[&str] =
@@ -54,11 +54,11 @@ pub(super) fn tarball(job: &Job) -> PathBuf {
 fn build_tarball(job: &Job) -> Result<()> {
     let dir = job.dir("tarball")?;
     let native = job.dir("tarball/native")?;
-    job.copy_node_module(&native.join(node::module_name(job.target)))?;
-    job.copy_program(&native.join("pinfold"))?;
+    job.copy_artifact(Artifact::NodeModule, &native.join(node::module_name(job.target)))?;
+    job.copy_artifact(Artifact::Program, &native.join("pinfold"))?;
     node::compile()?;
     let mut copy = Command::new("cp");
-    step::run(copy.current_dir(workspace::root()).arg("-R").args(FILES).arg(&dir))?;
+    step::run(copy.current_dir(workspace::root()).arg("-R").args(FILES).args(LICENCES).arg(&dir))?;
     fs::write(dir.join("package.json"), format!("{:#}\n", platform_manifest(job.target)?))?;
     let name = step::output(node::npm(&dir)?.args(["pack", "--silent"]))?;
     Ok(fs::copy(dir.join(name.trim()), tarball(job)).map(drop)?)
@@ -143,7 +143,8 @@ fn test_registry(job: &Job) -> Result<()> {
 fn install(dir: &Path, mut npm: Command, package: &OsStr) -> Result<()> {
     fs::write(dir.join("package.json"), "{\"private\":true,\"type\":\"module\"}\n")?;
     npm.args(["install", "--foreground-scripts", "--no-audit", "--no-fund", "--loglevel=error"]);
-    trial::install(npm.arg(package))
+    trial::install(npm.arg(package))?;
+    trial::check_licences(&dir.join("node_modules/pinfold"))
 }
 
 fn start(source: &Path) -> Result<Command> {

@@ -1,6 +1,7 @@
 //! Packages the `pinfold` program as an archive.
 
 use super::size::Size;
+use super::toolchain::Artifact;
 use super::{Job, Kind, Step, VERSION, archive, image, mixed, trial};
 use crate::build::target::Target;
 use anyhow::Result;
@@ -30,7 +31,7 @@ pub(super) fn name(target: Target) -> String {
 
 fn build_archive(job: &Job) -> Result<()> {
     let name = name(job.target);
-    archive::pack(job, &name, |dir| job.copy_program(&dir.join("pinfold")))
+    archive::pack(job, &name, |dir| job.copy_artifact(Artifact::Program, &dir.join("pinfold")))
 }
 
 /// Unpacks the archive for `target` and returns the path of the program.

@@ -75,6 +75,7 @@ fn test_wheel(job: &Job) -> Result<()> {
     trial::install(
         pip(&python).env("PATH", "").arg("--no-index").arg(wheel::file(job, PythonAbi::Stable)),
     )?;
+    check_licences(&python::site_packages(&python)?)?;
     let start = |source: &Path| Ok(command(&python, &[source.as_os_str()]));
     let trial = Trial { dir: &dir, extension: "py", start: &start };
     trial.run_all_examples()?;
@@ -119,9 +120,14 @@ fn install_from_source(dir: &Path, package: &OsStr) -> Result<PathBuf> {
     let python = environment(dir)?;
     let mut pip = sources::with_fast_build(pip(&python))?;
     step::run(pip.arg(package))?;
+    check_licences(&python::site_packages(&python)?)?;
     let start = |source: &Path| Ok(command(&python, &[source.as_os_str()]));
     Trial { dir, extension: "py", start: &start }.run_hello()?;
     Ok(python)
+}
+
+fn check_licences(site_packages: &Path) -> Result<()> {
+    trial::check_licences(&site_packages.join(format!("pinfold-{VERSION}.dist-info/licenses")))
 }
 
 /// Creates a virtual environment in `dir` and returns its interpreter.

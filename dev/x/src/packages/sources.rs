@@ -10,7 +10,6 @@ pub(super) const FAST_PROFILE: &[(&str, &str)] = &[
     ("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0"),
     ("CARGO_PROFILE_RELEASE_LTO", "off"),
     ("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", "256"),
-    ("CARGO_PROFILE_RELEASE_STRIP", "symbols"),
 ];
 
 /// Configures `command` so that its cargo builds finish quickly. These builds use one target
@@ -18,6 +17,9 @@ pub(super) const FAST_PROFILE: &[(&str, &str)] = &[
 pub(super) fn with_fast_build(mut command: Command) -> Result<Command> {
     command.env("CARGO_TARGET_DIR", workspace::target_dir()?.join("sources"));
     command.envs(FAST_PROFILE.iter().copied());
+    // pip and npm would each choose how to strip, and could then not share a build.
+    let strip = if cfg!(target_os = "linux") { "symbols" } else { "none" };
+    command.env("CARGO_PROFILE_RELEASE_STRIP", strip);
     Ok(command)
 }
 

@@ -60,24 +60,27 @@ pub(super) const GLIBC: (u32, u32) = (2, 17);
 /// The oldest supported macOS version.
 pub(super) const MACOS: (u32, u32) = (11, 0);
 
-/// Prebuilt tools from PyPI. Zig compiles C and links for every target, and cargo-zigbuild makes
-/// cargo use it. maturin and wheel build the Python packages.
-pub(super) const TOOLS: &[&str] =
-    &["cargo-zigbuild==0.24.0", "maturin==1.16.0", "wheel==0.48.0", "ziglang==0.17.0"];
+/// Zig compiles C and links for every target, and cargo-zigbuild makes cargo use it. cargo-zigbuild
+/// has no wheel for musl, so testing a package for this machine must not need these tools.
+pub(super) const CROSS_TOOLS: &[&str] = &["cargo-zigbuild==0.24.0", "ziglang==0.17.0"];
+
+/// The tools that build the Python packages.
+const WHEEL_TOOLS: &[&str] = &["maturin==1.16.0", "wheel==0.48.0"];
 
 /// The crates whose outputs are the [`Artifact`]s.
 pub(super) const CRATES: &[&str] = &["pinfold", "pinfold-c", "pinfold-node", "pinfold-python"];
 
-/// Returns a command that runs a program from the environment with the [`TOOLS`].
+/// Returns a command that runs a program from the environment with the [`WHEEL_TOOLS`].
 pub(super) fn tool(name: &str) -> Result<Command> {
-    let dir = tools_dir()?;
+    let dir = cache::venv("wheels", WHEEL_TOOLS)?.with_file_name("");
     let mut command = Command::new(dir.join(name));
     step::prepend_path(&mut command, &dir);
     Ok(command)
 }
 
-fn tools_dir() -> Result<PathBuf> {
-    Ok(cache::venv("packages", TOOLS)?.with_file_name(""))
+/// Returns the interpreter of the environment with the [`CROSS_TOOLS`].
+fn cross_python() -> Result<PathBuf> {
+    cache::venv("cross", CROSS_TOOLS)
 }
 
 /// Returns a command that compiles and links C programs for `target`.
@@ -90,7 +93,7 @@ pub(super) fn c_compiler(target: Target) -> Result<Command> {
         OperatingSystem::LinuxMusl => "linux-musl".to_owned(),
         OperatingSystem::MacOs => format!("macos.{}.{}", MACOS.0, MACOS.1),
     };
-    let mut zig = tool("python")?;
+    let mut zig = Command::new(cross_python()?);
     zig.args(["-m", "ziglang", "cc", "-target", &format!("{}-{system}", target.arch())]);
     // By default, zig compiles its sanitizer's runtime and links it into an unoptimised program.
     zig.arg("-fno-sanitize=all");
@@ -132,20 +135,27 @@ impl Job {
             // program statically, which the audit verifies.
             flags.push("-Ctarget-feature=-crt-static".into());
         }
+        // Stripping can damage a Mach-O file; see the audit. Unlike a setting of the profile, this
+        // flag does not reach the build scripts and macros, which a Mac must be able to load.
+        if target.os != OperatingSystem::MacOs {
+            flags.push("-Cstrip=symbols".into());
+        }
         // Cargo appends these flags to the ones in .cargo/config.toml.
         cargo.arg("--config").arg(format!("build.rustflags={}", serde_json::to_string(&flags)?));
         if self.build == Build::Unoptimised {
             cargo.envs(sources::FAST_PROFILE.iter().copied());
         }
-        cargo.env("CARGO_PROFILE_RELEASE_STRIP", "symbols");
         cargo.env("MACOSX_DEPLOYMENT_TARGET", format!("{}.{}", MACOS.0, MACOS.1));
         cargo.env("PYO3_CROSS_PYTHON_VERSION", python.version());
-        // Cargo looks for its subcommands on the PATH.
-        step::run(step::prepend_path(&mut cargo, &tools_dir()?))?;
+        if !is_apple {
+            // Cargo looks for its subcommands on the PATH.
+            step::prepend_path(&mut cargo, &cross_python()?.with_file_name(""));
+        }
+        step::run(&mut cargo)?;
         Ok(workspace::target_dir()?.join(target.triple()).join("release"))
     }
 
-    /// Builds `artifact`, copies it without symbols to the file `to`, and audits the copy.
+    /// Builds `artifact`, copies it to the file `to`, and audits the copy.
     pub(super) fn copy_artifact(&self, artifact: Artifact, to: &Path) -> Result<()> {
         let extension = self.target.library_extension();
         let from = match artifact {
@@ -163,20 +173,10 @@ impl Job {
             return audit::check(to, artifact, self.target);
         }
         // Compressing the symbols of a development build would take a minute.
-        if step::is_on_path("strip") {
+        if cfg!(target_os = "linux") && step::is_on_path("strip") {
             return step::run(Command::new("strip").args(["-S", "-x", "-o"]).arg(to).arg(from));
         }
         Ok(fs::copy(from, to).map(drop)?)
-    }
-
-    /// Builds the `pinfold` program for the target and copies it to the file `to`.
-    pub(super) fn copy_program(&self, to: &Path) -> Result<()> {
-        self.copy_artifact(Artifact::Program, to)
-    }
-
-    /// Builds Node's native module for the target and copies it to the file `to`.
-    pub(super) fn copy_node_module(&self, to: &Path) -> Result<()> {
-        self.copy_artifact(Artifact::NodeModule, to)
     }
 
     /// Builds the static C library for the target and copies it to the file `to`.

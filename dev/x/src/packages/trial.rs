@@ -1,6 +1,7 @@
 //! Tests an installed package by running the examples with it.
 
-use crate::build::languages;
+use super::LICENCES;
+use crate::build::{languages, workspace};
 use crate::{examples, step};
 use anyhow::{Result, ensure};
 use fs_err as fs;
@@ -70,5 +71,17 @@ pub(super) fn check_version(command: &mut Command) -> Result<()> {
     let expected = format!("pinfold {}\n", env!("CARGO_PKG_VERSION"));
     let output = step::output(command)?;
     ensure!(output == expected, "--version printed {output:?}, expected {expected:?}");
+    Ok(())
+}
+
+/// Checks that `dir`, a directory of an installed package, has the current [`LICENCES`].
+pub(super) fn check_licences(dir: &Path) -> Result<()> {
+    for path in LICENCES {
+        let name = Path::new(path).file_name().unwrap_or_default();
+        // An npm package from a git URL keeps the layout of the repository.
+        let copy = if dir.join(path).exists() { dir.join(path) } else { dir.join(name) };
+        let is_current = fs::read(&copy)? == fs::read(workspace::root().join(path))?;
+        ensure!(is_current, "{} differs from {path}", copy.display());
+    }
     Ok(())
 }

@@ -68,7 +68,10 @@ pub(super) fn build(job: &Job, abi: PythonAbi) -> Result<()> {
     let module = dir.join("pinfold").join(module_name(job, abi));
     job.copy_artifact(Artifact::PythonModule(abi), &module)?;
     // pip installs the scripts of a wheel into the environment's `bin` directory.
-    job.copy_program(&dir.join(format!("pinfold-{VERSION}.data/scripts/pinfold")))?;
+    job.copy_artifact(
+        Artifact::Program,
+        &dir.join(format!("pinfold-{VERSION}.data/scripts/pinfold")),
+    )?;
 
     let mut maturin = toolchain::tool("maturin")?;
     maturin.current_dir(workspace::root().join("python"));

@@ -14,7 +14,6 @@ const TOP_LEVEL: &[&str] = &[
     "LICENSE",
     "README.md",
     "SECURITY.md",
-    "THIRD-PARTY-NOTICES",
     // npm needs a manifest at the root to install a package from a git URL.
     "package.json",
     "docs",

@@ -178,7 +178,10 @@ fn closed_sets(index: &Value, home: &str) -> Vec<String> {
         let (kind, members) = closed_set(index, item)?;
         Some(format!("{home}::{} {HAS_ONLY} {kind} {members:?}", item["name"].as_str()?))
     };
-    own_items(index).filter(|item| item["inner"]["variant"].is_null()).filter_map(describe).collect()
+    own_items(index)
+        .filter(|item| item["inner"]["variant"].is_null())
+        .filter_map(describe)
+        .collect()
 }
 
 /// Returns the members that a program must list in full, so that adding one breaks the program.
