@@ -4,14 +4,17 @@
 //! them. To add a generator, create a module with an `outputs` function and list it
 //! in `GENERATORS`.
 
+mod attributes;
 mod c;
 mod errors;
 mod kotlin;
 mod moving;
 mod node;
+mod notices;
 mod python;
 mod readme;
 mod settings;
+mod version;
 
 use anyhow::{Result, ensure};
 use std::path::PathBuf;
@@ -35,6 +38,10 @@ const GENERATORS: &[Generator] = &[
     ("python", python::outputs),
     ("readme", readme::outputs),
     ("settings", settings::outputs),
+    ("version", version::outputs),
+    ("notices", notices::outputs),
+    // This generator must run last, because it lists the files that the others have written.
+    ("attributes", attributes::outputs),
 ];
 
 /// Rewrites the stale files and prints their paths. With `--check`, fails if any file was stale,

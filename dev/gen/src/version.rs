@@ -1,0 +1,49 @@
+//! Copies the workspace's version into the files that cannot read it from Cargo.toml.
+
+use crate::Outputs;
+use xtask::build::workspace;
+
+/// Each file, with the texts that precede the version in it.
+const PLACES: &[(&str, &[&str])] = &[
+    ("package.json", &[NPM_PACKAGE]),
+    ("node/package.json", &[NPM_PACKAGE]),
+    ("node/package-lock.json", &[NPM_PACKAGE, "\"pinfold\",\n      \"version\": \""]),
+    ("kotlin/pom.xml", &["<artifactId>pinfold</artifactId>\n  <version>"]),
+    ("kotlin/README.md", &["\"pinfold:pinfold:"]),
+    ("server/packaging/statefulset.yaml", &["image: pinfold:"]),
+    ("docs/deployment.md", &["-t pinfold:", "/data pinfold:", "docker-image pinfold:"]),
+];
+
+const NPM_PACKAGE: &str = "\"pinfold\",\n  \"version\": \"";
+
+pub(crate) fn outputs() -> Outputs {
+    let rewrite = |(path, prefixes): &(&str, &[&str])| {
+        let mut text = fs_err::read_to_string(workspace::root().join(path)).unwrap();
+        for prefix in *prefixes {
+            text = with_version(&text, prefix, env!("CARGO_PKG_VERSION"))
+                .unwrap_or_else(|| panic!("{path} has no version after {prefix:?}"));
+        }
+        (path.into(), text)
+    };
+    PLACES.iter().map(rewrite).collect()
+}
+
+/// Replaces the version that follows the first occurrence of `prefix`.
+fn with_version(text: &str, prefix: &str, version: &str) -> Option<String> {
+    let (before, old) = text.split_once(prefix)?;
+    let after = old.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || ".-+".contains(c));
+    old.starts_with(char::is_numeric).then(|| format!("{before}{prefix}{version}{after}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::with_version;
+
+    #[test]
+    fn only_the_version_after_the_prefix_is_replaced() {
+        let replace = |text| with_version(text, "a:", "2.0.0");
+        assert_eq!(replace("b:1.0.0 a:1.0.0-rc.1\"").as_deref(), Some("b:1.0.0 a:2.0.0\""));
+        assert_eq!(replace("a:latest"), None);
+        assert_eq!(replace("b:1.0.0"), None);
+    }
+}
