@@ -100,6 +100,8 @@ fn clippy(no_harnesses: bool) -> Result<()> {
     build.args(["--lib", "--bins", "--tests", "--examples"]);
     if no_harnesses {
         build.args(workspace::HARNESSES.iter().flat_map(|name| ["--exclude", name]));
+    } else {
+        build.args(["--test", "scenarios"]);
     }
     let build = build.stderr(Stdio::piped()).spawn();
     let mut child = build.context("cannot start cargo build")?;

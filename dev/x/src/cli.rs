@@ -25,7 +25,7 @@ enum Command {
     /// Regenerate the C header, the bindings' generated sources and parts of the documentation
     Gen,
     Packages(packages::Args),
-    /// Run the deterministic simulation (--debug uses the development build)
+    /// Run the deterministic simulation (--quick-build optimises less, --debug not at all)
     Sim(tools::Args),
     /// Run real server processes under kills, pauses, partitions and operator mistakes
     Chaos(tools::Args),
@@ -56,6 +56,8 @@ enum Language {
 #[derive(Subcommand)]
 enum Part {
     Rust(test::tally::Args),
+    /// Check that the simulation finds every planted bug
+    PlantedBugs(test::tally::Filter),
     Examples(examples::Args),
     Guides(guides::Args),
     /// Test the console in Chromium and take a screenshot of each page
@@ -81,6 +83,7 @@ pub fn run() -> Result<()> {
         Command::Bench(args) => tools::run("pinfold-bench", args),
         Command::Fuzz(args) => fuzz::run(args),
         Command::Part(Part::Rust(args)) => test::tally::run_workspace(args),
+        Command::Part(Part::PlantedBugs(filter)) => test::tally::run_planted_bugs(filter),
         Command::Part(Part::Examples(args)) => examples::run(args),
         Command::Part(Part::Guides(args)) => guides::run(args),
         Command::Part(Part::Console) => console::run(),

@@ -43,11 +43,17 @@ pub(crate) fn generate(is_check: bool) -> Result<()> {
     step::run(Command::new(workspace::binary("pinfold-gen")?).args(is_check.then_some("--check")))
 }
 
-/// Runs the simulation. It is built with optimisations unless the arguments include `--debug`.
+/// Runs the simulation. It is fully optimised unless the arguments include `--debug` or
+/// `--quick-build`.
 pub(crate) fn run_simulation(mut args: Args) -> Result<()> {
-    if let Some(index) = args.arguments.iter().position(|argument| argument == "--debug") {
-        args.arguments.remove(index);
+    let mut take = |flag: &str| args.arguments.extract_if(.., |word| word == flag).count() > 0;
+    let (is_debug, is_quick) = (take("--debug"), take("--quick-build"));
+    if is_debug {
         return run("pinfold-sim", args);
+    }
+    if is_quick {
+        step::run(workspace::quick_simulation("build").args(["--bin", "pinfold-sim"]))?;
+        return exec(&workspace::debug_dir()?.join("pinfold-sim"), args);
     }
     let mut build = workspace::cargo(&["build", "-q", "-p", "pinfold-sim"]);
     // The simulation needs `--cfg tokio_unstable` from .cargo/config.toml. Cargo ignores the flags

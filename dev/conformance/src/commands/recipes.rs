@@ -60,8 +60,5 @@ fn run_tests(address: &str, arguments: &[String]) -> Result<()> {
     // either need no server or start their own.
     command.args(["--no-fail-fast", "--test", "against_server"]).args(arguments);
     command.env("PINFOLD_TEST_HOSTS", address);
-    tally::run(&mut command, |passed, failed| {
-        step::count(passed, failed);
-        Ok(())
-    })
+    tally::run_and_count(&mut command)
 }

@@ -26,6 +26,10 @@ pub(crate) const HARNESSES: [&str; 6] = [
     "pinfold-uniffi",
 ];
 
+/// The crates in which a simulation spends most of its time, without the prefix `pinfold-`.
+const SIMULATED: [&str; 7] =
+    ["client", "proto", "replication", "server", "sim", "state", "storage"];
+
 /// The packages that every optimised build of a test harness or benchmark selects, so that these
 /// builds share their dependencies.
 const BENCHMARK_PACKAGES: [&str; 4] =
@@ -69,6 +73,19 @@ pub fn development(subcommand: &str, packages: &[&str]) -> Command {
         [] => command.arg("--workspace"),
         _ => command.args(packages.iter().chain(&[FEATURES]).flat_map(|name| ["-p", name])),
     };
+    command
+}
+
+/// Returns a development build of the simulation that lightly optimises [`SIMULATED`].
+///
+/// It shares all third-party crates with the other development builds. The time to compile these
+/// crates again pays off after a few dozen seeds.
+pub(crate) fn quick_simulation(subcommand: &str) -> Command {
+    let mut command = development(subcommand, &["pinfold-sim"]);
+    for name in SIMULATED {
+        let table = format!("--config=profile.dev.package.pinfold-{name}");
+        command.args([format!("{table}.opt-level=1"), format!("{table}.strip='none'")]);
+    }
     command
 }
 

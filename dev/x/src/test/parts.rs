@@ -1,7 +1,7 @@
 //! The parts of `cargo x test`.
 //!
-//! The parts form two levels, [`BASIC`] and [`EXTENDED`]. A level is a sequence of stages. Its first
-//! stage builds what the others use.
+//! The parts form two levels, [`BASIC`] and [`EXTENDED`]. A level is a sequence of stages. Its
+//! first stage builds what the others use.
 
 /// Parts that run in parallel. More parts than cores run at a time, because many of them mostly
 /// wait for timeouts.
@@ -105,8 +105,12 @@ const PACKAGE_LANE: &[Part] = &[
     Part::new("bench", "Check that every benchmark produces a result").runs("bench --quick"),
 ];
 
-/// The parts that do not use the language packages.
+/// The parts that can run beside any other.
 const SERVER_PARTS: &[Part] = &[
+    Part::new("cpp", "Test the C++ wrapper and examples").runs("build capi --test --language cpp"),
+    Part::new("harnesses", "Run the tests of the harnesses and the seed inputs of the fuzzers")
+        .runs("part rust --harnesses")
+        .arguments_after("--"),
     Part::new("suites", "Run the test suites of third-party clients on Pinfold")
         .runs("conformance suites")
         .options("--quick --only-pinfold", ""),
@@ -142,27 +146,26 @@ const SERVER_PARTS: &[Part] = &[
     Part::new("console", "Test the web console in Chromium").runs("part console"),
 ];
 
-/// The parts that mostly compile and compute.
+/// The simulations, which share a lightly optimised build.
 const COMPUTE_LANE: &[Part] = &[
-    Part::new("harnesses", "Test the harnesses, and that the simulation finds planted bugs")
-        .runs("part rust --harnesses")
+    Part::new("planted-bugs", "Check that the simulation finds every planted bug")
+        .runs("part planted-bugs")
         .arguments_after("--"),
-    Part::new("cpp", "Test the C++ wrapper and examples").runs("build capi --test --language cpp"),
     Part::new("sim-requests", "Simulate ensembles and clients under faults, with more seeds")
         .runs("sim")
-        .options("--debug --seeds 4..12", "--seeds 1000..1100"),
+        .options("--quick-build --seeds 4..12", "--seeds 1000..1100"),
     Part::new("sim-recipes", "Simulate locks, elections and task queues under faults")
         .runs("sim --scenario recipes")
-        .options("--debug --seeds 2..8", "--seeds 0..1000"),
+        .options("--quick-build --seeds 2..8", "--seeds 0..1000"),
     Part::new("sim-workers", "Simulate workers that crash, hang, fail everything or start late")
         .runs("sim --scenario workers")
-        .options("--debug --seeds 2..8", "--seeds 0..1000"),
+        .options("--quick-build --seeds 2..8", "--seeds 0..1000"),
     Part::new("sim-limits", "Simulate limits by key through master failovers")
         .runs("sim --scenario limits")
-        .options("--debug --seeds 2..4", "--seeds 0..1000"),
+        .options("--quick-build --seeds 2..4", "--seeds 0..1000"),
     Part::new("sim-lifecycle", "Simulate staggered starts, lost disks and membership changes")
         .runs("sim --scenario lifecycle")
-        .options("--debug --seeds 4..12", "--seeds 0..1000"),
+        .options("--quick-build --seeds 4..12", "--seeds 0..1000"),
 ];
 
 /// This part must run alone, because it compiles the Node package in place.

@@ -11,6 +11,12 @@ pub(crate) struct Args {
     /// Run those of the test harnesses instead, including the fuzz targets' seed inputs
     #[arg(long)]
     harnesses: bool,
+    #[command(flatten)]
+    filter: Filter,
+}
+
+#[derive(clap::Args)]
+pub(crate) struct Filter {
     /// Pass these arguments to `cargo test`
     #[arg(last = true)]
     arguments: Vec<String>,
@@ -22,7 +28,17 @@ pub(crate) fn run_workspace(args: Args) -> Result<()> {
     if !args.harnesses {
         test.args(workspace::HARNESSES.iter().flat_map(|name| ["--exclude", name]));
     }
-    run(test.arg("--no-fail-fast").args(args.arguments), |passed, failed| {
+    run_and_count(test.arg("--no-fail-fast").args(args.filter.arguments))
+}
+
+pub(crate) fn run_planted_bugs(filter: Filter) -> Result<()> {
+    let mut test = workspace::quick_simulation("test");
+    run_and_count(test.args(["--test", "scenarios"]).args(filter.arguments))
+}
+
+/// Runs a `cargo test` command and adds its tests to the report for `cargo x test`.
+pub fn run_and_count(command: &mut Command) -> Result<()> {
+    run(command, |passed, failed| {
         step::count(passed, failed);
         Ok(())
     })
