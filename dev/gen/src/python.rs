@@ -6,9 +6,8 @@
 //! line `# operations` is replaced with the session operations, `# vocabulary` with the imports of
 //! the enumerations and records that the stub uses, and `# exports` with the module's `__all__`.
 
-mod options;
-
 mod accessors;
+mod options;
 
 use crate::Outputs;
 use pinfold_glue::api::{
