@@ -15,7 +15,7 @@ use pinfold_proto::{Acl, AddWatchMode, CreateMode, Stat, WatcherType};
 use tokio::sync::{oneshot, watch};
 
 use crate::pending::{Pending, Watch};
-use crate::session_chain::SessionChain;
+use crate::session::chain::SessionChain;
 use crate::shared::{Call, Completion, Shared};
 use crate::watches::channel::event_channel;
 use crate::watches::{Target, WatchKey};

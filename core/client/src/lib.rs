@@ -76,7 +76,6 @@ pub mod probe;
 mod request;
 mod sasl;
 mod session;
-mod session_chain;
 #[doc(hidden)]
 pub mod settings;
 mod shared;

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 
 use tokio::sync::oneshot;
 
-use crate::session_chain::SessionChain;
+use crate::session::chain::SessionChain;
 use crate::shared::Shared;
 use crate::watches::WatchKey;
 use crate::watches::channel::EventReceiver;

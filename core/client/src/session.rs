@@ -13,7 +13,7 @@ use pinfold_proto::frame;
 use pinfold_proto::records::{ConnectRequest, ConnectResponse};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use crate::session_chain::SessionChain;
+use crate::session::chain::SessionChain;
 use crate::shared::{Call, Completion, Shared};
 use crate::stream::Stream;
 use crate::watches::Watches;
@@ -21,6 +21,7 @@ use crate::wire::ServerVersion;
 use crate::{Error, ErrorCode, Request, Response, SessionState, SessionToken, hosts, sasl};
 
 mod backoff;
+pub(crate) mod chain;
 mod compat;
 mod connection;
 mod in_flight;

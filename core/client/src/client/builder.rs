@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::session_chain::SessionChain;
+use crate::session::chain::SessionChain;
 use crate::shared::{Config, Shared};
 use crate::{Client, Error, ErrorKind, Options, Sink};
 

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::Session;
 use super::in_flight::{InFlight, PendingRequest, Removal, Subject};
-use crate::session_chain::SessionChain;
+use crate::session::chain::SessionChain;
 use crate::shared::{Call, Completion};
 use crate::stream::Stream;
 use crate::watches::emulated::EmulatedWatches;

@@ -132,8 +132,8 @@ impl TaskQueue {
     /// Unless the connection is lost, the tasks are also numbered in that order.
     ///
     /// # Errors
-    /// Returns the same errors as [`TaskQueue::submit_with`]. The outcome is `MaybeApplied` if some of
-    /// the tasks may have been created.
+    /// Returns the same errors as [`TaskQueue::submit_with`]. The outcome is `MaybeApplied` if some
+    /// of the tasks may have been created.
     pub async fn submit_many(&self, payloads: Vec<Bytes>) -> Result<Vec<TaskId>, Error> {
         let plain = |payload| (payload, TaskOptions::new());
         self.submit_batch_with(payloads.into_iter().map(plain).collect()).await

@@ -37,7 +37,6 @@ mod tasks {
     mod claim;
     mod clock;
     mod dead_letter;
-    mod declared;
     mod handler;
     mod idempotence;
     mod limits;

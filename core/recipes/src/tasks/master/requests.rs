@@ -403,8 +403,8 @@ impl<'a> Requests<'a> {
 
 /// Reads a waiting task. The request is sent before this function returns.
 ///
-/// The future returns `None` if the task is gone or its record is invalid. An invalid record becomes
-/// a dead letter, in a multi that begins with `check`.
+/// The future returns `None` if the task is gone or its record is invalid. An invalid record
+/// becomes a dead letter, in a multi that begins with `check`.
 pub(crate) fn read_task(
     client: &Client,
     layout: &Layout,

@@ -1,5 +1,7 @@
 //! Tests that a schedule submits exactly one task for each due time, even when masters fail.
 
+mod declared;
+
 use pinfold_client::Client;
 use pinfold_recipes::{
     MissedTimes, Overlap, Schedule, Schedules, SubmitOptions, TaskQueue, Timing,
