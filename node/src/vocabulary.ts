@@ -1238,7 +1238,7 @@ export interface TaskStatus {
    */
   readonly waitsFor: string;
   /** The state of the task, one of `waiting`, `assigned`, `done` or `dead`. */
-  readonly state: "waiting" | "assigned" | "done" | "dead";
+  readonly state?: "waiting" | "assigned" | "done" | "dead";
 }
 
 /** The number of tasks in each state, and the workers and master of a queue. */

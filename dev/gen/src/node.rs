@@ -222,9 +222,9 @@ fn record(out: &mut String, entry: &RecordType) {
     }
     for (accessor, field) in entry.accessors() {
         let kind = choices(field).unwrap_or_else(|| field_type(field.kind).to_owned());
-        let optional = if accessor.kinds.is_empty() { "" } else { "?" };
         doc(out, "  ", &accessor.doc());
-        let _ = writeln!(out, "  readonly {}{optional}: {kind};", camel(accessor.name));
+        // A required property would break released programs that write the record as a literal.
+        let _ = writeln!(out, "  readonly {}?: {kind};", camel(accessor.name));
     }
     let dates = DATES.iter().filter(|(record, _)| *record == entry.name);
     for (name, time) in dates.flat_map(|(_, dates)| *dates) {
