@@ -178,7 +178,7 @@ public class Worker private constructor(
             val broadcaster = EventBroadcaster(session, "worker_stop", ::workerEvent)
             val marker = HandlerMarker(session, root)
             val runner = HandlerRunner(session, broadcaster, handlers, marker, context)
-            val handle =
+            val reply =
                 session.start(
                     runner,
                     "worker_serve",
@@ -187,8 +187,8 @@ public class Worker private constructor(
                     value(capacity),
                     values(abilities) { value(it) },
                     values(handlers.keys.toList()) { value(it) },
-                ).long
-            return Worker(session, handle, marker, broadcaster)
+                )
+            return Worker(session, reply.long, marker, broadcaster)
         }
     }
 }
