@@ -5,7 +5,6 @@ use crate::gaps;
 use crate::servers::{can_run_zookeeper, releases_or_default};
 use anyhow::Result;
 use xtask::build::{workspace, zookeeper};
-use xtask::step;
 use xtask::test::tally;
 
 /// Run the recipe tests against Apache ZooKeeper or any other server
