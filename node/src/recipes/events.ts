@@ -52,7 +52,8 @@ export type EventOf<Kind extends RecipeEventKind> = {
           : Empty<RecipeEvent[Field]>
         : RecipeEvent[Field];
   } & {
-    readonly [Name in AccessorOf<K>]: NonNullable<RecipeEvent[Name]>;
+    // A required property would break released programs that write an event as a literal.
+    readonly [Name in AccessorOf<K>]?: NonNullable<RecipeEvent[Name]>;
   };
 }[Kind];
 

@@ -82,7 +82,7 @@ export async function values(client: Client, at: string | undefined): Promise<vo
   }
   for await (const event of await new Group(client, "/g").watch()) {
     if (event.kind === "member_joined") event.attempt satisfies number;
-    if (event.kind === "member_updated") event.capacity satisfies number;
+    if (event.kind === "member_updated") event.capacity satisfies number | undefined;
   }
   const queue = new TaskQueue(client, "/app");
   const { to } = await queue.resultJson<{ to: string }>("t-1");

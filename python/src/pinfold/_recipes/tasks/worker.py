@@ -228,7 +228,7 @@ class Assignment(JsonPayload):
         """The attempt number, starting at 1."""
         self.token = event.token
         """The fencing token, which increases each time the task is assigned or claimed."""
-        self.name = event.name
+        self.name = event.item
         """The name of the task's handler, or an empty string if the task is unnamed."""
         self.reason: str | None = None
         """The reason why the task was revoked, or ``None`` if it has not been revoked."""
