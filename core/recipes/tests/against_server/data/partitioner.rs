@@ -141,7 +141,11 @@ async fn unclaimable_item_does_not_block_other_items() {
 async fn new_member_loads_a_large_group_before_claiming() {
     let fixture = Fixture::start();
     let path = fixture.root("partition");
-    let (others, client) = (fixture.client().await, fixture.client().await);
+    // If this session expires on a loaded machine, `a` rightly gets every item. The server grants
+    // at most 2 s.
+    let mut options = pinfold_client::Options::new(fixture.hosts.as_str());
+    options.session_timeout = std::time::Duration::from_secs(2);
+    let (others, client) = (Client::connect(options).await.unwrap(), fixture.client().await);
     let group = Group::new(others.clone(), &format!("{path}/members"));
     // Give the member `other` such a large capacity that it gets every item. The partitioner loads
     // `other` after most of the remaining members.
@@ -155,8 +159,8 @@ async fn new_member_loads_a_large_group_before_claiming() {
     for _ in 0..3 {
         Group::new(client.clone(), &format!("{path}/members")).members().await.unwrap();
     }
-    assert!(member.held().is_empty(), "{:?}", member.held());
     assert_eq!(joined.iter().filter(|member| member.is_ok()).count(), ids.len());
+    assert!(member.held().is_empty(), "{:?}", member.held());
 }
 
 #[tokio::test]
