@@ -35,7 +35,7 @@ pub(super) const BASIC: &[Stage] = &[
 /// The level that `cargo x test --extended` runs.
 pub(super) const EXTENDED: &[Stage] = &[
     Stage { lanes: &[&[HARNESS_CLIPPY], &[DENY]], shared: &[] },
-    Stage { lanes: &[PACKAGE_LANE, COMPUTE_LANE, &[], &[]], shared: SERVER_PARTS },
+    Stage { lanes: &[KOTLIN_LANE, CROSS_LANGUAGE_LANE, COMPUTE_LANE], shared: SERVER_PARTS },
     Stage { lanes: &[&[PACKAGES]], shared: &[] },
 ];
 
@@ -74,19 +74,22 @@ const HARNESS_CLIPPY: Part =
 const DENY: Part =
     Part::new("deny", "Check the licences and sources of the dependencies").runs("check deny");
 
-/// The parts that use the Kotlin package or the C programs. Those are built in place, so these
-/// parts must not run at the same time.
-const PACKAGE_LANE: &[Part] = &[
+/// The parts that use the Kotlin package, which is built in place.
+const KOTLIN_LANE: &[Part] = &[
     Part::new("kotlin", "Test the Kotlin package on Pinfold and on Apache ZooKeeper")
         .runs("build kotlin --test")
         .arguments_after("--only"),
     Part::new("kotlin-examples", "Run every example in Kotlin")
         .runs("part examples --languages kotlin"),
-    Part::new("released", "Check that the APIs and data of released versions still work")
-        .runs("conformance released")
-        .options("--quick", ""),
     Part::new("guides", "Run the programs from the guides and the migration tables")
         .runs("part guides")
+        .options("--quick", ""),
+];
+
+/// The parts that compile the same C programs.
+const CROSS_LANGUAGE_LANE: &[Part] = &[
+    Part::new("released", "Check that the APIs and data of released versions still work")
+        .runs("conformance released")
         .options("--quick", ""),
     Part::new("conformance", "Test every language and the wire protocol on both servers")
         .runs("conformance"),
