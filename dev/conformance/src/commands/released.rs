@@ -61,6 +61,15 @@ const ACCEPTED: &[(&str, &str)] = &[
     ("10b8943", "pinfold.client.Client.create: Parameter default was changed (acl)"),
     ("10b8943", "pinfold.pipeline.Pipeline.create: Parameter default was changed (acl)"),
     ("10b8943", "pinfold.asyncio.client.Client.create: Parameter default was changed (acl)"),
+    // The implementation is no longer derived, so its type parameter has another name.
+    ("267d2b5", "pub fn pinfold_recipes::TaskId::hash<__H: Hasher>(&self, &mut __H)"),
+    ("10b8943", "pub fn pinfold_recipes::TaskId::hash<__H: Hasher>(&self, &mut __H)"),
+    // `Link` is unchanged. It is defined in a hidden module, and rustdoc resolves it only for the
+    // current sources, whose hidden items are included.
+    ("10b8943", "pub use pinfold_server::embedded::Link"),
+    ("10b8943", "pub fn pinfold_server::embedded::Server::set_link(&self, Option<i64>, Link)"),
+    ("55977a68", "pub use pinfold_server::embedded::Link"),
+    ("55977a68", "pub fn pinfold_server::embedded::Server::set_link(&self, Option<i64>, Link)"),
 ];
 
 /// Check that programs written for a release still work and that its stored data still opens

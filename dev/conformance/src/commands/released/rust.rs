@@ -26,6 +26,9 @@ const PROTO: &str = "pinfold_proto";
 /// depend on them.
 const UNOBSERVABLE: &[&str] = &[" !", " Freeze for ", " UnsafeUnpin for "];
 
+/// The stable auto traits. rustdoc does not list their implementations for a hidden type.
+const AUTO_TRAITS: [&str; 5] = ["RefUnwindSafe", "Send", "Sync", "Unpin", "UnwindSafe"];
+
 /// The text between the name of an item and its [`closed_set`].
 const HAS_ONLY: &str = "has only the";
 
@@ -90,8 +93,17 @@ pub(super) fn prepare_api() -> Result<Comparison> {
         // A member that a later release has added cannot be removed again.
         let is_newest = RELEASES.last() == Some(&release.commit);
         released.retain(|item| is_newest || !item.contains(HAS_ONLY));
-        Ok(released.difference(&current).cloned().collect())
+        let missing = released.difference(&current);
+        Ok(missing.filter(|item| !is_auto_trait_of_hidden_type(item, &current)).cloned().collect())
     }))
+}
+
+/// Returns `true` if `item` implements an auto trait for a type that has none in `current`.
+fn is_auto_trait_of_hidden_type(item: &str, current: &BTreeSet<String>) -> bool {
+    let Some((_, subject)) = item.split_once(" for ") else { return false };
+    let implementations = AUTO_TRAITS.map(|name| format!("impl {name} for {subject}"));
+    implementations.iter().any(|implementation| implementation == item)
+        && !implementations.iter().any(|implementation| current.contains(implementation))
 }
 
 /// Generates rustdoc JSON for the crates in `sources` and writes it to the directory `json`.
