@@ -19,7 +19,6 @@ concurrency:
 
 env:
   CARGO_INCREMENTAL: "0"
-  CARGO_PROFILE_DEV_DEBUG: "false"
   PINFOLD_CACHE: /var/cache/pinfold
 
 jobs:
