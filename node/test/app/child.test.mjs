@@ -29,6 +29,7 @@ const dir = project({
     app.task("throw", () => { setTimeout(() => { throw new Error("timer"); }); return never; });
     app.task("reject", () => void Promise.reject(new Error("floating")));
     app.task("exit", () => process.exit(3));
+    app.task("late", () => void setTimeout(() => { throw new Error("late"); }, 50));
     app.task("spin", () => { currentTask().report("spinning"); for (;;); }, { exclusive: true });`,
   "named.cjs": `${HEAD} new App("/a"); const b = new App("/b"); b${TASK} module.exports = { b };`,
   "default.cjs": `${HEAD} new App("/a"); module.exports = new App("/b"); module.exports${TASK}`,
@@ -44,14 +45,14 @@ const dir = project({
 });
 const main = createRequire(join(dir, "tasks.mjs")).resolve("pinfold/child");
 
-function startChild(t, target) {
+function startChild(t, target, options = []) {
   const stdio = ["ignore", "inherit", "inherit", "pipe"];
-  const child = spawn(process.execPath, [main, target], { cwd: dir, stdio, env: {} });
+  const child = spawn(process.execPath, [...options, main, target], { cwd: dir, stdio, env: {} });
   t.after(() => child.kill("SIGKILL"));
   const socket = child.stdio[3];
   const lines = createInterface({ input: socket })[Symbol.asyncIterator]();
   const next = async () => JSON.parse((await lines.next()).value);
-  const start = (run, name) => {
+  const start = (run, name, fields = {}) => {
     const frame = JSON.stringify({
       type: "start",
       run,
@@ -59,6 +60,7 @@ function startChild(t, target) {
       name,
       payload: "{}",
       attempt: 1,
+      ...fields,
     });
     socket.write(`${frame.slice(0, -1)},"token":9007199254740993}\n`);
   };
@@ -71,6 +73,7 @@ test("a task that misbehaves fails alone, and the child ends with its socket", a
   assert.deepEqual(ready, {
     type: "ready",
     protocol: 1,
+    confirms_starts: true,
     root: "/shop",
     hosts: null,
     client: { auth: [["digest", "a:b"]], session_timeout_ms: 900 },
@@ -92,17 +95,44 @@ test("a task that misbehaves fails alone, and the child ends with its socket", a
     start(run, name);
     assert.deepEqual(await next(), { type: "retire" });
     const { trace, ...frame } = await next();
-    assert.deepEqual(frame, { type: "failed", run, reason, retryable: true, delay_ms: null });
+    const failure = { type: "failed", run, reason, retryable: true, delay_ms: null };
+    assert.deepEqual(frame, { ...failure, is_running: true });
     assert.match(trace, /tasks\.mjs:\d+/);
+    // The handler of "throw" never returns.
+    if (name !== "throw") assert.deepEqual(await next(), { type: "give_back", run });
   }
   start(5, "retry");
   assert.equal((await next()).delay_ms, 5);
-  start(6, "token");
+  start(6, "token", { confirm: true });
+  assert.deepEqual(await next(), { type: "started", run: 6 });
   assert.deepEqual(await next(), { type: "done", run: 6, result: '"9007199254740993"' });
   socket.write('{"type":"cancel","run":1,"reason":"enough"}\n');
   assert.deepEqual(await next(), { type: "done", run: 1, result: '"enough"' });
   socket.end();
   assert.deepEqual(await once(child, "exit"), [0, null]);
+});
+
+test("after an error from a finished task, the child calls no more handlers", async (t) => {
+  const { next, start } = startChild(t, "tasks.mjs");
+  await next();
+  start(1, "late");
+  assert.equal((await next()).type, "done");
+  assert.deepEqual(await next(), { type: "retire", fault: "had an uncaught error: Error: late" });
+  start(2, "token", { confirm: true });
+  assert.deepEqual(await next(), { type: "give_back", run: 2 });
+});
+
+test("the application's own policy decides whether a rejection fails a task", async (t) => {
+  for (const option of [
+    "--unhandled-rejections=none",
+    '--import=data:text/javascript,process.on("unhandledRejection", () => {})',
+    '--import=data:text/javascript,process.on("uncaughtException", () => {})',
+  ]) {
+    const { next, start } = startChild(t, "tasks.mjs", [option]);
+    await next();
+    start(1, "reject");
+    assert.equal((await next()).type, "done", option);
+  }
 });
 
 test("a busy loop holds back no earlier result", async (t) => {

@@ -8,6 +8,7 @@ import os
 import subprocess
 import sys
 import threading
+import time
 from dataclasses import dataclass
 from decimal import Decimal
 
@@ -50,6 +51,15 @@ def block() -> bool:
     task = pinfold.current_task()
     task.report({"done": 0.5})
     return task.wait_cancelled()
+
+
+@app.task
+def ignore_cancellation() -> None:
+    try:
+        pinfold.current_task().report("sleeping")
+        time.sleep(1000)
+    finally:
+        print("cleaning up")
 
 
 @app.task

@@ -127,6 +127,23 @@ def test_running_handler_survives_signals_and_sees_cancellation(child: Child) ->
     assert child.receive() == {"type": "done", "run": 1, "result": "true"}
 
 
+def test_start_is_confirmed_on_request(child: Child) -> None:
+    assert child.greeting["confirms_starts"]
+    for name in ("describe", "exit_in_subtask"):
+        start = {"run": 7, "id": "t-1", "payload": "{}", "attempt": 1, "token": 9}
+        child.send(type="start", name=name, confirm=True, **start)
+        assert child.receive() == {"type": "started", "run": 7}
+        assert child.receive()["type"] in ("done", "failed")
+
+
+def test_def_handler_that_ignores_its_cancellation_is_interrupted(child: Child) -> None:
+    assert child.run("ignore_cancellation")["type"] == "progress"
+    child.send(type="cancel", run=1, reason="too late", kill_in_ms=20)
+    assert child.receive() == {"type": "retire"}
+    assert child.receive()["reason"] == "CancelledError: too late"
+    assert child.process.stdout.readline() == "cleaning up\n"
+
+
 def test_async_handlers_share_a_loop_and_are_cancelled_separately(child: Child) -> None:
     child.start(1, "block_async")
     child.start(2, "block_async")
@@ -147,9 +164,10 @@ def test_process_exits_if_the_socket_closes_while_a_handler_runs() -> None:
         assert child.hang_up() == 0
 
 
-def test_idle_process_runs_exit_handlers(tmp_path: Path) -> None:
-    source = "import atexit, pinfold\nshop = pinfold.App('/a')\nshop.task(len)\n"
-    (tmp_path / "tasks.py").write_text(f"{source}atexit.register(print, 'goodbye')")
+@pytest.mark.parametrize("extra", ["", "threading.Thread(target=threading.Event().wait).start()"])
+def test_idle_process_runs_exit_handlers(tmp_path: Path, extra: str) -> None:
+    source = "import atexit, threading, pinfold\nshop = pinfold.App('/a')\nshop.task(len)\n"
+    (tmp_path / "tasks.py").write_text(f"{source}atexit.register(print, 'goodbye')\n{extra}")
     with spawn("tasks", tmp_path) as child:
         assert child.hang_up() == 0
         assert child.process.stdout.read() == "goodbye\n"

@@ -13,6 +13,8 @@ export interface StartFrame {
   readonly payload: string;
   readonly attempt: number;
   readonly token: bigint;
+  /** Whether the supervisor expects a `started` frame before the handler is called. */
+  readonly confirm?: boolean;
 }
 
 export interface CancelFrame {

@@ -20,7 +20,7 @@ async function main(target: string): Promise<void> {
   // when its children stop.
   for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => {});
   makeOutputBlocking();
-  const channel = new Channel(() => exit(0));
+  const channel = new Channel(shutdown);
   let runner: Runner | undefined;
   channel.listen((frame) => runner?.receive(frame));
   interceptExit(() => runner);
@@ -38,6 +38,11 @@ async function main(target: string): Promise<void> {
     await channel.send({ type: "load_error", ...describeLoadError(target, error) });
     exit(1);
   }
+}
+
+/** Ends the process. The supervisor kills it if the `exit` listeners take too long. */
+function shutdown(): void {
+  exit(0);
 }
 
 /**
@@ -71,6 +76,7 @@ function rejectOnUncaughtError<Result>(step: () => Promise<Result>): Promise<Res
 function describeApp(app: App): Record<string, unknown> {
   const { root, keepResultsMs, abilities, definitions } = app.manifest();
   return {
+    confirms_starts: true,
     root,
     ...app.connection.describe(),
     keep_results_ms: keepResultsMs,
@@ -92,22 +98,21 @@ function interceptExit(currentRunner: () => Runner | undefined): void {
   syncBuiltinESMExports();
 }
 
-/** Treats an uncaught error as Node does, unless a task can be charged for it. */
+/**
+ * Treats an uncaught error as Node does, unless a task can be charged for it.
+ *
+ * An unhandled rejection only arrives here if it would end the process. An application can prevent
+ * that with its own listener or with `--unhandled-rejections`.
+ */
 function chargeUncaughtErrors(runner: Runner): void {
-  const listen = (event: string, byDefault: (error: unknown) => never): void => {
-    process.on(event, (error: unknown) => {
-      if (error instanceof ExitError) return;
-      if (runner.isInTask) runner.charge(error);
-      // If the application has its own listener, that one decides whether the process continues.
-      else if (process.listenerCount(event) === 1) byDefault(error);
-    });
-  };
-  listen("unhandledRejection", (error) => {
-    throw error;
-  });
-  listen("uncaughtException", (error) => {
+  process.on("uncaughtException", (error: unknown, origin) => {
+    if (error instanceof ExitError) return;
+    const hasOwnListener = process.listenerCount("uncaughtException") > 1;
+    // An exception, unlike a rejection, has cut a callback short on which a task may be waiting.
+    if (hasOwnListener && (origin === "unhandledRejection" || !runner.isInTask)) return;
+    if (runner.isInTask) return runner.charge(error);
     console.error("pinfold: uncaught error outside of any task:", error);
-    return exit(1);
+    exit(1);
   });
 }
 

@@ -1,4 +1,4 @@
-// Runs the tasks that `pinfold work` starts, and reports exactly one outcome for each.
+// Runs the tasks that `pinfold work` starts, and reports when each handler has returned.
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { lost } from "../../error";
@@ -12,6 +12,8 @@ import type { CancelFrame, Channel, StartFrame } from "./channel";
 interface Run {
   readonly start: StartFrame;
   readonly abort: AbortController;
+  /** Whether an uncaught error has failed the attempt while its handler was running. */
+  hasFailed: boolean;
 }
 
 export class Runner {
@@ -24,6 +26,8 @@ export class Runner {
   readonly #waiting: Run[] = [];
   readonly #finished: [Run, AttemptOutcome][] = [];
   #hasTurn = false;
+  /** Whether an error of unknown origin has occurred, after which no handler is called. */
+  #isBroken = false;
 
   constructor(channel: Channel, definitions: readonly Definition[]) {
     this.#channel = channel;
@@ -32,7 +36,7 @@ export class Runner {
 
   receive(frame: StartFrame | CancelFrame): void {
     if (frame.type === "start") {
-      const run = { start: frame, abort: new AbortController() };
+      const run = { start: frame, abort: new AbortController(), hasFailed: false };
       this.#open.set(frame.run, run);
       this.#waiting.push(run);
       this.#scheduleTurn();
@@ -48,24 +52,32 @@ export class Runner {
   }
 
   /**
-   * Fails the task that started the calling code, because `error` has escaped from it. The error is
-   * printed if that task has already finished.
+   * Fails the task that started the calling code, because `error` has escaped from it. The task may
+   * have left work behind, so `pinfold work` replaces this process after the other tasks.
    *
-   * The task may have left work behind, so we ask `pinfold work` to replace this process once the
-   * other tasks have finished.
+   * If that task has finished, the code may be a callback of another task, on a connection that the
+   * finished one opened. That task would wait for ever, so `pinfold work` then ends this process.
    */
   charge(error: unknown): void {
     const run = this.#origin.getStore();
     if (!run) return;
     // Code that stops because its signal has aborted behaves as intended.
     const { signal } = run.abort;
-    const isAbort = signal.aborted && [error, Object(error).cause].includes(signal.reason);
-    if (!isAbort) void this.#channel.send({ type: "retire" });
-    if (this.#report(run, endingOf(error, describeThrown))) {
-      this.#abort(run, describeThrown(error));
-    } else if (!isAbort) {
-      const { name, id } = run.start;
+    if (signal.aborted && [error, Object(error).cause].includes(signal.reason)) return;
+    const [{ run: number, name, id }, reason] = [run.start, describeThrown(error)];
+    if (!this.#open.has(number)) {
       console.error(`pinfold: uncaught error from the finished task ${name} (${id}):`, error);
+      this.#isBroken = true;
+      this.#reportFinished();
+      void this.#channel.send({ type: "retire", fault: `had an uncaught error: ${reason}` });
+    } else if (run.hasFailed) {
+      console.error(`pinfold: another uncaught error from the task ${name} (${id}):`, error);
+    } else {
+      run.hasFailed = true;
+      const ending = endingOf(error, describeThrown);
+      void this.#channel.send({ type: "retire" });
+      void this.#channel.send({ ...ending, run: number, is_running: true });
+      this.#abort(run, reason);
     }
   }
 
@@ -80,7 +92,7 @@ export class Runner {
     // Leave the context of the calling task, which would otherwise be charged for this code.
     this.#origin.exit(setImmediate, () => {
       this.#hasTurn = false;
-      for (const [run, outcome] of this.#finished.splice(0)) this.#report(run, outcome);
+      this.#reportFinished();
       const run = this.#waiting.shift();
       if (this.#waiting.length > 0) this.#scheduleTurn();
       if (run) void this.#origin.run(run, () => this.#run(run));
@@ -88,7 +100,7 @@ export class Runner {
   }
 
   async #run(run: Run): Promise<void> {
-    const { run: number, id, name, payload, attempt, token } = run.start;
+    const { run: number, id, name, payload, attempt, token, confirm } = run.start;
     const { signal } = run.abort;
     const reports = new ProgressReports(async (data) => {
       if (!this.#open.has(number)) return;
@@ -98,7 +110,9 @@ export class Runner {
     let outcome: AttemptOutcome = { type: "give_back" };
     if (!definition) {
       outcome = failed(`the App has no task named ${JSON.stringify(name)}`, true);
-    } else if (!signal.aborted) {
+    } else if (!signal.aborted && !this.#isBroken) {
+      // If the socket is full, a handler that blocks the event loop would hold back this frame.
+      if (confirm) await this.#channel.send({ type: "started", run: number });
       const context = { id, name, attempt, token, signal };
       outcome = await runAttempt(definition, payload, context, (data) => void reports.add(data));
     }
@@ -106,11 +120,13 @@ export class Runner {
     this.#scheduleTurn();
   }
 
-  /** Sends the outcome of a run. Returns `false` if one has already been sent. */
-  #report({ start: { run } }: Run, outcome: AttemptOutcome): boolean {
-    const isOpen = this.#open.delete(run);
-    if (isOpen) void this.#channel.send({ ...outcome, run });
-    return isOpen;
+  /** Sends the outcomes of the handlers that have returned. */
+  #reportFinished(): void {
+    for (const [{ start, hasFailed }, outcome] of this.#finished.splice(0)) {
+      this.#open.delete(start.run);
+      // The supervisor already has the outcome of a failed attempt, and only waits for its end.
+      void this.#channel.send({ ...(hasFailed ? { type: "give_back" } : outcome), run: start.run });
+    }
   }
 
   /** Aborts the signal in the context of its task, which is charged if a listener throws. */

@@ -28,13 +28,13 @@ from .._recipes.tasks.signals import SIGNALS, on_signal
 from . import attempt
 from .app import App
 from .attempt import RunningTask
+from .exiting import prepare_exit
+from .interruption import Interrupter
 from .loader import LoadError, load_app
 from .task import AsyncTask
 
 _SOCKET = 3
 _PROTOCOL = 1
-_EXIT_SECONDS = 2.0
-"""How long exit handlers and threads of the application can delay the exit of an idle process."""
 _PAUSE_SECONDS = 0.05
 """How long the second thread pauses between reads, and so how late it can see a cancellation."""
 
@@ -100,6 +100,8 @@ class _Child:
         # The context variables after the import, of which each handler gets a copy.
         self._context = copy_context()
         self._coroutines: set[asyncio.Task[None]] = set()
+        # An exception at an arbitrary point can leave the application in a doubtful state.
+        self._interrupter = Interrupter(on_interrupt=partial(channel.send, {"type": "retire"}))
 
     def read(self) -> None:
         """Handles the supervisor's frames, and ends the process after the last one."""
@@ -117,10 +119,10 @@ class _Child:
         except BaseException as error:
             print(trace(error), file=sys.stderr, flush=True)
             os._exit(1)
-        if self._app is not None and not self._running:
-            self._wake_main_thread(None)
-            sleep(_EXIT_SECONDS)
-        os._exit(0)
+        if self._app is None or self._running:
+            os._exit(0)
+        # The supervisor kills the process if its clean-up takes too long.
+        self._wake_main_thread(None)
 
     def _handle_frames(self) -> bool:
         """Waits for frames and handles them. Returns ``False`` if the socket has closed."""
@@ -129,7 +131,10 @@ class _Child:
             if frame["type"] == "start":
                 self._start(frame)
             elif frame["type"] == "cancel" and (running := self._running.get(frame["run"])):
-                running._cancel(frame.get("reason", ""))
+                reason = frame.get("reason", "")
+                running._cancel(reason)
+                if (kill_in_ms := frame.get("kill_in_ms")) is not None:
+                    self._interrupter.schedule(frame["run"], reason, kill_in_ms / 1000)
         return frames is not None
 
     def serve(self, app: App, ready: Frame) -> None:
@@ -176,12 +181,22 @@ class _Child:
         if run in self._running:
             self._channel.send({"type": "progress", "run": run, "progress": data.decode()})
 
+    def _confirm(self, start: Frame) -> None:
+        """Reports that a handler is about to run. Only the handler's own thread can know that."""
+        if start.get("confirm"):
+            self._channel.send({"type": "started", "run": start["run"]})
+
     def _run(self, app: App, start: Frame) -> None:
         run, name = start["run"], start["name"]
+        self._confirm(start)
         try:
             if name not in app._tasks:
                 raise LookupError(f"this worker has no task named {name}")
-            outcome = _done(attempt.run(app._tasks[name], self._running[run], start["payload"]))
+            try:
+                self._interrupter.run = run
+                outcome = _done(attempt.run(app._tasks[name], self._running[run], start["payload"]))
+            finally:
+                self._interrupter.run = None
         except BaseException as error:
             outcome = ending_of(error)
         self._finish(run, outcome)
@@ -194,6 +209,7 @@ class _Child:
 
     async def _run_async(self, app: App, start: Frame) -> None:
         run, task = start["run"], app._tasks[start["name"]]
+        self._confirm(start)
         try:
             outcome = _done(await attempt.run_async(task, self._running[run], start["payload"]))
         except BaseException as error:
@@ -211,6 +227,7 @@ def _ready(app: App) -> Frame:
     return {
         "type": "ready",
         "protocol": _PROTOCOL,
+        "confirms_starts": True,
         "root": app.root,
         **app._connection.describe(),
         "keep_results_ms": app._keep_results_ms,
@@ -262,7 +279,7 @@ def main() -> int:
         # Otherwise, output to a pipe would appear late and be lost when the process is killed.
         sys.stdout.reconfigure(line_buffering=True)
     channel = _Channel()
-    child = _Child(channel)
+    child, begin_exit = _Child(channel), prepare_exit(_flush)
     threading.Thread(target=child.read, name="pinfold-supervisor", daemon=True).start()
     try:
         app = load_app(sys.argv[1])
@@ -272,6 +289,7 @@ def main() -> int:
         channel.send(_load_error(error))
         return 1
     child.serve(app, ready)
+    begin_exit()
     return 0
 
 

@@ -1,0 +1,53 @@
+"""Interrupts a ``def`` handler shortly before its process is killed."""
+
+from __future__ import annotations
+
+import _thread
+import asyncio
+import signal
+import threading
+import time
+from collections.abc import Callable
+
+_SIGNAL = signal.SIGUSR1
+_CLEANUP_SECONDS = 1.0
+"""The longest time before the kill at which a handler is interrupted."""
+
+
+class Interrupter:
+    """Raises :class:`asyncio.CancelledError` on the main thread, so that ``finally`` blocks run.
+
+    Create it on the main thread, before the application is imported. If the application installs
+    its own handler for SIGUSR1, nothing is interrupted.
+    """
+
+    def __init__(self, on_interrupt: Callable[[], None]) -> None:
+        self.run: int | None = None
+        """The run whose ``def`` handler is executing on the main thread, if any."""
+        self._on_interrupt = on_interrupt
+        self._due: tuple[int, str] | None = None
+        self._main_thread = threading.get_ident()
+        # The application may replace these functions later, as gevent does.
+        self._start_thread, self._sleep = _thread.start_new_thread, time.sleep
+        signal.signal(_SIGNAL, self._raise)
+
+    def schedule(self, run: int, reason: str, seconds_left: float) -> None:
+        """Interrupts a run whose process is killed in ``seconds_left``.
+
+        The handler gets at least half of that time to notice its cancellation and return.
+        """
+
+        def interrupt() -> None:
+            self._sleep(max(seconds_left / 2, seconds_left - _CLEANUP_SECONDS))
+            if self.run == run and signal.getsignal(_SIGNAL) == self._raise:
+                self._on_interrupt()
+                self._due = run, reason
+                signal.pthread_kill(self._main_thread, _SIGNAL)
+
+        if self.run == run:
+            self._start_thread(interrupt, ())
+
+    def _raise(self, *_: object) -> None:
+        due, self._due = self._due, None
+        if due is not None and due[0] == self.run:
+            raise asyncio.CancelledError(due[1])
