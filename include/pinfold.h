@@ -717,6 +717,13 @@ typedef struct pinfold_recipe_event_t {
     const char *path;
     /** The affected item, for partitioner events. */
     const char *item;
+    /**
+     * The task's metadata for `PINFOLD_RECIPE_EVENT_ASSIGNED`, as `name=value` strings in the
+     * order of their names.
+     */
+    const char *const *metadata;
+    /** The number of elements in `metadata`. */
+    size_t metadata_count;
 } pinfold_recipe_event_t;
 
 /**
@@ -1001,6 +1008,14 @@ typedef struct pinfold_submit_options_t {
     uint32_t max_starts;
     /** The period of `max_starts`, in milliseconds. The two options must be set together. */
     int64_t period_ms;
+    /**
+     * Strings that the queue keeps with the task and never reads, such as a request ID. They take
+     * at most 4,096 bytes as JSON. A name must not be empty or contain `=`. Each element has the
+     * form `name=value`.
+     */
+    const char *const *metadata;
+    /** The number of elements in `metadata`. */
+    size_t metadata_count;
 } pinfold_submit_options_t;
 
 /** A borrowed byte buffer. */

@@ -1379,6 +1379,9 @@ struct SubmitOptions {
     std::uint32_t max_starts = 0;
     /// The period of `max_starts`, in milliseconds. The two options must be set together.
     milliseconds period{0};
+    /// Strings that the queue keeps with the task and never reads, such as a request ID. They take
+    /// at most 4,096 bytes as JSON. A name must not be empty or contain `=`.
+    std::map<std::string, std::string> metadata{};
 };
 
 /// Options for a client. An empty string or list leaves an option unset.
@@ -1479,13 +1482,15 @@ protected:
         return text.empty() ? nullptr : texts_.emplace_back(text).c_str();
     }
     const char* const* store(const std::vector<std::string>& texts) {
-        for (const std::string& text : texts) list_.push_back(texts_.emplace_back(text).c_str());
-        return list_.data();
+        auto& list = lists_.emplace_back();
+        for (const std::string& text : texts) list.push_back(texts_.emplace_back(text).c_str());
+        return list.data();
     }
     const char* const* store(const std::map<std::string, std::string>& values) {
+        auto& list = lists_.emplace_back();
         for (const auto& [name, value] : values)
-            list_.push_back(texts_.emplace_back(name + '=' + value).c_str());
-        return list_.data();
+            list.push_back(texts_.emplace_back(name + '=' + value).c_str());
+        return list.data();
     }
     const pinfold_acl_t* store(const std::vector<Acl>& entries) {
         return acl_.emplace(entries).data();
@@ -1494,7 +1499,7 @@ protected:
 private:
     std::optional<Acls> acl_;
     std::deque<Text> texts_;
-    std::vector<const char*> list_;
+    std::deque<std::vector<const char*>> lists_;
 };
 
 /// Holds the C representation of an option struct for the duration of one call.
@@ -1524,6 +1529,8 @@ public:
         to.max_running = from.max_running;
         to.max_starts = from.max_starts;
         to.period_ms = from.period.count();
+        to.metadata_count = from.metadata.size();
+        to.metadata = store(from.metadata);
     }
     const pinfold_submit_options_t* get() const { return &to; }
 

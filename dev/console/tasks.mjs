@@ -44,6 +44,7 @@ function storedTask(number, submitted) {
   const name = number === 7 ? "rare" : ["resize", "send_mail", "charge"][number % 3];
   const text = `{"args":[${number},"cat.png"],"kwargs":{"width":640}}`;
   const task = { attempt: 1, max: 3, needs: [`${name}()`], submitted };
+  if (number === DONE) task.metadata = { request: HOSTILE };
   const end = { attempt: 1, worker: "web-1", ended: submitted + 900 };
   if (number < DONE) {
     const args = { text, bytes: text.length };
@@ -112,6 +113,7 @@ export function taskTests() {
     await page.getByLabel("Task ID").fill(`${DONE}`);
     await button("Find").click();
     assert.equal(await region("Traceback").innerText(), TRACE);
+    assert.equal(await region("Metadata").locator("dd").innerText(), HOSTILE);
     assert.ok(await button(`Retry ${id(DONE)}`).isDisabled(), "actions need a login");
     await checkAndCapture("task-dead");
     await open(`board/large?task=${id(TOTAL + 5)}`);

@@ -246,6 +246,17 @@ function credentials(name: string, value: unknown): [string, Buffer][] {
   });
 }
 
+/** @internal Returns the entries of a plain object whose values are strings. */
+export function properties(name: string, value: unknown): [string, string][] {
+  const given = object(name, value as object);
+  // `Object.entries` would silently drop the entries of a Map or of Headers.
+  if (Symbol.iterator in given) throw invalid(`${name} must be a plain object, not a collection`);
+  return Object.entries(given).map(([key, entry]) => [
+    text(`a name in ${name}`, key),
+    text(`${name}[${JSON.stringify(key)}]`, entry),
+  ]);
+}
+
 /** The function that checks and converts each type of the API table. */
 const CHECKS = {
   AclList: (name: string, value: unknown) => acl(name, value as Acl[]),
@@ -254,6 +265,7 @@ const CHECKS = {
   F64: real,
   I32: int32,
   I64: int64,
+  Properties: properties,
   Text: text,
   TextList: texts,
   U32: uint32,

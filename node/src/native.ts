@@ -138,6 +138,11 @@ export interface NativeClient {
   holds(recipe: number): boolean;
   /** The same of a task that a worker was given. */
   holdsTask(worker: number, task: string, token: bigint): boolean;
+  taskDetails(
+    worker: number,
+    task: string,
+    token: bigint,
+  ): [metadata: [string, string][], maxAttempts: number, submittedAtMs: number] | null;
   /** Sets whether the events that a master reports for every task are discarded. */
   muteTaskEvents(master: number, isMuted: boolean): void;
 }
@@ -161,6 +166,7 @@ export interface NativeLog {
 interface NativeModule {
   /** `options` are in the order of the API table. `env` fills in those that an App leaves out. */
   open(options: unknown[], env: object | null, wake: () => void): NativeClient | NativeError;
+  checkMetadata(entries: [string, string][]): NativeError | null;
   /** Returns the fields `hosts` and `client` that a child reports to `pinfold work`, as JSON. */
   describeOptions(options: unknown[], env: object): string | NativeError;
   startServer(

@@ -33,10 +33,7 @@ export class Server extends Controls {
       listen == null ? null : argument.text("listen", listen),
       dataDir == null ? null : argument.text("dataDir", dataDir),
       argument.uint32("tickTimeMs", tickTimeMs ?? SERVER_DEFAULTS.tickTimeMs),
-      Object.entries(argument.object("properties", properties ?? {})).map(([name, value]) => [
-        argument.text("the name of a property", name),
-        argument.text(`properties[${JSON.stringify(name)}]`, value),
-      ]),
+      argument.properties("properties", properties ?? {}),
     );
     if (Array.isArray(server)) throw PinfoldError.fromNative(server);
     return new Server(server);

@@ -985,6 +985,11 @@ export interface SubmitOptions {
    * The period of `max_starts`, in milliseconds. The two options must be set together. Default: 0.
    */
   readonly periodMs?: bigint | number | undefined;
+  /**
+   * Strings that the queue keeps with the task and never reads, such as a request ID. They take at
+   * most 4,096 bytes as JSON. A name must not be empty or contain `=`. Default: none.
+   */
+  readonly metadata?: Readonly<Record<string, string>> | undefined;
 }
 
 /** @internal The type of each option, in the order of the API table. */
@@ -1006,6 +1011,7 @@ export const SUBMIT_OPTIONS = {
   maxRunning: { kind: "U32", isNullable: false },
   maxStarts: { kind: "U32", isNullable: false },
   periodMs: { kind: "I64", isNullable: false },
+  metadata: { kind: "Properties", isNullable: false },
 } as const;
 
 /** The metadata of a znode. */
@@ -1633,19 +1639,19 @@ export const OPERATIONS: Record<string, readonly string[]> = {
     "root", "payload", "max_attempts", "initial_backoff_ms", "backoff_factor", "max_backoff_ms",
     "delay_ms", "not_before_ms", "priority", "needs", "key", "schedule_to_start_ms",
     "start_to_close_ms", "heartbeat_ms", "name", "limit_key", "max_running", "max_starts",
-    "period_ms",
+    "period_ms", "metadata",
   ],
   task_queue_submit_many: [
     "root", "payloads", "max_attempts", "initial_backoff_ms", "backoff_factor", "max_backoff_ms",
     "delay_ms", "not_before_ms", "priority", "needs", "key", "schedule_to_start_ms",
     "start_to_close_ms", "heartbeat_ms", "name", "limit_key", "max_running", "max_starts",
-    "period_ms",
+    "period_ms", "metadata",
   ],
   task_queue_submit_many_keyed: [
     "root", "payloads", "keys", "max_attempts", "initial_backoff_ms", "backoff_factor",
     "max_backoff_ms", "delay_ms", "not_before_ms", "priority", "needs", "key",
     "schedule_to_start_ms", "start_to_close_ms", "heartbeat_ms", "name", "limit_key", "max_running",
-    "max_starts", "period_ms",
+    "max_starts", "period_ms", "metadata",
   ],
   task_queue_result: ["root", "task"],
   task_queue_results: ["root"],
@@ -1675,13 +1681,13 @@ export const OPERATIONS: Record<string, readonly string[]> = {
     "root", "schedule", "payload", "cron", "zone", "every_ms", "missed", "max_attempts",
     "initial_backoff_ms", "backoff_factor", "max_backoff_ms", "delay_ms", "not_before_ms",
     "priority", "needs", "key", "schedule_to_start_ms", "start_to_close_ms", "heartbeat_ms", "name",
-    "limit_key", "max_running", "max_starts", "period_ms",
+    "limit_key", "max_running", "max_starts", "period_ms", "metadata",
   ],
   schedule_add_skip_overlap: [
     "root", "schedule", "payload", "cron", "zone", "every_ms", "missed", "max_attempts",
     "initial_backoff_ms", "backoff_factor", "max_backoff_ms", "delay_ms", "not_before_ms",
     "priority", "needs", "key", "schedule_to_start_ms", "start_to_close_ms", "heartbeat_ms", "name",
-    "limit_key", "max_running", "max_starts", "period_ms",
+    "limit_key", "max_running", "max_starts", "period_ms", "metadata",
   ],
   schedule_declare: ["root", "tasks", "schedules"],
   schedule_list: ["root"],

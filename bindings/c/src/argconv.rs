@@ -311,6 +311,20 @@ pub(crate) fn texts(pointer: *const *const c_char) -> CTexts {
     CTexts(pointer.cast())
 }
 
+/// Copies a list of `name=value` strings from an options struct, which must have come from C in
+/// the current call.
+pub(crate) fn properties(
+    pointer: *const *const c_char,
+    count: usize,
+    name: &str,
+) -> Result<Vec<(String, String)>, Failure> {
+    let pair = |text: String| match text.split_once('=') {
+        Some((name, value)) => Ok((name.to_owned(), value.to_owned())),
+        None => Err(Failure::argument(format!("invalid {name} {text:?}: expected name=value"))),
+    };
+    texts(pointer).copied(count, name)?.into_iter().map(pair).collect()
+}
+
 /// Wraps an ACL field of an options struct. The struct must have come from C in the current call.
 pub(crate) fn acls(pointer: *const pinfold_acl_t) -> CAcls {
     CAcls(pointer)

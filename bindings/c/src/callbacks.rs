@@ -9,7 +9,7 @@ use crate::kinds::{
     pinfold_recipe_fn, pinfold_reply_fn, pinfold_reply_t, pinfold_state_fn, pinfold_watch_event_t,
     pinfold_watch_fn, pinfold_watcher_t,
 };
-use pinfold_glue::{RecipeEvent, WatchEvent};
+use pinfold_glue::{AttemptDetails, RecipeEvent, WatchEvent};
 use rustc_hash::FxHashMap;
 use std::ffi::c_void;
 use std::ptr::null;
@@ -79,11 +79,20 @@ pub(crate) struct Listener {
 }
 
 impl Listener {
-    pub(crate) fn call(&self, recipe: u64, event: &RecipeEvent) -> Result<(), Failure> {
+    pub(crate) fn call(
+        &self,
+        recipe: u64,
+        event: &RecipeEvent,
+        details: Option<AttemptDetails>,
+    ) -> Result<(), Failure> {
         let Some(callback) = self.callback else { return Ok(()) };
         let (task, worker) = (c_string(&event.task), c_string(&event.worker));
         let (reason, path) = (c_string(&event.reason), c_string(&event.path));
         let item = c_string(&event.item);
+        let entries = details.into_iter().flat_map(|details| details.metadata);
+        let entries = entries.map(|(name, value)| c_string(&format!("{name}={value}")));
+        let entries = Vec::from_iter(entries);
+        let metadata = Vec::from_iter(entries.iter().map(|entry| entry.as_ptr()));
         let event = pinfold_recipe_event_t {
             size: size_of::<pinfold_recipe_event_t>(),
             recipe,
@@ -97,6 +106,8 @@ impl Listener {
             reason: reason.as_ptr(),
             path: path.as_ptr(),
             item: item.as_ptr(),
+            metadata: metadata.as_ptr(),
+            metadata_count: metadata.len(),
         };
         self.user_data.call(callback as Word, [(&raw const event).cast(), null(), null()])
     }

@@ -199,7 +199,10 @@ impl Client {
                 let is_revocation = event.kind == RecipeEventKind::Revoked;
                 // A callback can poll another client, so save the state of the outer callback.
                 let outer = KEEPS_SLOT.replace(is_revocation.then_some(false));
-                let result = listener.map_or(Ok(()), |listener| listener.call(recipe, &event));
+                let details = (event.kind == RecipeEventKind::Assigned)
+                    .then(|| self.glue.task_details(recipe, &event.task, event.token))
+                    .flatten();
+                let result = listener.map_or(Ok(()), |it| it.call(recipe, &event, details));
                 if KEEPS_SLOT.replace(outer) == Some(false) {
                     self.glue.free_slot(recipe, &event.task, event.token);
                 }

@@ -224,6 +224,11 @@ pub struct pinfold_recipe_event_t {
     pub path: *const c_char,
     /// The affected item, for partitioner events.
     pub item: *const c_char,
+    /// The task's metadata for `PINFOLD_RECIPE_EVENT_ASSIGNED`, as `name=value` strings in the
+    /// order of their names.
+    pub metadata: *const *const c_char,
+    /// The number of elements in `metadata`.
+    pub metadata_count: usize,
 }
 
 /// A summary of a task queue. It contains the number of tasks in each state and the number of

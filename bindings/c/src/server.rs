@@ -1,8 +1,8 @@
 //! Functions that run a full server inside the calling process, for tests and small applications.
 
-use crate::argconv::{CServerOptions, CServerOptionsOut, text, texts};
+use crate::argconv::{CServerOptions, CServerOptionsOut, properties, text};
 use crate::failure::{Failure, c_string, catch_panic, guard};
-use crate::kinds::{pinfold_server_options_t, pinfold_server_t, pinfold_status_t};
+use crate::kinds::{pinfold_server_t, pinfold_status_t};
 use crate::registry::{self, HandleType};
 use crate::signals::BlockedSignals;
 use pinfold_glue::Argument;
@@ -56,7 +56,7 @@ pub extern "C" fn pinfold_server_start(
             listen: text(raw.listen).optional("options.listen")?,
             data_dir: text(raw.data_dir).optional("options.data_dir")?,
             tick_time_ms: raw.tick_time_ms,
-            properties: properties(&raw)?,
+            properties: properties(raw.properties, raw.property_count, "options.properties")?,
         };
         let _blocked = BlockedSignals::block();
         let glue = glue::Server::start(options)?;
@@ -64,15 +64,6 @@ pub extern "C" fn pinfold_server_start(
         target.write(registry::insert(Arc::new(Server { glue, address })));
         Ok(())
     })
-}
-
-fn properties(raw: &pinfold_server_options_t) -> Result<Vec<(String, String)>, Failure> {
-    let raw = texts(raw.properties).copied(raw.property_count, "options.properties")?;
-    let pair = |text: String| match text.split_once('=') {
-        Some((name, value)) => Ok((name.to_owned(), value.to_owned())),
-        None => Err(Failure::argument(format!("invalid property {text:?}: expected name=value"))),
-    };
-    raw.into_iter().map(pair).collect()
 }
 
 /// Returns the `host:port` address that the server listens on, for use as a client's `hosts`

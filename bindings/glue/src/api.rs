@@ -66,7 +66,7 @@ impl Api {
     /// Looks up a recipe operation by name, and returns it along with its recipe.
     pub fn recipe(&self, name: &str) -> Option<(&'static Recipe, &'static Operation)> {
         self.recipes.iter().find_map(|recipe| {
-            let private = if recipe.name == "worker" { recipes::host::OPERATIONS } else { &[] };
+            let private = recipes::host::operations(recipe.name);
             let mut operations = recipe.operations.iter().chain(private);
             Some((recipe, operations.find(|operation| operation.name == name)?))
         })
@@ -176,7 +176,7 @@ pub enum Kind {
     WatchType,
     /// A value of the `tls_verify` enumeration.
     TlsVerify,
-    /// A map from setting names to string values.
+    /// A map from names to string values.
     Properties,
     /// A list of `acl` records.
     AclList,

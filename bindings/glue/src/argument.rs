@@ -25,6 +25,8 @@ pub enum Argument {
     Bool(bool),
     /// A list of strings.
     Texts(Vec<String>),
+    /// A list of `(name, value)` pairs.
+    Properties(Vec<(String, String)>),
     /// A list of byte strings.
     Payloads(Vec<Bytes>),
     /// The operations of a `multi` transaction.
@@ -52,6 +54,7 @@ impl Argument {
             (DefaultValue::Real(number), _) => Argument::Real(number),
             (DefaultValue::Bool(value), _) => Argument::Bool(value),
             (DefaultValue::Empty, Kind::TextList) => Argument::Texts(Vec::new()),
+            (DefaultValue::Empty, Kind::Properties) => Argument::Properties(Vec::new()),
             (DefaultValue::Empty, Kind::MultiOps) => Argument::MultiOps(Vec::new()),
             (DefaultValue::Empty, Kind::Text) => Argument::Text(String::new()),
             (DefaultValue::Empty, _) => Argument::Bytes(Bytes::new()),
@@ -76,6 +79,7 @@ impl Argument {
             Kind::Bool => return self.check_type(arg, matches!(self, Self::Bool(_))),
             Kind::F64 => return self.check_type(arg, matches!(self, Self::Real(_))),
             Kind::TextList => return self.check_type(arg, matches!(self, Self::Texts(_))),
+            Kind::Properties => return self.check_type(arg, matches!(self, Self::Properties(_))),
             Kind::BytesList => return self.check_type(arg, matches!(self, Self::Payloads(_))),
             Kind::MultiOps => return self.check_type(arg, matches!(self, Self::MultiOps(_))),
             Kind::AclList => return self.check_type(arg, matches!(self, Self::Acl(_))),
@@ -119,6 +123,7 @@ impl Argument {
             Argument::Real(number) => json!(number),
             Argument::Bool(flag) => json!(flag),
             Argument::Texts(texts) => json!(texts),
+            Argument::Properties(pairs) => pairs.iter().cloned().collect(),
             Argument::Payloads(payloads) => payloads.iter().map(bytes).collect(),
             Argument::Acl(acl) => acl.iter().map(entry).collect(),
             Argument::Credentials(pairs) => {
@@ -199,6 +204,12 @@ impl From<bool> for Argument {
 impl From<Vec<String>> for Argument {
     fn from(strings: Vec<String>) -> Argument {
         Argument::Texts(strings)
+    }
+}
+
+impl From<Vec<(String, String)>> for Argument {
+    fn from(pairs: Vec<(String, String)>) -> Argument {
+        Argument::Properties(pairs)
     }
 }
 
@@ -380,6 +391,13 @@ impl RecipeCall {
     pub(crate) fn strings(&mut self, name: &str) -> Vec<String> {
         match self.take(name) {
             Argument::Texts(strings) => strings,
+            _ => Vec::new(),
+        }
+    }
+
+    pub(crate) fn properties(&mut self, name: &str) -> Vec<(String, String)> {
+        match self.take(name) {
+            Argument::Properties(pairs) => pairs,
             _ => Vec::new(),
         }
     }

@@ -10,6 +10,7 @@ use pinfold_client::SessionState;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
+use crate::AttemptDetails;
 use crate::error::code;
 use crate::fork::Owner;
 use crate::inbox::{Inbox, SessionSink};
@@ -187,6 +188,12 @@ impl Client {
     /// `token` is the fencing token from the task's assignment event.
     pub fn holds_task(&self, worker: u64, task: &str, token: i64) -> bool {
         self.0.owner.check().is_ok() && self.0.recipes.holds_task(worker, task, token)
+    }
+
+    /// Returns the details of an assigned task, or `None` if `worker` no longer holds it.
+    pub fn task_details(&self, worker: u64, task: &str, token: i64) -> Option<AttemptDetails> {
+        self.0.owner.check().ok()?;
+        self.0.recipes.task_details(worker, task, token)
     }
 
     /// Submits an operation and blocks until it completes.

@@ -42,8 +42,18 @@ pub use pinfold_client::{
     Acl, AddWatchMode, ClientInfo, CreateMode, EventKind, Id, MultiOp, MultiResult, ReadOp,
     ReadResult, Request, SessionState, Stat, WatchEvent, WatcherType,
 };
+pub use pinfold_recipes::AttemptDetails;
 #[doc(hidden)]
 pub use pinfold_recipes::default_id;
 pub use server::{Server, ServerOptions};
 pub use value::{Field, Item, RecipeEvent, RecipeEventKind, Record, Value};
 pub use waker::Waker;
+
+/// Checks a task's metadata as a submission does, without a client.
+///
+/// # Errors
+///
+/// Returns `INVALID_ARGUMENT` if the metadata is too large or has an invalid name.
+pub fn check_metadata(entries: Vec<(String, String)>) -> Result<(), Error> {
+    Ok(pinfold_recipes::TaskOptions::new().metadata(entries).validate()?)
+}

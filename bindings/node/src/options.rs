@@ -39,3 +39,9 @@ pub(crate) fn describe_options(
     let described = catch_panic(|| options?.describe(lookup(variables)));
     Ok(described.map_or_else(|error| Either::B(to_fields(error)), Either::A))
 }
+
+/// Checks a task's metadata as a submission does. Returns the error, if there is one.
+#[napi]
+pub(crate) fn check_metadata(entries: Vec<(String, String)>) -> Option<ErrorFields> {
+    catch_panic(|| pinfold_glue::check_metadata(entries)).err().map(to_fields)
+}

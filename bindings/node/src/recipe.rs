@@ -10,6 +10,9 @@ use crate::argument::{self, MultiEntry, bytes};
 use crate::client::NativeClient;
 use crate::error::Submitted;
 
+/// The details of a task, as `[metadata, max_attempts, submitted_at_ms]`.
+type TaskDetails = (Vec<(String, String)>, u32, i64);
+
 #[napi]
 impl NativeClient {
     /// Submits the recipe operation `name`, with arguments in the order given by the API table. An
@@ -47,6 +50,14 @@ impl NativeClient {
         self.inner().holds_task(worker as u64, &task, token.get_i64().0)
     }
 
+    /// Returns the metadata, attempt limit and time of submission of a task that `worker` holds.
+    #[napi]
+    pub fn task_details(&self, worker: f64, task: String, token: BigInt) -> Option<TaskDetails> {
+        let details = self.inner().task_details(worker as u64, &task, token.get_i64().0)?;
+        let metadata = details.metadata.into_iter().collect();
+        Some((metadata, details.max_attempts, details.submitted_at_ms))
+    }
+
     /// Sets whether the events that a master reports for every task are discarded.
     #[napi]
     pub fn mute_task_events(&self, master: f64, is_muted: bool) {
@@ -79,6 +90,7 @@ pub(crate) fn convert_argument(
         Kind::Bool => Argument::Bool(bool::from_unknown(value)?),
         Kind::F64 => Argument::Real(f64::from_unknown(value)?),
         Kind::TextList => Argument::Texts(Vec::from_unknown(value)?),
+        Kind::Properties => Argument::Properties(Vec::from_unknown(value)?),
         Kind::BytesList => {
             let list = Vec::<BufferSlice<'_>>::from_unknown(value)?;
             Argument::Payloads(list.into_iter().map(bytes).collect())

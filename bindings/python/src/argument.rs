@@ -6,7 +6,7 @@ use pinfold_glue::api::{Arg, Kind};
 use pinfold_glue::{Acl, Argument, CreateMode, Error, WatcherType, enumeration};
 use pyo3::exceptions::{PyOverflowError, PyTypeError, PyValueError};
 use pyo3::prelude::*;
-use pyo3::types::{PyByteArray, PyBytes, PyMemoryView, PyTuple};
+use pyo3::types::{PyByteArray, PyBytes, PyMapping, PyMemoryView, PyString, PyTuple};
 use std::fmt::Display;
 use std::time::Duration;
 
@@ -79,6 +79,7 @@ pub(crate) fn convert_argument(arg: &Arg, value: &Bound<'_, PyAny>) -> PyResult<
         Kind::Bool => Argument::Bool(value.extract()?),
         Kind::F64 => Argument::Real(value.extract()?),
         Kind::TextList => Argument::Texts(value.extract()?),
+        Kind::Properties => Argument::Properties(properties(value)?),
         Kind::BytesList => {
             let list = value.try_iter()?.map(|item| data(&item?));
             Argument::Payloads(list.collect::<PyResult<_>>()?)
@@ -86,6 +87,26 @@ pub(crate) fn convert_argument(arg: &Arg, value: &Bound<'_, PyAny>) -> PyResult<
         Kind::MultiOps => Argument::MultiOps(multi::ops(value)?),
         _ => Argument::Number(value.extract()?),
     })
+}
+
+/// Converts a mapping from `str` to `str`. An error names the entry that has another type.
+pub(crate) fn properties(value: &Bound<'_, PyAny>) -> PyResult<Vec<(String, String)>> {
+    let Ok(mapping) = value.cast::<PyMapping>() else {
+        let kind = value.get_type().name()?;
+        return Err(PyTypeError::new_err(format!("expected a dict of strings, not {kind}")));
+    };
+    let pair = |item: Bound<'_, PyAny>| {
+        let (name, text): (Bound<'_, PyAny>, Bound<'_, PyAny>) = item.extract()?;
+        for (part, value) in [("name", &name), ("value of", &text)] {
+            if !value.is_instance_of::<PyString>() {
+                let (name, kind) = (name.repr()?, value.get_type().name()?);
+                let message = format!("the {part} {name} must be a str, not {kind}");
+                return Err(PyTypeError::new_err(message));
+            }
+        }
+        Ok((name.extract()?, text.extract()?))
+    };
+    mapping.items()?.iter().map(pair).collect()
 }
 
 /// Converts the name of an enum variant, such as `"ephemeral_sequential"`, to its Rust value.

@@ -6,6 +6,7 @@ use crate::{argument, item, options, value};
 use pinfold_glue as glue;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyList};
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -101,6 +102,17 @@ impl Client {
     /// Returns `True` if `task` is still assigned to `worker` under the fencing token `token`.
     fn holds_task(&self, worker: u64, task: &str, token: i64) -> bool {
         self.inner.holds_task(worker, task, token)
+    }
+
+    /// Returns the metadata, attempt limit and time of submission of a task that `worker` holds.
+    fn task_details(
+        &self,
+        worker: u64,
+        task: &str,
+        token: i64,
+    ) -> Option<(BTreeMap<String, String>, u32, i64)> {
+        let details = self.inner.task_details(worker, task, token)?;
+        Some((details.metadata, details.max_attempts, details.submitted_at_ms))
     }
 
     /// Discards the events that a master reports for every task.

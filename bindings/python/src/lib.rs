@@ -42,6 +42,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(options::describe_options, module)?)?;
     module.add_function(wrap_pyfunction!(log::next_log_record, module)?)?;
     module.add_function(wrap_pyfunction!(log::end_log, module)?)?;
+    module.add_function(wrap_pyfunction!(check_metadata, module)?)?;
     module.add_function(wrap_pyfunction!(default_id, module)?)?;
     module.add("VERSION", env!("CARGO_PKG_VERSION"))?;
     item::add_constants(module)
@@ -51,6 +52,15 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
 #[pyfunction]
 fn api_json() -> String {
     pinfold_glue::api::json()
+}
+
+/// Checks a task's metadata as a submission does.
+#[pyfunction]
+fn check_metadata(metadata: &Bound<'_, PyAny>) -> PyResult<()> {
+    let py = metadata.py();
+    let entries = argument::properties(metadata)
+        .map_err(|error| argument::with_argument_name(py, "metadata", error))?;
+    pinfold_glue::check_metadata(entries).map_err(|error| error::to_py_err(py, &error))
 }
 
 #[pyfunction]

@@ -141,6 +141,10 @@ impl Arguments {
                 let pair = |it: &mut Arguments| Ok((it.text()?, it.data()?.unwrap_or_default()));
                 Argument::Credentials(Arguments::new(vec![value]).each(pair)?)
             }
+            (Kind::Properties, Some(value)) => {
+                let pair = |it: &mut Arguments| Ok((it.text()?, it.text()?));
+                Argument::Properties(Arguments::new(vec![value]).each(pair)?)
+            }
             (Kind::TextList, Some(value)) => {
                 let texts = elements(value)?.map(|it| Arguments::new(it).text());
                 Argument::Texts(texts.collect::<Result<_, _>>()?)

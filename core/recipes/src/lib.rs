@@ -102,6 +102,7 @@ pub use tasks::options::submit_options::SubmitOptions;
 pub use tasks::options::{MAX_KEY, TaskOptions};
 pub use tasks::progress::{Progress, TaskProgress};
 pub use tasks::queue::{TaskQueue, submit};
+pub use tasks::record::metadata::MAX_METADATA;
 pub use tasks::record::{
     Cause, DEFAULT_MAX_ATTEMPTS, DEFAULT_START_TO_CLOSE_MS, MAX_PROGRESS, TaskId,
 };
@@ -130,4 +131,5 @@ pub use tasks::worker::identity::default_id;
 pub use tasks::worker::outcome::HandlerOutcome;
 pub use tasks::worker::slots::OFFER_TIMEOUT;
 pub use tasks::worker::worker::Worker;
+pub use tasks::worker::worker::details::AttemptDetails;
 pub use tasks::worker::worker::supervision::AttemptTerms;

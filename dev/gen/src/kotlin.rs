@@ -239,7 +239,7 @@ fn literal(kind: Kind, default: Default) -> String {
         (Default::Number(number), _) => number.to_string(),
         (Default::Real(number), _) => format!("{number:?}"),
         (Default::Bool(flag), _) => flag.to_string(),
-        (Default::Null, Kind::Properties) => "emptyMap()".into(),
+        (Default::Null | Default::Empty, Kind::Properties) => "emptyMap()".into(),
         (Default::Null, _) => "null".into(),
         (Default::ClientAcl, _) => "Acl.CLIENT_DEFAULT".into(),
         (Default::Empty, Kind::Text) => "\"\"".into(),

@@ -519,6 +519,7 @@ fn argument_type(kind: Kind) -> &'static str {
         Kind::Bytes => "bytes | bytearray | memoryview",
         Kind::NullableBytes => "bytes | bytearray | memoryview | None",
         Kind::TextList => "Sequence[str]",
+        Kind::Properties => "Mapping[str, str]",
         Kind::AclList => "Sequence[Acl]",
         Kind::MultiOps => "Sequence[MultiOp]",
         Kind::ReadOps => "Sequence[ReadOp]",

@@ -180,6 +180,7 @@ SUBMIT_OPTIONS: tuple[str, ...] = (
     "max_running",
     "max_starts",
     "period_ms",
+    "metadata",
 )
 
 

@@ -61,6 +61,7 @@ static void test_task_handlers(pinfold::Client& client, pinfold::Client& other) 
     options.priority = 5;
     options.initial_backoff = 1ms;
     options.needs = {};
+    options.metadata = {{"request", "r-17"}};
     const auto queue = client.within(30s).task_queue("/app");
     const std::string good = queue.submit("good", options), bad = queue.submit("bad", options);
     EXPECT(queue.result(good).result == "good done by attempt 1");

@@ -214,6 +214,11 @@ static void on_worker(void *user_data, const pinfold_recipe_event_t *event)
     EXPECT(event->attempt >= 1 && strcmp(event->item, "") == 0);
     EXPECT(pinfold_client_holds_task(client, event->recipe, event->task, event->token) == 1);
     EXPECT(pinfold_client_holds_task(client, event->recipe, event->task, event->token + 1) == 0);
+    int is_tagged = event->payload_length == 10 && memcmp(event->payload, "sum tagged", 10) == 0;
+    EXPECT(event->metadata_count == (is_tagged ? 2u : 0u));
+    if (is_tagged)
+        EXPECT(strcmp(event->metadata[0], "query=a=b") == 0 &&
+               strcmp(event->metadata[1], "request=r-17") == 0);
     /* A callback can commit the result with a blocking call. */
     if (memcmp(event->payload, "sum", 3) == 0)
         EXPECT_OK(pinfold_worker_complete(client, event->recipe, event->task, event->payload,
@@ -222,6 +227,24 @@ static void on_worker(void *user_data, const pinfold_recipe_event_t *event)
         EXPECT_OK(pinfold_worker_fail(client, event->recipe, event->task, "unknown", event->token,
                                       1, SOON, NULL));
     EXPECT(pinfold_client_holds_task(client, event->recipe, event->task, event->token) == 0);
+}
+
+/* Submits a task whose metadata `on_worker` checks, and waits for its result. */
+static void submit_with_metadata(pinfold_client_t *client)
+{
+    pinfold_submit_options_t options;
+    EXPECT_OK(pinfold_submit_options_init(&options, sizeof options));
+    const char *metadata[] = {"request=r-17", "query=a=b", "no separator"};
+    options.metadata = metadata;
+    options.metadata_count = 3;
+    EXPECT_STATUS(PINFOLD_ERR_INVALID_ARGUMENT,
+                  pinfold_task_queue_submit(client, "/c-app", "", 0, &options, SOON, NULL));
+    options.metadata_count = 2;
+    pinfold_reply_t *reply;
+    EXPECT_OK(
+        pinfold_task_queue_submit(client, "/c-app", "sum tagged", 10, &options, SOON, &reply));
+    EXPECT_OK(pinfold_task_queue_result(client, "/c-app", pinfold_reply_task(reply), SOON, NULL));
+    EXPECT_OK(pinfold_reply_free(reply));
 }
 
 static void test_master_and_worker(pinfold_client_t *client)
@@ -253,6 +276,7 @@ static void test_master_and_worker(pinfold_client_t *client)
     EXPECT_OK(pinfold_reply_free(reply));
     EXPECT_STATUS(PINFOLD_ERR_TASK_FAILED,
                   pinfold_task_queue_result(client, "/c-app", other, SOON, NULL));
+    submit_with_metadata(client);
     EXPECT_STATUS(PINFOLD_ERR_INVALID_HANDLE, pinfold_master_stop(client, worker, SOON, NULL));
     EXPECT_OK(pinfold_worker_stop(client, worker, SOON, NULL));
     tally_wait(&ended);

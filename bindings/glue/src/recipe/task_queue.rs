@@ -2,6 +2,7 @@
 
 mod subscription;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -38,6 +39,13 @@ impl Recipes {
                 let (queue, payloads) = (self.task_queue(&mut call), call.payloads("payloads"));
                 let keys = (verb == "submit_many_keyed").then(|| call.strings("keys"));
                 let batch = batch(payloads, keys, &mut call)?;
+                Ok(task_ids(&queue.submit_batch_with(batch).await?))
+            }
+            "submit_each" => {
+                let (queue, payloads) = (self.task_queue(&mut call), call.payloads("payloads"));
+                let keys = Some(call.strings("keys")).filter(|keys| !keys.is_empty());
+                let batch = batch(payloads, keys, &mut call)?;
+                let batch = with_metadata(batch, &call.strings("each_metadata"))?;
                 Ok(task_ids(&queue.submit_batch_with(batch).await?))
             }
             "results" => {
@@ -137,6 +145,20 @@ fn batch(
     Ok(payloads.into_iter().zip(keys.into_iter().map(keyed)).collect())
 }
 
+/// Gives each task of a batch its own metadata, from one JSON object per task.
+fn with_metadata(
+    batch: Vec<(Bytes, TaskOptions)>,
+    objects: &[String],
+) -> Result<Vec<(Bytes, TaskOptions)>, Error> {
+    let each = batch.into_iter().enumerate().map(|(index, (payload, options))| {
+        let object = objects.get(index).map_or("", String::as_str);
+        let metadata: BTreeMap<String, String> = serde_json::from_str(object)
+            .map_err(|error| Error::invalid_argument(format!("invalid metadata: {error}")))?;
+        Ok((payload, options.metadata(metadata)))
+    });
+    each.collect()
+}
+
 fn result(root: &str, (done, cause): (TaskResult, Option<Cause>)) -> Result<Value, Error> {
     let task = done.task.to_string();
     match done.result {
@@ -226,6 +248,7 @@ pub(super) fn task_options(call: &mut RecipeCall) -> Result<TaskOptions, Error> 
         let value = match arg.kind {
             Kind::Text => Json::from(call.text(arg.name)),
             Kind::TextList => call.strings(arg.name).into(),
+            Kind::Properties => call.properties(arg.name).into_iter().collect(),
             Kind::Bool => call.boolean(arg.name).into(),
             Kind::F64 => match call.float(arg.name) {
                 number if number.is_finite() => number.into(),
@@ -274,6 +297,7 @@ mod tests {
             values.push(match arg.kind {
                 Kind::Text => "a".into(),
                 Kind::TextList => vec!["a".to_owned()].into(),
+                Kind::Properties => vec![("a".to_owned(), "b".to_owned())].into(),
                 Kind::Bool => true.into(),
                 Kind::F64 => 7.0.into(),
                 _ => Argument::Number(7),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use pinfold_recipes::{HandlerOutcome, TaskId, Worker, WorkerOptions};
+use pinfold_recipes::{AttemptDetails, HandlerOutcome, TaskId, Worker, WorkerOptions};
 use tokio::time::timeout;
 
 use super::claim::failure;
@@ -92,6 +92,17 @@ impl Recipes {
     pub(crate) fn holds_task(&self, worker: u64, task: &str, token: i64) -> bool {
         let Ok(task) = task_id(task) else { return false };
         self.inspect_worker(worker, |hosted| hosted.worker.holds(&(task, token))).unwrap_or(false)
+    }
+
+    /// Returns the details of an assignment, or `None` if the worker no longer holds it.
+    pub(crate) fn task_details(
+        &self,
+        worker: u64,
+        task: &str,
+        token: i64,
+    ) -> Option<AttemptDetails> {
+        let task = task_id(task).ok()?;
+        self.inspect_worker(worker, |hosted| hosted.worker.details(&(task, token)))?
     }
 
     /// Returns `true` if the host may run the task of an `Assigned` event that it has just drained.

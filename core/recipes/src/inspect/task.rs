@@ -11,6 +11,7 @@ use crate::base::payload::decode;
 use crate::tasks::clock::delays::DueTime;
 use crate::tasks::key_limit::KeyLimit;
 use crate::tasks::layout::Layout;
+use crate::tasks::record::metadata::{MAX_METADATA, Metadata};
 use crate::tasks::record::{
     Cause, DeadHead, LastFailure, Limits, ProgressHead, ResultHead, TaskHead, TaskId,
 };
@@ -73,10 +74,11 @@ impl FoundTask {
             TaskState::Done => {
                 let (done, result) = decode::<ResultHead>(data)?;
                 self.record_end(done.ended);
-                let ResultHead { attempt, key, submitted, started, name, args, .. } = done;
+                let ResultHead { attempt, key, submitted, started, name, args, metadata, .. } =
+                    done;
                 let needs = Vec::from_iter((!name.is_empty()).then(|| function_ability(&name)));
                 let head = self.head.clone();
-                self.head = TaskHead { attempt, key, submitted, started, needs, ..head };
+                self.head = TaskHead { attempt, key, submitted, started, needs, metadata, ..head };
                 self.payload = args.map(|kept| (Bytes::from(kept.text), kept.bytes));
                 (self.worker, self.result) = (done.worker, Some(result));
                 return Ok(());
@@ -156,6 +158,17 @@ pub struct TaskDetails {
     schedule_to_start_ms: u64,
     start_to_close_ms: u64,
     heartbeat_ms: u64,
+    metadata: Metadata,
+}
+
+/// Returns the entries that fit into the size limit, which a foreign record can exceed.
+fn shown_metadata(metadata: &Metadata) -> Metadata {
+    let mut bytes = 0;
+    let fitting = metadata.iter().take_while(|(name, value)| {
+        bytes += name.len() + value.len();
+        bytes <= MAX_METADATA
+    });
+    fitting.map(|(name, value)| (name.clone(), value.clone())).collect()
 }
 
 impl Inspector<'_> {
@@ -179,6 +192,7 @@ impl Inspector<'_> {
             schedule_to_start_ms: head.limits.start,
             start_to_close_ms: head.limits.close,
             heartbeat_ms: head.limits.beat,
+            metadata: shown_metadata(&head.metadata),
         })
     }
 

@@ -10,6 +10,7 @@ use serde::{Deserialize, Deserializer};
 use crate::base::session::invalid_argument;
 use crate::tasks::clock::now;
 use crate::tasks::key_limit::KeyLimit;
+use crate::tasks::record::metadata::{self, Metadata};
 use crate::tasks::record::{Limits, TaskBackoff, TaskHead, is_default};
 use crate::tasks::worker::needs::{function_ability, function_name};
 
@@ -70,6 +71,7 @@ pub struct TaskOptions {
     max_running: u32,
     max_starts: u32,
     period_ms: u64,
+    metadata: Metadata,
 }
 
 impl Default for TaskOptions {
@@ -168,6 +170,19 @@ impl TaskOptions {
         TaskOptions { limit_key, max_running, max_starts, period_ms, ..self }
     }
 
+    /// Attaches strings to the task, such as a request ID or a trace context. They take at most
+    /// [`crate::MAX_METADATA`] bytes as JSON, and a name must not be empty or contain `=`.
+    ///
+    /// The queue keeps them through retries, dead letters and replays, and never reads them. A
+    /// handler finds them in [`crate::AttemptDetails`].
+    pub fn metadata(
+        self,
+        entries: impl IntoIterator<Item = (impl Into<String>, impl Into<String>)>,
+    ) -> TaskOptions {
+        let entries = entries.into_iter().map(|(name, value)| (name.into(), value.into()));
+        TaskOptions { metadata: entries.collect(), ..self }
+    }
+
     /// Checks the options as a submission does.
     ///
     /// # Errors
@@ -204,6 +219,7 @@ impl TaskOptions {
             max_running: limit.max_running,
             max_starts: limit.max_starts,
             period_ms: limit.period_ms,
+            metadata: head.metadata.clone(),
         }
     }
 
@@ -233,6 +249,7 @@ impl TaskOptions {
                 close: self.start_to_close_ms,
                 beat: self.heartbeat_ms,
             },
+            metadata: self.metadata.clone(),
             ..TaskHead::default()
         })
     }
@@ -282,6 +299,7 @@ impl TaskOptions {
     }
 
     fn check(&self) -> Result<(), Error> {
+        metadata::check(&self.metadata)?;
         if self.max_attempts == Some(0) {
             return Err(invalid_argument("max_attempts must be at least 1"));
         }

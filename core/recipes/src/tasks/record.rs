@@ -9,6 +9,7 @@
 
 pub(crate) mod arguments;
 mod id;
+pub(crate) mod metadata;
 pub(crate) mod starts;
 pub(crate) mod window;
 
@@ -18,6 +19,7 @@ use pinfold_client::{Client, CreateMode, MultiOp};
 use serde::{Deserialize, Serialize};
 
 pub use self::id::TaskId;
+use self::metadata::Metadata;
 use crate::base::payload::encode;
 use crate::base::znode::create_at_version_ops;
 use crate::tasks::clock::now;
@@ -119,6 +121,8 @@ pub(crate) struct TaskHead {
     /// processes gives such a task one to itself.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) alone: bool,
+    #[serde(default, skip_serializing_if = "Metadata::is_empty")]
+    pub(crate) metadata: Metadata,
     #[serde(flatten)]
     pub(crate) unknown: UnknownFields,
 }
@@ -293,6 +297,8 @@ pub(crate) struct ResultHead {
     /// The beginning of the payload. Only the result of a named task has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) args: Option<arguments::KeptArguments>,
+    #[serde(default, skip_serializing_if = "Metadata::is_empty")]
+    pub(crate) metadata: Metadata,
 }
 
 /// The header of a dead letter. The task's payload follows it, so that the task can be replayed.

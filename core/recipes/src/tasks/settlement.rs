@@ -204,6 +204,7 @@ impl HeldTask {
                     ended: now_ms,
                     name: name.to_owned(),
                     args: (!name.is_empty()).then(|| KeptArguments::of(&self.payload)).flatten(),
+                    metadata: head.metadata.clone(),
                 };
                 let result =
                     create_persistent_op(self.layout.result(&self.task), encode(&done, result));

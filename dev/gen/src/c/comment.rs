@@ -57,6 +57,7 @@ pub(super) fn null_note(kind: Kind) -> &'static str {
         Kind::NullableBytes => " NULL with length 0 stores null data.",
         Kind::Text => " NULL is treated as an empty string.",
         Kind::TextList | Kind::BytesList => " NULL with count 0 means an empty list.",
+        Kind::Properties => " Each element has the form `name=value`.",
         Kind::AclList => " NULL with count 0 stands for the client's `default_acl`.",
         _ => "",
     }

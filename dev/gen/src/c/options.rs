@@ -74,8 +74,8 @@ fn source() -> String {
     let sets: Vec<String> = API.option_sets.iter().map(|set| pascal(set.name)).collect();
     let wrapper_types = sets.iter().map(|name| format!("C{name}, C{name}Out")).collect::<Vec<_>>();
     let wrapper_types = wrapper_types.join(", ");
-    let _ =
-        writeln!(out, "use crate::argconv::{{{wrapper_types}, acls, credentials, text, texts}};");
+    let readers = "acls, credentials, properties, text, texts";
+    let _ = writeln!(out, "use crate::argconv::{{{wrapper_types}, {readers}}};");
     out.push_str(
         "use crate::failure::{Failure, guard};\n\
          use crate::kinds::{pinfold_acl_t, pinfold_destroy_fn, pinfold_state_fn, \
@@ -169,7 +169,7 @@ impl Fields {
         let (name, doc) = (arg.name, with_c_error_names(arg.doc) + note);
         match arg.kind {
             Kind::Text => self.zero(name, "*const c_char", &doc),
-            Kind::TextList | Kind::AclList => {
+            Kind::TextList | Kind::Properties | Kind::AclList => {
                 let is_acl = arg.kind == Kind::AclList;
                 self.zero(
                     name,
@@ -243,6 +243,7 @@ fn value(arg: &Arg) -> String {
         (Kind::Text, Some(Default::Null)) => format!("text({field}).optional({name})?"),
         (Kind::Text, _) => format!("text({field}).optional({name})?.unwrap_or_default()"),
         (Kind::TextList, _) => format!("texts({field}).copied({count}, {name})?"),
+        (Kind::Properties, _) => format!("properties({field}, {count}, {name})?"),
         (Kind::AclList, _) => format!("acls({field}).optional({count})?"),
         (Kind::AuthList, _) => "credentials(&given)?".to_owned(),
         (Kind::Bool, _) => format!("{field}.ne(&0)"),

@@ -14,7 +14,7 @@ const SPECIAL_IN_APP: &[&str] =
 const IMPORTS: &str = "\
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from os import PathLike
 from typing import TypedDict
 

@@ -1,6 +1,6 @@
 from collections.abc import AsyncIterator  # asyncio
 from collections.abc import Iterator  # sync
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Any, Generic, TypeAlias, TypedDict, TypeVar, overload
 
 from typing_extensions import Self, Unpack

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from os import PathLike
 from typing import TypedDict
 
@@ -108,6 +108,8 @@ class PlainTaskOptions(TypedDict, total=False):
     """The maximum number of attempts with the same ``limit_key`` that start within any ``period``. ``None`` means no limit."""
     period: Duration | None
     """The period of ``max_starts``. The two options must be set together."""
+    metadata: Mapping[str, str] | None
+    """Strings that the queue keeps with the task and never reads, such as a request ID. They take at most 4,096 bytes as JSON. A name must not be empty or contain ``=``."""
 
 
 # For each of these options, its name in the API table and its type.
@@ -123,4 +125,5 @@ PLAIN_TASK_OPTIONS = {
     "max_running": ("max_running", "count"),
     "max_starts": ("max_starts", "count"),
     "period": ("period_ms", "Duration"),
+    "metadata": ("metadata", "dict[str, str] | None"),
 }

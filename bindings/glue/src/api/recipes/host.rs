@@ -1,12 +1,35 @@
-//! Worker operations for the SDKs that call handlers themselves.
+//! Operations for the SDKs that call handlers and hooks themselves.
 //!
 //! These operations are private to the SDKs. No generator lists them, so they have no C symbol and
 //! can change with any release.
 
 use super::claim::{RETRYABLE, TOKEN, TRACE};
+use super::task_queue::{SUBMIT_OPTIONS, with_options};
 use super::{Default, Kind, Operation, RECIPE, ROOT, TASK, arg, opt};
 
-pub(in crate::api) static OPERATIONS: &[Operation] = &[
+/// Returns the private operations of a recipe.
+pub(in crate::api) fn operations(recipe: &str) -> &'static [Operation] {
+    match recipe {
+        "task_queue" => TASK_QUEUE,
+        "worker" => WORKER,
+        _ => &[],
+    }
+}
+
+static TASK_QUEUE: &[Operation] = &[Operation {
+    name: "task_queue_submit_each",
+    doc: "Submits tasks like `task_queue_submit_many_keyed`, each with its own metadata.",
+    args: &with_options::<4, { 4 + SUBMIT_OPTIONS.len() }>([
+        ROOT,
+        arg("payloads", Kind::BytesList, "The payloads of the tasks."),
+        arg("keys", Kind::TextList, "One idempotency key for each payload, or none at all."),
+        arg("each_metadata", Kind::TextList, "One JSON object of strings for each payload."),
+    ]),
+    result: "paths",
+    errors: &["INVALID_ARGUMENT"],
+}];
+
+static WORKER: &[Operation] = &[
     Operation {
         name: "worker_serve",
         doc: "Registers a worker like `worker_start`, and derives abilities from its handlers.",

@@ -124,6 +124,13 @@ pub(super) const SUBMIT_OPTIONS: &[Arg] = &[
         0,
         "The period of `max_starts`, in milliseconds. The two options must be set together.",
     ),
+    opt(
+        "metadata",
+        Kind::Properties,
+        Default::Empty,
+        "Strings that the queue keeps with the task and never reads, such as a request ID. They \
+         take at most 4,096 bytes as JSON. A name must not be empty or contain `=`.",
+    ),
 ];
 
 /// Returns `leading` followed by [`SUBMIT_OPTIONS`].

@@ -26,6 +26,7 @@ use crate::tasks::settlement::{AttemptFailure, HeldTask, Settlement};
 use crate::tasks::worker::assignment::Failure;
 use crate::tasks::worker::needs::function_name;
 use crate::tasks::worker::slots::delivery_timeout;
+use crate::tasks::worker::worker::details::AttemptDetails;
 
 /// A task that a worker has claimed.
 ///
@@ -161,6 +162,11 @@ impl Claim {
     /// Returns the fencing token, which increases each time the task is assigned.
     pub fn token(&self) -> i64 {
         self.held_task.czxid
+    }
+
+    /// Returns the task's metadata, its attempt limit and its time of submission.
+    pub fn details(&self) -> AttemptDetails {
+        AttemptDetails::of(&self.held_task.head)
     }
 
     /// Returns how long the work on the task may be delayed after the claim.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_client::{Acl, Client, CreateMode, ErrorKind};
 use pinfold_recipes::{
-    Failure, KeyLimit, MissedTimes, Overlap, Schedule, ScheduleDefinition, Schedules,
+    Failure, KeyLimit, MAX_METADATA, MissedTimes, Overlap, Schedule, ScheduleDefinition, Schedules,
     SubmitOptions, TaskId, TaskOptions, TaskQueue, TaskState,
 };
 use serde_json::{Value, json};
@@ -80,6 +80,53 @@ async fn builder_sets_the_same_options_as_the_struct() {
     // The released signatures still determine the types of their arguments.
     queue.submit("payload".into(), Default::default()).await.expect("submit");
     queue.submit_batch(Vec::new()).await.expect("submit nothing");
+}
+
+#[tokio::test]
+async fn metadata_survives_retries_dead_letters_and_replays() {
+    let fixture = Fixture::start();
+    let (root, client) = (fixture.root("queue"), fixture.client().await);
+    let queue = TaskQueue::new(client.clone(), &root);
+    let metadata = [("request".to_owned(), "r-17\n=".to_owned())];
+    let options = TaskOptions::new().max_attempts(2).initial_backoff(Duration::ZERO);
+    let task = queue.submit_with(Bytes::new(), options.metadata(metadata.clone())).await;
+    let task = task.expect("submit");
+
+    let claim = queue.claim("claimant").await.expect("claim");
+    assert_eq!(claim.details().metadata, metadata.clone().into());
+    claim.fail("try again").await.expect("fail the attempt");
+    let _master = start_master(&client, &root, "m").await;
+    let worker = start_worker(&client, &root, "w", 1).await;
+    let retry = next_assignment(&worker).await;
+    let details = worker.details(&retry).expect("the worker holds the task");
+    assert_eq!((details.metadata, details.max_attempts), (metadata.clone().into(), 2));
+    assert!(details.submitted_at_ms > 0);
+    worker.fail(&retry, "give up").await.expect("fail the last attempt");
+    assert_eq!(worker.details(&retry), None);
+
+    let replayed = queue.replay(&task).await.expect("replay");
+    let replay = next_assignment(&worker).await;
+    assert_eq!(worker.details(&replay).expect("held").metadata, metadata.into());
+    worker.complete(&replay, Bytes::new()).await.expect("complete");
+    let done = header(&client, &format!("{root}/results/{replayed}")).await;
+    assert_eq!(done["metadata"], json!({"request": "r-17\n="}));
+}
+
+#[test]
+fn invalid_metadata_is_rejected() {
+    let validate =
+        |name: &str, value: &str| TaskOptions::new().metadata([(name, value)]).validate();
+    let largest = "x".repeat(MAX_METADATA - r#"{"a":""}"#.len());
+    validate("a", &largest).expect("metadata of the maximum size");
+    for (name, value, problem) in [
+        ("ab", &*largest, "4097 bytes as JSON, but the limit is 4096"),
+        ("", "x", "must not be empty"),
+        ("a=b", "x", "\"a=b\""),
+        ("a", "x\0", "NUL"),
+    ] {
+        let error = validate(name, value).expect_err(problem);
+        assert!(error.message().contains(problem), "{error}");
+    }
 }
 
 #[test]

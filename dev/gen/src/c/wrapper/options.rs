@@ -37,13 +37,15 @@ protected:
         return text.empty() ? nullptr : texts_.emplace_back(text).c_str();
     }
     const char* const* store(const std::vector<std::string>& texts) {
-        for (const std::string& text : texts) list_.push_back(texts_.emplace_back(text).c_str());
-        return list_.data();
+        auto& list = lists_.emplace_back();
+        for (const std::string& text : texts) list.push_back(texts_.emplace_back(text).c_str());
+        return list.data();
     }
     const char* const* store(const std::map<std::string, std::string>& values) {
+        auto& list = lists_.emplace_back();
         for (const auto& [name, value] : values)
-            list_.push_back(texts_.emplace_back(name + '=' + value).c_str());
-        return list_.data();
+            list.push_back(texts_.emplace_back(name + '=' + value).c_str());
+        return list.data();
     }
     const pinfold_acl_t* store(const std::vector<Acl>& entries) {
         return acl_.emplace(entries).data();
@@ -52,7 +54,7 @@ protected:
 private:
     std::optional<Acls> acl_;
     std::deque<Text> texts_;
-    std::vector<const char*> list_;
+    std::deque<std::vector<const char*>> lists_;
 };
 
 /// Holds the C representation of an option struct for the duration of one call.

@@ -750,6 +750,12 @@ public class SubmitOptions internal constructor() {
     /** The period of `max_starts`, in milliseconds. The two options must be set together. */
     public var period: Duration = Duration.ZERO
 
+    /**
+     * Strings that the queue keeps with the task and never reads, such as a request ID. They take
+     * at most 4,096 bytes as JSON. A name must not be empty or contain `=`.
+     */
+    public var metadata: Map<String, String> = emptyMap()
+
     /** Returns the options in the order of the API table. */
     internal fun values(): Array<Value> =
         arrayOf(
@@ -770,6 +776,7 @@ public class SubmitOptions internal constructor() {
             value(maxRunning),
             value(maxStarts),
             value("period", period),
+            values(metadata.entries) { (name, text) -> value(name, text) },
         )
 }
 

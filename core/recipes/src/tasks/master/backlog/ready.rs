@@ -41,7 +41,8 @@ pub(crate) struct Ready {
 /// Returns the estimated size of a record, in bytes.
 pub(super) fn size(ready: &Ready) -> usize {
     let last = ready.head.last.as_ref().map_or(0, |last| last.reason.len() + last.trace.len());
-    ready.payload.len() + last + HEADER_BYTES
+    let metadata = ready.head.metadata.iter().map(|(name, value)| name.len() + value.len());
+    ready.payload.len() + last + metadata.sum::<usize>() + HEADER_BYTES
 }
 
 /// Decodes a waiting task that has just been read. If the data is not a task record, the error

@@ -70,8 +70,10 @@ function Details({ task, now }) {
     "Idempotence key": task.key,
     Znode: html`<a href=${link("tree", task.path)}>${task.path}</a>`,
   };
+  const hasMetadata = Object.keys(task.metadata).length > 0;
   return html`${card("Attempts", html`<${Facts} facts=${history} />`)}
-  ${card("Options", html`<${Facts} facts=${options} />`)}`;
+  ${card("Options", html`<${Facts} facts=${options} />`)}
+  ${hasMetadata && card("Metadata", html`<${Facts} facts=${task.metadata} />`)}`;
 }
 
 function draw({ task, now_ms: now }) {
