@@ -13,6 +13,7 @@ export const {
   CreateMode,
   CREATOR_ACL,
   currentTask,
+  currentTaskOrNull,
   deleteTree,
   DoubleBarrier,
   ElectionLayout,

@@ -11,7 +11,8 @@ export {
   type TaskOptions,
   type WorkOptions,
 } from "./app/app";
-export { currentTask, type RunningTask } from "./app/current";
+export { type CurrentTask, currentTask, currentTaskOrNull, type RunningTask } from "./app/current";
+export type { Lifespan, Middleware, SubmitHook } from "./app/hooks";
 export { Job, type ResultOptions, TaskFailedError } from "./app/job";
 export type { CallOptions, JobOptions, TaskKey } from "./app/options";
 export type { ScheduleTiming, TaskSchedule } from "./app/schedule";

@@ -6,6 +6,7 @@ import { CLIENT_DEFAULTS, type ClientOptions } from "../vocabulary";
 import { Connection } from "./connection";
 import { runDirectly } from "./current";
 import { Definition, type Handler } from "./definition";
+import { Hooks, type Lifespan, type Middleware, type SubmitHook } from "./hooks";
 import { Job } from "./job";
 import { onAppCreated, refuseWhileLoading } from "./loading";
 import { checkJobOptions, type JobOptions } from "./options";
@@ -83,6 +84,7 @@ export class App {
   readonly #keepResultsMs: number;
   readonly #abilities: readonly string[];
   readonly #definitions = new Map<string, Definition>();
+  readonly #hooks = new Hooks();
   readonly #workers = new Set<Promise<AppWorker>>();
 
   /** Creates an App whose queue is stored under `root`, such as `/shop`. */
@@ -131,7 +133,7 @@ export class App {
     const definition = new Definition(name, handler as Handler, schedules, isExclusive);
     this.#definitions.set(name, definition);
     const call = (...args: Args): Returned => runDirectly(name, () => handler(...args));
-    const methods = submitter(this.connection, name, defaults, definition);
+    const methods = submitter(this.connection, this.#hooks, name, defaults, definition);
     const task = Object.defineProperties(call, Object.getOwnPropertyDescriptors(methods));
     return task as Task<Args, Returned>;
   }
@@ -147,7 +149,31 @@ export class App {
     options?: JobOptions<Parameters<Signature>>,
   ): RemoteTask<Parameters<Signature>, JobResult<ReturnType<Signature>>> {
     const defaults = checkJobOptions(`${checkName(name)}: options`, options);
-    return submitter(this.connection, name, defaults);
+    return submitter(this.connection, this.#hooks, name, defaults);
+  }
+
+  /**
+   * Adds a function that prepares each worker process, and may return a function that cleans up.
+   * If it throws, the worker does not start. A failing clean-up is logged.
+   */
+  lifespan(lifespan: Lifespan): void {
+    this.#hooks.addLifespan(lifespan);
+  }
+
+  /**
+   * Adds a function that runs around each attempt and calls `next` once. It can fail the attempt,
+   * but can neither replace the result nor suppress a failure. The first one is the outermost.
+   */
+  middleware(middleware: Middleware): void {
+    this.#hooks.addMiddleware(middleware);
+  }
+
+  /**
+   * Adds a synchronous function that runs in the caller before each job is stored, and may change
+   * its metadata. If it throws, nothing is submitted. It does not run for the jobs of a schedule.
+   */
+  onSubmit(hook: SubmitHook): void {
+    this.#hooks.addOnSubmit(hook);
   }
 
   /** Returns the job with this ID, without contacting the servers. Throws if `id` is malformed. */
@@ -218,8 +244,8 @@ export class App {
       const message = `the App ${this.root} has no tasks; define them with app.task(name, handler)`;
       throw new PinfoldError("INVALID_STATE", message);
     }
-    const { root } = this;
-    return { root, keepResultsMs: this.#keepResultsMs, abilities: this.#abilities, definitions };
+    const settings = { keepResultsMs: this.#keepResultsMs, abilities: this.#abilities };
+    return { root: this.root, ...settings, definitions, hooks: this.#hooks };
   }
 
   #checkScheduleNames(added: readonly Declaration[]): void {

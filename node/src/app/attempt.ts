@@ -4,8 +4,9 @@
 import { inspect, types } from "node:util";
 import * as argument from "../argument";
 import { type Ending, endingOf, failed } from "../recipes/tasks/failure";
-import { type RunningTask, runAs } from "./current";
+import { type Attempt, runAs } from "./current";
 import type { Definition } from "./definition";
+import type { Hooks } from "./hooks";
 import { decodeCall, encodeValue } from "./values";
 
 /** How an attempt ended, with the fields of the frame that reports it to `pinfold work`. */
@@ -14,30 +15,39 @@ export type AttemptOutcome = { readonly type: "done"; readonly result: string } 
 /** Decodes the payload, calls the handler and encodes its result. Never rejects. */
 export async function runAttempt(
   definition: Definition,
+  hooks: Hooks,
   payload: string,
-  attempt: Omit<RunningTask, "report">,
+  attempt: Attempt,
   publish: (progress: Buffer) => void,
 ): Promise<AttemptOutcome> {
   let args: unknown[];
-  let result: unknown;
   try {
     args = decodeCall(definition.name, payload);
     definition.checkCount(args);
   } catch (error) {
     return fatal(error);
   }
-  try {
-    const { handler } = definition;
+  const { handler } = definition;
+  let encoded = "";
+  let invalid: { readonly error: unknown } | undefined;
+  const call = async (): Promise<unknown> => {
     // A thenable, such as a query builder, starts its work in `then`, which needs the context too.
-    result = await runAs(attempt, publish, async () => await handler(...args));
-  } catch (error) {
-    return endingOf(error, describeThrown);
-  }
+    const result = await handler(...args);
+    // Middleware must see an invalid result as a failure, for example to roll a transaction back.
+    try {
+      encoded = encodeValue(`the result of task ${JSON.stringify(definition.name)}`, result);
+    } catch (error) {
+      invalid = { error };
+      throw error;
+    }
+    return result;
+  };
   try {
-    const subject = `the result of task ${JSON.stringify(definition.name)}`;
-    return { type: "done", result: encodeValue(subject, result) };
+    const hasMiddleware = hooks.middleware.length > 0;
+    await runAs(attempt, publish, hasMiddleware ? (task) => hooks.around(task, call) : call);
+    return { type: "done", result: encoded };
   } catch (error) {
-    return fatal(error);
+    return invalid ? fatal(invalid.error) : endingOf(error, describeThrown);
   }
 }
 

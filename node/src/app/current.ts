@@ -29,20 +29,40 @@ export interface RunningTask {
   report(progress: unknown): Promise<void>;
 }
 
-const storage = new AsyncLocalStorage<RunningTask>();
+/** The attempt that `currentTask` returns and that middleware receives. */
+export interface CurrentTask extends RunningTask {
+  /** The strings that the `metadata` option and the `onSubmit` hooks have set. */
+  readonly metadata: Readonly<Record<string, string>>;
+  /** The number of attempts after which the job fails. */
+  readonly maxAttempts: number;
+  /** Whether the job fails permanently if this attempt fails. */
+  readonly isLastAttempt: boolean;
+  /** The time of submission on the servers' clock, in milliseconds since the Unix epoch. */
+  readonly submittedAtMs: number;
+}
+
+/** @internal What a worker knows about an attempt. */
+export type Attempt = Omit<CurrentTask, "report" | "isLastAttempt">;
+
+const storage = new AsyncLocalStorage<CurrentTask>();
 
 /** Returns the attempt that the calling code belongs to. Throws outside of a task. */
-export function currentTask(): RunningTask {
+export function currentTask(): CurrentTask {
   const task = storage.getStore();
   if (task) return task;
   throw new PinfoldError("INVALID_STATE", "currentTask() was called outside of a task");
 }
 
+/** Returns the attempt that the calling code belongs to, or null outside of a task. */
+export function currentTaskOrNull(): CurrentTask | null {
+  return storage.getStore() ?? null;
+}
+
 /** @internal Calls `handler` with `attempt` as the current task. `publish` receives its reports. */
 export function runAs<Result>(
-  attempt: Omit<RunningTask, "report">,
+  attempt: Attempt,
   publish: (progress: Buffer) => void,
-  handler: () => Result,
+  handler: (task: CurrentTask) => Result,
 ): Result {
   const report = (progress: unknown): Promise<void> => {
     const subject = `the progress of task ${JSON.stringify(attempt.name)}`;
@@ -55,7 +75,35 @@ export function runAs<Result>(
     publish(data);
     return nextTurn();
   };
-  return storage.run({ ...attempt, report }, handler);
+  const { id, name, token, metadata, maxAttempts, submittedAtMs } = attempt;
+  let signal: AbortSignal | undefined;
+  const task: CurrentTask = {
+    id,
+    name,
+    attempt: attempt.attempt,
+    token,
+    metadata,
+    maxAttempts,
+    isLastAttempt: attempt.attempt >= maxAttempts,
+    submittedAtMs,
+    report,
+    get signal() {
+      signal ??= abortingIn(task, attempt.signal);
+      return signal;
+    },
+  };
+  return storage.run(task, handler, task);
+}
+
+/**
+ * Returns a signal that follows `source`, and whose listeners have `task` as their current task.
+ * Node calls a listener in the context of the code that aborts the signal.
+ */
+function abortingIn(task: CurrentTask, source: AbortSignal): AbortSignal {
+  if (source.aborted) return source;
+  const follower = new AbortController();
+  source.addEventListener("abort", () => storage.run(task, () => follower.abort(source.reason)));
+  return follower.signal;
 }
 
 /**
@@ -65,7 +113,8 @@ export function runAs<Result>(
 export function runDirectly<Result>(name: string, handler: () => Result): Result {
   if (storage.getStore()) return handler();
   const { signal } = new AbortController();
-  return runAs({ id: "", name, attempt: 1, token: 0n, signal }, () => {}, handler);
+  const details = { metadata: {}, maxAttempts: 1, submittedAtMs: Date.now() };
+  return runAs({ id: "", name, attempt: 1, token: 0n, signal, ...details }, () => {}, handler);
 }
 
 let turn: Promise<void> | undefined;

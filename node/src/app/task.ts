@@ -7,6 +7,7 @@ import { TaskQueue } from "../recipes/tasks/queue";
 import type { SubmitOptions } from "../vocabulary";
 import type { Connection } from "./connection";
 import type { Definition } from "./definition";
+import type { Hooks } from "./hooks";
 import { Job } from "./job";
 import { type CallOptions, checkJobOptions, toSubmitOptions } from "./options";
 import { encodeCall } from "./values";
@@ -51,6 +52,7 @@ interface Call {
 /** @internal Returns a task that submits jobs. Its methods do not depend on `this`. */
 export function submitter<Args extends unknown[], Result>(
   connection: Connection,
+  hooks: Hooks,
   name: string,
   defaults: CallOptions<Args>,
   definition?: Definition,
@@ -58,7 +60,9 @@ export function submitter<Args extends unknown[], Result>(
   const subject = `task ${JSON.stringify(name)}`;
   const prepare = (args: Args): Call => {
     definition?.checkCount(args);
-    return { payload: encodeCall(name, args), options: toSubmitOptions(name, defaults, args) };
+    const [payload, options] = [encodeCall(name, args), toSubmitOptions(name, defaults, args)];
+    if (hooks.onSubmit.length === 0) return { payload, options };
+    return { payload, options: { ...options, metadata: hooks.metadataOf(name, options.metadata) } };
   };
   const send = async ({ payload, options }: Call): Promise<Job<Result>> => {
     try {
@@ -85,7 +89,7 @@ export function submitter<Args extends unknown[], Result>(
     options(options) {
       const overrides = checkJobOptions(`${subject}: options`, options, SIGNAL);
       argument.signal(`${subject}: options.signal`, overrides.signal);
-      return submitter(connection, name, { ...defaults, ...overrides }, definition);
+      return submitter(connection, hooks, name, { ...defaults, ...overrides }, definition);
     },
   };
 }

@@ -1,12 +1,14 @@
 // Runs the tasks of an App inside the calling process.
 
 import type { Client } from "../client";
-import { EndingError } from "../recipes/tasks/failure";
+import { currentTask } from "../recipes/tasks/context";
+import { EndingError, GiveBackError } from "../recipes/tasks/failure";
 import { Master } from "../recipes/tasks/master";
 import { type Assignment, type TaskFunction, Worker } from "../recipes/tasks/worker";
 import * as record from "../record";
 import { runAttempt } from "./attempt";
 import type { Definition } from "./definition";
+import type { Hooks } from "./hooks";
 
 /** The settings and tasks of an App that its workers use. */
 export interface Manifest {
@@ -14,21 +16,43 @@ export interface Manifest {
   readonly keepResultsMs: number;
   readonly abilities: readonly string[];
   readonly definitions: readonly Definition[];
+  readonly hooks: Hooks;
+}
+
+type Options = { readonly id: string | undefined; readonly capacity: number };
+type Started = { readonly worker: Worker; readonly ended: Promise<void> };
+
+/** Starts a worker inside the App's lifespans. `ended` settles after their clean-up. */
+export async function startWorker(
+  client: Client,
+  manifest: Manifest,
+  options: Options,
+): Promise<Started> {
+  const leave = await manifest.hooks.enterLifespans();
+  try {
+    const { worker, ended } = await register(client, manifest, options);
+    return { worker, ended: ended.finally(leave) };
+  } catch (error) {
+    await leave();
+    throw error;
+  }
 }
 
 /**
  * Stores the App's schedules, and starts a master candidate and a worker. `ended` settles once both
  * have stopped. If either of them stops, so does the other.
  */
-export async function startWorker(
+async function register(
   client: Client,
-  { root, keepResultsMs, abilities, definitions }: Manifest,
-  options: { readonly id: string | undefined; readonly capacity: number },
-): Promise<{ readonly worker: Worker; readonly ended: Promise<void> }> {
+  { root, keepResultsMs, abilities, definitions, hooks }: Manifest,
+  options: Options,
+): Promise<Started> {
   const names = definitions.map(({ name }) => name);
   const schedules = JSON.stringify(definitions.flatMap((definition) => definition.schedules));
   await client.inbox.recipe("schedule_declare", () => [root, names, schedules], record.done);
-  const functions = Object.fromEntries(definitions.map((one) => [one.name, asFunction(one)]));
+  const functions = Object.fromEntries(
+    definitions.map((one) => [one.name, asFunction(one, hooks)]),
+  );
   const master = await Master.start(client, root, { keepResultsMs });
   try {
     const worker = await Worker.start(client, root, { ...options, abilities }, functions);
@@ -48,13 +72,19 @@ async function stopTogether(worker: Worker, master: Master): Promise<void> {
   }
 }
 
-function asFunction(definition: Definition): TaskFunction {
+function asFunction(definition: Definition, hooks: Hooks): TaskFunction {
   return async (assignment: Assignment) => {
     const { task: id, name, attempt, token, signal, payload } = assignment;
+    const context = currentTask.getStore();
+    const details = context?.inbox.native.taskDetails(context.recipe, id, token);
+    if (!details) throw new GiveBackError();
+    const [entries, maxAttempts, submittedAtMs] = details;
+    const metadata = Object.fromEntries(entries);
     const outcome = await runAttempt(
       definition,
+      hooks,
       payload.toString(),
-      { id, name, attempt, token, signal },
+      { id, name, attempt, token, signal, metadata, maxAttempts, submittedAtMs },
       (progress) => void assignment.progress(progress),
     );
     if (outcome.type === "done") return outcome.result;

@@ -40,6 +40,15 @@ const dir = project({
   "import.mjs": 'import "left-pad";',
   "floating.cjs": `${HEAD} new App("/b")${TASK} Promise.reject(new Error("no database"));`,
   "loud.cjs": `${HEAD} new App("/b")${TASK} console.log("x".repeat(2 ** 20)); process.exit();`,
+  "lifespan.cjs": `${HEAD} const app = new App("/b"); app${TASK}
+    const { setTimeout } = require("node:timers/promises");
+    app.lifespan(() => () => setTimeout(1, 7, { ref: false }).then(process.exit));`,
+  "unreachable.cjs": `${HEAD} const app = new App("/b"); app${TASK}
+    app.lifespan(async () => { throw new Error("no pool"); });`,
+  "hook.cjs": `require.extensions[".ts"] = (module, file) =>
+    module._compile(require("node:fs").readFileSync(file, "utf8").replace("@Injectable", ""), file);`,
+  "decorated.ts": `${HEAD} @Injectable class A {} exports.b = new App("/b"); exports.b${TASK}`,
+  "copy.cjs": 'exports.app = { root: "/b", remote() {}, worker() {} };',
   "blocking.mjs": `import { App } from "pinfold";
     await new App("/b", { hosts: "${hosts}" }).job("t-1").result();`,
 });
@@ -157,6 +166,19 @@ test("the App is found by its export, or as the only one", async (t) => {
   }
 });
 
+test("a CommonJS loader can compile the module", async (t) => {
+  for (const target of ["decorated.ts:b", "mixed.mjs"]) {
+    assert.equal((await startChild(t, target, ["-r", "./hook.cjs"]).next()).root, "/b", target);
+  }
+});
+
+test("an idle child waits for the clean-up of its lifespans", async (t) => {
+  const { child, socket, next } = startChild(t, "lifespan.cjs");
+  await next();
+  socket.end();
+  assert.deepEqual(await once(child, "exit"), [7, null]);
+});
+
 test("a module that cannot be used gives one clear message", async (t) => {
   for (const [target, message, trace = /^/] of [
     ["missing.js", /cannot find .*missing\.js/],
@@ -165,6 +187,8 @@ test("a module that cannot be used gives one clear message", async (t) => {
     ["empty.cjs", /the App \/b has no tasks/],
     ["import.mjs", /^Error .*'left-pad'/],
     ["floating.cjs", /^Error: no database/],
+    ["unreachable.cjs", /^Error: no pool/, /unreachable\.cjs:2/],
+    ["copy.cjs", /comes from another copy of pinfold/],
     ["syntax.mjs", /SyntaxError/, /syntax\.mjs:2/],
     ["blocking.mjs", /result\(\) was called while pinfold work was importing/, /blocking\.mjs:2/],
   ]) {

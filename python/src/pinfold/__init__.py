@@ -21,6 +21,7 @@ from . import errors as errors
 from ._app.app import App as App
 from ._app.attempt import RunningTask as RunningTask
 from ._app.attempt import current_task as current_task
+from ._app.attempt import current_task_or_none as current_task_or_none
 from ._app.job import Job as Job
 from ._app.job import JobFailedError as JobFailedError
 from ._app.local_worker import LocalWorker as LocalWorker

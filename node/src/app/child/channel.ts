@@ -13,6 +13,9 @@ export interface StartFrame {
   readonly payload: string;
   readonly attempt: number;
   readonly token: bigint;
+  readonly metadata?: Readonly<Record<string, string>>;
+  readonly max_attempts: number;
+  readonly submitted_at_ms: number;
   /** Whether the supervisor expects a `started` frame before the handler is called. */
   readonly confirm?: boolean;
 }

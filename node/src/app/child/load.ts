@@ -1,8 +1,9 @@
 // Imports the application's module and finds its App.
 
 import { spawnSync } from "node:child_process";
-import { existsSync } from "node:fs";
-import { resolve } from "node:path";
+import { existsSync, readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { dirname, join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { setTimeout } from "../../host/timers";
 import { trace } from "../../recipes/tasks/failure";
@@ -13,6 +14,10 @@ import { collectApps } from "../loading";
 /** The longest wait for the requests that the import has left pending, in milliseconds. */
 const MAX_SETTLE_MS = 250;
 
+const REQUIRE_OPTION = /(^|\s)(-r|--require)[\s=]/;
+const IMPORT_OPTION = /(^|\s)--(import|loader|experimental-loader)[\s=]/;
+const TYPESCRIPT_REMEDY = "compile it, or set NODE_OPTIONS='--import tsx'";
+
 /** An error whose message says everything, so that no stack trace is shown. */
 class TargetError extends Error {}
 
@@ -20,23 +25,67 @@ class TargetError extends Error {}
 export async function loadApp(target: string): Promise<App> {
   const [file, name] = split(target);
   if (!existsSync(file)) throw new TargetError(`cannot find ${resolve(file)}`);
-  const [namespace, created] = await collectApps(() => import(pathToFileURL(file).href));
+  const [namespace, created] = await collectApps(() => evaluate(resolve(file)));
   // The exports of a CommonJS module are the properties of its default export.
   const exported = (key: string): unknown => namespace[key] ?? namespace.default?.[key];
   if (name !== undefined) {
     const app = exported(name);
     if (app instanceof App) return app;
     if (app === undefined) throw new TargetError(`${file} has no export named ${name}`);
+    checkNotForeign(file, app);
     throw new TargetError(`the export ${name} of ${file} is not a pinfold App`);
   }
   const only = created.length === 1 ? created : [];
   const candidates = [exported("app"), namespace.default, namespace.default?.default, ...only];
   const app = candidates.find((candidate) => candidate instanceof App);
   if (app) return app;
+  for (const candidate of candidates) checkNotForeign(file, candidate);
   throw new TargetError(
     created.length > 1
       ? `${file} creates ${created.length} Apps; export one as app, or choose one with ${file}:NAME`
       : `${file} creates no pinfold App; if it is a bundle, mark pinfold as external`,
+  );
+}
+
+type Namespace = Record<string, unknown> & { readonly default?: Record<string, unknown> };
+
+/** Evaluates a module with the loader that `node FILE` would choose. */
+async function evaluate(file: string): Promise<Namespace> {
+  // `import` bypasses a CommonJS hook such as that of ts-node. Without a hook, it loads anything.
+  if (hasOption(REQUIRE_OPTION) && !hasOption(IMPORT_OPTION) && !isEsModule(file)) {
+    try {
+      return { default: createRequire(file)(file) };
+    } catch (error) {
+      // Node retries a file whose syntax turns out to be that of an ES module.
+      const { code, message } = Object(error) as NodeJS.ErrnoException;
+      const isEsm = code === "ERR_REQUIRE_ASYNC_MODULE" || /outside a module/.test(message);
+      if (!isEsm) throw error;
+    }
+  }
+  return import(pathToFileURL(file).href);
+}
+
+function hasOption(option: RegExp): boolean {
+  return option.test([process.env.NODE_OPTIONS, ...process.execArgv].join(" "));
+}
+
+/** Whether the extension of `file` or the nearest package.json declares it an ES module. */
+function isEsModule(file: string): boolean {
+  if (/\.[cm][jt]s$/.test(file)) return /\.m[jt]s$/.test(file);
+  for (let dir = dirname(file); ; dir = dirname(dir)) {
+    const manifest = join(dir, "package.json");
+    if (existsSync(manifest)) return JSON.parse(readFileSync(manifest, "utf8")).type === "module";
+    if (dir === dirname(dir)) return false;
+  }
+}
+
+/** Throws if `value` is an App that another copy of this package has created. */
+function checkNotForeign(file: string, value: unknown): void {
+  const { root, remote, worker } = Object(value) as Partial<App>;
+  if (typeof root !== "string" || !remote || !worker) return;
+  throw new TargetError(
+    `the App of ${file} comes from another copy of pinfold than ${resolve(__dirname, "../../..")}` +
+      "; install the package once, and mark it as external in a bundle",
   );
 }
 
@@ -61,11 +110,17 @@ export function describeLoadError(
   if (error instanceof TargetError) return { message: error.message, trace: "" };
   const [file] = split(target);
   const { code, message } = Object(error) as NodeJS.ErrnoException;
-  if (code === "ERR_UNKNOWN_FILE_EXTENSION" && /"\.[cm]?ts"/.test(message)) {
-    const remedy = "use Node 22.18 or later, compile it, or set NODE_OPTIONS='--import tsx'";
-    return { message: `Node ${process.version} cannot run TypeScript; ${remedy}`, trace: "" };
+  if (code === "ERR_UNKNOWN_FILE_EXTENSION" && /"\.[cm]?tsx?"/.test(message)) {
+    const problem = hasOption(REQUIRE_OPTION)
+      ? "a loader from --require cannot load TypeScript as an ES module;"
+      : `Node ${process.version} cannot run TypeScript; use Node 22.18 or later,`;
+    return { message: `${problem} ${TYPESCRIPT_REMEDY}`, trace: "" };
   }
-  const [summary = ""] = describeThrown(error).split("\n");
+  let [summary = ""] = describeThrown(error).split("\n");
+  const hasLoader = hasOption(REQUIRE_OPTION) || hasOption(IMPORT_OPTION);
+  if (error instanceof SyntaxError && /\.[cm]?ts$/.test(file) && !hasLoader) {
+    summary += `; Node only strips types, so for decorators or enums ${TYPESCRIPT_REMEDY}`;
+  }
   const location = error instanceof SyntaxError ? locateSyntaxError(file) : "";
   return { message: summary, trace: location || trace(error) };
 }

@@ -1,6 +1,8 @@
 // The program that `pinfold work` runs in each of its processes: `node main.js FILE[:EXPORT]`.
 
 import { syncBuiltinESMExports } from "node:module";
+import { LONGEST_MS } from "../../anchor";
+import { setTimeout } from "../../host/timers";
 import type { App } from "../app";
 import { Channel } from "./channel";
 import { describeLoadError, loadApp, settleImport } from "./load";
@@ -20,29 +22,35 @@ async function main(target: string): Promise<void> {
   // when its children stop.
   for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => {});
   makeOutputBlocking();
-  const channel = new Channel(shutdown);
   let runner: Runner | undefined;
+  let leaveLifespans = (): Promise<void> => Promise.resolve();
+  // A running handler must stop at once, because another worker may soon repeat its job.
+  const channel = new Channel(() => (runner?.isIdle ? shutdown(leaveLifespans) : exit(0)));
   channel.listen((frame) => runner?.receive(frame));
   interceptExit(() => runner);
   try {
-    const [ready, { definitions }] = await rejectOnUncaughtError(async () => {
+    const [ready, manifest] = await rejectOnUncaughtError(async () => {
       const app = await loadApp(target);
+      leaveLifespans = await app.manifest().hooks.enterLifespans();
       const loaded = [describeApp(app), app.manifest()] as const;
       await settleImport();
       return loaded;
     });
-    runner = new Runner(channel, definitions);
+    runner = new Runner(channel, manifest);
     chargeUncaughtErrors(runner);
     await channel.send({ type: "ready", protocol: PROTOCOL, ...ready });
   } catch (error) {
     await channel.send({ type: "load_error", ...describeLoadError(target, error) });
+    await leaveLifespans();
     exit(1);
   }
 }
 
-/** Ends the process. The supervisor kills it if the `exit` listeners take too long. */
-function shutdown(): void {
-  exit(0);
+/** Cleans up and ends the process. The supervisor kills it if that takes too long. */
+function shutdown(leaveLifespans: () => Promise<void>): void {
+  // A clean-up may wait only for unreferenced handles, and Node would then exit in the middle.
+  setTimeout(() => {}, LONGEST_MS);
+  void leaveLifespans().then(() => exit(0));
 }
 
 /**

@@ -7,6 +7,8 @@ import { endingOf, failed } from "../../recipes/tasks/failure";
 import { ProgressReports } from "../../recipes/tasks/progress";
 import { type AttemptOutcome, describeThrown, runAttempt } from "../attempt";
 import type { Definition } from "../definition";
+import type { Hooks } from "../hooks";
+import type { Manifest } from "../worker";
 import type { CancelFrame, Channel, StartFrame } from "./channel";
 
 interface Run {
@@ -19,6 +21,7 @@ interface Run {
 export class Runner {
   readonly #channel: Channel;
   readonly #definitions: ReadonlyMap<string, Definition>;
+  readonly #hooks: Hooks;
   /** The run that started the calling code. */
   readonly #origin = new AsyncLocalStorage<Run>();
   /** The runs whose outcome has not been sent, by number. */
@@ -29,8 +32,9 @@ export class Runner {
   /** Whether an error of unknown origin has occurred, after which no handler is called. */
   #isBroken = false;
 
-  constructor(channel: Channel, definitions: readonly Definition[]) {
+  constructor(channel: Channel, { definitions, hooks }: Manifest) {
     this.#channel = channel;
+    this.#hooks = hooks;
     this.#definitions = new Map(definitions.map((definition) => [definition.name, definition]));
   }
 
@@ -44,6 +48,11 @@ export class Runner {
       const run = this.#open.get(frame.run);
       if (run) this.#abort(run, frame.reason);
     }
+  }
+
+  /** Whether no handler is running or about to run. */
+  get isIdle(): boolean {
+    return this.#open.size === 0;
   }
 
   /** Whether the calling code was started by a task. */
@@ -113,8 +122,14 @@ export class Runner {
     } else if (!signal.aborted && !this.#isBroken) {
       // If the socket is full, a handler that blocks the event loop would hold back this frame.
       if (confirm) await this.#channel.send({ type: "started", run: number });
-      const context = { id, name, attempt, token, signal };
-      outcome = await runAttempt(definition, payload, context, (data) => void reports.add(data));
+      const {
+        metadata = {},
+        max_attempts: maxAttempts,
+        submitted_at_ms: submittedAtMs,
+      } = run.start;
+      const context = { id, name, attempt, token, signal, metadata, maxAttempts, submittedAtMs };
+      const publish = (data: Buffer): void => void reports.add(data);
+      outcome = await runAttempt(definition, this.#hooks, payload, context, publish);
     }
     this.#finished.push([run, outcome]);
     this.#scheduleTurn();

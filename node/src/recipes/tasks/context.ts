@@ -10,6 +10,8 @@ export interface TaskContext {
   readonly worker: string;
   /** Whether the worker still has it. */
   readonly isAssigned: () => boolean;
+  /** The native handle of the worker. */
+  readonly recipe: number;
 }
 
 /** The task whose handler runs here, or has begun what runs here. */

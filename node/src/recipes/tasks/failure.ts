@@ -62,16 +62,37 @@ export class EndingError extends Error {
 export function endingOf(thrown: unknown, describe: (thrown: unknown) => string): Ending {
   try {
     if (thrown instanceof EndingError) return thrown.ending;
-    if (thrown instanceof GiveBackError) return { type: "give_back" };
+    const cause = decisive(thrown);
+    if (cause instanceof GiveBackError) return { type: "give_back" };
     return {
-      ...failed(describe(thrown), !(thrown instanceof FatalError)),
+      ...failed(describe(cause), !(cause instanceof FatalError)),
       trace: trace(thrown),
-      delay_ms: thrown instanceof RetryError ? thrown.delayMs : null,
+      delay_ms: cause instanceof RetryError ? cause.delayMs : null,
     };
   } catch {
     // Inspecting a value such as a revoked proxy throws. The attempt must still fail.
     return failed(argument.reason(thrown), true);
   }
+}
+
+/**
+ * Returns the error that decides how an attempt ends, which may be inside an `AggregateError`.
+ * `FatalError` comes first, then the `RetryError` with the longest delay. `GiveBackError` counts
+ * only if there is no other error.
+ */
+function decisive(thrown: unknown): unknown {
+  const all = leaves(thrown, MAX_CAUSE_DEPTH);
+  const retries = all.filter((error) => error instanceof RetryError);
+  return (
+    all.find((error) => error instanceof FatalError) ??
+    retries.sort((first, second) => second.delayMs - first.delayMs)[0] ??
+    (all.every((error) => error instanceof GiveBackError) ? (all[0] ?? thrown) : thrown)
+  );
+}
+
+function leaves(thrown: unknown, depth: number): unknown[] {
+  if (!(thrown instanceof AggregateError) || depth === 0) return [thrown];
+  return thrown.errors.flatMap((error) => leaves(error, depth - 1));
 }
 
 /** @internal Returns a failure without a stack trace. */

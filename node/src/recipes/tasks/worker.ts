@@ -294,6 +294,7 @@ export class Worker extends Recipe {
       inbox: this.#inbox,
       root: this.#root,
       worker: this.id,
+      recipe: this.#recipe,
       isAssigned: () => this.#running.get(task) === running,
     };
     void currentTask.run(context, () => this.#attempt(assignment, running));

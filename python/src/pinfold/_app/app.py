@@ -12,7 +12,9 @@ from .. import _conversion as to
 from .._client.duration import Duration, to_milliseconds
 from .._client.table import ClientOptions
 from .._recipes.tasks.shutdown import SHUTDOWN_GRACE_SECONDS
+from .attempt import RunningTask
 from .connection import Connection
+from .hooks import Hooks
 from .importing import refuse_during_import
 from .job import Job, JsonData
 from .json_form.signature import Signature, any_call
@@ -25,6 +27,9 @@ if TYPE_CHECKING:
 
 P = ParamSpec("P")
 R = TypeVar("R")
+Lifespan = TypeVar("Lifespan", bound=Callable[[], object])
+Middleware = TypeVar("Middleware", bound=Callable[[RunningTask], object])
+SubmitHook = TypeVar("SubmitHook", bound=Callable[[str, dict[str, str]], None])
 
 CONCURRENCY = 8
 """The default number of handlers that a worker in the calling process runs at the same time."""
@@ -89,6 +94,7 @@ class App:
         self._connection = Connection(hosts, client_options)
         self._tasks: dict[str, DefinedTask[..., Any]] = {}
         self._schedules: dict[str, dict[str, Any]] = {}
+        self._hooks = Hooks()
 
     @overload
     def task(  # type: ignore[overload-overlap]
@@ -160,6 +166,34 @@ class App:
             return RemoteTask(self, task, any_call, options)
         return RemoteTask(self, _name_of(task) if name is None else name, task, options)
 
+    def lifespan(self, function: Lifespan, /) -> Lifespan:
+        """A decorator for a generator that prepares each worker process, yields and cleans up.
+
+        An ``async def`` generator runs on the handlers' event loop. If the code before ``yield``
+        raises, the worker does not start. A failing clean-up is logged.
+        """
+        self._hooks.add_lifespan(function)
+        return function
+
+    def middleware(self, function: Middleware, /) -> Middleware:
+        """A decorator for a generator that runs around each attempt and yields once.
+
+        The generator receives :func:`current_task`, and the handler's exception is raised at its
+        ``yield``. It can fail the attempt, but cannot suppress a failure. The first middleware is
+        the outermost. Both ``def`` and ``async def`` work around either kind of handler.
+        """
+        self._hooks.add_middleware(function)
+        return function
+
+    def on_submit(self, function: SubmitHook, /) -> SubmitHook:
+        """A decorator for a function that runs in the caller before each job is stored.
+
+        The function receives the name of the task and the job's metadata, which it can change. If
+        it raises, nothing is submitted. It does not run for the jobs of a schedule.
+        """
+        self._hooks.add_on_submit(function)
+        return function
+
     def job(self, id: str) -> Job[JsonData]:
         """Returns the job with this ID. Raises :class:`InvalidArgumentError` if it is malformed.
 
@@ -194,6 +228,11 @@ class App:
         A program need not call this method before it exits.
         """
         self._connection.close()
+
+    @property
+    def _needs_event_loop(self) -> bool:
+        has_async_task = any(isinstance(task, AsyncTask) for task in self._tasks.values())
+        return has_async_task or self._hooks.need_event_loop
 
     def _check_has_tasks(self) -> None:
         if not self._tasks:

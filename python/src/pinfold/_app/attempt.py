@@ -7,14 +7,16 @@ import inspect
 import os
 import sys
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
+from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from .._client.limit import seconds
 from .._recipes.tasks.failure import GiveBack, trace
 from .._vocabulary import ClaimLostError, ForkedError
+from .event_loop import RunCoroutine
 from .json_form.values import MismatchError, checked, dump, to_plain
 
 if TYPE_CHECKING:
@@ -39,11 +41,24 @@ def current_task() -> RunningTask:
         ) from None
 
 
+def current_task_or_none() -> RunningTask | None:
+    """Returns the attempt that the calling handler is running, or ``None`` outside a handler."""
+    return _current.get(None)
+
+
 class RunningTask:
     """One attempt of a job, as its handler sees it. Any thread can use it."""
 
     def __init__(
-        self, id: str, name: str, attempt: int, token: int, send: Callable[[bytes], None]
+        self,
+        id: str,
+        name: str,
+        attempt: int,
+        token: int,
+        send: Callable[[bytes], None],
+        metadata: Mapping[str, str] | None = None,
+        max_attempts: int = 1,
+        submitted_at_ms: int = 0,
     ) -> None:
         self.id = id
         """The ID of the job."""
@@ -53,13 +68,30 @@ class RunningTask:
         """The attempt number, starting at 1."""
         self.token = token
         """The fencing token, which increases each time the job is assigned to a worker."""
+        self.metadata: Mapping[str, str] = metadata or {}
+        """The strings that the ``metadata`` option and the ``on_submit`` hooks have set."""
+        self.max_attempts = max_attempts
+        """The number of attempts after which the job fails."""
+        self._submitted_at_ms = submitted_at_ms
         self._send = send
         self._process = os.getpid()
         self._is_cancelled = False
+        # Whether the handler has learned of its cancellation, and so may be cleaning up.
+        self._is_stopping = False
         # Few handlers wait for a cancellation, and an event is slow to create.
         self._waiters: list[threading.Event] = []
         self._reason = ""
         self._coroutine: asyncio.Task[Any] | None = None
+
+    @property
+    def is_last_attempt(self) -> bool:
+        """Whether the job fails permanently if this attempt fails."""
+        return self.attempt >= self.max_attempts
+
+    @property
+    def submitted_at(self) -> datetime:
+        """The time at which the job was submitted, in UTC and on the servers' clock."""
+        return datetime.fromtimestamp(self._submitted_at_ms / 1000, timezone.utc)
 
     @property
     def is_cancelled(self) -> bool:
@@ -68,14 +100,16 @@ class RunningTask:
         The result of a cancelled attempt is discarded. An ``async def`` handler also receives
         :class:`asyncio.CancelledError`.
         """
-        return self._is_cancelled
+        if is_cancelled := self._is_cancelled:
+            self._is_stopping = True
+        return is_cancelled
 
     def wait_cancelled(self, timeout: float | None = None) -> bool:
         """Waits for up to ``timeout`` seconds, and returns ``True`` if the attempt is cancelled."""
         limit, waiter = seconds(timeout), threading.Event()
         self._waiters.append(waiter)
         try:
-            return self._is_cancelled or waiter.wait(limit)
+            return self.is_cancelled or (waiter.wait(limit) and self.is_cancelled)
         finally:
             self._waiters.remove(waiter)
 
@@ -111,15 +145,28 @@ class RunningTask:
         return f"<RunningTask {self.name} {self.id}, attempt {self.attempt}>"
 
 
-def run(task: DefinedTask[..., Any], running: RunningTask, payload: str | bytes) -> bytes:
+def run(
+    task: DefinedTask[..., Any],
+    running: RunningTask,
+    payload: str | bytes,
+    run_coroutine: RunCoroutine,
+) -> bytes:
     """Runs a ``def`` handler in the calling thread, and returns its result as JSON."""
     args, kwargs = task._signature.decode_call(payload)
-    with _entered(running):
-        result = task._function(*args, **kwargs)
-        if inspect.isawaitable(result):
-            # A decorator has hidden that the function is a coroutine function.
-            result = asyncio.run(_cancellable(running, lambda: result))
-    return task._signature.encode_result(result)
+
+    def call() -> bytes:
+        with _entered(running):
+            result = task._function(*args, **kwargs)
+            if inspect.isawaitable(result):
+                # A decorator has hidden that the function is a coroutine function.
+                result = run_coroutine(_cancellable(running, lambda: result))
+        return task._signature.encode_result(result)
+
+    if not (hooks := task._app._hooks).middleware:
+        return call()
+    # `call` enters the task again, so that a forked process ends before it reaches the middleware.
+    with _entered(running), hooks.around(running, run_coroutine):
+        return call()
 
 
 async def run_async(
@@ -127,15 +174,23 @@ async def run_async(
 ) -> bytes:
     """Runs an ``async def`` handler in the current asyncio task, and returns its result as JSON."""
     args, kwargs = task._signature.decode_call(payload)
+
+    async def call() -> bytes:
+        with _entered(running):
+            result = await _cancellable(running, lambda: task._function(*args, **kwargs))
+        return task._signature.encode_result(result)
+
+    if not (hooks := task._app._hooks).middleware:
+        return await call()
     with _entered(running):
-        result = await _cancellable(running, lambda: task._function(*args, **kwargs))
-    return task._signature.encode_result(result)
+        async with hooks.around_async(running):
+            return await call()
 
 
 async def _cancellable(running: RunningTask, start: Callable[[], Any]) -> Any:
     running._coroutine = asyncio.current_task()
     try:
-        if running.is_cancelled:
+        if running._is_cancelled:
             raise GiveBack
         return await start()
     finally:
@@ -145,7 +200,7 @@ async def _cancellable(running: RunningTask, start: Callable[[], Any]) -> Any:
 @contextmanager
 def _entered(running: RunningTask) -> Iterator[None]:
     """Makes ``running`` the current task, and ends a forked process that leaves the block."""
-    if running.is_cancelled:
+    if running._is_cancelled:
         raise GiveBack
     token = _current.set(running)
     try:
@@ -165,12 +220,3 @@ def _exit_fork(error: BaseException | None) -> NoReturn:
         sys.stdout.flush()
         sys.stderr.flush()
     os._exit(status if isinstance(status, int) else int(status is not None))
-
-
-def run_loop_until(loop: asyncio.AbstractEventLoop, future: asyncio.Future[Any]) -> None:
-    """Runs the event loop of the handlers until ``future`` is done."""
-    while not future.done():
-        # If a task that a handler created calls sys.exit(), asyncio stops the loop. The exception
-        # also reaches the handler, so the other handlers can continue.
-        with suppress(SystemExit, KeyboardInterrupt):
-            loop.run_until_complete(future)

@@ -8,26 +8,30 @@ takes longer than a short task, so the main thread also reads the socket between
 
 from __future__ import annotations
 
+import _thread
 import asyncio
 import io
 import json
+import logging
 import os
 import queue
 import signal
 import sys
 import threading
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Coroutine, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from contextvars import copy_context
-from functools import partial
+from functools import cached_property, partial
 from typing import Any
 
-from .._recipes.tasks.failure import ending_of, failure_reason, trace
+from .._client.greenlets import are_threads
+from .._recipes.tasks.failure import INTERRUPTIONS, ending_of, failure_reason, log_failure, trace
 from .._recipes.tasks.signals import SIGNALS, on_signal
 from . import attempt
 from .app import App
 from .attempt import RunningTask
+from .event_loop import loop_of_thread, run_in_this_thread, run_loop_until
 from .exiting import prepare_exit
 from .interruption import Interrupter
 from .loader import LoadError, load_app
@@ -35,10 +39,15 @@ from .task import AsyncTask
 
 _SOCKET = 3
 _PROTOCOL = 1
+_DETAILS = ("metadata", "max_attempts", "submitted_at_ms")
 _PAUSE_SECONDS = 0.05
 """How long the second thread pauses between reads, and so how late it can see a cancellation."""
 
 Frame = dict[str, Any]
+
+# The supervisor prints every failure, so Python must not do that too if logging is not configured.
+_failures = logging.getLogger("pinfold.tasks")
+_failures.addHandler(logging.NullHandler())
 
 
 class _Channel:
@@ -131,27 +140,35 @@ class _Child:
             if frame["type"] == "start":
                 self._start(frame)
             elif frame["type"] == "cancel" and (running := self._running.get(frame["run"])):
-                reason = frame.get("reason", "")
-                running._cancel(reason)
+                running._cancel(frame.get("reason", ""))
                 if (kill_in_ms := frame.get("kill_in_ms")) is not None:
-                    self._interrupter.schedule(frame["run"], reason, kill_in_ms / 1000)
+                    self._interrupter.schedule(frame["run"], running, kill_in_ms / 1000)
         return frames is not None
 
     def serve(self, app: App, ready: Frame) -> None:
         """Sends the ``ready`` frame, and runs handlers until the socket closes."""
-        if any(isinstance(task, AsyncTask) for task in app._tasks.values()):
-            self._loop = asyncio.new_event_loop()
+        # Under gevent, the loop's wait lets the application's other greenlets run between tasks.
+        if app._needs_event_loop or are_threads():
+            self._loop = self._shared_loop
         self._app, self._context = app, copy_context()
         self._channel.send(ready)
         while (start := self._next_start()) is not None:
             self._context.copy().run(self._run, app, start)
+
+    @cached_property
+    def _shared_loop(self) -> asyncio.AbstractEventLoop:
+        return loop_of_thread()
+
+    def run_coroutine(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
+        """Runs a coroutine on the handlers' event loop. Only the main thread may call this."""
+        return run_in_this_thread(self._shared_loop, coroutine)
 
     def _next_start(self) -> Frame | None:
         """Runs the event loop or reads the socket until the main thread is needed."""
         while self._starts.empty():
             if self._loop is not None:
                 self._interrupted = self._loop.create_future()
-                attempt.run_loop_until(self._loop, self._interrupted)
+                run_loop_until(self._loop, self._interrupted)
                 continue
             with self._reading:
                 if self._starts.empty() and not self._handle_frames():
@@ -171,7 +188,9 @@ class _Child:
         assert self._app is not None, "the supervisor sent a task before the process was ready"
         run, name = start["run"], start["name"]
         send = partial(self._send_progress, run)
-        self._running[run] = RunningTask(start["id"], name, start["attempt"], start["token"], send)
+        details = {field: start[field] for field in _DETAILS if field in start}
+        running = RunningTask(start["id"], name, start["attempt"], start["token"], send, **details)
+        self._running[run] = running
         if self._loop is not None and isinstance(self._app._tasks.get(name), AsyncTask):
             self._loop.call_soon_threadsafe(self._spawn, self._app, start, context=self._context)
         else:
@@ -192,13 +211,14 @@ class _Child:
         try:
             if name not in app._tasks:
                 raise LookupError(f"this worker has no task named {name}")
+            task, running = app._tasks[name], self._running[run]
             try:
                 self._interrupter.run = run
-                outcome = _done(attempt.run(app._tasks[name], self._running[run], start["payload"]))
+                outcome = _done(attempt.run(task, running, start["payload"], self.run_coroutine))
             finally:
                 self._interrupter.run = None
         except BaseException as error:
-            outcome = ending_of(error)
+            outcome = _failed(self._running[run], error)
         self._finish(run, outcome)
 
     def _spawn(self, app: App, start: Frame) -> None:
@@ -213,7 +233,7 @@ class _Child:
         try:
             outcome = _done(await attempt.run_async(task, self._running[run], start["payload"]))
         except BaseException as error:
-            outcome = ending_of(error)
+            outcome = _failed(self._running[run], error)
         self._finish(run, outcome)
 
     def _finish(self, run: int, outcome: Frame) -> None:
@@ -241,14 +261,29 @@ def _done(result: bytes) -> Frame:
     return {"type": "done", "result": result.decode()}
 
 
+def _failed(task: RunningTask, error: BaseException) -> Frame:
+    """Describes a handler's exception, and passes it to the application's log handlers."""
+    if not (task._is_cancelled and isinstance(error, INTERRUPTIONS)):
+        # The outcome must be sent even if a log handler or filter raises.
+        with suppress(Exception):
+            log_failure(_failures, error, task.attempt, task.id, f"in {task.name}()")
+    return ending_of(error)
+
+
 def _load_error(error: BaseException) -> Frame:
     if isinstance(error, LoadError):
         return {"type": "load_error", "message": str(error), "trace": ""}
     frame = error.__traceback__
-    while frame and frame.tb_frame.f_globals.get("__package__") in (__package__, "importlib"):
+    while frame and _is_machinery(frame.tb_frame.f_globals):
         frame = frame.tb_next
     message = " ".join(failure_reason(error).split())
     return {"type": "load_error", "message": message, "trace": trace(error.with_traceback(frame))}
+
+
+def _is_machinery(module: dict[str, Any]) -> bool:
+    """Whether a module only leads to the application's code, given its global variables."""
+    is_contextlib = module.get("__name__") == "contextlib"
+    return is_contextlib or module.get("__package__") in (__package__, "importlib")
 
 
 def _flush() -> None:
@@ -280,15 +315,18 @@ def main() -> int:
         sys.stdout.reconfigure(line_buffering=True)
     channel = _Channel()
     child, begin_exit = _Child(channel), prepare_exit(_flush)
-    threading.Thread(target=child.read, name="pinfold-supervisor", daemon=True).start()
-    try:
-        app = load_app(sys.argv[1])
-        ready = _ready(app)
-    except BaseException as error:
-        _flush()
-        channel.send(_load_error(error))
-        return 1
-    child.serve(app, ready)
+    # gevent cannot patch the lock of a running import if `threading` knows of a second thread.
+    _thread.start_new_thread(child.read, ())
+    with ExitStack() as lifespans:
+        try:
+            app = load_app(sys.argv[1])
+            lifespans.enter_context(app._hooks.during_lifespans(child.run_coroutine))
+            ready = _ready(app)
+        except BaseException as error:
+            _flush()
+            channel.send(_load_error(error))
+            return 1
+        child.serve(app, ready)
     begin_exit()
     return 0
 

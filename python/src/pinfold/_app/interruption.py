@@ -9,6 +9,8 @@ import threading
 import time
 from collections.abc import Callable
 
+from .attempt import RunningTask
+
 _SIGNAL = signal.SIGUSR1
 _CLEANUP_SECONDS = 1.0
 """The longest time before the kill at which a handler is interrupted."""
@@ -31,17 +33,19 @@ class Interrupter:
         self._start_thread, self._sleep = _thread.start_new_thread, time.sleep
         signal.signal(_SIGNAL, self._raise)
 
-    def schedule(self, run: int, reason: str, seconds_left: float) -> None:
+    def schedule(self, run: int, task: RunningTask, seconds_left: float) -> None:
         """Interrupts a run whose process is killed in ``seconds_left``.
 
-        The handler gets at least half of that time to notice its cancellation and return.
+        The handler gets at least half of that time to notice its cancellation. One that has noticed
+        it is not interrupted, because the exception could hit its clean-up.
         """
 
         def interrupt() -> None:
             self._sleep(max(seconds_left / 2, seconds_left - _CLEANUP_SECONDS))
-            if self.run == run and signal.getsignal(_SIGNAL) == self._raise:
+            is_oblivious = self.run == run and not task._is_stopping
+            if is_oblivious and signal.getsignal(_SIGNAL) == self._raise:
                 self._on_interrupt()
-                self._due = run, reason
+                self._due = run, task._reason
                 signal.pthread_kill(self._main_thread, _SIGNAL)
 
         if self.run == run:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import importlib
 import sys
+from importlib.machinery import PathFinder
 from pathlib import Path
+from types import ModuleType
 
 from .app import App
 from .importing import is_importing
@@ -28,6 +30,8 @@ def load_app(target: str) -> App:
     except ModuleNotFoundError as error:
         if not f"{module_name}.".startswith(f"{error.name}."):
             raise
+        if (package := sys.modules.get(module_name.partition(".")[0])) is not None:
+            _check_not_hidden(package)
         problem = f"in {Path.cwd()} or among the packages of {sys.executable}"
         raise LoadError(f"cannot find the module {module_name} {problem}") from None
     finally:
@@ -37,15 +41,31 @@ def load_app(target: str) -> App:
         name = next(iter(apps)) if len(set(apps.values())) == 1 else "app"
     app = getattr(module, name, None)
     if not isinstance(app, App):
-        found = f"is {type(app).__name__}, not a pinfold.App" if app else "does not exist"
+        _check_not_hidden(module)
+        kind = type(app).__name__
+        found = f"is {kind}, not a pinfold.App" if hasattr(module, name) else "does not exist"
         choices = " or ".join(f"{location}:{key}" for key in apps)
         remedy = f"use {choices}" if apps else f'define {name} = pinfold.App("/root")'
-        raise LoadError(f"{name} in {module.__file__ or module_name} {found}; {remedy}")
+        raise LoadError(f"{name} in {_origin(module)} {found}; {remedy}")
     try:
         app._check_has_tasks()
     except ValueError as error:
         raise LoadError(str(error)) from None
     return app
+
+
+def _origin(module: ModuleType) -> str:
+    return getattr(module, "__file__", None) or module.__name__
+
+
+def _check_not_hidden(module: ModuleType) -> None:
+    """Raises :class:`LoadError` if the user's module has the name of one that was loaded before."""
+    local = None if "." in module.__name__ else PathFinder.find_spec(module.__name__, sys.path[:1])
+    if local is not None and local.origin not in (None, _origin(module)):
+        raise LoadError(
+            f"cannot import {local.origin}, because Python has already imported another module "
+            f"named {module.__name__}; rename it"
+        ) from None
 
 
 def _prepare_import(location: str) -> str:

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import asyncio
-import queue
 import threading
-from collections.abc import Coroutine, Sequence
+from collections.abc import Sequence
 from contextlib import ExitStack, suppress
+from contextvars import copy_context
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from .._client.limit import seconds
 from .._native import Op
+from .._recipes.tasks.failure import GiveBack
 from .._recipes.tasks.shutdown import SHUTDOWN_GRACE_SECONDS
 from .._vocabulary import ClosedError, InvalidHandleError
 from ..client import Client
@@ -19,6 +20,7 @@ from ..errors import Error
 from ..recipes import Assignment, Master, Worker
 from . import attempt
 from .attempt import RunningTask
+from .event_loop import RunCoroutine, loop_of_thread, run_in_other_thread, run_loop_until
 from .json_form.values import dump
 from .task import AsyncTask, DefinedTask
 
@@ -40,20 +42,28 @@ class LocalWorker:
         self._loop: asyncio.AbstractEventLoop | None = None
 
     def start(self) -> LocalWorker:
-        """Stores the declared schedules, and returns once the worker is registered."""
+        """Enters the lifespans, stores the schedules and returns once the worker is registered."""
+        return self._start(None)
+
+    def _start(self, idle_loop: asyncio.AbstractEventLoop | None) -> LocalWorker:
         app = self._app
         if self._worker is not None:
             raise RuntimeError(f"this worker of {app.root} is already running")
         app._check_has_tasks()
         with ExitStack() as resources:
+            loop = self._loop
+            if loop is None and app._needs_event_loop:
+                loop = resources.enter_context(_LoopThread(idle_loop))
+            run: RunCoroutine = asyncio.run if loop is None else partial(run_in_other_thread, loop)
+            # The handlers inherit the context of the lifespans, and any thread may stop the worker.
+            context, lifespans = copy_context(), ExitStack()
+            context.run(lifespans.enter_context, app._hooks.during_lifespans(run))
+            resources.callback(context.run, lifespans.close)
             client = resources.enter_context(app._connection.open())
             schedules = dump(list(app._schedules.values())).decode()
             client._submit(Op.recipe("schedule_declare", app.root, list(app._tasks), schedules))
             resources.enter_context(Master(client, app.root, keep_results_ms=app._keep_results_ms))
-            loop = self._loop
-            if loop is None and any(isinstance(it, AsyncTask) for it in app._tasks.values()):
-                loop = resources.enter_context(_LoopThread())
-            worker = _Runner(client, app, self._concurrency, self._abilities, loop)
+            worker = context.run(_Runner, client, app, self._concurrency, self._abilities, run)
             worker.start()
             self._worker, self._resources = worker, resources.pop_all()
         return self
@@ -72,7 +82,8 @@ class LocalWorker:
     def _run(self, grace: float) -> None:
         """Runs the worker until SIGTERM or SIGINT arrives."""
         seconds(grace)
-        self.start()
+        # This thread only waits for a signal, so the handlers can use the loop of the import.
+        self._start(loop_of_thread() if self._app._needs_event_loop else None)
         try:
             assert self._worker is not None
             self._worker.run(grace)
@@ -112,24 +123,28 @@ class _Runner(Worker):
         app: App,
         capacity: int,
         abilities: Sequence[str],
-        loop: asyncio.AbstractEventLoop | None,
+        run_coroutine: RunCoroutine,
     ) -> None:
         super().__init__(client, app.root, capacity=capacity, abilities=tuple(abilities))
-        self._shared_loop = loop
+        self._run_coroutine = run_coroutine
         self._running: dict[Assignment, RunningTask] = {}
         for name, task in app._tasks.items():
             self.task(name=name)(partial(self._attempt, task))
 
     def _attempt(self, task: DefinedTask[..., Any], it: Assignment) -> bytes:
-        running = RunningTask(it.task, it.name, it.attempt, it.token, partial(self._progress, it))
+        details = self._client._native.task_details(self._recipe, it.task, it.token)
+        if details is None:
+            raise GiveBack
+        send = partial(self._progress, it)
+        running = RunningTask(it.task, it.name, it.attempt, it.token, send, *details)
         self._running[it] = running
         try:
             if it.reason is not None:
                 running._cancel(it.reason)
             if not isinstance(task, AsyncTask):
-                return attempt.run(task, running, it.payload)
-            assert self._shared_loop is not None
-            return _run_on(self._shared_loop, attempt.run_async(task, running, it.payload))
+                return attempt.run(task, running, it.payload, self._run_coroutine)
+            result: bytes = self._run_coroutine(attempt.run_async(task, running, it.payload))
+            return result
         finally:
             del self._running[it]
 
@@ -148,28 +163,14 @@ class _Runner(Worker):
             running._cancel(assignment.reason or "")
 
 
-def _run_on(loop: asyncio.AbstractEventLoop, handler: Coroutine[Any, Any, bytes]) -> bytes:
-    """Runs a handler on another thread's event loop, and waits for its result."""
-    outcomes: queue.SimpleQueue[bytes | BaseException] = queue.SimpleQueue()
-
-    async def forward() -> None:
-        try:
-            outcomes.put(await handler)
-        except BaseException as error:
-            # This includes SystemExit, which would otherwise stop the event loop.
-            outcomes.put(error)
-
-    asyncio.run_coroutine_threadsafe(forward(), loop)
-    if isinstance(outcome := outcomes.get(), BaseException):
-        raise outcome
-    return outcome
-
-
 class _LoopThread:
-    """An event loop on a daemon thread. Leaving the block cancels the loop's tasks."""
+    """An event loop on a daemon thread."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop | None) -> None:
+        """Borrows ``loop``, or else creates a loop whose tasks are cancelled after the block."""
+        self._is_own, self._loop = loop is None, loop or asyncio.new_event_loop()
 
     def __enter__(self) -> asyncio.AbstractEventLoop:
-        self._loop = asyncio.new_event_loop()
         self._stopped = self._loop.create_future()
         threading.Thread(target=self._run, name="pinfold-tasks", daemon=True).start()
         return self._loop
@@ -178,10 +179,12 @@ class _LoopThread:
         self._loop.call_soon_threadsafe(self._stopped.set_result, None)
 
     def _run(self) -> None:
-        attempt.run_loop_until(self._loop, self._stopped)
+        run_loop_until(self._loop, self._stopped)
+        if not self._is_own:
+            return
         tasks = asyncio.all_tasks(self._loop)
         for task in tasks:
             task.cancel()
         if tasks:
-            attempt.run_loop_until(self._loop, asyncio.gather(*tasks, return_exceptions=True))
+            run_loop_until(self._loop, asyncio.gather(*tasks, return_exceptions=True))
         self._loop.close()

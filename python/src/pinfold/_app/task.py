@@ -7,12 +7,13 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar
 
 from .._client.duration import Duration, to_milliseconds
-from .._native import Op
+from .._native import Op, check_metadata
 from .._recipes.tasks.queue import submit_options
 from .._vocabulary import MissedTimes
 from .connection import Call, complete
 from .job import Job
 from .json_form.signature import Signature
+from .json_form.values import dump
 from .options import TaskOptions, queue_options
 
 if TYPE_CHECKING:
@@ -99,8 +100,18 @@ class RemoteTask(Generic[P, R]):
             options["key"] = f"{self.name}:{options['key']}"
         return payload, options
 
-    async def _submit(self, call: Call, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Job[R]:
+    def _prepare_job(
+        self, args: tuple[Any, ...], kwargs: Mapping[str, Any]
+    ) -> tuple[bytes, dict[str, Any]]:
+        """Prepares a call that is about to be submitted, which the ``on_submit`` hooks see."""
         payload, options = self._prepare(args, kwargs)
+        if (hooks := self._app._hooks).on_submit:
+            options["metadata"] = hooks.metadata_of(self.name, options.get("metadata"))
+            check_metadata(options["metadata"])
+        return payload, options
+
+    async def _submit(self, call: Call, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Job[R]:
+        payload, options = self._prepare_job(args, kwargs)
         op = Op.recipe("task_queue_submit", self._app.root, payload, *submit_options(options))
         return self.job(await call(op, None))
 
@@ -113,14 +124,17 @@ class RemoteTask(Generic[P, R]):
             if not isinstance(args, tuple):
                 problem = f"submit_many takes a tuple of arguments for each call, not {args!r}"
                 raise TypeError(f"task {self.name}: {problem}")
-            payload, options = self._prepare(args, {})
+            payload, options = self._prepare_job(args, {})
             batches.setdefault(options.get("limit_key"), []).append((index, payload, options))
         ids: dict[int, str] = {}
         for batch in batches.values():
             indexes, payloads, each = zip(*batch, strict=True)
             keys = [options.pop("key") for options in each if "key" in options]
             root, values = self._app.root, submit_options(each[0])
-            if keys:
+            if self._app._hooks.on_submit:
+                metadata = [dump(options["metadata"]).decode() for options in each]
+                op = Op.recipe("task_queue_submit_each", root, payloads, keys, metadata, *values)
+            elif keys:
                 op = Op.recipe("task_queue_submit_many_keyed", root, payloads, keys, *values)
             else:
                 op = Op.recipe("task_queue_submit_many", root, payloads, *values)

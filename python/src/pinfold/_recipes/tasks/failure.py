@@ -2,12 +2,19 @@
 
 from __future__ import annotations
 
+import logging
 import traceback
+from asyncio import CancelledError
+from collections.abc import Iterator
 from pathlib import Path
 
 from ..._client.duration import Duration, to_milliseconds
+from ..._vocabulary import ClaimLostError
 
 _PACKAGE = str(Path(__file__).parents[2])
+
+INTERRUPTIONS = (CancelledError, ClaimLostError)
+"""The exceptions with which a worker stops the handler of a task that it has lost."""
 
 
 class Fatal(Exception):  # noqa: N818 - the name is an instruction to the worker
@@ -45,15 +52,50 @@ def ending_of(error: BaseException) -> dict[str, object]:
 
     The items are the fields of a child's frame, and the last arguments of ``worker_settle``.
     """
-    if isinstance(error, GiveBack):
+    decisive = _decisive(error)
+    if isinstance(decisive, GiveBack):
         return {"type": "give_back"}
     return {
         "type": "failed",
-        "reason": failure_reason(error),
+        "reason": failure_reason(decisive),
         "trace": trace(error),
-        "retryable": not isinstance(error, Fatal),
-        "delay_ms": error.delay_ms if isinstance(error, Retry) else None,
+        "retryable": not isinstance(decisive, Fatal),
+        "delay_ms": decisive.delay_ms if isinstance(decisive, Retry) else None,
     }
+
+
+def log_failure(
+    logger: logging.Logger, error: BaseException, attempt: int, task: str, where: str
+) -> None:
+    """Logs the exception of a handler. ``where`` ends the message."""
+    decisive = _decisive(error)
+    if isinstance(decisive, Retry):
+        logger.info("attempt %d of task %s asked for a retry %s", attempt, task, where)
+    elif not isinstance(decisive, GiveBack):
+        logger.error("attempt %d of task %s failed %s", attempt, task, where, exc_info=error)
+
+
+def _decisive(error: BaseException) -> BaseException:
+    """Returns the exception that decides how an attempt ends, which may be inside a group.
+
+    ``Fatal`` comes first, then the ``Retry`` with the longest delay. ``GiveBack`` counts only if
+    the group contains nothing else.
+    """
+    leaves = list(_leaves(error))
+    if fatal := [leaf for leaf in leaves if isinstance(leaf, Fatal)]:
+        return fatal[0]
+    if retries := [leaf for leaf in leaves if isinstance(leaf, Retry)]:
+        return max(retries, key=lambda retry: retry.delay_ms)
+    return leaves[0] if all(isinstance(leaf, GiveBack) for leaf in leaves) else error
+
+
+def _leaves(error: BaseException) -> Iterator[BaseException]:
+    # Python 3.10 has no such class, but the backport that AnyIO uses has the same name.
+    if any(kind.__name__ == "BaseExceptionGroup" for kind in type(error).__mro__):
+        for member in error.exceptions:  # type: ignore[attr-defined]
+            yield from _leaves(member)
+    else:
+        yield error
 
 
 def failure_reason(error: BaseException) -> str:

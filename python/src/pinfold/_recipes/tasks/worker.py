@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import threading
-from asyncio import CancelledError
 from collections.abc import Callable
 from contextvars import Context, copy_context
 from functools import partial
@@ -19,13 +18,11 @@ from ...errors import Error
 from ..recipe import Recipe
 from .context import check_self_wait, current_task
 from .coroutines import CoroutineRunner
-from .failure import Fatal, GiveBack, Retry, ending_of, failure_reason
+from .failure import INTERRUPTIONS, Fatal, GiveBack, ending_of, failure_reason, log_failure
 from .payload import JsonPayload, decoded, encoded
 from .shutdown import SHUTDOWN_GRACE_SECONDS
 
 Handler = Callable[["Assignment"], Any]
-
-_INTERRUPTIONS = (CancelledError, ClaimLostError)
 
 
 class Worker(Recipe):
@@ -266,13 +263,9 @@ class Assignment(JsonPayload):
 
     def _failure(self, error: BaseException) -> Op:
         # The worker itself interrupts the handler of a revoked task, which is not a failure.
-        if self.reason is not None and isinstance(error, _INTERRUPTIONS):
+        if self.reason is not None and isinstance(error, INTERRUPTIONS):
             error = GiveBack()
-        context = (self.attempt, self.task, self._worker.id)
-        if isinstance(error, Retry):
-            logger.info("attempt %d of task %s asked for a retry on worker %s", *context)
-        elif not isinstance(error, GiveBack):
-            logger.error("attempt %d of task %s failed on worker %s", *context, exc_info=error)
+        log_failure(logger, error, self.attempt, self.task, f"on worker {self._worker.id}")
         return self._op("worker_settle", self.token, *ending_of(error).values())
 
     def __repr__(self) -> str:

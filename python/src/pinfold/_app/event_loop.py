@@ -1,0 +1,80 @@
+"""The event loop that the ``async def`` handlers and hooks of a worker share."""
+
+from __future__ import annotations
+
+import asyncio
+import queue
+import warnings
+from collections.abc import Callable, Coroutine
+from contextlib import suppress
+from typing import Any, TypeVar
+
+from .._vocabulary import WouldDeadlockError
+
+T = TypeVar("T")
+
+RunCoroutine = Callable[[Coroutine[Any, Any, Any]], Any]
+"""Runs a coroutine on the handlers' event loop, and blocks the calling thread until it returns."""
+
+
+def loop_of_thread() -> asyncio.AbstractEventLoop:
+    """Returns the calling thread's event loop, and sets a new one if it has no idle loop.
+
+    The connections that an application has opened during its import belong to that loop.
+    """
+    with warnings.catch_warnings(), suppress(RuntimeError):
+        # Some versions of Python warn when this call creates the loop.
+        warnings.simplefilter("ignore", DeprecationWarning)
+        loop = asyncio.get_event_loop()
+        if not loop.is_closed() and not loop.is_running():
+            return loop
+    loop = asyncio.new_event_loop()
+    asyncio.set_event_loop(loop)
+    return loop
+
+
+def run_loop_until(loop: asyncio.AbstractEventLoop, future: asyncio.Future[Any]) -> None:
+    """Runs the event loop of the handlers until ``future`` is done."""
+    while not future.done():
+        # If a task that a handler created calls sys.exit(), asyncio stops the loop. The exception
+        # also reaches the handler, so the other handlers can continue.
+        with suppress(SystemExit, KeyboardInterrupt):
+            loop.run_until_complete(future)
+
+
+def run_in_this_thread(loop: asyncio.AbstractEventLoop, coroutine: Coroutine[Any, Any, T]) -> T:
+    """Runs an idle event loop until ``coroutine`` returns."""
+    task = loop.create_task(captured(coroutine))
+    run_loop_until(loop, task)
+    return task.result()()
+
+
+def run_in_other_thread(loop: asyncio.AbstractEventLoop, coroutine: Coroutine[Any, Any, T]) -> T:
+    """Runs ``coroutine`` on an event loop that another thread runs, and waits for its result."""
+    if asyncio._get_running_loop() is loop:
+        coroutine.close()
+        raise WouldDeadlockError("a blocking call cannot wait for the event loop that it runs on")
+    outcomes: queue.SimpleQueue[Callable[[], T]] = queue.SimpleQueue()
+
+    async def forward() -> None:
+        outcomes.put(await captured(coroutine))
+
+    asyncio.run_coroutine_threadsafe(forward(), loop)
+    return outcomes.get()()
+
+
+async def captured(coroutine: Coroutine[Any, Any, T]) -> Callable[[], T]:
+    """Awaits ``coroutine``, and returns a function that returns its result or raises its exception.
+
+    An asyncio task cannot pass on every exception. ``SystemExit``, for example, stops its loop.
+    """
+    try:
+        result = await coroutine
+    except BaseException as error:
+        failure = error
+
+        def fail() -> T:
+            raise failure
+
+        return fail
+    return lambda: result

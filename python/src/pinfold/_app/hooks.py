@@ -1,0 +1,229 @@
+"""The hooks of an application: lifespans, middleware and functions that see each submission.
+
+A lifespan or a middleware is a generator that yields once, as for ``contextlib.contextmanager``.
+Both kinds of generator work around both kinds of handler.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Generator, Iterator, Mapping
+from contextlib import (
+    AbstractAsyncContextManager,
+    AbstractContextManager,
+    AsyncExitStack,
+    ExitStack,
+    asynccontextmanager,
+    contextmanager,
+)
+from contextvars import Context, copy_context
+from typing import TYPE_CHECKING, Any
+
+from .._dispatcher import logger
+from .event_loop import RunCoroutine, captured
+
+if TYPE_CHECKING:
+    from .attempt import RunningTask
+
+_ENDED = object()
+
+
+class Hooks:
+    """The hooks of one application, each kind in the order of registration."""
+
+    def __init__(self) -> None:
+        self.lifespans: list[_Hook] = []
+        self.middleware: list[_Hook] = []
+        self.on_submit: list[Callable[[str, dict[str, str]], object]] = []
+
+    def add_lifespan(self, function: Callable[[], object]) -> None:
+        self.lifespans.append(_Hook("lifespan", function))
+
+    def add_middleware(self, function: Callable[[RunningTask], object]) -> None:
+        hook = _Hook("middleware", function)
+        if not _is(inspect.isgeneratorfunction, function) and not hook.is_async_generator:
+            raise TypeError(f"{hook} has no yield, so it would never run the handler")
+        self.middleware.append(hook)
+
+    def add_on_submit(self, function: Callable[[str, dict[str, str]], object]) -> None:
+        hook = _Hook("on_submit hook", function)
+        if hook.is_async or _is(inspect.isgeneratorfunction, function):
+            raise TypeError(f"{hook} must be a plain def function, without async or yield")
+        self.on_submit.append(function)
+
+    @property
+    def need_event_loop(self) -> bool:
+        """Whether any lifespan or middleware is defined with ``async def``."""
+        return any(hook.is_async for hook in (*self.lifespans, *self.middleware))
+
+    def metadata_of(self, task: str, given: Mapping[str, str] | None) -> dict[str, str]:
+        """Returns the metadata of a new job, as the ``on_submit`` hooks have changed it."""
+        metadata = dict(given or {})
+        for hook in self.on_submit:
+            hook(task, metadata)
+        return metadata
+
+    @contextmanager
+    def during_lifespans(self, run: RunCoroutine) -> Iterator[None]:
+        """Enters the lifespans, and cleans up in reverse order however the block ends.
+
+        The context variables that a lifespan sets are set in the caller's context.
+        """
+        with ExitStack() as stack:
+            for hook in self.lifespans:
+                manager = hook.blocking(run)
+                manager.__enter__()
+                stack.callback(_clean_up, hook, manager)
+            yield
+
+    @contextmanager
+    def around(self, task: RunningTask, run: RunCoroutine) -> Iterator[None]:
+        """Runs the block inside the middleware. The block's exception is never suppressed."""
+        with ExitStack() as stack:
+            for hook in self.middleware:
+                stack.enter_context(hook.blocking(run, task))
+            yield
+
+    @asynccontextmanager
+    async def around_async(self, task: RunningTask) -> AsyncIterator[None]:
+        """Runs the block inside the middleware, in the current asyncio task. See :meth:`around`."""
+        async with AsyncExitStack() as stack:
+            for hook in self.middleware:
+                if hook.is_async:
+                    await stack.enter_async_context(hook.drive_async(task))
+                else:
+                    stack.enter_context(hook.drive(task))
+            yield
+
+
+def _clean_up(hook: _Hook, manager: AbstractContextManager[None]) -> None:
+    try:
+        manager.__exit__(None, None, None)
+    except (Exception, SystemExit, asyncio.CancelledError):
+        logger.exception("the clean-up of %s failed", hook)
+
+
+def _is(predicate: Callable[[object], bool], function: Callable[..., object]) -> bool:
+    """Tests a function, the function that it decorates, and the method of a callable object."""
+    return any(map(predicate, (function, inspect.unwrap(function), type(function).__call__)))
+
+
+class _Hook:
+    """A function of the application that runs before and after a block."""
+
+    def __init__(self, kind: str, function: Callable[..., Any]) -> None:
+        if not callable(function):
+            raise TypeError(f"a {kind} must be a function, not {type(function).__name__}")
+        self._kind, self._function = kind, function
+        self.is_async_generator = _is(inspect.isasyncgenfunction, function)
+        self.is_async = self.is_async_generator or _is(inspect.iscoroutinefunction, function)
+
+    def __str__(self) -> str:
+        return f"{self._kind} {getattr(self._function, '__name__', self._function)}"
+
+    def blocking(self, run: RunCoroutine, *args: object) -> AbstractContextManager[None]:
+        """Returns a context manager for code that runs outside the event loop."""
+        return _held_open(self.drive_async(*args), run) if self.is_async else self.drive(*args)
+
+    @contextmanager
+    def drive(self, *args: object) -> Iterator[None]:
+        made = self._function(*args)
+        generator = made if inspect.isgenerator(made) else _as_generator(made)
+        if next(generator, _ENDED) is _ENDED:
+            raise self._miscounted("returned without yielding")
+        try:
+            yield
+        except BaseException as error:
+            try:
+                generator.throw(error)
+            except StopIteration:
+                pass
+            else:
+                generator.close()
+                raise self._miscounted("yielded twice") from error
+            raise
+        if next(generator, _ENDED) is not _ENDED:
+            generator.close()
+            raise self._miscounted("yielded twice")
+
+    @asynccontextmanager
+    async def drive_async(self, *args: object) -> AsyncIterator[None]:
+        made = self._function(*args)
+        generator = made if inspect.isasyncgen(made) else _as_async_generator(made)
+        if await anext(generator, _ENDED) is _ENDED:
+            raise self._miscounted("returned without yielding")
+        try:
+            yield
+        except BaseException as error:
+            try:
+                await generator.athrow(error)
+            except StopAsyncIteration:
+                pass
+            else:
+                await generator.aclose()
+                raise self._miscounted("yielded twice") from error
+            raise
+        if await anext(generator, _ENDED) is not _ENDED:
+            await generator.aclose()
+            raise self._miscounted("yielded twice")
+
+    def _miscounted(self, problem: str) -> RuntimeError:
+        return RuntimeError(f"{self} {problem}, but must yield exactly once")
+
+
+def _as_generator(made: object) -> Generator[None, None, None]:
+    """Adapts the result of a ``@contextmanager`` function, or of a lifespan with no clean-up."""
+    with ExitStack() as stack:
+        if isinstance(made, AbstractContextManager):
+            stack.enter_context(made)
+        yield
+
+
+async def _as_async_generator(made: Any) -> AsyncGenerator[None, None]:
+    """Adapts the result of an ``@asynccontextmanager`` function or of a coroutine function."""
+    async with AsyncExitStack() as stack:
+        if isinstance(made, AbstractAsyncContextManager):
+            await stack.enter_async_context(made)
+        else:
+            await made
+        yield
+
+
+@contextmanager
+def _held_open(manager: AbstractAsyncContextManager[None], run: RunCoroutine) -> Iterator[None]:
+    """Runs a block that is outside the event loop inside an asynchronous context manager.
+
+    A single asyncio task enters and leaves the manager, as task groups and context variables need.
+    """
+
+    async def hold(entered: asyncio.Future[Context], ended: asyncio.Future[Any]) -> None:
+        async with manager:
+            entered.set_result(copy_context())
+            if (error := await ended) is not None:
+                raise error
+
+    async def enter() -> tuple[Context, asyncio.Future[Any], asyncio.Task[Callable[[], None]]]:
+        loop = asyncio.get_running_loop()
+        entered, ended = loop.create_future(), loop.create_future()
+        holder = loop.create_task(captured(hold(entered, ended)))
+        await asyncio.wait([entered, holder], return_when=asyncio.FIRST_COMPLETED)
+        if not entered.done():
+            holder.result()()
+        return entered.result(), ended, holder
+
+    async def leave(error: BaseException | None) -> None:
+        # The future is cancelled if the holder was, for example by a task group in the manager.
+        if not ended.done():
+            ended.set_result(error)
+        (await holder)()
+
+    context, ended, holder = run(enter())
+    for variable, value in context.items():
+        variable.set(value)
+    try:
+        yield
+    except BaseException as error:
+        run(leave(error))
+        raise
+    run(leave(None))

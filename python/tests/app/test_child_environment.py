@@ -1,0 +1,106 @@
+"""Tests that an application's code and hooks run in a worker process as they do elsewhere."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from test_child import Child, spawn
+
+
+@contextmanager
+def child_of(directory: Path, source: str, first: str = "") -> Iterator[Child]:
+    head = f"{first}\nimport asyncio, pinfold\napp = pinfold.App('/a')\n"
+    (directory / "tasks.py").write_text(head + source)
+    with spawn("tasks:app", directory) as child:
+        yield child
+
+
+def test_handlers_and_hooks_share_the_event_loop_of_the_import(tmp_path: Path) -> None:
+    source = """
+loop = asyncio.new_event_loop()
+asyncio.set_event_loop(loop)
+async def check() -> bool:
+    return asyncio.get_running_loop() is loop
+app.task(check)
+app.task(lambda: check(), name="hidden")
+@app.lifespan
+async def pool():
+    print("opened", await check())
+    yield
+    await asyncio.sleep(0)
+    print("closed", await check())
+@app.middleware
+async def around(task):
+    print(task.name, await check())
+    yield
+"""
+    with child_of(tmp_path, source) as child:
+        assert [child.run(name)["result"] for name in ("check", "hidden")] == ["true", "true"]
+        assert child.hang_up() == 0
+        lines = child.process.stdout.read().splitlines()
+        assert lines == ["opened True", "check True", "hidden True", "closed True"]
+
+
+def test_failing_lifespan_is_a_load_error(tmp_path: Path) -> None:
+    source = """
+app.task(len)
+@app.lifespan
+def cache():
+    yield
+    print("closed")
+@app.lifespan
+async def pool():
+    raise ConnectionError("no database")
+    yield
+"""
+    with child_of(tmp_path, source) as child:
+        assert child.greeting["type"] == "load_error"
+        assert child.greeting["message"] == "ConnectionError: no database"
+        assert "tasks.py" in child.greeting["trace"].splitlines()[1]
+        assert (child.process.wait(), child.process.stdout.read()) == (1, "closed\n")
+
+
+def test_exception_of_a_handler_reaches_logging(tmp_path: Path) -> None:
+    source = """
+import logging, sys
+logging.basicConfig(stream=sys.stdout)
+@app.task
+def charge() -> None:
+    raise ValueError("declined")
+"""
+    with child_of(tmp_path, source) as child:
+        assert child.run("charge")["reason"] == "ValueError: declined"
+        child.hang_up()
+        first, second, *_, last = child.process.stdout.read().splitlines()
+        assert first == "ERROR:pinfold.tasks:attempt 2 of task t-1 failed in charge()"
+        assert (second.split()[0], last) == ("Traceback", "ValueError: declined")
+
+
+def test_application_can_patch_itself_with_gevent(tmp_path: Path) -> None:
+    source = """
+import gevent
+@app.task
+def begin() -> None:
+    gevent.spawn_later(0.01, print, "between tasks")
+@app.task
+def wait() -> bool:
+    pinfold.current_task().report("waiting")
+    return pinfold.current_task().wait_cancelled()
+"""
+    with child_of(tmp_path, source, "from gevent import monkey; monkey.patch_all()") as child:
+        assert child.run("begin")["type"] == "done"
+        assert child.process.stdout.readline() == "between tasks\n"
+        assert child.run("wait")["type"] == "progress"
+        child.send(type="cancel", run=1, reason="enough")
+        assert json.loads(child.receive()["result"]) is True
+        assert child.hang_up() == 0
+
+
+def test_load_error_names_a_module_that_another_one_hides(tmp_path: Path) -> None:
+    (tmp_path / "jobs").mkdir()
+    (tmp_path / "jobs/signal.py").write_text("import pinfold\napp = pinfold.App('/a')")
+    with spawn("jobs/signal.py", tmp_path) as child:
+        assert "already imported another module named signal" in child.greeting["message"]
