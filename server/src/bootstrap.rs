@@ -145,6 +145,7 @@ impl Bootstrap {
         let (state, term) =
             opened.snapshot.transpose()?.unwrap_or_else(|| (StateMachine::new(), 0));
         *shared.state_mut() = state;
+        tokio::spawn(opened.log.keep_mark_current());
         let seed = environment.random()?;
         let mut consensus = RaftNode::new(&NodeConfig { seed, ..NodeConfig::new(id) }, opened.log)?;
         if environment.is_planted(Fault::CommitOfOldCopy) {

@@ -1,10 +1,11 @@
 //! Implements the consensus [`LogStore`] on top of `pinfold_storage`.
 //!
-//! The store consists of the log, the snapshots, and a register that holds the term, the vote and
-//! the membership.
+//! The store consists of the log, the snapshots, a register that holds the term, the vote and the
+//! membership, and a mark that shows how much of the log is synced.
 
 mod adoption;
 mod cluster_info;
+mod mark;
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,8 +16,8 @@ use pinfold_replication::{
     EntryKind, HardState, LogEntry, LogStore, Membership, SnapshotMeta, Start, StoreError,
 };
 use pinfold_storage::{
-    DataDir, KEPT_SNAPSHOTS, Log, LogOptions, MAX_RECORD_DATA, Record, Register, SnapshotId,
-    SnapshotReader, SnapshotStore,
+    DataDir, KEPT_SNAPSHOTS, Log, LogOptions, MAX_RECORD_DATA, Marked, Record, Register,
+    SnapshotId, SnapshotReader, SnapshotStore, SyncMark,
 };
 
 use crate::environment::{Environment, Fault};
@@ -43,6 +44,7 @@ pub struct DiskLog {
     log: Log,
     snapshots: SnapshotStore,
     register: Register,
+    mark: Arc<SyncMark>,
     saved: Saved,
     // The log position up to which we treat the log as compacted. Records before this position may
     // still be on disk.
@@ -125,20 +127,27 @@ impl DiskLog {
         let mut register = dir.register(REGISTER);
         let found = register.read().map_err(StoreError::new)?;
         let is_new = found.is_none();
+        let marked = mark::read(dir, environment)?;
         let mut saved = match found {
-            Some(bytes) => read_saved(dir, cluster_info, &bytes, newest.as_ref())?,
+            Some(bytes) => read_saved(dir, &bytes)?,
             None => Saved::new(cluster_info),
         };
+        let HardState { term, vote, commit, .. } = saved.hard_state;
+        let synced = marked.map_or(0, |marked| marked.must_reach(dir.cluster(), term));
+        // The log must contain every record that was synced or committed, unless a snapshot already
+        // covers it.
+        let must_reach = Some(synced.max(commit)).filter(|index| *index > applied).unwrap_or(0);
+        let needs_no_log = |meta| must_reach == 0 && saved.needs_no_log(meta, cluster_info);
+        let is_unused = is_new && must_reach == 0;
+        if !dir.has_log() && !is_unused && !newest.as_ref().is_some_and(needs_no_log) {
+            return Err(missing_log_error(dir));
+        }
         // When a server installs a snapshot from the leader, it first stores the snapshot and then
         // saves the snapshot's membership. If the server crashed between these steps, we take the
         // membership from the snapshot.
         if let Some(meta) = newest.as_ref().filter(|meta| meta.index > saved.membership_index) {
             (saved.membership, saved.membership_index) = (meta.membership.clone(), meta.index);
         }
-        let commit = saved.hard_state.commit;
-        // The log must extend to the commit index, unless an installed snapshot already covers that
-        // index.
-        let must_reach = if commit > applied { commit } else { 0 };
         let options = LogOptions { must_reach, ..environment.log };
         let both = environment.join(|| dir.log(options), || reader.map(restore));
         let (log, snapshot) = both.map_err(StoreError::new)?;
@@ -164,6 +173,9 @@ impl DiskLog {
             log.truncate_after(last - 1).map_err(StoreError::new)?;
             saved.hard_state.commit = commit.min(last - 1);
         }
+        let mark = Marked { cluster: dir.cluster(), term, vote, synced: log.last_index() };
+        let mark = Arc::new(dir.mark(mark).map_err(StoreError::new)?);
+        log.set_mark(mark.clone());
         let store = snapshots.clone();
         let has_seen_election = Arc::new(AtomicBool::new(saved.has_seen_election()));
         let flag = has_seen_election.clone();
@@ -172,6 +184,7 @@ impl DiskLog {
             log,
             snapshots,
             register,
+            mark,
             saved,
             compacted,
             newest,
@@ -188,6 +201,8 @@ impl DiskLog {
             // Set `has_seen_election` before saving the vote. Otherwise, a peer could see our vote
             // while we still report to new servers that no election has taken place.
             self.has_seen_election.store(saved.has_seen_election(), Ordering::SeqCst);
+            let HardState { term, vote, .. } = saved.hard_state;
+            self.mark.save_vote(term, vote).map_err(StoreError::new)?;
             self.register.write(&saved.encode()).map_err(StoreError::new)?;
             self.saved = saved;
         }
@@ -200,24 +215,11 @@ pub fn decode_register(bytes: &[u8]) -> Option<HardState> {
     Saved::decode(bytes).map(|saved| saved.hard_state)
 }
 
-/// Decodes the consensus register and checks that the log files exist.
-fn read_saved(
-    dir: &DataDir,
-    cluster_info: &ClusterInfo,
-    bytes: &[u8],
-    newest: Option<&SnapshotMeta>,
-) -> Result<Saved, StoreError> {
-    let saved = Saved::decode(bytes).ok_or_else(|| {
+fn read_saved(dir: &DataDir, bytes: &[u8]) -> Result<Saved, StoreError> {
+    Saved::decode(bytes).ok_or_else(|| {
         let path = dir.path().join(REGISTER);
         StoreError::message(format!("{} has an unsupported format version", path.display()))
-    })?;
-    if dir.has_log() || newest.is_some_and(|meta| saved.needs_no_log(meta, cluster_info)) {
-        return Ok(saved);
-    }
-    Err(StoreError::message(format!(
-        "the log files of {} are missing; mount the log disk if there is one; {LOST_DATA_REMEDY}",
-        dir.path().display()
-    )))
+    })
 }
 
 /// Saves the initial membership, which must be the first write to a new directory.
@@ -237,6 +239,13 @@ fn initialize(
         )));
     }
     register.write(&saved.encode()).map_err(StoreError::new)
+}
+
+fn missing_log_error(dir: &DataDir) -> StoreError {
+    StoreError::message(format!(
+        "the log files of {} are missing; mount the log disk if there is one; {LOST_DATA_REMEDY}",
+        dir.path().display()
+    ))
 }
 
 fn gap_error(
@@ -427,6 +436,10 @@ impl LogStore for DiskLog {
         self.compacted = id;
         self.newest = Some(meta.clone());
         Ok(())
+    }
+
+    fn close(&mut self) -> Result<(), StoreError> {
+        self.mark.flush().map_err(StoreError::new)
     }
 
     fn max_entry_size(&self) -> usize {

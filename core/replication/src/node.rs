@@ -537,7 +537,8 @@ impl<L: LogStore> Consensus for RaftNode<L> {
         }
         self.persist(&mut |_| ())?;
         let state = self.raw.raft.hard_state();
-        self.save_hard_state(&state).map_err(|error| self.fatal(error))
+        let saved = self.save_hard_state(&state).and_then(|()| self.tail().store.close());
+        saved.map_err(|error| self.fatal(error))
     }
 
     fn report_unreachable(&mut self, peer: NodeId) {

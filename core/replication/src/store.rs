@@ -96,6 +96,15 @@ pub trait LogStore: Send {
     /// Returns an error if the snapshot is missing or a write fails.
     fn install_snapshot(&mut self, meta: &SnapshotMeta) -> Result<(), StoreError>;
 
+    /// Writes any state that the store has deferred, before a clean shutdown.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a write fails.
+    fn close(&mut self) -> Result<(), StoreError> {
+        Ok(())
+    }
+
     /// Returns the maximum size of an entry's data, in bytes.
     fn max_entry_size(&self) -> usize;
 }

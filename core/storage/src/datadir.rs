@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use crate::error::{Context, Error, Result};
 use crate::filesystem::{FileSystem, Lock};
+use crate::mark::{MARK_FILE, Marked, SyncMark};
 use crate::{Log, LogOptions, Register, SnapshotStore};
 pub(crate) use log_location::LOG_SUBDIR;
 pub(crate) use purpose::Purpose;
@@ -248,7 +249,9 @@ impl DataDir {
     /// Returns the same errors as [`Log::open`].
     pub fn log(&self, options: LogOptions) -> Result<Log> {
         let log_path = self.log_dir.as_ref().unwrap_or(&self.path).join(LOG_SUBDIR);
-        Log::open(Arc::clone(&self.fs), &log_path, self.identity.cluster, options)
+        let mut log = Log::open(Arc::clone(&self.fs), &log_path, self.identity.cluster, options)?;
+        log.data_dir = Some(self.path.clone());
+        Ok(log)
     }
 
     /// Opens the snapshot store.
@@ -267,6 +270,16 @@ impl DataDir {
     /// Returns the [`Register`] that is stored in the file `name` in the data directory.
     pub fn register(&self, name: &str) -> Register {
         Register::new(Arc::clone(&self.fs), &self.path, name)
+    }
+
+    /// Opens the sync mark and durably sets it to `value`.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Error::Io`] if the file cannot be written.
+    #[doc(hidden)]
+    pub fn mark(&self, value: Marked) -> Result<SyncMark> {
+        SyncMark::open(Arc::clone(&self.fs), &self.path, value)
     }
 }
 
@@ -330,8 +343,8 @@ impl Claim {
 /// Returns `true` if a file with this name is commonly kept in a server's data directory.
 fn is_expected_file(name: &str) -> bool {
     // An interrupted initialization can leave these files and directories behind without an
-    // identity file.
-    let leftovers = [LOCK_FILE, LOG_SUBDIR, SNAPSHOTS_SUBDIR, IDENTITY_TEMP_FILE];
+    // identity file. A sync mark means nothing without the log that it describes.
+    let leftovers = [LOCK_FILE, LOG_SUBDIR, SNAPSHOTS_SUBDIR, IDENTITY_TEMP_FILE, MARK_FILE];
     // Operators often keep configuration files (`zoo.cfg`, `zoo.cfg.dynamic.100000000`), TLS key
     // stores and the output of start scripts next to the data.
     let known_names = ["lost+found", "myid", "initialize"];

@@ -24,6 +24,7 @@ mod faulty;
 mod filesystem;
 mod inspection;
 mod log;
+mod mark;
 mod record;
 mod recovery;
 mod register;
@@ -41,6 +42,8 @@ pub use inspection::{
     Inspection, LogEnd, Records, Rest, RestorableRange, SegmentContents, StoredRecord,
 };
 pub use log::{Log, LogOptions};
+#[doc(hidden)] // Only exported for the server.
+pub use mark::{Marked, SyncMark};
 pub use record::{MAX_RECORD_DATA, Record};
 pub use register::Register;
 pub use snapshot::{

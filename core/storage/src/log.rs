@@ -13,6 +13,7 @@ use bytes::BytesMut;
 
 use crate::error::{Context, Error, Result};
 use crate::filesystem::FileSystem;
+use crate::mark::{Marked, SyncMark};
 use crate::record::{self, MAX_RECORD_DATA, Record};
 use crate::recovery;
 use crate::segment::{END_MARK, HEADER, Segment, Spare};
@@ -76,6 +77,9 @@ pub struct Log {
     terms: Vec<(u64, u64)>,
     // The offset up to which the last segment is known to be durable.
     durable: u32,
+    // The data directory that the log belongs to, and its sync mark once the server has opened it.
+    pub(crate) data_dir: Option<PathBuf>,
+    mark: Option<Arc<SyncMark>>,
     buffer: BytesMut,
     is_poisoned: bool,
 }
@@ -118,6 +122,8 @@ impl Log {
             spares: Vec::new(),
             terms: recovered.terms,
             durable: HEADER,
+            data_dir: None,
+            mark: None,
             buffer: BytesMut::new(),
             is_poisoned: false,
         };
@@ -126,6 +132,12 @@ impl Log {
             None => log.add_segment(1, 1)?,
         }
         Ok(log)
+    }
+
+    /// Makes every later sync advance `mark`.
+    #[doc(hidden)]
+    pub fn set_mark(&mut self, mark: Arc<SyncMark>) {
+        self.mark = Some(mark);
     }
 
     /// Returns the index of the first record. If the log is empty, returns the index that the next
@@ -196,7 +208,11 @@ impl Log {
     /// because the operating system may have discarded the unwritten data.
     pub fn sync(&mut self) -> Result<Duration> {
         self.check_not_poisoned()?;
-        self.poison_on_error(Self::sync_last)
+        let elapsed = self.poison_on_error(Self::sync_last)?;
+        if let Some(mark) = &self.mark {
+            mark.advance(self.last_index());
+        }
+        Ok(elapsed)
     }
 
     /// Reads the records in `low..high`.
@@ -247,7 +263,10 @@ impl Log {
         if index >= last {
             return Ok(());
         }
-        self.poison_on_error(|log| log.truncate_segments_after(index))
+        self.poison_on_error(|log| {
+            log.lower_mark(index)?;
+            log.truncate_segments_after(index)
+        })
     }
 
     /// Removes every segment whose records all come before `index`.
@@ -285,6 +304,7 @@ impl Log {
     pub fn reset(&mut self, next: u64) -> Result<()> {
         self.check_not_poisoned()?;
         self.poison_on_error(|log| {
+            log.lower_mark(next.saturating_sub(1))?;
             let number = log.segments.last().map_or(0, |segment| segment.number);
             // Remove the newest segment first, so that a crash leaves a valid prefix of the log.
             while let Some(segment) = log.segments.pop() {
@@ -300,6 +320,21 @@ impl Log {
     pub fn disk_bytes(&self) -> u64 {
         let segments = self.segments.iter().map(|segment| segment.allocated);
         segments.chain(self.spares.iter().map(|spare| spare.allocated)).sum()
+    }
+
+    /// Durably limits the sync mark to `index`, so that removing the later records does not look
+    /// like damage.
+    fn lower_mark(&self, index: u64) -> Result<()> {
+        if let Some(mark) = &self.mark {
+            return mark.lower(index);
+        }
+        if let Some(dir) = &self.data_dir
+            && let Ok(marked) = Marked::read(&*self.fs, dir)
+            && marked.synced > index
+        {
+            SyncMark::open(Arc::clone(&self.fs), dir, Marked { synced: index, ..marked })?;
+        }
+        Ok(())
     }
 
     fn check_not_poisoned(&self) -> Result<()> {

@@ -1,11 +1,11 @@
 //! Detects a log that is readable but ends too early.
 //!
-//! Checksums cannot reveal that whole files or the last records are gone. A backup's manifest and a
-//! server's saved commit index show how far the log must reach.
+//! Checksums cannot reveal that whole files or the last records are gone. A backup's manifest, and
+//! a server's sync mark and saved commit index, show how far the log must reach.
 
 use pinfold_replication::HardState;
 use pinfold_server::log_store::{REGISTER, decode_register};
-use pinfold_storage::{Inspection, LogEnd, SnapshotId};
+use pinfold_storage::{Inspection, LogEnd, Marked, OsFileSystem, SnapshotId};
 
 use super::output::{OfflineError, retry_read};
 
@@ -14,6 +14,8 @@ pub(super) struct Expectation<'a> {
     view: &'a Inspection,
     /// The saved consensus state, or `None` for a backup.
     saved: Option<HardState>,
+    /// The index in the server's sync mark, or 0 if there is no valid mark.
+    synced: u64,
     newest: SnapshotId,
     gaps: Vec<String>,
 }
@@ -46,12 +48,23 @@ impl<'a> Expectation<'a> {
             }
             Err(error) => return Err(error.into()),
         };
+        let term = saved.map_or(0, |state| state.term);
+        let synced = match Marked::read(&OsFileSystem, view.path()) {
+            Ok(marked) => marked.must_reach(view.identity().cluster, term),
+            // Backups and the directories of earlier releases have no mark.
+            Err(pinfold_storage::Error::Incomplete { .. }) => 0,
+            Err(error) => {
+                let error = error.without_remedy();
+                gaps.push(format!("cannot tell whether the end of the log is intact: {error}"));
+                0
+            }
+        };
         if view.has_lost_manifest() {
             let path = view.path().display();
             gaps.push(format!("cannot tell whether {path} is complete: its manifest is missing"));
         }
         let newest = view.snapshots()?.last().copied().unwrap_or(SnapshotId::ORIGIN);
-        Ok(Expectation { view, saved, newest, gaps })
+        Ok(Expectation { view, saved, synced, newest, gaps })
     }
 
     /// Returns the saved consensus state of a data directory.
@@ -65,6 +78,9 @@ impl<'a> Expectation<'a> {
         let committed = self.hard_state().map_or(0, |state| state.commit);
         let (needed, evidence) = match self.view.scope() {
             Some(range) => (range.last.index, "the manifest lists"),
+            None if self.synced > committed.max(self.newest.index) => {
+                (self.synced, "the server had synced")
+            }
             None if committed > self.newest.index => (committed, "the server had committed"),
             None => (self.newest.index, "there is a snapshot of"),
         };

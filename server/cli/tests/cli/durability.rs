@@ -4,9 +4,11 @@ mod limits;
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
+use std::time::{Duration, Instant};
 
 use pinfold_proto::OpCode;
 use pinfold_server::Server;
+use pinfold_storage::{Marked, OsFileSystem};
 use pinfold_testkit::wire::{create, set};
 use pinfold_testkit::{RawClient, ServerProcess, ask, free_port};
 use rustix::process::Signal;
@@ -229,6 +231,36 @@ fn damaged_log_prevents_startup_and_is_reported() {
     let text = expect_failure(serve(&directory.path().join("d")));
     let name = log.file_name().into_string().unwrap();
     assert!(text.contains(&name) && text.contains("offset"), "{text}");
+}
+
+#[test]
+fn zeroed_end_of_the_log_is_damage_after_sigkill() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut program = start(serve(directory.path()));
+    let synced = || Marked::read(&OsFileSystem, directory.path()).unwrap().synced;
+    let (mut client, before) = (RawClient::connect(program.address()), synced());
+    for number in 0..50 {
+        client.create(&format!("/n{number}"), &"v".repeat(200));
+    }
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while synced() < before + 50 {
+        assert!(Instant::now() < deadline, "the sync mark stays at {}", synced());
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    program.kill();
+    let log = directory.path().join("log/0000000000000001.log");
+    let mut bytes = std::fs::read(&log).unwrap();
+    bytes[8192..].fill(0);
+    std::fs::write(&log, &bytes).unwrap();
+
+    let text = expect_failure(serve(directory.path()));
+    assert!(text.contains("0000000000000001.log is damaged"), "{text}");
+    assert!(std::fs::read(&log).unwrap() == bytes, "the server has changed the damaged log");
+    let mut verify = Command::new(env!("CARGO_BIN_EXE_pinfold"));
+    let verified = verify.args(["log", "verify"]).arg(directory.path()).output().unwrap();
+    let text = String::from_utf8(verified.stderr).unwrap();
+    assert_eq!(verified.status.code(), Some(1), "{text}");
+    assert!(text.contains("but the server had synced record"), "{text}");
 }
 
 #[test]
