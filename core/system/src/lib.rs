@@ -7,6 +7,8 @@
 //! A function returns `None` or an empty list if the process has exited, or if the system does not
 //! let the caller examine it.
 
+#[cfg(not(target_os = "macos"))]
+mod cgroup;
 #[cfg_attr(target_os = "macos", path = "macos.rs")]
 #[cfg_attr(not(target_os = "macos"), path = "linux.rs")]
 mod platform;
@@ -14,11 +16,11 @@ mod posix;
 
 use std::time::Duration;
 
-use rustix::process::Pid;
+use rustix::process::{Pid, Resource, getrlimit};
 
 pub use platform::{
-    available_memory, children, container_memory, find_process_using, machine_memory,
-    private_memory, set_ack_timeout, start_time, usage,
+    available_memory, children, container_memory, container_usage, find_process_using,
+    machine_memory, private_memory, proportional_memory, set_ack_timeout, start_time, usage,
 };
 pub use posix::{is_signal_ignored, monotonic_time, user_name};
 
@@ -40,6 +42,13 @@ pub struct ProcessUsage {
 pub fn memory_limit() -> Option<u64> {
     let machine = machine_memory()?;
     Some(container_memory().map_or(machine, |limit| limit.min(machine)))
+}
+
+/// Returns the memory that this process alone may use, in bytes: [`memory_limit`], or its resource
+/// limit on data or address space if that is lower.
+pub fn process_memory_limit() -> Option<u64> {
+    let own = [Resource::Data, Resource::As].map(|resource| getrlimit(resource).current);
+    own.into_iter().chain([memory_limit()]).flatten().min()
 }
 
 /// Returns all descendants of `root`, except the processes in `excluded` and their descendants.
@@ -94,6 +103,7 @@ mod tests {
         let _filled = black_box(vec![1_u8; SIZE as usize]);
         let (usage, machine) = (usage().unwrap(), machine_memory().unwrap());
         assert!((SIZE..machine).contains(&private_memory(getpid()).unwrap()));
+        assert!((SIZE / 8..machine).contains(&proportional_memory(getpid()).unwrap()));
         assert!((SIZE..usage.virtual_bytes).contains(&usage.resident_bytes), "{usage:?}");
         assert!((1 << 20..machine).contains(&available_memory().unwrap()));
         assert!((SIZE..=machine).contains(&memory_limit().unwrap()));

@@ -9,6 +9,7 @@ use std::{fs, io};
 use rustix::process::Pid;
 
 use crate::ProcessUsage;
+pub use crate::cgroup::{container_memory, container_usage};
 use crate::posix::cpu_time;
 
 pub(crate) const INSTANT_CLOCK: libc::clockid_t = libc::CLOCK_MONOTONIC;
@@ -26,7 +27,16 @@ pub fn usage() -> Option<ProcessUsage> {
 
 /// Returns the resident memory of a process in bytes, without mapped files and shared memory.
 pub fn private_memory(process: Pid) -> Option<u64> {
-    read_size(&format!("/proc/{process}/status"), "RssAnon:")
+    let status = read_lossy(format!("/proc/{process}/status"))?;
+    // gVisor only reports the total.
+    Some(number(&status, "RssAnon:").or_else(|| number(&status, "VmRSS:"))? * 1_024)
+}
+
+/// Like [`private_memory`], but divides each page among the forked processes that share it, so the
+/// results for several processes can be added up. This function is slower.
+pub fn proportional_memory(process: Pid) -> Option<u64> {
+    read_size(&format!("/proc/{process}/smaps_rollup"), "Pss_Anon:")
+        .or_else(|| private_memory(process))
 }
 
 /// Returns the physical memory of the machine, in bytes.
@@ -37,12 +47,6 @@ pub fn machine_memory() -> Option<u64> {
 /// Returns the memory that programs can still use without swapping, in bytes.
 pub fn available_memory() -> Option<u64> {
     read_size("/proc/meminfo", "MemAvailable:")
-}
-
-/// Returns the memory limit of the container in bytes, or `None` if there is no limit.
-pub fn container_memory() -> Option<u64> {
-    let groups = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
-    groups.iter().filter_map(|path| read_lossy(path)?.trim().parse().ok()).min()
 }
 
 /// Returns the children of a process. The list can be incomplete while one of them exits.
@@ -108,12 +112,12 @@ fn read_size(path: &str, key: &str) -> Option<u64> {
 }
 
 /// Returns the number that follows `key` at the start of a line.
-fn number(text: &str, key: &str) -> Option<u64> {
+pub(crate) fn number(text: &str, key: &str) -> Option<u64> {
     let value = text.lines().find_map(|line| line.strip_prefix(key))?;
     value.split_whitespace().next()?.parse().ok()
 }
 
 /// Reads a file that may contain the name of a process, which need not be UTF-8.
-fn read_lossy(path: impl AsRef<Path>) -> Option<String> {
+pub(crate) fn read_lossy(path: impl AsRef<Path>) -> Option<String> {
     Some(String::from_utf8_lossy(&fs::read(path).ok()?).into_owned())
 }

@@ -60,6 +60,11 @@ pub fn private_memory(process: Pid) -> Option<u64> {
     }
 }
 
+/// Returns [`private_memory`], because macOS charges a shared page to only one process.
+pub fn proportional_memory(process: Pid) -> Option<u64> {
+    private_memory(process)
+}
+
 /// Returns the physical memory of the machine, in bytes.
 pub fn machine_memory() -> Option<u64> {
     sysctl(c"hw.memsize")
@@ -73,6 +78,11 @@ pub fn available_memory() -> Option<u64> {
 
 /// Returns `None`, because macOS has no containers.
 pub fn container_memory() -> Option<u64> {
+    None
+}
+
+/// Returns `None`, because macOS has no containers.
+pub fn container_usage() -> Option<u64> {
     None
 }
 

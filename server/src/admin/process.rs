@@ -45,13 +45,14 @@ pub(super) fn environment() -> String {
 pub(super) fn metrics() -> impl Iterator<Item = (&'static str, &'static str, f64)> {
     let usage = pinfold_system::usage();
     let resident = usage.map(|usage| usage.resident_bytes as f64);
+    let cap = pinfold_system::process_memory_limit();
     let metrics = [
         ("process_cpu_seconds_total", "counter", usage.map(|usage| usage.cpu_time.as_secs_f64())),
         ("process_max_fds", "gauge", max_open_files().map(|count| count as f64)),
         ("process_open_fds", "gauge", open_files().map(|count| count as f64)),
         ("process_resident_memory_bytes", "gauge", resident),
         ("process_virtual_memory_bytes", "gauge", usage.map(|usage| usage.virtual_bytes as f64)),
-        ("jvm_memory_bytes_max", "gauge", pinfold_system::memory_limit().map(|bytes| bytes as f64)),
+        ("jvm_memory_bytes_max", "gauge", cap.map(|bytes| bytes as f64)),
         ("jvm_memory_bytes_used", "gauge", resident),
         ("jvm_threads_current", "gauge", usage.map(|usage| usage.threads as f64)),
     ];
