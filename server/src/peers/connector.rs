@@ -9,7 +9,7 @@ use tokio_rustls::TlsConnector;
 use crate::config::{Member, PeerTls};
 use crate::environment::{Environment, Socket};
 use crate::error::ServerError;
-use crate::security::tls::{self, TlsFailure, TlsServer, begins_with_tls};
+use crate::security::tls::{self, Reloading, TlsFailure, TlsServer, begins_with_tls};
 use crate::statistics::DistinctLog;
 
 /// Opens outgoing peer connections and performs the TLS handshake on incoming ones.
@@ -23,7 +23,7 @@ pub(crate) struct Connector {
 struct PeerSecurity {
     settings: PeerTls,
     acceptor: TlsServer,
-    connector: TlsConnector,
+    connector: Reloading<TlsConnector>,
     logged: DistinctLog,
 }
 
@@ -61,7 +61,7 @@ impl Connector {
         let security = self.security.as_ref().filter(|security| security.settings.enabled);
         match (socket, security) {
             (Socket::Tcp(stream), Some(security)) => {
-                let (connector, settings) = (security.connector()?, &security.settings.tls);
+                let (connector, settings) = (security.connector.get(), &security.settings.tls);
                 let handshake = tls::handshake(&connector, settings, &peer.host, stream).await;
                 let stream = handshake.inspect_err(|error| {
                     if error.kind() == io::ErrorKind::PermissionDenied {
@@ -108,14 +108,6 @@ impl PeerSecurity {
     fn log_rejection(&self, rejection: String) {
         if self.logged.allows(&rejection) {
             tracing::warn!("rejected a peer: {rejection}");
-        }
-    }
-
-    /// Returns the client TLS configuration, reading the stores again if reloading is enabled.
-    fn connector(&self) -> io::Result<TlsConnector> {
-        match self.settings.tls.reload {
-            true => tls::connector(&self.settings.tls).map_err(io::Error::other),
-            false => Ok(self.connector.clone()),
         }
     }
 }
@@ -185,6 +177,21 @@ mod tests {
         here.security.as_ref().unwrap().acceptor.allow_host("zoo1.example");
         let other = connector(&ours.issue_plain(ELSEWHERE), &ours);
         assert_eq!(connect_pair(&other, &here, "127.0.0.1").await, ["", ""]);
+    }
+
+    #[tokio::test]
+    async fn unusable_key_store_replaces_neither_side_of_a_connection() {
+        let (ours, dir) = (Authority::new("ours"), tempfile::tempdir().unwrap());
+        let install = |text: &str| write(dir.path(), "own.pem", text);
+        let mut settings = PeerTls { enabled: true, ..PeerTls::default() };
+        settings.tls.reload = true;
+        settings.tls.key_store.location = Some(install(&ours.issue("here").pem()));
+        settings.tls.trust_store.location = Some(write(dir.path(), "trust.pem", &ours.pem));
+        let here = Connector::open(&settings, Environment::default()).unwrap();
+        for text in [ours.issue_expired("expired").pem(), "not a certificate".to_owned()] {
+            install(&text);
+            assert_eq!(connect_pair(&here, &here, "localhost").await, ["", ""]);
+        }
     }
 
     #[tokio::test]

@@ -3,6 +3,7 @@
 mod connector;
 mod names;
 mod records;
+mod reload;
 mod socket;
 mod subject;
 mod verifier;
@@ -14,7 +15,7 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use pinfold_proto::keystore::{self, StoreKind};
 use tokio::net::TcpStream;
@@ -36,6 +37,7 @@ use crate::lock::lock;
 pub(crate) use connector::{connector, handshake};
 use names::Names;
 pub(crate) use records::RecordPerFrame;
+pub(crate) use reload::Reloading;
 use socket::TlsSocket;
 use verifier::Verifier;
 use version1::Version1;
@@ -49,20 +51,10 @@ const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub(crate) struct TlsServer {
     settings: Settings,
-    loaded: Mutex<Loaded>,
+    config: Reloading<Arc<ServerConfig>>,
     handshakes: AtomicUsize,
     expected: Mutex<BTreeSet<String>>,
 }
-
-#[derive(Debug)]
-struct Loaded {
-    config: Arc<ServerConfig>,
-    /// The modification times and sizes of the stores when they were last read.
-    stamps: Stamps,
-}
-
-/// The modification time and size of the key store and of the trust store.
-type Stamps = [Option<(SystemTime, u64)>; 2];
 
 /// A connection that has completed its TLS handshake.
 pub(crate) struct Secured {
@@ -96,10 +88,9 @@ impl TlsServer {
     ///
     /// Returns an error that names the setting and the file if a store cannot be loaded.
     pub(crate) fn open(settings: &Settings) -> Result<TlsServer, ServerError> {
-        let stamps = stamps(settings);
-        let loaded = Mutex::new(Loaded { config: Arc::new(config(settings)?), stamps });
+        let config = Reloading::open(settings, config)?;
         let (handshakes, expected) = (AtomicUsize::new(0), Mutex::default());
-        Ok(TlsServer { settings: settings.clone(), loaded, handshakes, expected })
+        Ok(TlsServer { settings: settings.clone(), config, handshakes, expected })
     }
 
     /// Returns the number of handshakes in progress.
@@ -129,7 +120,7 @@ impl TlsServer {
 
     async fn handshake(&self, stream: TcpStream) -> Result<Secured, String> {
         let address = stream.peer_addr().map_err(|error| error.to_string())?.ip().to_canonical();
-        let handshake = TlsAcceptor::from(self.config()).accept(TlsSocket(stream));
+        let handshake = TlsAcceptor::from(self.config.get()).accept(TlsSocket(stream));
         let stream = verifier::with_rejected_subject(handshake)
             .await
             .map_err(|(error, rejected)| describe_error(&error, rejected, &self.settings))?;
@@ -150,31 +141,6 @@ impl TlsServer {
             }
         }
         Ok(Secured { stream, subject: Some(subject) })
-    }
-
-    /// Returns the current configuration, reloading changed stores first if that is enabled. If the
-    /// reload fails, the previous configuration stays in use.
-    fn config(&self) -> Arc<ServerConfig> {
-        let mut loaded = lock(&self.loaded);
-        if self.settings.reload {
-            let stamps = stamps(&self.settings);
-            if stamps != loaded.stamps {
-                loaded.stamps = stamps;
-                match config(&self.settings) {
-                    Ok(config) => {
-                        tracing::info!("reloaded the TLS certificates");
-                        loaded.config = Arc::new(config);
-                    }
-                    Err(error) => {
-                        tracing::error!(
-                            %error,
-                            "cannot reload the TLS certificates; keeping the old ones"
-                        )
-                    }
-                }
-            }
-        }
-        loaded.config.clone()
     }
 }
 
@@ -242,16 +208,8 @@ async fn matches_peer(
         || settings.resolves_names && names.resolve_to(address).await
 }
 
-fn stamps(settings: &Settings) -> Stamps {
-    [&settings.key_store, &settings.trust_store].map(|store| {
-        let metadata = std::fs::metadata(store.location.as_ref()?).ok()?;
-        Some((metadata.modified().ok()?, metadata.len()))
-    })
-}
-
-fn config(settings: &Settings) -> Result<ServerConfig, ServerError> {
+fn config(settings: &Settings, identity: CertifiedKey) -> Result<Arc<ServerConfig>, ServerError> {
     let provider = Arc::new(provider(settings)?);
-    let identity = identity(settings, &provider)?;
     let verifier: Arc<dyn ClientCertVerifier> = match settings.client_auth {
         ClientAuth::None => Arc::new(NoClientAuth),
         _ => trusted(settings, &provider)?,
@@ -260,7 +218,7 @@ fn config(settings: &Settings) -> Result<ServerConfig, ServerError> {
         .with_protocol_versions(&versions(settings))
         .map_err(|error| key_store_error(settings, &error))?
         .with_client_cert_verifier(verifier);
-    Ok(builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(identity))))
+    Ok(Arc::new(builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(identity)))))
 }
 
 /// Creates the error for a key store that is incompatible with the other TLS settings.

@@ -12,7 +12,7 @@ use tokio_rustls::rustls::client::danger::{
 };
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::danger::ClientCertVerifier;
-use tokio_rustls::rustls::sign::SingleCertAndKey;
+use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{
     ClientConfig, DigitallySignedStruct, Error as RustlsError, SignatureScheme,
 };
@@ -20,7 +20,7 @@ use tokio_rustls::rustls::{
 use super::socket::TlsSocket;
 use super::verifier::{self, Verifier};
 use super::{
-    Settings, describe_error, identity, key_store_error, matches_peer, provider, subject, trusted,
+    Reloading, Settings, describe_error, key_store_error, matches_peer, provider, subject, trusted,
     versions,
 };
 use crate::environment::without_interface;
@@ -31,9 +31,12 @@ use crate::error::ServerError;
 /// # Errors
 ///
 /// Returns an error that names the setting and the file if a store cannot be loaded.
-pub(crate) fn connector(settings: &Settings) -> Result<TlsConnector, ServerError> {
+pub(crate) fn connector(settings: &Settings) -> Result<Reloading<TlsConnector>, ServerError> {
+    Reloading::open(settings, build)
+}
+
+fn build(settings: &Settings, identity: CertifiedKey) -> Result<TlsConnector, ServerError> {
     let provider = Arc::new(provider(settings)?);
-    let identity = identity(settings, &provider)?;
     let verifier = PeerVerifier(trusted(settings, &provider)?);
     let config = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&versions(settings))

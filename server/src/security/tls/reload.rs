@@ -1,0 +1,168 @@
+//! Rebuilds a TLS configuration when its stores change, unless the new one would not work.
+
+use std::sync::Mutex;
+use std::time::{Duration, SystemTime};
+
+use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
+use tokio_rustls::rustls::sign::CertifiedKey;
+use x509_cert::certificate::{CertificateInner, Raw};
+use x509_cert::der::Decode;
+use x509_cert::time::Validity;
+
+use super::{Settings, identity, provider};
+use crate::error::ServerError;
+use crate::lock::lock;
+
+/// Builds a configuration that presents the given certificate.
+type Build<T> = fn(&Settings, CertifiedKey) -> Result<T, ServerError>;
+
+/// The modification time and size of the key store and of the trust store.
+type Stamps = [Option<(SystemTime, u64)>; 2];
+
+/// A TLS configuration that follows its stores, if the settings enable reloading.
+#[derive(Debug)]
+pub(crate) struct Reloading<T> {
+    settings: Settings,
+    build: Build<T>,
+    versions: Mutex<Versions<T>>,
+}
+
+#[derive(Debug)]
+struct Versions<T> {
+    current: Loaded<T>,
+    /// The configuration in the stores, if its certificate has kept it from being used so far.
+    waiting: Option<Loaded<T>>,
+    /// The stamps of the stores when they were last read.
+    stamps: Stamps,
+}
+
+#[derive(Debug)]
+struct Loaded<T> {
+    config: T,
+    /// The validity periods of the certificate chain, starting with the server's own certificate.
+    periods: Vec<Validity<Raw>>,
+}
+
+impl<T> Loaded<T> {
+    fn new(settings: &Settings, build: Build<T>) -> Result<Loaded<T>, ServerError> {
+        let identity = identity(settings, &provider(settings)?)?;
+        let period = |certificate: &CertificateDer<'_>| {
+            let certificate = CertificateInner::<Raw>::from_der(certificate).ok()?;
+            Some(*certificate.tbs_certificate().validity())
+        };
+        let periods = identity.cert.iter().filter_map(period).collect();
+        Ok(Loaded { config: build(settings, identity)?, periods })
+    }
+
+    /// Returns the position in the chain and the period of the first certificate that is expired or
+    /// not yet valid.
+    fn first_invalid(&self, now: Duration) -> Option<(usize, &Validity<Raw>)> {
+        self.periods.iter().enumerate().find(|(_, period)| {
+            !(period.not_before.to_unix_duration()..=period.not_after.to_unix_duration())
+                .contains(&now)
+        })
+    }
+
+    /// Returns `true` if this chain is valid at least as far as the other one. A chain may end in
+    /// an expired certificate that clients do not need, and its renewal must not be held back.
+    fn may_replace(&self, other: &Loaded<T>, now: Duration) -> bool {
+        let valid = |loaded: &Loaded<T>| loaded.first_invalid(now).map_or(usize::MAX, |(at, _)| at);
+        valid(self) >= valid(other)
+    }
+
+    /// Describes the first certificate that is expired or not yet valid.
+    fn describe_invalid(&self, settings: &Settings, now: Duration) -> Option<String> {
+        let (at, Validity { not_before, not_after, .. }) = self.first_invalid(now)?;
+        let path = settings.key_store.location.as_ref()?.display();
+        let problem = match now < not_before.to_unix_duration() {
+            true => format!("is not valid before {not_before}"),
+            false => format!("expired at {not_after}"),
+        };
+        Some(format!("certificate {} of the chain in {path} {problem}", at + 1))
+    }
+}
+
+impl<T: Clone> Reloading<T> {
+    /// Loads the stores.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error that names the setting and the file if a store cannot be loaded.
+    pub(super) fn open(settings: &Settings, build: Build<T>) -> Result<Reloading<T>, ServerError> {
+        let stamps = stamps(settings);
+        let current = Loaded::new(settings, build)?;
+        if let Some(problem) = current.describe_invalid(settings, now()) {
+            tracing::warn!("{problem}; TLS connections may fail");
+        }
+        let versions = Mutex::new(Versions { current, waiting: None, stamps });
+        Ok(Reloading { settings: settings.clone(), build, versions })
+    }
+
+    /// Returns the configuration for a new connection. The previous one stays in use if the stores
+    /// cannot be loaded, or while their certificate is expired or not yet valid.
+    pub(crate) fn get(&self) -> T {
+        self.get_at(now())
+    }
+
+    fn get_at(&self, now: Duration) -> T {
+        let (settings, mut versions) = (&self.settings, lock(&self.versions));
+        let Versions { current, waiting, stamps: known } = &mut *versions;
+        if let Some(stamps) = settings.reload.then(|| stamps(settings)).filter(|new| new != known) {
+            *known = stamps;
+            let loaded = Loaded::new(settings, self.build);
+            let error = match &loaded {
+                Ok(new) if new.may_replace(current, now) => None,
+                Ok(new) => new.describe_invalid(settings, now),
+                Err(error) => Some(error.to_string()),
+            };
+            if let Some(error) = error {
+                tracing::error!(%error, "cannot reload the TLS certificates; keeping the old ones");
+            }
+            *waiting = loaded.ok();
+        }
+        if let Some(new) = waiting.take_if(|new| new.may_replace(current, now)) {
+            tracing::info!("reloaded the TLS certificates");
+            *current = new;
+        }
+        current.config.clone()
+    }
+}
+
+/// Returns the time since the Unix epoch.
+fn now() -> Duration {
+    Duration::from_secs(UnixTime::now().as_secs())
+}
+
+fn stamps(settings: &Settings) -> Stamps {
+    [&settings.key_store, &settings.trust_store].map(|store| {
+        let metadata = std::fs::metadata(store.location.as_ref()?).ok()?;
+        Some((metadata.modified().ok()?, metadata.len()))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use pinfold_testkit::certificates::{Authority, write};
+
+    use super::*;
+
+    #[test]
+    fn certificate_is_only_used_within_its_validity_period() {
+        const YEAR: Duration = Duration::from_secs(365 * 86_400);
+        let (dir, authority) = (tempfile::tempdir().unwrap(), Authority::new("CA"));
+        let install = |text: &str| write(dir.path(), "server.pem", text);
+        let mut settings = Settings::default();
+        let location = install(&authority.issue("first").pem());
+        (settings.reload, settings.key_store.location) = (true, Some(location));
+        let reloading = Reloading::open(&settings, |_, identity| Ok(identity.cert)).unwrap();
+        let first = reloading.get();
+
+        let expired = authority.issue_expired("only valid in the year 2000");
+        install(&(authority.issue("second").pem() + &expired.certificate));
+        assert_eq!(reloading.get(), first, "an issuer has expired");
+        install(&expired.pem());
+        assert_eq!(reloading.get(), first, "the certificate has expired");
+        assert_eq!(reloading.get_at(29 * YEAR), first, "the certificate is not valid yet");
+        assert_ne!(reloading.get_at(31 * YEAR), first, "the certificate has become valid");
+    }
+}
