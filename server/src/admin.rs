@@ -5,7 +5,7 @@ mod body;
 mod commands;
 mod console;
 pub(crate) mod four_letter;
-mod health;
+pub(crate) mod health;
 pub(crate) mod http;
 mod json;
 mod metrics;

@@ -4,6 +4,7 @@
 mod backlog;
 mod budget;
 mod connections;
+mod data_limit;
 mod handle;
 mod port;
 mod reads;
@@ -16,6 +17,7 @@ pub mod watches;
 pub(crate) use backlog::Backlog;
 pub(crate) use budget::Charge;
 pub(crate) use connections::Connections;
+pub(crate) use data_limit::DataLimit;
 pub(crate) use handle::{AttachedSession, Connection, Output, Sink, Writer};
 pub(crate) use port::{DescriptorReserve, Port, PortKind, max_peer_handshakes};
 pub(crate) use reads::Reads;

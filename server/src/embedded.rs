@@ -14,6 +14,7 @@ use tokio::runtime::{Builder as RuntimeBuilder, Runtime};
 use tokio::sync::watch;
 use tokio::task::unconstrained;
 
+use crate::admin::health::log_stalls;
 use crate::admin::http::HttpService;
 use crate::bootstrap::{Bootstrap, Recovered};
 use crate::config::Config;
@@ -306,6 +307,8 @@ impl Server {
     ) -> Result<(), ServerError> {
         let accepting = std::mem::take(&mut recovered.accepting);
         self.spawn_pipeline(recovered)?;
+        let shared = self.shared.clone();
+        runtime.spawn(async move { log_stalls(&shared).await });
         // The runtime gets its own thread because it must not be dropped inside another runtime.
         let run = move || {
             runtime.block_on(async {

@@ -89,6 +89,8 @@ pub(crate) struct Submission {
     pub(crate) auth: Arc<Vec<Id>>,
     /// The number of bytes that the request counts against the backlog.
     pub(crate) bytes: usize,
+    /// The number of bytes that the limit on the data has reserved for the request.
+    pub(crate) reserved: i64,
     pub(crate) received: Instant,
 }
 

@@ -9,6 +9,7 @@
 
 mod apply;
 mod digests;
+mod followers;
 mod formation;
 mod handover;
 mod members;
@@ -37,6 +38,7 @@ use crate::shared::Shared;
 use crate::statistics::RepeatedWarning;
 use apply::AppliedLog;
 use digests::Digests;
+use followers::Followers;
 use formation::Formation;
 use handover::Handover;
 use members::Members;
@@ -59,6 +61,7 @@ pub(crate) struct Pipeline {
     read_index: ReadIndex,
     sessions: Sessions,
     members: Members,
+    followers: Followers,
     formation: Formation,
     quorum_warning: RepeatedWarning,
     timers: Timers,
@@ -87,6 +90,7 @@ impl Pipeline {
             read_index: ReadIndex::new(server),
             sessions: Sessions::new(&shared, timers.interval()),
             members: Members::new(Instant::now()),
+            followers: Followers::default(),
             formation: Formation::default(),
             quorum_warning: RepeatedWarning::new(shared.config.init_timeout()),
             timers,
@@ -233,6 +237,7 @@ impl Pipeline {
     fn handle_frame(&mut self, from: NodeId, frame: Frame) -> Result<(), ServerError> {
         match frame {
             Frame::Raft(message) | Frame::SnapshotEnd(message) => {
+                self.followers.record_message(from);
                 match self.consensus.step(&message) {
                     Err(error @ ConsensusError::BadMessage { .. }) => {
                         tracing::warn!(from, %error, "dropping an invalid consensus message");

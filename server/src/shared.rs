@@ -13,8 +13,8 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::Instant;
 
 use crate::audit::AuditLog;
-use crate::config::{Config, Settings};
-use crate::connection::{Backlog, Connections, Reads, RequestMemory};
+use crate::config::{Config, MemoryLimits, Settings};
+use crate::connection::{Backlog, Connections, DataLimit, Reads, RequestMemory};
 use crate::environment::{Environment, ServerClock};
 use crate::lock::lock;
 use crate::message::Message;
@@ -26,6 +26,8 @@ use crate::statistics::Statistics;
 const DEFAULT_TRACE_MASK: i64 = 0b1_0011_0010;
 /// The consensus tick interval when there is more than one server.
 pub(crate) const CONSENSUS_TICK: Duration = Duration::from_millis(50);
+/// The time without progress after which a server no longer counts as healthy.
+pub(crate) const STALL_TIME: Duration = Duration::from_secs(3);
 
 /// Returns how long a server waits for a new leader before it disconnects its clients.
 pub(crate) fn leader_wait(config: &Config) -> Duration {
@@ -57,6 +59,8 @@ pub(crate) struct Quorum {
     pub(crate) voters: Vec<NodeId>,
     /// The voters that this leader does not know to have their data.
     pub(crate) recovering: Vec<NodeId>,
+    /// The members, including observers, that are silent or do not keep up with this leader.
+    pub(crate) lagging: Vec<NodeId>,
     /// The number of voters in this server's configuration that are not in `voters`.
     pub(crate) missing: usize,
 }
@@ -79,6 +83,7 @@ pub(crate) struct Shared {
     pub(crate) statistics: Statistics,
     pub(crate) backlog: Backlog,
     pub(crate) request_memory: RequestMemory,
+    pub(crate) data_limit: DataLimit,
     /// The value that `gtmk` reads and `stmk` sets. It has no other effect.
     pub(crate) trace_mask: AtomicI64,
     /// The peers that currently have a working link.
@@ -112,15 +117,14 @@ impl Shared {
         let listed = config.ensemble.founders().voters.len();
         let missing = if config.ensemble.has_peers() { listed } else { 0 };
         let settings = Settings::from(&config);
+        let memory = MemoryLimits::new(&config, &settings, pinfold_system::process_memory_limit());
         Shared {
             id,
             max_leaderless_ms: max_leaderless_time(&config).as_millis() as i64,
-            backlog: Backlog::new(&config.limits),
-            request_memory: RequestMemory::new(
-                settings.partial_request_bytes,
-                config.limits.frame_bytes,
-            ),
-            connections: Connections::new(settings.total_unread_bytes),
+            backlog: Backlog::new(config.limits.outstanding_requests, memory.outstanding),
+            data_limit: DataLimit::new(memory.data),
+            request_memory: RequestMemory::new(memory.partial_requests, config.limits.frame_bytes),
+            connections: Connections::new(memory.unread),
             config,
             settings,
             environment,
@@ -161,11 +165,30 @@ impl Shared {
         }
     }
 
+    /// Returns the current level of service. A stalled pipeline cannot give up its role, so the
+    /// role only counts while the pipeline makes progress.
+    fn service(&self) -> Service {
+        let service = *lock(&self.service);
+        match service {
+            Service::Full(_) if self.is_stalled() || self.is_stuck(Instant::now()) => {
+                Service::Unavailable
+            }
+            _ => service,
+        }
+    }
+
+    /// Returns the connected members that keep up with this server, which must be the leader.
+    pub(crate) fn synced_members(&self) -> BTreeSet<NodeId> {
+        let Quorum { recovering, lagging, .. } = lock(&self.quorum).clone();
+        let mut synced = lock(&self.reachable).clone();
+        synced.retain(|id| !recovering.contains(id) && !lagging.contains(id));
+        synced
+    }
+
     /// Returns the server's mode as reported to monitoring tools, or `None` if it is not serving
     /// clients.
     pub(crate) fn mode(&self) -> Option<&'static str> {
-        let service = *lock(&self.service);
-        match service {
+        match self.service() {
             Service::Unavailable => None,
             Service::ReadOnly => Some("read-only"),
             Service::Full(_) if !self.config.is_distributed() => Some("standalone"),
@@ -177,7 +200,7 @@ impl Shared {
 
     /// Returns the leader that this server follows, if it is a follower.
     pub(crate) fn leader(&self) -> Option<NodeId> {
-        match *lock(&self.service) {
+        match self.service() {
             Service::Full(Role::Follower { leader }) => leader,
             _ => None,
         }
@@ -286,6 +309,11 @@ impl Shared {
             heartbeat_ms => self.clock.now_ms() - heartbeat_ms,
         };
         Duration::from_millis(elapsed_ms.max(0) as u64)
+    }
+
+    /// Returns `true` if the pipeline has made no progress for [`STALL_TIME`], as when a disk hangs.
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.since_heartbeat() > STALL_TIME
     }
 
     /// Returns a sender for the pipeline's inbox.

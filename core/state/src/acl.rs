@@ -22,6 +22,8 @@ pub const SUPER_SCHEME: &str = "super";
 /// request scans the ACLs of its znodes, and a multi can scan tens of thousands of ACLs. In
 /// addition, each `auth` entry expands to all of the caller's identities.
 const MAX_ENTRIES: usize = 1000;
+/// The size of the pool below which unused ACLs are kept, in bytes.
+const MIN_SWEEP_BYTES: usize = 16 << 10;
 /// The schemes that count as authenticated. An `auth` entry expands to the caller's identities in
 /// these schemes.
 const AUTHENTICATED_SCHEMES: [&str; 3] = ["digest", "x509", "sasl"];
@@ -39,6 +41,8 @@ pub(crate) struct AclPool {
     /// Other ACLs must not be cached. A result would then depend on the requests that a server
     /// handled earlier, and servers could disagree.
     last_unchanged: Option<Arc<AclList>>,
+    /// The memory of `lists`, in bytes. Unused lists are dropped when it reaches `sweep_at`.
+    bytes: usize,
     sweep_at: usize,
 }
 
@@ -70,7 +74,13 @@ impl AclPool {
     /// Adds an existing ACL to the pool. Use this method if znodes already hold references to
     /// `list`.
     pub(crate) fn register(&mut self, list: Arc<AclList>) {
+        self.bytes += memory(&list);
         self.lists.insert(list);
+    }
+
+    /// Returns the shared copy of `list`, if the pool has one.
+    pub(crate) fn get(&self, list: &AclList) -> Option<&Arc<AclList>> {
+        self.lists.get(list)
     }
 
     /// Returns the ACLs that have a reference outside the pool.
@@ -85,14 +95,28 @@ impl AclPool {
         if let Some(known) = self.lists.get(&list) {
             return known.clone();
         }
-        if self.lists.len() >= self.sweep_at.max(64) {
+        if self.bytes >= self.sweep_at.max(MIN_SWEEP_BYTES) {
             self.lists.retain(|l| Arc::strong_count(l) > 1);
-            self.sweep_at = self.lists.len() * 2;
+            self.bytes = self.lists.iter().map(|list| memory(list)).sum();
+            self.sweep_at = self.bytes + self.bytes / 2;
         }
         let list = Arc::new(list);
-        self.lists.insert(list.clone());
+        self.register(list.clone());
         list
     }
+}
+
+/// Estimates the memory of a shared ACL, in bytes.
+pub(crate) fn memory(list: &[Acl]) -> usize {
+    const LIST_BYTES: usize = 256;
+    const ENTRY_BYTES: usize = 128;
+    let entries = list.iter().map(|acl| ENTRY_BYTES + acl.id.scheme.len() + acl.id.id.len());
+    LIST_BYTES + entries.sum::<usize>()
+}
+
+/// Returns `true` if `list` is one of the few ACLs that only give permissions to everyone.
+pub(crate) fn is_for_everyone(list: &[Acl]) -> bool {
+    matches!(list, [acl] if acl.id.scheme == "world" && acl.perms & !Perms::ALL == 0)
 }
 
 /// Computes the `digest` identity for `user:password` credentials. The result has the form

@@ -37,3 +37,4 @@ pub use reconfiguration::Reconfiguration;
 pub use restore::{NodeChange, RestoreChanges, RestoreImpact, prepare_restore};
 pub use session::{Session, SessionTable};
 pub use snapshot::{BlockReader, Part, Snapshot};
+pub use tree::{Footprint, Growth};

@@ -1,5 +1,7 @@
 //! The znode tree and the indexes derived from it.
 
+mod footprint;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -11,6 +13,8 @@ use crate::initial::ROOT;
 use crate::node::{Node, Owner};
 use crate::quota::Quotas;
 use crate::shards::Shards;
+use footprint::Meter;
+pub use footprint::{Footprint, Growth};
 
 /// The last component of a path that every task queue has directly under its root.
 const QUEUE_MARKER: &str = "/assign";
@@ -86,6 +90,7 @@ fn record_update(undo: &mut Option<Vec<Undo>>, path: &ArcStr, node: &Node, link:
 pub(crate) struct Tree {
     nodes: Shards,
     bytes: u64,
+    meter: Meter,
     ephemerals: BTreeMap<i64, BTreeSet<ArcStr>>,
     collectable: BTreeSet<ArcStr>,
     /// The paths of the znodes that have a child named like [`QUEUE_MARKER`].
@@ -192,7 +197,9 @@ impl Tree {
         record_update(&mut self.undo, key, node, &Link::Keep);
         let (bytes, before) = (node.data_length() as u64, HashedFields::of(node));
         let node = Arc::make_mut(node);
+        self.meter.remove(path, node);
         change(node);
+        self.meter.add(path, node);
         self.bytes = self.bytes + node.data_length() as u64 - bytes;
         let change = fingerprint::node_delta(path, &before, node);
         self.fingerprint = self.fingerprint.wrapping_add(change);
@@ -270,6 +277,8 @@ impl Tree {
     fn update_indexes(&mut self, path: &ArcStr, old: Option<&Node>, new: Option<&Node>) {
         let size = |n: Option<&Node>| n.map_or(0, |n| (path.len() + n.data_length()) as u64);
         self.bytes = self.bytes + size(new) - size(old);
+        new.inspect(|node| self.meter.add(path, node));
+        old.inspect(|node| self.meter.remove(path, node));
         let hash = |n: Option<&Node>| n.map_or(0, |n| fingerprint::node(path, n));
         self.fingerprint = self.fingerprint.wrapping_add(hash(new)).wrapping_sub(hash(old));
         if new.is_some() != old.is_some() {

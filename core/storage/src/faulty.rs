@@ -13,6 +13,7 @@ use crate::filesystem::{File, FileSystem, Lock};
 /// The control file is read before every write and sync. It can contain one of these commands:
 ///
 /// - `slow MS` delays every write and sync by `MS` milliseconds.
+/// - `hang` blocks every write and sync until the command is removed.
 /// - `full` makes every operation that needs disk space fail as if the disk were full.
 ///
 /// No faults are injected if the file is missing or contains anything else.
@@ -39,6 +40,11 @@ impl Control {
         match text.trim().split_once(' ') {
             Some(("slow", ms)) => {
                 std::thread::sleep(Duration::from_millis(ms.trim().parse().unwrap_or(0)));
+            }
+            None if text.trim() == "hang" => {
+                while std::fs::read_to_string(&self.0).is_ok_and(|now| now == text) {
+                    std::thread::sleep(Duration::from_millis(20));
+                }
             }
             None if text.trim() == "full" && needs_space => {
                 return Err(io::ErrorKind::StorageFull.into());

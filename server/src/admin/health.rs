@@ -1,14 +1,15 @@
-//! Liveness and readiness probes for orchestrators such as Kubernetes.
+//! Liveness and readiness probes for orchestrators such as Kubernetes, and the log of stalls.
 
 use std::time::Duration;
 
-use tokio::time::Instant;
-
 use super::four_letter::READ_ONLY;
 use crate::shared::Shared;
+use crate::statistics::LogRateLimit;
 
 /// If the pipeline has not run its timers for this long, it is considered permanently stuck.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
+const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+const STALL_LOG_INTERVAL_MS: i64 = 10_000;
 
 /// Checks that the server is alive.
 ///
@@ -34,11 +35,31 @@ pub(super) fn check_live(shared: &Shared) -> Result<(), String> {
 pub(super) fn check_ready(shared: &Shared) -> Result<(), String> {
     check_live(shared)?;
     match shared.mode() {
-        None => Err("the server is still recovering its state or has no leader".to_owned()),
-        Some(READ_ONLY) => Err("the server has no leader and is in read-only mode".to_owned()),
-        Some(_) if shared.is_stuck(Instant::now()) => {
+        None if shared.is_stalled() => {
             Err("the write pipeline is stalled, probably on disk I/O".to_owned())
         }
+        None => Err("the server is still recovering its state or has no leader".to_owned()),
+        Some(READ_ONLY) => Err("the server has no leader and is in read-only mode".to_owned()),
         Some(_) => Ok(()),
+    }
+}
+
+/// Logs the stalls of the pipeline, which cannot report them itself, until the future is dropped.
+pub(crate) async fn log_stalls(shared: &Shared) {
+    let mut stall_log = None;
+    loop {
+        tokio::time::sleep(STALL_CHECK_INTERVAL).await;
+        if shared.is_stalled() {
+            let log: &LogRateLimit = stall_log.get_or_insert_default();
+            if log.allows_every(STALL_LOG_INTERVAL_MS, shared.clock.now_ms()) {
+                tracing::warn!(
+                    seconds = shared.since_heartbeat().as_secs(),
+                    log = %shared.config.log_segment_dir().display(),
+                    "the write pipeline is stalled, probably on disk I/O; not serving clients"
+                );
+            }
+        } else if stall_log.take().is_some() {
+            tracing::info!("the write pipeline is making progress again");
+        }
     }
 }

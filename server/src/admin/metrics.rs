@@ -10,7 +10,7 @@ use super::{four_letter, process};
 use crate::connection::{DescriptorReserve, PortKind};
 use crate::lock::lock;
 use crate::security::tls::TlsServer;
-use crate::shared::{Quorum, Shared};
+use crate::shared::Shared;
 use crate::statistics::{Quantiles, Statistics, Summary, namespace};
 
 /// A metric, named as in ZooKeeper.
@@ -68,6 +68,8 @@ pub(super) fn all<'a>(shared: &'a Shared, mode: &str) -> Vec<Metric<'a>> {
     if phase.is_some() {
         ensemble(&mut set, shared, mode);
     }
+    // This metric only exists in Pinfold.
+    set.integer("stalled", shared.is_stalled());
     gauges(&mut set, shared);
     budgets(&mut set, shared);
     quotas(&mut set, shared);
@@ -163,6 +165,10 @@ fn gauges(set: &mut MetricSet, shared: &Shared) {
 
 /// Adds the usage of the server-wide limits. These metrics only exist in Pinfold.
 fn budgets(set: &mut MetricSet, shared: &Shared) {
+    let data = &shared.data_limit;
+    set.integer("data_bytes", data.used());
+    set.integer("data_bytes_limit", if data.limit() == 0 { i64::MAX } else { data.limit() });
+    set.add("writes_rejected", Value::Counter(data.refusals()));
     let (unread, partial) = (shared.connections.unread(), shared.request_memory.budget());
     set.integer("unread_bytes", unread.used());
     set.integer("unread_bytes_limit", unread.limit());
@@ -193,13 +199,12 @@ fn ensemble<'a>(set: &mut MetricSet<'a>, shared: &'a Shared, mode: &str) {
     set.integer("min_proposal_size", min);
     set.integer("max_proposal_size", max);
     set.add("proposal_count", Value::Counter(statistics.proposals.count()));
-    let reachable = lock(&shared.reachable).clone();
+    let synced = shared.synced_members();
     let is_observer = |id: &u64| members.members.get(id).map(|member| member.is_observer);
-    let count = |kind| reachable.iter().filter(|id| is_observer(id) == kind).count();
-    set.integer("learners", reachable.len());
-    let Quorum { voters, recovering, .. } = lock(&shared.quorum).clone();
-    let synced = voters.iter().filter(|id| reachable.contains(id) && !recovering.contains(id));
-    set.integer("synced_followers", synced.count());
+    let count = |kind| synced.iter().filter(|id| is_observer(id) == kind).count();
+    set.integer("learners", lock(&shared.reachable).len());
+    let voters = lock(&shared.quorum).voters.clone();
+    set.integer("synced_followers", voters.iter().filter(|id| synced.contains(id)).count());
     set.integer("synced_observers", count(Some(true)));
     // This metric counts the servers that are connected to the leader but are not members yet.
     set.integer("synced_non_voting_followers", count(None));

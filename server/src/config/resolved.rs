@@ -12,6 +12,9 @@ use crate::error::ServerError;
 /// The settings that can only be set by name, as in zoo.cfg or with [`Config::property`].
 #[derive(Debug)]
 pub(crate) struct Settings {
+    /// The limit on the memory of the data, in bytes (`pinfold.dataBytes`). 0 means unlimited, and
+    /// the default of `None` derives the limit from the memory that the process may use.
+    pub(crate) data_bytes: Option<usize>,
     /// The maximum memory for the unread output of all connections, in bytes
     /// (`pinfold.totalUnreadBytes`). Defaults to 1 GiB, or to the limit for one connection if that
     /// is higher. 0 means unlimited.
@@ -28,6 +31,7 @@ impl Settings {
     /// Returns the defaults, which may depend on the fields of `config`.
     pub(super) fn defaults(config: &Config) -> Settings {
         Settings {
+            data_bytes: None,
             total_unread_bytes: config.limits.unread_bytes.max(1 << 30),
             partial_request_bytes: 256 << 20,
             sessionless_timeout: Duration::from_secs(10),
@@ -41,6 +45,7 @@ impl Settings {
     /// Returns [`ServerError::Setting`] if the value is invalid.
     pub(super) fn set(&mut self, setting: &Setting) -> Result<bool, ServerError> {
         match setting.name() {
+            "pinfold.dataBytes" => self.data_bytes = Some(setting.bytes(usize::MAX)?),
             "pinfold.totalUnreadBytes" => self.total_unread_bytes = setting.bytes(usize::MAX)?,
             "pinfold.partialRequestBytes" => {
                 self.partial_request_bytes = setting.bytes(usize::MAX)?;

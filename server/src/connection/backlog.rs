@@ -4,8 +4,6 @@ use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
 use tokio::sync::Notify;
 
-use crate::config::Limits;
-
 /// Counts the requests in the pipeline across all clients, and lets connection tasks wait until the
 /// counts are below the limits.
 #[derive(Debug)]
@@ -20,10 +18,10 @@ pub(crate) struct Backlog {
 }
 
 impl Backlog {
-    pub(crate) fn new(limits: &Limits) -> Backlog {
+    pub(crate) fn new(max_requests: usize, max_bytes: usize) -> Backlog {
         Backlog {
-            max_requests: limits.outstanding_requests,
-            max_bytes: limits.outstanding_bytes,
+            max_requests,
+            max_bytes,
             requests: AtomicUsize::new(0),
             bytes: AtomicUsize::new(0),
             waiting: AtomicUsize::new(0),

@@ -25,6 +25,14 @@ pub(crate) enum ReplyForm {
     Multi(Vec<OpCode>),
     /// A header without a body.
     Header,
+    /// The failure of a write that exceeds the limit on the data. The log entry is a multi with one
+    /// more operation than the request, and that operation always fails.
+    Refused {
+        /// The number of operations if the request is a multi, and `None` otherwise.
+        multi_ops: Option<usize>,
+        /// The operation that fails with `QUOTA_EXCEEDED`, unless one has an error of its own.
+        op: usize,
+    },
 }
 
 /// Appends a success response whose body is written by `body`.
@@ -83,17 +91,38 @@ pub(crate) fn outcome(
             ok(out, xid, zxid, |out| response.encode(out));
         }
         (ReplyForm::Multi(codes), Outcome::MultiFailed { index, error }) => {
-            let code_at = |at: usize| match at.cmp(index) {
-                std::cmp::Ordering::Less => ErrorCode::Ok,
-                std::cmp::Ordering::Equal => *error,
-                std::cmp::Ordering::Greater => ErrorCode::RuntimeInconsistency,
+            failed_multi(out, xid, zxid, codes.len(), (*index, *error));
+        }
+        (ReplyForm::Refused { multi_ops, op }, Outcome::MultiFailed { index, error }) => {
+            let failure = match *index < multi_ops.unwrap_or(1) {
+                true => (*index, *error),
+                false => (*op, ErrorCode::QuotaExceeded),
             };
-            let parts = (0..codes.len()).map(|at| MultiOpResult::Error(code_at(at).code()));
-            let response = MultiResponse { results: parts.collect() };
-            ok(out, xid, zxid, |out| response.encode(out));
+            match multi_ops {
+                Some(count) => failed_multi(out, xid, zxid, *count, failure),
+                None => header(out, xid, zxid, failure.1),
+            }
         }
         _ => header(out, xid, zxid, ErrorCode::Ok),
     }
+}
+
+/// Appends the response to a multi of `count` operations, of which the one at `index` has failed.
+fn failed_multi(
+    out: &mut BytesMut,
+    xid: i32,
+    zxid: i64,
+    count: usize,
+    (index, error): (usize, ErrorCode),
+) {
+    let code_at = |at: usize| match at.cmp(&index) {
+        std::cmp::Ordering::Less => ErrorCode::Ok,
+        std::cmp::Ordering::Equal => error,
+        std::cmp::Ordering::Greater => ErrorCode::RuntimeInconsistency,
+    };
+    let parts = (0..count).map(|at| MultiOpResult::Error(code_at(at).code()));
+    let response = MultiResponse { results: parts.collect() };
+    ok(out, xid, zxid, |out| response.encode(out));
 }
 
 fn put_done(out: &mut BytesMut, code: OpCode, done: &OpOutcome) {

@@ -19,6 +19,9 @@ use serde::de::DeserializeOwned;
 use crate::connection::reply::ReplyForm;
 use crate::security::Schemes;
 
+/// The znode that would hold the limits of a quota on `/`. The state machine ignores such a quota.
+const ROOT_QUOTA: &str = "/zookeeper/quota/zookeeper_limits";
+
 /// A decoded client request.
 #[derive(Debug)]
 pub(crate) struct Request {
@@ -172,7 +175,10 @@ impl Decoder {
             | OpCode::CreateTtl
             | OpCode::Delete
             | OpCode::SetData
-            | OpCode::SetAcl => Write(Body::Request(self.write(code, body)?), ReplyForm::Op(code)),
+            | OpCode::SetAcl => match self.write(code, body)? {
+                op if creates_root_quota(&op) => failed_write(ErrorCode::BadArguments, code),
+                op => Write(Body::Request(op), ReplyForm::Op(code)),
+            },
             OpCode::Multi => self.multi(MultiRequest::decode(body)?.ops),
             OpCode::MultiRead => multi_read(MultiRequest::decode(body)?.ops),
             OpCode::Sync => RequestBody::Sync { path: read::<SyncRequest>(body)?.path },
@@ -262,6 +268,9 @@ impl Decoder {
         let codes = parts.iter().map(MultiOp::op).collect();
         let ops: Option<Vec<Op>> = parts.into_iter().map(|part| self.part(part)).collect();
         match ops {
+            Some(ops) if ops.iter().any(creates_root_quota) => {
+                failed_write(ErrorCode::BadArguments, OpCode::Multi)
+            }
             Some(ops) => RequestBody::Write(Body::Multi(ops), ReplyForm::Multi(codes)),
             None => failed_write(ErrorCode::MarshallingError, OpCode::Multi),
         }
@@ -362,6 +371,10 @@ fn null_path(code: OpCode, body: &[u8]) -> Result<RequestBody, DecodeError> {
             .map(|_| RequestBody::Read(Read::Status(ErrorCode::NoWatcher)))?,
         _ => return Err(DecodeError::Invalid("the path is null".to_owned())),
     })
+}
+
+fn creates_root_quota(op: &Op) -> bool {
+    matches!(op, Op::Create { path, .. } if path == ROOT_QUOTA)
 }
 
 fn failed_write(error: ErrorCode, code: OpCode) -> RequestBody {

@@ -93,18 +93,11 @@ async fn run_word(input: &mut Input<'_, impl AsyncRead + Unpin>, word: Word) {
 async fn open(input: &mut Input<'_, impl AsyncRead + Unpin>, request: ConnectRequest) -> bool {
     let shared = input.shared;
     input.receiver.shrink();
+    // This also rejects the client if the pipeline is stalled. If we queued the handshake, the
+    // client could move to another server before the pipeline applies the handshake. The stale
+    // handshake would then take the session away from the other server.
     if shared.mode().is_none() {
-        tracing::debug!(peer = %input.connection.peer, "rejected a client: no leader");
-        return false;
-    }
-    // Reject the client if the pipeline is stalled. If we queued the handshake, the client could
-    // move to another server before the pipeline applies the handshake. The stale handshake would
-    // then take the session away from the other server.
-    if !shared.is_read_only() && shared.is_stuck(Instant::now()) {
-        tracing::debug!(
-            peer = %input.connection.peer,
-            "rejected a client: the pipeline is stalled"
-        );
+        tracing::debug!(peer = %input.connection.peer, "rejected a client: not serving");
         return false;
     }
     let last_zxid = shared.state().last_zxid();

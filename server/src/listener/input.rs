@@ -311,6 +311,7 @@ impl<'a, R> Input<'a, R> {
     fn enqueue(&mut self, frame_bytes: usize, request: Request, batch: &mut Batch) -> bool {
         let Request { xid, operation, body } = request;
         let auth = self.connection.auth();
+        let mut reserved = 0;
         let ordered = match body {
             // This connection has pending writes, so the read must go through the pipeline too. The
             // read has to see all earlier writes from this connection and none of the later writes.
@@ -319,7 +320,18 @@ impl<'a, R> Input<'a, R> {
             RequestBody::SaslRejected(error) => Ordered::Unlogged(Unlogged::RejectSasl(error)),
             RequestBody::Sync { path } => Ordered::Sync { path },
             // Encode the entry here to take load off the pipeline, which is a single thread.
-            RequestBody::Write(body, form) => {
+            RequestBody::Write(mut body, mut form) => {
+                let (shared, now_ms) = (self.shared, self.shared.clock.at_ms(batch.received));
+                let ops = match &body {
+                    _ if self.connection.is_read_only() => &[],
+                    Body::Request(op) => std::slice::from_ref(op),
+                    Body::Multi(ops) => &ops[..],
+                    _ => &[],
+                };
+                match shared.data_limit.admit(ops, &auth, frame_bytes, now_ms, || shared.state()) {
+                    Ok(bytes) => reserved = bytes,
+                    Err(refusal) => (body, form) = refusal.rewrite(body, form),
+                }
                 Ordered::Entry(self.entry(xid, &auth, body).into(), form)
             }
             RequestBody::Auth(_) | RequestBody::Sasl(_) => return true,
@@ -336,7 +348,7 @@ impl<'a, R> Input<'a, R> {
         let bytes = self.connection.submit(frame_bytes, &ordered, &auth);
         self.shared.backlog.add(bytes);
         let (connection, received) = (self.connection.clone(), batch.received);
-        let submission = Submission { connection, xid, operation, auth, bytes, received };
+        let submission = Submission { connection, xid, operation, auth, bytes, reserved, received };
         batch.submissions.push((submission, ordered));
         !self.is_closing
     }

@@ -195,6 +195,7 @@ impl Pipeline {
             }
         }
         environment.state(self.consensus.id(), last, || state.digest());
+        shared.data_limit.record(&state);
         drop(state);
         if deferred.is_restored {
             tracing::warn!("restored a snapshot; all previous data has been replaced");

@@ -16,6 +16,8 @@ enum QuorumProblem {
     NoLeader,
     /// These configured voters do not vote.
     MissingVoters(Vec<NodeId>),
+    /// These members are connected, but do not keep up with this leader.
+    Lagging(Vec<NodeId>),
 }
 
 impl Pipeline {
@@ -24,7 +26,17 @@ impl Pipeline {
         let voters = self.consensus.membership().voters;
         let recovering = voters.iter().copied().filter(|id| self.consensus.is_recovering(*id));
         let (recovering, missing) = (recovering.collect(), self.missing_voters(&voters).len());
-        *lock(&self.shared.quorum) = Quorum { voters, recovering, missing };
+        let lagging = self.followers.lagging(Instant::now());
+        *lock(&self.shared.quorum) = Quorum { voters, recovering, lagging, missing };
+    }
+
+    /// Records how far the other members have synced this leader's log.
+    pub(super) fn review_followers(&mut self, now: Instant) {
+        let (members, status) = (self.consensus.membership(), self.consensus.status());
+        let others = members.voters.iter().chain(&members.learners);
+        let others = others.filter(|id| **id != self.consensus.id());
+        let synced = |id: &NodeId| Some((*id, status.last_index - self.consensus.lag(*id)?));
+        self.followers.update(&others.filter_map(synced).collect(), status.commit, now);
     }
 
     /// Returns the voters in this server's configuration file that are not among `voters`.
@@ -70,7 +82,12 @@ impl Pipeline {
             return Some(QuorumProblem::NoLeader);
         }
         let missing = self.missing_voters(&membership.voters);
-        (!missing.is_empty()).then_some(QuorumProblem::MissingVoters(missing))
+        if !missing.is_empty() {
+            return Some(QuorumProblem::MissingVoters(missing));
+        }
+        let mut lagging = self.followers.lagging(Instant::now());
+        lagging.retain(is_active);
+        (!lagging.is_empty()).then_some(QuorumProblem::Lagging(lagging))
     }
 
     /// Describes a problem and its remedy.
@@ -91,6 +108,10 @@ impl Pipeline {
                  server {id}; the log of that server names the missing ones"
             ),
             QuorumProblem::NoLeader => self.describe_lost_majority(&voters),
+            QuorumProblem::Lagging(ids) => format!(
+                "the servers {ids:?} are connected, but do not keep up with the leader; unless \
+                 they are catching up after a restart, check their disks"
+            ),
             QuorumProblem::MissingVoters(missing) => {
                 let remedy = match config.reconfig_enabled {
                     true => {

@@ -25,6 +25,7 @@ pub(super) fn finish_all(finished: &[(Submission, Option<ResponseInfo>)], shared
         connection.complete_requests(requests, bytes);
         connection.traffic.remove_pending(requests as u64);
         statistics.remove_pending(requests as u64);
+        shared.data_limit.release(run.iter().map(|(submission, _)| submission.reserved).sum());
         backlog.complete(requests, bytes);
         let responded = run.iter().filter(|(_, response)| response.is_some()).count();
         connection.count_sent(statistics, responded as u64);

@@ -84,8 +84,12 @@ impl Pipeline {
             self.change_members(now)?;
             self.review_members(now)?;
             self.provide_snapshot();
+            self.review_followers(now);
             self.publish_quorum();
             self.warn_on_quorum_problem(now);
+            // Loading a snapshot changes the size of the state without applying an entry.
+            self.shared.data_limit.record(&self.shared.state());
+            self.shared.data_limit.warn_if_near(self.shared.clock.at_ms(now));
         }
         if self.timers.campaign.is_some_and(|at| now >= at) {
             self.timers.campaign = None;

@@ -267,3 +267,14 @@ fn follower_reports_no_lifetime_for_the_sessions_of_other_servers() {
     };
     assert_eq!((known_lifetimes(leader), known_lifetimes(1 - leader)), (2, 1));
 }
+
+#[test]
+fn data_limit_is_shown_and_applies_to_the_operator() {
+    let server = serve(&[("pinfold.dataBytes", "5000")]);
+    let create = json!([{ "op": "create", "path": "/big", "data": "AAAA".repeat(2000) }]);
+    let (status, response) = call(&server, SUPER, "write", Some(create));
+    assert_eq!(status, 507, "{response}");
+    let status = read(&server, None, "ensemble");
+    assert_eq!(status["data_bytes_limit"], 5000);
+    assert!(status["data_bytes"].as_u64() > status["bytes"].as_u64(), "{status}");
+}

@@ -3,6 +3,7 @@
 mod admin;
 mod admin_limits;
 mod console;
+mod data_limit;
 mod ensemble;
 mod first_start;
 mod four_letter;
@@ -17,5 +18,6 @@ mod requests;
 mod sasl;
 mod sessions;
 mod snapshots;
+mod stalls;
 mod tls;
 mod watches;

@@ -63,3 +63,15 @@ fn full_quota_allows_same_size_writes_and_writes_outside_the_subtree() {
     assert_eq!(client.code(OpCode::SetData, &set(&path, "4321", -1)), ErrorCode::Ok);
     client.create(&target.path("/free"), "12345678901234567890");
 }
+
+#[test]
+fn quota_on_the_root_is_rejected() {
+    // Apache ZooKeeper accepts the znode and ignores it, so this test needs its own server.
+    let server = pinfold_server::Server::start().unwrap();
+    let mut client = RawClient::connect(&server.address());
+    let limits = create(&format!("{QUOTA}/zookeeper_limits"), "count=5,bytes=-1", 0);
+    assert_eq!(client.code(OpCode::Create, &limits), ErrorCode::BadArguments);
+    let multi = pinfold_testkit::wire::multi(vec![MultiOp::Create(limits)]);
+    let reply = client.call_raw(OpCode::Multi.code(), &multi);
+    assert_eq!(reply.code(), Some(ErrorCode::BadArguments));
+}

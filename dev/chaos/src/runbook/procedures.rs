@@ -8,7 +8,7 @@ use crate::harness::connect;
 use crate::site::ledger::Position;
 use crate::site::{Hosts, TIMEOUT};
 use anyhow::{Context, Result, bail, ensure};
-use pinfold_client::Client;
+use pinfold_client::{Acl, Client, CreateMode};
 use std::fs;
 use std::path::Path;
 use xtask::step;
@@ -26,6 +26,7 @@ pub(super) enum Procedure {
     ADamagedFile,
     ADamagedStandaloneServer,
     AFullDisk,
+    OutOfMemory,
     ARestoreDrill,
     ARollingUpgrade,
     ShrinkingToOneServer,
@@ -46,6 +47,7 @@ impl Procedure {
             Procedure::ADamagedFile => damaged_file(terminal).await,
             Procedure::ADamagedStandaloneServer => damaged_standalone_server(terminal).await,
             Procedure::AFullDisk => full_disk(terminal).await,
+            Procedure::OutOfMemory => out_of_memory(terminal).await,
             Procedure::ARestoreDrill => restore_drill(terminal).await,
             Procedure::ARollingUpgrade => rolling_upgrade(terminal, program).await,
             Procedure::ShrinkingToOneServer => shrinking(terminal).await,
@@ -126,6 +128,23 @@ async fn full_disk(terminal: &mut Terminal<'_>) -> Result<()> {
     terminal.run("the server whose disk was full", &[2]).await.map(drop)
 }
 
+async fn out_of_memory(terminal: &mut Terminal<'_>) -> Result<()> {
+    let site = &mut terminal.site;
+    site.cluster.stop([2]);
+    let config = site.cluster.dir(2).join("zoo.cfg");
+    fs::write(&config, fs::read_to_string(&config)? + "pinfold.dataBytes=500000\n")?;
+    site.start(2).await?;
+    let client = connect(site.cluster.address(1), TIMEOUT).await?;
+    client.create("/large", vec![0; 600_000], CreateMode::Persistent, &Acl::open_unsafe()).await?;
+    terminal.expect_log(2, "the data has reached pinfold.dataBytes", "Out of memory").await?;
+    let sizes = terminal.run("any server", &[2]).await?;
+    ensure!(sizes.ends_with("586 KiB large\n"), "the largest subtrees are: {sizes}");
+    terminal.variables.push(("SUBTREE", "/large".to_owned()));
+    terminal.run("any server", &[2]).await?;
+    terminal.site.wait_for_writes(&ALL.into()).await?;
+    terminal.run("each server in turn", &ALL).await.map(drop)
+}
+
 async fn restore_drill(terminal: &mut Terminal<'_>) -> Result<()> {
     let stored = terminal.site.ledger().last_write(2);
     terminal.run("any server", &[2]).await?;
@@ -140,6 +159,8 @@ async fn rolling_upgrade(terminal: &mut Terminal<'_>, program: &Path) -> Result<
     let members = terminal.run("any server", &[1]).await?;
     ensure!(members.contains("leader") && members.contains("follower"), "members: {members}");
     program.clone_into(&mut terminal.site.cluster.program);
+    // The shell's link to `pinfold` is recreated, and then leads to the new release.
+    fs::remove_dir_all(terminal.site.path("bin"))?;
     terminal.run("each server in turn", &ALL).await?;
     expect_session(&client).await
 }

@@ -1,6 +1,7 @@
 //! Commands that inspect or change the ensemble: `members`, `leader`, `top`, `reconfig` and
 //! `hand-over`.
 
+mod check;
 mod hand_over;
 mod servers;
 mod top;
@@ -36,6 +37,10 @@ pub(crate) enum EnsembleCommand {
 /// Arguments of `members`.
 #[derive(Debug, Args)]
 pub(crate) struct Members {
+    /// Fails unless one more voter can be stopped safely: the ensemble has a leader, and more voters
+    /// than a bare majority have the latest write.
+    #[arg(long)]
+    check: bool,
     /// Prints JSON, one object per server.
     #[arg(long)]
     json: bool,
@@ -95,6 +100,7 @@ async fn members(arguments: &Members) -> Result<u8, Failure> {
         if list.servers.is_empty() {
             crate::print_error("the server is standalone and has no ensemble members");
         }
+        let checked = if arguments.check { check::check(&mut list).await } else { Ok(()) };
         list.report_unlocated();
         let mut output = String::new();
         for (server, mode) in list.servers.iter().zip(list.modes().await) {
@@ -111,7 +117,7 @@ async fn members(arguments: &Members) -> Result<u8, Failure> {
             };
         }
         write_stdout(&output)?;
-        Ok::<u8, Failure>(0)
+        checked.map(|()| 0)
     };
     arguments.session.run(work).await
 }

@@ -4,7 +4,6 @@ use pinfold_proto::Member;
 use serde_json::{Map, Value, json};
 
 use super::Fields;
-use crate::lock::lock;
 use crate::shared::Shared;
 
 pub(super) async fn leader(shared: &Shared) -> Result<Fields, String> {
@@ -57,11 +56,11 @@ pub(super) fn voting_view(shared: &Shared) -> Fields {
     vec![("current_config".into(), view.into())]
 }
 
-/// Lists the connected observers. The list is empty unless this server is the leader.
+/// Lists the observers that are in sync. The list is empty unless this server is the leader.
 pub(super) fn observers(shared: &Shared, mode: &str) -> Fields {
     let members = shared.members().members;
-    let reachable = lock(&shared.reachable).clone();
-    let followers = reachable.iter().filter(|_| mode == "leader").filter_map(|id| members.get(id));
+    let synced = shared.synced_members();
+    let followers = synced.iter().filter(|_| mode == "leader").filter_map(|id| members.get(id));
     let observers = followers.filter(|member| member.is_observer).map(|member| {
         let address = format!("/{}", member.peer_address());
         json!({ "sid": member.id, "remote_socket_address": address })

@@ -1,6 +1,7 @@
 //! The read-only endpoints of the console's API.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -9,6 +10,7 @@ use pinfold_proto::{Id, Perms, WatcherType};
 use pinfold_state::{Node, Owner, StateMachine, acl};
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
+use tokio::time::timeout;
 
 use super::HttpError;
 use crate::admin::commands::Query;
@@ -22,6 +24,8 @@ use crate::shared::Shared;
 /// each znode in a list.
 const MAX_DATA_BYTES: usize = 256 << 10;
 const MAX_LISTED_DATA_BYTES: usize = 16 << 10;
+/// How long to wait for the pipeline. The console must also show a server whose disk hangs.
+const PIPELINE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of children or sessions in one response.
 const PAGE_SIZE: usize = 500;
 
@@ -123,7 +127,8 @@ pub(super) fn children(shared: &Shared, query: &Query, ids: &[Id]) -> Result<Val
 /// Returns the open sessions. If a session is connected to this server, its entry includes the
 /// client's address. `ends_in_ms` is null unless this server sees the session's activity.
 pub(super) async fn sessions(shared: &Shared) -> Value {
-    let expiries: BTreeMap<i64, i64> = dump::sessions(shared).await.into_iter().collect();
+    let expiries = timeout(PIPELINE_TIMEOUT, dump::sessions(shared)).await.unwrap_or_default();
+    let expiries: BTreeMap<i64, i64> = expiries.into_iter().collect();
     let connected: BTreeMap<i64, _> =
         shared.connections.all().into_iter().map(|client| (client.session_id(), client)).collect();
     let now_ms = shared.clock.now_ms();
@@ -154,10 +159,17 @@ pub(super) async fn sessions(shared: &Shared) -> Value {
 pub(super) async fn ensemble(shared: &Shared) -> Value {
     let (reply_tx, lags) = oneshot::channel();
     let _ = shared.pipeline().send(Message::Lags(reply_tx));
-    let lags: BTreeMap<u64, u64> = lags.await.unwrap_or_default().into_iter().collect();
+    let lags = timeout(PIPELINE_TIMEOUT, lags).await.ok().and_then(Result::ok);
+    let lags: BTreeMap<u64, u64> = lags.unwrap_or_default().into_iter().collect();
     let mode = shared.mode();
     let leader = if mode == Some("leader") { Some(shared.id) } else { shared.leader() };
     let reachable = lock(&shared.reachable).clone();
+    let synced = (mode == Some("leader")).then(|| shared.synced_members());
+    // Only the leader knows whether another member is in sync.
+    let is_synced = |id| match id == shared.id {
+        true => Some(mode.is_some() && !shared.is_read_only()),
+        false => synced.as_ref().map(|synced| synced.contains(&id)),
+    };
     let [snapshots, log] = data_directories(&shared.config);
     let members = shared.members().members;
     let members = members.values().map(|member| {
@@ -167,6 +179,7 @@ pub(super) async fn ensemble(shared: &Shared) -> Value {
             "role": if member.is_observer { "observer" } else { "voter" },
             "leads": leader == Some(member.id),
             "reachable": member.id == shared.id || reachable.contains(&member.id),
+            "synced": is_synced(member.id),
             "behind": lags.get(&member.id),
         })
     });
@@ -182,11 +195,14 @@ pub(super) async fn ensemble(shared: &Shared) -> Value {
     json!({
         "id": shared.id,
         "mode": mode,
+        "stalled": shared.is_stalled(),
         "version": crate::admin::four_letter::version(),
         "uptime_ms": shared.clock.now_ms(),
         "zxid": format!("{:#x}", state.last_zxid()),
         "znodes": state.node_count(),
         "bytes": state.data_size(),
+        "data_bytes": shared.data_limit.used(),
+        "data_bytes_limit": Some(shared.data_limit.limit()).filter(|limit| *limit > 0),
         "log_bytes": process::directory_size(&log),
         "snapshots": files,
         "members": members.collect::<Value>(),

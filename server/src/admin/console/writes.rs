@@ -115,8 +115,16 @@ pub(super) async fn write(
         .collect::<Result<Vec<_>, _>>()
         .map_err(bad_request)?;
     check_writable(shared)?;
+    let (auth, limit) = (Arc::new(caller.identities(shared)), &shared.data_limit);
+    let Ok(reserved) =
+        limit.admit(&ops, &auth, body.len(), shared.clock.now_ms(), || shared.state())
+    else {
+        let message = "the data has reached its limit, pinfold.dataBytes; delete znodes first";
+        return Err((StatusCode::INSUFFICIENT_STORAGE, message.to_owned()));
+    };
+    // Operators write too rarely to overshoot the limit, so nothing needs to stay reserved.
+    limit.release(reserved);
     let (reply_tx, done) = oneshot::channel();
-    let auth = Arc::new(caller.identities(shared));
     let write = OperatorWrite { ops, auth, address: caller.address() };
     let _ = shared.pipeline().send(Message::Write(write, reply_tx));
     let conflict = |error: ErrorCode| (StatusCode::CONFLICT, error.message().to_owned());

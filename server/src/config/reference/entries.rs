@@ -94,7 +94,7 @@ const STORAGE: &[SettingDoc] = settings! {
     /// snapshots. Unlike in ZooKeeper, the value is not an interval.
     "autopurge.purgeInterval" = "1";
     /// For tests only. The path of a file that is read before every write and sync, and that may
-    /// contain `slow MS` or `full` to simulate a disk fault.
+    /// contain `slow MS`, `hang` or `full` to simulate a disk fault.
     "pinfold.diskFaults";
 };
 
@@ -147,12 +147,18 @@ const LIMITS: &[SettingDoc] = settings! {
     /// The maximum number of pending requests across all clients. The server stops reading requests
     /// while the limit is reached. 0 means unlimited.
     "globalOutstandingLimit" = "0" in "requests";
-    /// The maximum size of the pending requests across all clients (256 MiB by default). The server
-    /// stops reading requests while the limit is exceeded. With 0, it handles one at a time.
+    /// The limit on the memory of the znodes, in bytes. At the limit, writes that add data fail with
+    /// `QUOTA_EXCEEDED`. Defaults to a quarter of the [memory cap](sizing.md#the-memory-cap), and 0
+    /// means unlimited.
+    "pinfold.dataBytes";
+    /// The maximum size of the pending requests across all clients (256 MiB by default, or 1/64 of
+    /// the memory cap if that is less). The server stops reading requests while the limit is
+    /// exceeded. With 0, it handles one at a time.
     "pinfold.outstandingBytes" = "268435456" in "bytes";
-    /// The maximum memory for partly received requests across all connections (256 MiB by default).
-    /// From half of it, requests above 4 KiB take turns, and the server disconnects clients that
-    /// send less than 64 KiB of their request in 2 seconds. 0 means unlimited.
+    /// The maximum memory for partly received requests across all connections (256 MiB by default,
+    /// or 1/32 of the memory cap if that is less). From half of it, requests above 4 KiB take
+    /// turns, and the server disconnects clients that send less than 64 KiB of their request in 2
+    /// seconds. 0 means unlimited.
     "pinfold.partialRequestBytes" = "268435456" in "bytes";
     /// The maximum size of one connection's pending requests and unsent responses (8 MiB by
     /// default). The server stops reading from the connection while the limit is exceeded. In a
@@ -163,7 +169,8 @@ const LIMITS: &[SettingDoc] = settings! {
     "pinfold.unreadBytes" = "1073741824" in "bytes";
     /// The maximum memory for unread responses and events across all connections. When it is
     /// exceeded, the server disconnects the clients that have left the most unread for the longest
-    /// time. A higher `pinfold.unreadBytes` raises the default to that value. 0 means unlimited.
+    /// time. The default is lowered to 1/8 of the memory cap, or raised to a higher
+    /// `pinfold.unreadBytes`. 0 means unlimited.
     "pinfold.totalUnreadBytes" = "1073741824" in "bytes";
     /// The time after which the server closes a connection that has not sent its handshake, or that
     /// does not read the response to a four-letter word. At least 1.
@@ -254,8 +261,9 @@ const CLIENT_TLS: &[SettingDoc] = settings! {
     /// The path of a file whose first line is the password of the store. Overrides the `password`
     /// setting.
     "ssl.keyStore.passwordPath" | "ssl.trustStore.passwordPath";
-    /// Whether the key store and the trust store are reloaded when they change. If reloading fails,
-    /// the old certificates stay in use.
+    /// Whether the key store and the trust store are reloaded when they change. The old
+    /// certificates stay in use if reloading fails, and while the new ones are expired or not yet
+    /// valid.
     "client.certReload" = "false";
     /// Whether clients must present a trusted certificate. With `need` they must, with `want` they
     /// may omit it, and with `none` the server does not request one.

@@ -21,6 +21,15 @@ use crate::commands::{Failure, text};
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 const DEFAULT_PORT: &str = "2181";
 
+/// What a server that serves clients reports about itself.
+#[derive(Debug)]
+pub(super) struct Status {
+    /// The role, such as `leader` or `follower`.
+    pub(super) mode: String,
+    /// The last zxid that the server has applied.
+    pub(super) zxid: u64,
+}
+
 /// A client port, and the TLS options that it needs.
 #[derive(Clone, Debug, PartialEq)]
 struct ClientPort {
@@ -54,9 +63,15 @@ impl ClientPort {
         timeout(QUERY_TIMEOUT, four_letter_word(self.options(), word)).await.ok()?.ok()
     }
 
-    async fn mode(&self) -> Option<String> {
+    async fn status(&self) -> Option<Status> {
         let response = self.query("srvr").await?;
-        response.lines().find_map(|line| line.strip_prefix("Mode: ")).map(text::line)
+        let field = |name| response.lines().find_map(|line| line.strip_prefix(name));
+        let zxid = field("Zxid: 0x").and_then(|hex| u64::from_str_radix(hex, 16).ok());
+        Some(Status { mode: text::line(field("Mode: ")?), zxid: zxid.unwrap_or_default() })
+    }
+
+    async fn mode(&self) -> Option<String> {
+        Some(self.status().await?.mode)
     }
 
     /// Returns the lowest byte of the ID of the server that serves clients at this port.
@@ -88,6 +103,15 @@ impl Server {
     /// Returns the mode that the server reports, such as `leader` or `follower`.
     pub(super) async fn mode(&self) -> Option<String> {
         self.port.as_ref()?.mode().await
+    }
+
+    /// Returns `None` if the server does not respond or is not serving clients.
+    pub(super) async fn status(&self) -> Option<Status> {
+        self.port.as_ref()?.status().await
+    }
+
+    pub(super) fn is_voter(&self) -> bool {
+        self.member.as_ref().is_some_and(|member| !member.is_observer)
     }
 
     pub(super) fn id(&self) -> Option<u64> {

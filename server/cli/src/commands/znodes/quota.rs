@@ -89,6 +89,11 @@ pub(super) async fn quota(arguments: &Quota) -> Result<u8, Failure> {
             }
             return Ok(());
         }
+        if path == "/" {
+            let reason = "the root cannot have a quota; set one on each top-level znode, or limit \
+                          all data with the server setting pinfold.dataBytes";
+            return Err(Failure::System(format!("{path}: {reason}")));
+        }
         let current = match client.get(&limits).await {
             Ok((data, _)) => Some(parse(&data)),
             Err(error) if error.is(ErrorCode::NoNode) => None,

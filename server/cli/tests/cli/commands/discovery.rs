@@ -64,6 +64,29 @@ fn members_on_one_host_are_matched_to_their_ports() {
 }
 
 #[test]
+fn check_fails_while_the_disk_of_an_idle_follower_hangs() {
+    let directory = tempfile::tempdir().unwrap();
+    let faults = |address: &str| directory.path().join(address);
+    let (ensemble, addresses) = start(|port| {
+        let faults = faults(&format!("127.0.0.1:{port}"));
+        format!("clientPort={port}\npinfold.diskFaults={}\n", faults.display())
+    });
+    let hosts = addresses.join(",");
+    settled(&hosts, &["members"], has_all_roles);
+    let healthy = run(&hosts, &["members", "--check"]);
+    assert!(healthy.status.success(), "{healthy:?}");
+
+    let leader = ensemble.leader();
+    let follower = (leader + 1) % 3;
+    std::fs::write(faults(&addresses[follower]), "hang").unwrap();
+    let output = run(&hosts, &["members", "--check"]);
+    std::fs::remove_file(faults(&addresses[follower])).unwrap();
+    let expected =
+        format!("2 of 3 voters are in sync, and writes need 2; server.{} ", follower + 1);
+    assert!(!output.status.success() && text(&output.stderr).contains(&expected), "{output:?}");
+}
+
+#[test]
 fn tls_only_ensemble_is_inspected_and_hands_over() {
     let (directory, authority) = (tempfile::tempdir().unwrap(), Authority::new("CA"));
     let key_store = write(directory.path(), "server.pem", &authority.issue("server").pem());

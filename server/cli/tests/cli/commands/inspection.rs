@@ -20,6 +20,7 @@ fn quota_is_set_enforced_and_deleted() {
     let server = Server::builder().property("enforceQuota", "true").unwrap().start().unwrap();
     stdout_of(&server, &["create", "/app", "1234"]);
     assert!(stderr_of(&server, &["quota", "/app"]).contains("the znode has no quota"));
+    assert!(stderr_of(&server, &["quota", "/", "-N", "5"]).contains("cannot have a quota"));
     stdout_of(&server, &["quota", "/app", "-n", "5"]);
     stdout_of(&server, &["quota", "/app", "-N", "2"]);
     let quota = object(&stdout_of(&server, &["quota", "/app", "--json"]));

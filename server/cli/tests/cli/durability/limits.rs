@@ -58,6 +58,7 @@ const LIMITS: &[Limit] = &[
     setting("pinfold.unreadBytes", BUDGET, |server| stalled_watchers_are_closed(server, 1)),
     setting("pinfold.totalUnreadBytes", BUDGET, |server| stalled_watchers_are_closed(server, 16)),
     setting("pinfold.watchesPerConnection", COUNT, extra_watch_is_rejected),
+    setting("pinfold.dataBytes", BUDGET, data_beyond_the_limit_is_rejected),
     fixed("enforceQuota", write_beyond_the_quota_is_rejected),
     fixed("ACL entries", longer_acl_is_rejected),
     fixed("Identities", larger_identities_are_rejected),
@@ -284,6 +285,15 @@ fn extra_watch_is_rejected(server: &mut CappedServer) {
     let mut client = server.client();
     (0..COUNT).for_each(|n| assert_eq!(client.exists(&format!("/{n}"), true), ErrorCode::NoNode));
     assert_eq!(client.exists("/extra", true), ErrorCode::QuotaExceeded);
+}
+
+fn data_beyond_the_limit_is_rejected(server: &mut CappedServer) {
+    let (mut client, request) = (server.client(), create("/n-", &"x".repeat(BUDGET / 8), 2));
+    (0..7).for_each(|_| assert_eq!(client.code(OpCode::Create, &request), ErrorCode::Ok));
+    assert_eq!(client.code(OpCode::Create, &request), ErrorCode::QuotaExceeded);
+    for message in ["more than 75% of pinfold.dataBytes", "has reached pinfold.dataBytes"] {
+        server.process.wait_until(|process| process.log().contains(message)).unwrap();
+    }
 }
 
 fn write_beyond_the_quota_is_rejected(server: &mut CappedServer) {

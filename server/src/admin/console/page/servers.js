@@ -28,6 +28,16 @@ export function Sessions() {
   return html`<${Live} name="sessions" draw=${draw} />`;
 }
 
+/** Describes how much of `pinfold.dataBytes` is in use. */
+function dataLimit({ data_bytes: used, data_bytes_limit: limit }) {
+  if (limit === null) {
+    return `${size(used)}, no limit`;
+  }
+  const percent = Math.floor((100 * used) / limit);
+  const warning = percent >= 75 ? ". At the limit, writes that add data are refused." : "";
+  return `${size(used)} of ${size(limit)} (${percent}%)${warning}`;
+}
+
 export function Servers() {
   const draw = (info) => {
     const members = info.members.map((item) => [
@@ -35,14 +45,16 @@ export function Servers() {
       html`<code>${item.address}</code>`,
       item.leads ? "leader" : item.role,
       item.reachable ? "yes" : "no",
+      { true: "yes", false: "no" }[item.synced] ?? "",
       item.behind ?? "",
     ]);
     const details = {
-      Server: `${info.id}, ${info.mode ?? "not serving"}`,
+      Server: `${info.id}, ${info.mode ?? (info.stalled ? "stalled" : "not serving")}`,
       Version: info.version,
       Uptime: `${Math.round(info.uptime_ms / 1000)} s`,
       "Last transaction": info.zxid,
       Znodes: `${info.znodes}, ${size(info.bytes)}`,
+      "Data limit": dataLimit(info),
       Log: size(info.log_bytes),
     };
     const snapshots = info.snapshots.map((item) => [
@@ -53,7 +65,7 @@ export function Servers() {
       <h2>Ensemble</h2>
       <${Table}
         label="Ensemble"
-        heads=${["Server", "Address", "Role", "Connected", "Records behind"]}
+        heads=${["Server", "Address", "Role", "Connected", "In sync", "Records behind"]}
         rows=${members}
         empty="This is a standalone server."
       />

@@ -1,0 +1,181 @@
+//! The limit on the server's data (`pinfold.dataBytes`), which keeps the tree within its memory.
+//!
+//! The server that receives a write decides whether to admit it, so the state machine does not
+//! depend on any server's memory. New data stops at the limit. Writes that finish accepted work or
+//! coordinate clients draw on reserves above it.
+
+use std::ops::Deref;
+use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+
+use pinfold_proto::Id;
+use pinfold_state::{Body, Footprint, Growth, Op, StateMachine};
+
+use crate::connection::reply::ReplyForm;
+use crate::statistics::{Counter, LogRateLimit};
+
+/// The most that a write may add to existing znodes and still draw on the reserve, in bytes.
+const SMALL_UPDATE_BYTES: i64 = 4 << 10;
+const WARNING_INTERVAL_MS: i64 = 60_000;
+/// The path of the check that makes a refused write fail. The trailing slash makes it invalid.
+const REFUSAL_PATH: &str = "/refused by pinfold.dataBytes/";
+
+/// Admits or refuses writes, according to the memory that they would add.
+#[derive(Debug, Default)]
+pub(crate) struct DataLimit {
+    /// The limit in bytes, or 0 if there is none.
+    limit: i64,
+    /// The footprint of the tree when the pipeline last applied entries.
+    used: AtomicI64,
+    /// The growth of the writes that have been admitted but not applied yet.
+    reserved: AtomicI64,
+    refusals: Counter,
+    warning_log: LogRateLimit,
+    refusal_log: LogRateLimit,
+}
+
+/// The decision that a write does not fit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Refusal {
+    /// The index of the operation to report as failed.
+    op: usize,
+}
+
+impl DataLimit {
+    /// Creates a limit of `limit` bytes. A limit of 0 means unlimited.
+    pub(crate) fn new(limit: usize) -> DataLimit {
+        // The bound leaves room to add the reserves without an overflow.
+        DataLimit { limit: (limit as u64).min(1 << 60) as i64, ..DataLimit::default() }
+    }
+
+    /// Returns the limit in bytes, or 0 if there is none.
+    pub(crate) fn limit(&self) -> i64 {
+        self.limit
+    }
+
+    /// Returns the bytes that count against the limit.
+    pub(crate) fn used(&self) -> i64 {
+        self.used.load(Relaxed)
+    }
+
+    /// Returns the number of writes that this server has refused since it started.
+    pub(crate) fn refusals(&self) -> u64 {
+        self.refusals.get()
+    }
+
+    /// Records the size of the state. Call this before releasing the writes that it contains.
+    pub(crate) fn record(&self, state: &StateMachine) {
+        self.used.store(state.footprint().total(), Relaxed);
+    }
+
+    /// Logs a warning, at most once a minute, if the data is near the limit.
+    pub(crate) fn warn_if_near(&self, now_ms: i64) {
+        let (used, limit) = (self.used(), self.limit);
+        let is_near = limit > 0 && used > self.warning_level();
+        if is_near && self.warning_log.allows_every(WARNING_INTERVAL_MS, now_ms) {
+            tracing::warn!(
+                used,
+                limit,
+                "the data uses more than 75% of pinfold.dataBytes; at the limit, the server \
+                 refuses writes that add data"
+            );
+        }
+    }
+
+    fn warning_level(&self) -> i64 {
+        self.limit / 4 * 3
+    }
+
+    /// Decides on a request of `request_bytes` bytes from a client with the identities `ids`.
+    ///
+    /// Returns the number of bytes that are reserved for the write, which the caller must
+    /// [`release`](Self::release) once the write has completed. `state` is only called near the
+    /// limit, because it has to wait for the pipeline.
+    pub(crate) fn admit<S: Deref<Target = StateMachine>>(
+        &self,
+        ops: &[Op],
+        ids: &[Id],
+        request_bytes: usize,
+        now_ms: i64,
+        state: impl FnOnce() -> S,
+    ) -> Result<i64, Refusal> {
+        if self.limit == 0 || matches!(ops, [] | [Op::Delete { .. }]) {
+            return Ok(0);
+        }
+        let at_most = (request_bytes + ops.len() * Footprint::ZNODE_BYTES) as i64;
+        if self.used() + self.reserved.load(Relaxed) + at_most <= self.warning_level() {
+            self.reserved.fetch_add(at_most, Relaxed);
+            return Ok(at_most);
+        }
+        let state = state();
+        let (footprint, growth) = (state.footprint(), state.growth(ops, ids));
+        // Reading this under the state lock ensures that no write is missing from both numbers.
+        let reserved = self.reserved.load(Relaxed);
+        drop(state);
+        let (used, limit, added) = (footprint.total(), self.limit, growth.change.total().max(0));
+        if !self.fits(footprint, reserved, &growth) {
+            self.refusals.add(1);
+            if self.refusal_log.allows(now_ms) {
+                tracing::warn!(
+                    path = ?ops[growth.first_op].path(),
+                    used,
+                    limit,
+                    "refusing a write because the data has reached pinfold.dataBytes; delete \
+                     znodes, or see \"Out of memory\" in the runbook"
+                );
+            }
+            return Err(Refusal { op: growth.first_op });
+        }
+        self.reserved.fetch_add(added, Relaxed);
+        Ok(added)
+    }
+
+    /// Releases the bytes that [`admit`](Self::admit) has reserved.
+    pub(crate) fn release(&self, bytes: i64) {
+        self.reserved.fetch_sub(bytes, Relaxed);
+    }
+
+    fn fits(&self, footprint: Footprint, reserved: i64, growth: &Growth) -> bool {
+        let (limit, change) = (self.limit, growth.change);
+        let after = footprint.total() + reserved + change.total();
+        if change.total() <= 0 || after <= limit {
+            return true;
+        }
+        if growth.creates_item && !growth.deletes {
+            return false;
+        }
+        let is_update = growth.deletes || (1..=SMALL_UPDATE_BYTES).contains(&change.stored);
+        if is_update && after <= limit + limit / 2 {
+            return true;
+        }
+        // Ephemeral and empty znodes each have a share that no other kind can use up, so locks and
+        // elections work however far the other data has grown.
+        let share = limit / 16;
+        let has_room = |used, added| added <= 0 || after <= limit + share || used + added <= share;
+        change.stored <= 0
+            && has_room(footprint.ephemeral, change.ephemeral)
+            && has_room(footprint.empty, change.empty)
+    }
+}
+
+impl Refusal {
+    /// Converts a write into one that is certain to fail, by appending a check that cannot pass.
+    ///
+    /// The write still goes through the log, without its data. If it would have failed anyway, the
+    /// client therefore receives the usual error. Clients rely on `NODE_EXISTS` and `BAD_VERSION`
+    /// to recognize a write whose response they have lost.
+    pub(crate) fn rewrite(self, body: Body, form: ReplyForm) -> (Body, ReplyForm) {
+        let mut ops = match body {
+            Body::Request(op) => vec![op],
+            Body::Multi(ops) => ops,
+            other => return (other, form),
+        };
+        for op in &mut ops {
+            if let Op::Create { data, .. } | Op::SetData { data, .. } = op {
+                *data = None;
+            }
+        }
+        let multi_ops = matches!(form, ReplyForm::Multi(_)).then_some(ops.len());
+        ops.push(Op::Check { path: REFUSAL_PATH.to_owned(), version: -1 });
+        (Body::Multi(ops), ReplyForm::Refused { multi_ops, op: self.op })
+    }
+}

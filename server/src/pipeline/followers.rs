@@ -1,0 +1,78 @@
+//! Tracks which members keep up with the leader.
+//!
+//! A link stays open while a member's disk hangs, so being connected says nothing about whether the
+//! member could help to commit a write.
+
+use std::collections::BTreeMap;
+
+use pinfold_replication::NodeId;
+use tokio::time::Instant;
+
+use crate::shared::STALL_TIME;
+
+/// The leader's record of the other members' progress.
+#[derive(Debug, Default)]
+pub(super) struct Followers(BTreeMap<NodeId, Progress>);
+
+#[derive(Debug)]
+struct Progress {
+    /// The latest time for which the member is known to have every entry that was then committed.
+    synced_at: Instant,
+    /// The commit index that the member must reach next, and the time at which it was read.
+    target: (u64, Instant),
+    /// Whether the member has sent a consensus message since `target` was set.
+    has_responded: bool,
+}
+
+impl Followers {
+    /// Records a consensus message from `peer`, which shows that its pipeline is running.
+    pub(super) fn record_message(&mut self, peer: NodeId) {
+        if let Some(progress) = self.0.get_mut(&peer) {
+            progress.has_responded = true;
+        }
+    }
+
+    /// Updates the record from the last index that each member has synced. `synced` is empty if
+    /// this server is not the leader.
+    pub(super) fn update(&mut self, synced: &BTreeMap<NodeId, u64>, commit: u64, now: Instant) {
+        self.0.retain(|id, _| synced.contains_key(id));
+        for (id, index) in synced {
+            let fresh =
+                |synced_at| Progress { synced_at, target: (commit, now), has_responded: false };
+            let progress = self.0.entry(*id).or_insert_with(|| fresh(now));
+            let (target, since) = progress.target;
+            if progress.has_responded && *index >= target {
+                *progress = fresh(if *index >= commit { now } else { since });
+            }
+        }
+    }
+
+    /// Returns the members that have been silent, or have lacked a committed entry, for longer than
+    /// [`STALL_TIME`].
+    pub(super) fn lagging(&self, now: Instant) -> Vec<NodeId> {
+        let lagging = self.0.iter().filter(|(_, progress)| now - progress.synced_at > STALL_TIME);
+        lagging.map(|(id, _)| *id).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn member_lags_while_it_is_silent_or_far_behind() {
+        let (start, mut followers) = (Instant::now(), Followers::default());
+        // Server 1 is always one entry behind, 2 makes half the progress, and 3 never responds.
+        let mut step = |tick: u64, second_index| {
+            let now = start + Duration::from_millis(50 * tick);
+            [1, 2].into_iter().for_each(|id| followers.record_message(id));
+            followers.update(&[(1, tick - 1), (2, second_index), (3, tick)].into(), tick, now);
+            followers.lagging(now)
+        };
+        assert_eq!((1..20).map(|tick| step(tick, tick / 2)).last(), Some(vec![]));
+        assert_eq!((20..200).map(|tick| step(tick, tick / 2)).last(), Some(vec![2, 3]));
+        assert_eq!(step(200, 200), [3]);
+    }
+}
