@@ -140,6 +140,13 @@ impl Client {
         Client { chain: self.chain.clone(), shared, auto_renew: false }
     }
 
+    /// Keeps this client's sessions suspended during an outage of any length, until a server
+    /// resumes or expires them. Calls wait for that long too.
+    #[doc(hidden)]
+    pub fn outlast_outages(&self) {
+        self.chain.outlast_outages();
+    }
+
     /// Submits a request without blocking, and delivers the result to the sink.
     ///
     /// The sink receives the result together with `ticket`. If the request sets a watch, the

@@ -78,6 +78,8 @@ pub(crate) struct Session {
     /// The time at which the client sent its most recently answered request. Responses from
     /// read-only servers count too.
     last_acked_at: Instant,
+    /// Whether a server has confirmed the overdue session since the last connection.
+    is_revalidated: bool,
     versions: VersionCache,
 }
 
@@ -113,6 +115,7 @@ impl Session {
             // If we are resuming an existing session, we don't know when it was last active. The
             // session could remain valid for up to a full timeout from now.
             last_acked_at: Instant::now(),
+            is_revalidated: false,
             versions: VersionCache::default(),
         }
     }
@@ -217,6 +220,7 @@ impl Session {
                 }
                 Attempt::Connected(stream, input, server_version) => {
                     let connected_at = Instant::now();
+                    self.is_revalidated = false;
                     self.log_connected(lost_at.take());
                     let mut connection =
                         Connection::new(stream, input, server_version, self.chain.clone());
@@ -287,10 +291,7 @@ impl Session {
         work: impl AsyncFnOnce(&mut Session) -> T,
     ) -> Option<T> {
         let shared = self.shared.clone();
-        // The server might be late in expiring the session. We therefore wait for 4/3 of the
-        // session timeout, as ZooKeeper's Java client does.
-        let token = shared.identity.token().filter(|_| !self.provisional);
-        let expires = token.map(|_| self.last_acked_at + shared.clock.timeout() * 4 / 3);
+        let expires = self.presumed_expiry().filter(|_| !self.awaits_revalidation());
         let work = pin!(work(self));
         tokio::select! {
             biased;
@@ -298,6 +299,19 @@ impl Session {
             () = sleep_until_opt(expires) => None,
             result = work => Some(result),
         }
+    }
+
+    /// Returns the time from which the session counts as expired, unless a server responds.
+    fn presumed_expiry(&self) -> Option<Instant> {
+        // The server might be late in expiring the session. We therefore wait for 4/3 of the
+        // session timeout, as ZooKeeper's Java client does.
+        let token = self.shared.identity.token().filter(|_| !self.provisional);
+        token.map(|_| self.last_acked_at + self.shared.clock.timeout() * 4 / 3)
+    }
+
+    /// Returns `true` if a server, rather than the clock, must decide on the session's expiry.
+    fn awaits_revalidation(&self) -> bool {
+        !self.is_revalidated && self.chain.upgrade().is_some_and(|chain| chain.outlasts_outages())
     }
 
     /// Returns the final state after [`Session::run_unless_ended`] has returned `None`.
@@ -342,9 +356,13 @@ impl Session {
         let mut input = BytesMut::new();
         let token = shared.identity.token().filter(|_| !self.provisional);
         let requested_ms = shared.config.options.session_timeout.as_millis();
+        // A server that has lost data does not answer a client that has seen a later zxid. An
+        // overdue session therefore first asks without its zxid, and does not use that connection.
+        let is_overdue = self.presumed_expiry().is_some_and(|at| at <= Instant::now());
+        let is_probe = is_overdue && self.awaits_revalidation();
         let request = ConnectRequest {
             protocol_version: 0,
-            last_zxid_seen: self.last_zxid,
+            last_zxid_seen: if is_probe { 0 } else { self.last_zxid },
             timeout_ms: i32::try_from(requested_ms).unwrap_or(i32::MAX),
             session_id: token.map_or(0, |token| token.id),
             password: Some(Bytes::copy_from_slice(&token.map_or([0; 16], |token| token.password))),
@@ -358,6 +376,10 @@ impl Session {
         let response = ConnectResponse::decode(&body).map_err(std::io::Error::other)?;
         if response.timeout_ms <= 0 {
             return Ok(Attempt::Expired);
+        }
+        if is_probe {
+            (self.is_revalidated, self.last_acked_at) = (true, sent_at);
+            return Ok(Attempt::Reconnect);
         }
         let mut password = [0; 16];
         let received = response.password.unwrap_or_default();

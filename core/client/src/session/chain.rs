@@ -22,6 +22,8 @@ struct Inner {
     latest: Arc<Shared>,
     /// Whether the application has closed the client. No new session starts after that.
     is_closed: bool,
+    /// Whether only a server can declare a session expired.
+    outlasts_outages: bool,
     /// The close request to send when the last client handle is dropped. This is only set if the
     /// runtime shut down while the session was connected.
     final_write: Option<FinalWrite>,
@@ -30,8 +32,12 @@ struct Inner {
 impl SessionChain {
     /// Creates the chain and starts its first session.
     pub(crate) fn start(runtime: Handle, first: Arc<Shared>) -> Arc<SessionChain> {
-        let inner =
-            Mutex::new(Inner { latest: first.clone(), is_closed: false, final_write: None });
+        let inner = Mutex::new(Inner {
+            latest: first.clone(),
+            is_closed: false,
+            outlasts_outages: false,
+            final_write: None,
+        });
         let chain = Arc::new(SessionChain { runtime, inner });
         chain.spawn(first);
         chain
@@ -45,6 +51,14 @@ impl SessionChain {
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn outlast_outages(&self) {
+        self.lock().outlasts_outages = true;
+    }
+
+    pub(crate) fn outlasts_outages(&self) -> bool {
+        self.lock().outlasts_outages
     }
 
     pub(crate) fn latest(&self) -> Arc<Shared> {

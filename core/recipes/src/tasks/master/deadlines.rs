@@ -27,6 +27,10 @@ pub(crate) const WITHDRAWAL_DELAY: Duration = OFFER_TIMEOUT.saturating_add(Durat
 /// example, the server rejects the request while a quota is full.
 pub(crate) const EXPIRY_RETRY_DELAY: Duration = Duration::from_secs(5);
 
+/// How long the master waits beyond a task's limits if its worker enforces them itself. The worker
+/// needs this time to stop the handler before the next attempt can start.
+const SUPERVISOR_SLACK: Duration = Duration::from_secs(4);
+
 /// A worker's start record, and the czxids of its offers, which were read afterwards.
 #[derive(Debug)]
 pub(crate) struct FoundStarts {
@@ -46,6 +50,8 @@ pub(crate) struct Overdue {
 struct Tracked {
     worker: String,
     limits: Limits,
+    /// The time that is added to each of the limits.
+    slack: Duration,
     stage: Stage,
 }
 
@@ -117,9 +123,17 @@ impl Deadlines {
     ) {
         let check_at = now + check_delay.unwrap_or(WITHDRAWAL_DELAY).min(WITHDRAWAL_DELAY);
         let stage = Stage::Offered { check_at, withdraw_at: now + WITHDRAWAL_DELAY, age };
-        self.insert(task, worker, limits, stage);
+        let slack = Duration::ZERO;
+        self.insert(task, Tracked { worker: worker.to_owned(), limits, slack, stage });
         if limits.close > 0 || limits.beat > 0 {
             self.watched.entry(worker.to_owned()).or_default().entry(task.clone()).or_default();
+        }
+    }
+
+    /// Notes that the worker of a tracked offer enforces the task's limits itself.
+    pub(crate) fn allow_slack(&mut self, task: &TaskId) {
+        if let Some(tracked) = self.tracked.get_mut(task) {
+            tracked.slack = SUPERVISOR_SLACK;
         }
     }
 
@@ -135,18 +149,20 @@ impl Deadlines {
         age: Duration,
         now: Instant,
     ) {
+        let slack = self.tracked.get(task).map_or(Duration::ZERO, |offer| offer.slack);
+        let now = now + slack;
         let remaining = Duration::from_millis(limits.close).saturating_sub(age);
         let close = (limits.close > 0).then(|| now.checked_add(remaining)).flatten();
         let stage =
             Stage::Running { close, beat: after(now, limits.beat), missed_heartbeat: false };
-        self.insert(task, worker, limits, stage);
+        self.insert(task, Tracked { worker: worker.to_owned(), limits, slack, stage });
     }
 
-    fn insert(&mut self, task: &TaskId, worker: &str, limits: Limits, stage: Stage) {
+    fn insert(&mut self, task: &TaskId, tracked: Tracked) {
         self.remove(task);
-        let Some(timer) = stage.timer() else { return };
+        let Some(timer) = tracked.stage.timer() else { return };
         self.timers.insert((timer, task.clone()));
-        self.tracked.insert(task.clone(), Tracked { worker: worker.to_owned(), limits, stage });
+        self.tracked.insert(task.clone(), tracked);
     }
 
     pub(crate) fn remove(&mut self, task: &TaskId) {
@@ -164,12 +180,13 @@ impl Deadlines {
 
     /// Resets the heartbeat deadline of a task that has reported progress.
     pub(crate) fn heartbeat(&mut self, task: &TaskId, now: Instant) {
-        let Some(Tracked { limits, stage, .. }) = self.tracked.get_mut(task) else { return };
+        let Some(Tracked { limits, slack, stage, .. }) = self.tracked.get_mut(task) else { return };
         let Stage::Running { close, .. } = *stage else { return };
         if let Some(timer) = stage.timer() {
             self.timers.remove(&(timer, task.clone()));
         }
-        *stage = Stage::Running { close, beat: after(now, limits.beat), missed_heartbeat: false };
+        let beat = after(now + *slack, limits.beat);
+        *stage = Stage::Running { close, beat, missed_heartbeat: false };
         self.timers.extend(stage.timer().map(|timer| (timer, task.clone())));
     }
 
@@ -193,7 +210,7 @@ impl Deadlines {
         let mut overdue = Vec::new();
         while self.next_timer().is_some_and(|at| at <= now) {
             let Some((_, task)) = self.timers.pop_first() else { break };
-            let Some(Tracked { worker, limits, stage }) = self.tracked.get_mut(&task) else {
+            let Some(Tracked { worker, limits, stage, .. }) = self.tracked.get_mut(&task) else {
                 continue;
             };
             match stage {

@@ -198,6 +198,9 @@ impl Scheduler {
         if terms.is_offer && state.head.as_ref().is_none_or(|head| head.records_starts) {
             let check_delay = self.limiter.start_check_delay(task);
             self.deadlines.offer((task, worker), terms.limits, age, check_delay, self.now);
+            if state.head.as_ref().is_some_and(|head| head.isolates) {
+                self.deadlines.allow_slack(task);
+            }
         } else {
             self.limiter.on_started(task, self.now);
             self.deadlines.start(task, worker, terms.limits, age, self.now);

@@ -7,6 +7,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
 
+use crate::base::events::EventQueue;
+use crate::tasks::record::{Cause, TaskHead};
+use crate::tasks::settlement::Settlement;
+use crate::tasks::worker::assignment::WorkerEvent;
 use crate::tasks::worker::prefetch::{Prefetch, TICK};
 use crate::tasks::worker::table::TaskTable;
 
@@ -20,11 +24,15 @@ pub(crate) struct HeldTasks {
     changed: Notify,
     /// Signals that a start is waiting to be recorded.
     pub(crate) starting: Notify,
+    /// Signals that tasks have been interrupted.
+    pub(crate) interrupted: Notify,
     /// The table's usable capacity. This also signals when the table has surplus tasks, and when
     /// its prefetch depth or its lingering handlers change.
     pub(crate) usable: watch::Sender<u32>,
     /// Whether the application runs each suspect in a process of its own.
     pub(crate) isolates: AtomicBool,
+    /// Whether the worker keeps its assignments while no server responds.
+    pub(crate) outlasts_outages: AtomicBool,
 }
 
 impl HeldTasks {
@@ -33,8 +41,10 @@ impl HeldTasks {
             table: Mutex::new(TaskTable::new(capacity, prefetch)),
             changed: Notify::new(),
             starting: Notify::new(),
+            interrupted: Notify::new(),
             usable: watch::Sender::new(capacity),
             isolates: AtomicBool::new(false),
+            outlasts_outages: AtomicBool::new(false),
         }
     }
 
@@ -73,6 +83,23 @@ impl HeldTasks {
             self.starting.notify_one();
         }
         outcome
+    }
+
+    /// Interrupts tasks as [`TaskTable::interrupt`] does, and reports them as revoked. Returns
+    /// their number.
+    pub(crate) fn interrupt(
+        &self,
+        events: &EventQueue<WorkerEvent>,
+        reason: &str,
+        settle: impl Fn(&TaskHead) -> Option<Settlement>,
+    ) -> usize {
+        let interrupted = self.update(|table| table.interrupt(settle));
+        self.interrupted.notify_one();
+        for (task, token) in interrupted.iter().cloned() {
+            let (cause, reason) = (Cause::Vanished, reason.to_owned());
+            events.push(WorkerEvent::Revoked { task, token, cause, reason });
+        }
+        interrupted.len()
     }
 
     /// Calls `take` after every change until it returns a value. This method is cancel safe.

@@ -81,6 +81,10 @@ impl Slots {
         self.taken.is_empty()
     }
 
+    pub(crate) fn is_taken(&self, key: &AssignmentKey) -> bool {
+        self.taken.contains_key(key)
+    }
+
     pub(crate) fn has_room(&self) -> bool {
         self.taken.len() < self.capacity
     }

@@ -5,6 +5,10 @@
 //! Waiting --next_offer--> Offered --begin--> Starting --------------------> Running
 //!    '-----------------next----------------> Starting --> Recorded --next--> Running
 //! ```
+//!
+//! A running task can also be interrupted, after which it waits for its handler to return.
+
+mod interruption;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -34,6 +38,9 @@ enum Stage {
     Running,
     /// The application will not run the task, so the worker must return it to the queue.
     Refused,
+    /// The application has been told that the task is revoked, but the assignment still exists. It
+    /// is settled in this way once the handler has returned.
+    Interrupted(Box<Settlement>),
 }
 
 #[derive(Debug)]
@@ -54,11 +61,12 @@ impl Entry {
     }
 
     fn is_open(&self, token: Option<i64>) -> bool {
-        !self.settling && token.is_none_or(|token| token == self.held_task.czxid)
+        let is_held = !self.settling && !matches!(self.stage, Stage::Interrupted(_));
+        is_held && token.is_none_or(|token| token == self.held_task.czxid)
     }
 
     fn is_started(&self) -> bool {
-        matches!(self.stage, Stage::Recorded | Stage::Running)
+        matches!(self.stage, Stage::Recorded | Stage::Running | Stage::Interrupted(_))
     }
 
     fn assignment(&self) -> Assignment {
@@ -76,6 +84,8 @@ pub(crate) struct TaskTable {
     waiting: BTreeSet<AssignmentKey>,
     starting: BTreeSet<AssignmentKey>,
     recorded: BTreeSet<AssignmentKey>,
+    /// The interrupted assignments whose handlers have not been seen to return.
+    interrupted: BTreeSet<AssignmentKey>,
     slots: Slots,
     prefetch: Prefetch,
     /// Whether the application has taken too long to ask for a task or to answer an offer.
@@ -89,6 +99,7 @@ impl TaskTable {
             waiting: BTreeSet::new(),
             starting: BTreeSet::new(),
             recorded: BTreeSet::new(),
+            interrupted: BTreeSet::new(),
             slots: Slots::new(capacity),
             prefetch,
             is_stalled: false,
@@ -207,7 +218,7 @@ impl TaskTable {
                     let _ = waiter.send(());
                 }
             }
-            Stage::Offered | Stage::Running | Stage::Refused => {}
+            Stage::Offered | Stage::Running | Stage::Refused | Stage::Interrupted(_) => {}
         }
         match entry.stage {
             Stage::Starting(_) => _ = self.starting.insert(key),
@@ -226,7 +237,7 @@ impl TaskTable {
     fn refuse(&mut self, task: &TaskId) {
         let Some(entry) = self.entries.get(task) else { return };
         match entry.stage {
-            Stage::Running => return,
+            Stage::Running | Stage::Interrupted(_) => return,
             Stage::Starting(_) | Stage::Recorded => self.slots.free(&entry.key()),
             Stage::Waiting | Stage::Offered | Stage::Refused => {}
         }
@@ -406,7 +417,7 @@ impl TaskTable {
             Stage::Waiting => self.is_stalled() || is_blocked,
             Stage::Offered | Stage::Recorded => self.is_stalled(),
             Stage::Refused => true,
-            Stage::Starting(_) | Stage::Running => false,
+            Stage::Starting(_) | Stage::Running | Stage::Interrupted(_) => false,
         };
         let surplus = self.entries.iter().filter(|(_, entry)| !entry.settling && is_surplus(entry));
         surplus.map(|(task, _)| task.clone()).collect()

@@ -5,6 +5,7 @@
 
 mod assignments;
 mod capacity;
+pub(crate) mod outage;
 mod starts;
 
 use std::convert::Infallible;
@@ -156,7 +157,7 @@ impl WorkerLoop {
             let failed = tokio::select! {
                 biased;
                 () = wait_for_stop(&mut stopped) => break self.shut_down(&mut registered).await,
-                reason = wait_for_session_lapse(&self.client) => (reason, None),
+                reason = self.wait_for_session_loss() => (reason, None),
                 () = wait_for_removal(&self.client, &own, czxid) => {
                     (format!("{own} was removed"), None)
                 }
@@ -165,6 +166,7 @@ impl WorkerLoop {
                     break self.shut_down(&mut registered).await;
                 }
                 never = self.warn_if_no_master() => match never {},
+                never = self.settle_interrupted() => match never {},
             };
             let (reason, failed) = failed;
             self.revoke_all(&reason);

@@ -4,14 +4,18 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use pinfold_client::Error;
+use tokio::time::Instant;
 
 use super::Worker;
+use crate::base::guard::{deadline, is_alive, safety_margin};
+use crate::base::session::has_ended;
 use crate::tasks::key_limit::KeyLimit;
 use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, TaskHead};
 use crate::tasks::settlement::{AttemptFailure, Settlement};
 use crate::tasks::worker::assignment::{TaskRef, WorkerOptions};
 use crate::tasks::worker::needs::function_ability;
 use crate::tasks::worker::slots::{OFFER_TIMEOUT, delivery_timeout};
+use crate::tasks::worker::worker_loop::outage::may_run_through_outage;
 
 /// The conditions under which one attempt of a task runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -20,8 +24,14 @@ use crate::tasks::worker::slots::{OFFER_TIMEOUT, delivery_timeout};
 pub struct AttemptTerms {
     /// How long the attempt may run, or `None` if the task has no `start_to_close_ms`.
     pub time_limit: Option<Duration>,
+    /// How long the attempt may run without a progress report, or `None` if there is no limit.
+    pub heartbeat: Option<Duration>,
     /// Whether the task becomes a dead letter if the worker fails this attempt.
     pub is_last: bool,
+    /// Whether the task has only one attempt, so that its handler must not be called again.
+    pub runs_once: bool,
+    /// Whether the handler may continue after [`Worker::handler_deadline`].
+    pub may_run_through_outage: bool,
     /// Whether the task may have crashed or blocked a process in an earlier run.
     pub is_suspect: bool,
     /// Whether the task has a `max_running` limit. Settling such a task lets the next task of its
@@ -40,9 +50,13 @@ impl AttemptTerms {
         let is_suspect = head.alone || head.apart > 0 || was_overdue;
         let limit = KeyLimit::find(&head.needs);
         let has_slack = delivery_timeout(head.limits) == OFFER_TIMEOUT;
+        let duration = |ms| (ms > 0).then(|| Duration::from_millis(ms));
         AttemptTerms {
-            time_limit: (head.limits.close > 0).then(|| Duration::from_millis(head.limits.close)),
+            time_limit: duration(head.limits.close),
+            heartbeat: duration(head.limits.beat),
             is_last,
+            runs_once: head.max == Some(1),
+            may_run_through_outage: may_run_through_outage(head),
             is_suspect,
             has_running_limit: limit.as_ref().is_some_and(|it| it.max_running > 0),
             may_start_early: !is_last && !is_suspect && limit.is_none() && has_slack,
@@ -71,11 +85,44 @@ impl Worker {
 
     /// Declares that the application runs each suspect ([`AttemptTerms::is_suspect`]) in a process
     /// of its own. The master then assigns suspects to this worker like any other task, instead of
-    /// draining the worker for each of them.
+    /// draining the worker for each of them. It also leaves the application time to enforce
+    /// [`AttemptTerms::time_limit`] and [`AttemptTerms::heartbeat`] itself.
     pub fn isolate_suspects(&self) {
         self.held_tasks.isolates.store(true, Ordering::Relaxed);
         // This makes the worker publish its registration again.
         self.held_tasks.usable.send_modify(|_| {});
+    }
+
+    /// Makes the worker keep its tasks for as long as the servers keep its session. The worker
+    /// needs a client of its own, whose calls then wait for an outage of any length.
+    ///
+    /// When no server has responded for almost a session timeout, the worker reports its running
+    /// tasks as revoked, except those with [`AttemptTerms::may_run_through_outage`]. If the session
+    /// survives, each revoked task returns to the queue without using an attempt, once its slot is
+    /// free. A task with [`AttemptTerms::runs_once`] fails instead.
+    pub fn outlast_outages(&self) {
+        self.held_tasks.outlasts_outages.store(true, Ordering::Relaxed);
+        self.current.borrow().outlast_outages();
+    }
+
+    /// Reports all running tasks as revoked, and returns each to the queue once its slot is free.
+    /// Returns `false` if no task is running, or if [`Worker::outlast_outages`] was not called.
+    pub fn interrupt_handlers(&self, reason: &str) -> bool {
+        self.held_tasks.outlasts_outages.load(Ordering::Relaxed)
+            && self.held_tasks.interrupt(&self.events, reason, |_| Some(Settlement::Returned)) > 0
+    }
+
+    /// Returns the time by which handlers must be dead unless a server responds. It is halfway
+    /// between the revocation of their tasks and the earliest expiry of the session.
+    pub fn handler_deadline(&self) -> Instant {
+        let client = self.current.borrow();
+        deadline(&client) + safety_margin(client.session_timeout()) / 2
+    }
+
+    /// Returns `true` if the servers have been silent for so long that the session may expire.
+    pub fn is_in_outage(&self) -> bool {
+        let client = self.current.borrow();
+        !is_alive(&client) && !has_ended(client.state())
     }
 
     /// Returns the terms of a task's current attempt, or `None` if the worker does not hold it.

@@ -1,0 +1,55 @@
+//! Stops handlers while their assignments stay in place, so that no other attempt can start.
+
+use std::sync::Arc;
+
+use pinfold_client::Client;
+use tokio::time::Instant;
+
+use super::{Stage, TaskTable};
+use crate::tasks::key_limit::KeyLimit;
+use crate::tasks::record::{TaskHead, TaskId};
+use crate::tasks::settlement::{HeldTask, Settlement};
+
+impl TaskTable {
+    /// Refuses the tasks that are not running, and interrupts the running ones for which `settle`
+    /// returns a settlement. Returns the interrupted tasks with their fencing tokens.
+    pub(crate) fn interrupt(
+        &mut self,
+        settle: impl Fn(&TaskHead) -> Option<Settlement>,
+    ) -> Vec<(TaskId, i64)> {
+        self.open_tasks().iter().for_each(|task| self.refuse(task));
+        let mut interrupted = Vec::new();
+        for task in self.running_tasks() {
+            let Some(entry) = self.entries.get_mut(&task) else { continue };
+            let Some(settlement) = settle(&entry.held_task.head) else { continue };
+            entry.stage = Stage::Interrupted(Box::new(settlement));
+            let limit_key = KeyLimit::find(&entry.held_task.head.needs).map(|limit| limit.key);
+            self.slots.revoke(&entry.key(), limit_key, Instant::now());
+            self.interrupted.insert(entry.key());
+            interrupted.push((task, entry.held_task.czxid));
+        }
+        interrupted
+    }
+
+    pub(crate) fn has_interrupted(&self) -> bool {
+        !self.interrupted.is_empty()
+    }
+
+    /// Marks an interrupted task whose handler has returned as being settled, and returns it.
+    pub(crate) fn take_interrupted(&mut self) -> Option<(Arc<HeldTask>, Client, Settlement)> {
+        while let Some(key) = self.interrupted.iter().find(|key| !self.slots.is_taken(key)).cloned()
+        {
+            self.interrupted.remove(&key);
+            // The task may have been revoked, and even assigned again.
+            if let Some(entry) = self.entries.get_mut(&key.1).filter(|entry| entry.key() == key)
+                && let Stage::Interrupted(settlement) = &entry.stage
+            {
+                entry.settling = true;
+                Arc::make_mut(&mut entry.held_task).head.unstarted = false;
+                let settlement = Settlement::clone(settlement);
+                return Some((Arc::clone(&entry.held_task), entry.client.clone(), settlement));
+            }
+        }
+        None
+    }
+}

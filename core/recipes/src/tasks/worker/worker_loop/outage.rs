@@ -1,0 +1,98 @@
+//! Carries a worker's tasks through an outage. See `Worker::outlast_outages`.
+//!
+//! A worker that hears nothing cannot tell whether the servers are down or have expired its
+//! session. It therefore stops every handler that another attempt could overlap, but keeps the
+//! assignments. If the session has survived, the worker returns those tasks without using an
+//! attempt. Otherwise, a master has reclaimed them.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use pinfold_client::ErrorKind::ClaimLost;
+use tokio::time::sleep;
+
+use super::WorkerLoop;
+use crate::base::guard::{is_alive, wait_for_session_lapse};
+use crate::base::retry::Backoff;
+use crate::base::session::{ErrorClass, classify, has_ended};
+use crate::tasks::key_limit::KeyLimit;
+use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, TaskHead};
+use crate::tasks::settlement::{AttemptFailure, Settlement};
+use crate::tasks::worker::table::TaskTable;
+
+/// How often a worker checks whether an outage has ended. A late response changes no session state,
+/// so there is no event to wait for.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Returns `true` if an attempt may run without a session, because it has no successor and counts
+/// towards no limit. Without its own `max`, a task gets as many attempts as the master allows.
+pub(crate) fn may_run_through_outage(head: &TaskHead) -> bool {
+    let is_limited = KeyLimit::find(&head.needs).is_some_and(|limit| limit.max_running > 0);
+    head.max.is_some() && head.is_last_attempt() && !is_limited
+}
+
+/// Returns the settlement of a task whose handler an outage stops, or `None` if it continues.
+fn outage_settlement(head: &TaskHead) -> Option<Settlement> {
+    if may_run_through_outage(head) {
+        return None;
+    }
+    if head.max != Some(1) {
+        return Some(Settlement::Returned);
+    }
+    let reason = "stopped during an outage because of max_running, and not started again because \
+                  max_attempts is 1";
+    let failure = AttemptFailure::new(Cause::Vanished, reason.to_owned(), DEFAULT_MAX_ATTEMPTS);
+    Some(Settlement::Failed(failure))
+}
+
+impl WorkerLoop {
+    /// Waits until the worker must give up its registration, and returns the reason.
+    pub(super) async fn wait_for_session_loss(&self) -> String {
+        loop {
+            let reason = wait_for_session_lapse(&self.client).await;
+            let outlasts = self.held_tasks.outlasts_outages.load(Ordering::Relaxed);
+            if !outlasts || has_ended(self.client.state()) {
+                return reason;
+            }
+            let handlers = self.held_tasks.interrupt(&self.events, &reason, outage_settlement);
+            tracing::warn!(
+                worker = self.options.id,
+                handlers,
+                "{reason}; stopping the handlers that another attempt could overlap"
+            );
+            while !is_alive(&self.client) && !has_ended(self.client.state()) {
+                sleep(POLL_INTERVAL).await;
+            }
+        }
+    }
+
+    /// Settles each interrupted task in the background, as soon as its handler has returned.
+    pub(super) async fn settle_interrupted(&self) -> Infallible {
+        loop {
+            // Following every change of the table would slow down each task.
+            while !self.held_tasks.read(TaskTable::has_interrupted) {
+                self.held_tasks.interrupted.notified().await;
+            }
+            let stopped = self.held_tasks.wait_for(|table| {
+                let stopped = table.take_interrupted();
+                (stopped.is_some() || !table.has_interrupted()).then_some(stopped)
+            });
+            let Some((held_task, client, settlement)) = stopped.await else { continue };
+            let held_tasks = Arc::clone(&self.held_tasks);
+            tokio::spawn(async move {
+                let mut backoff = Backoff::new();
+                // No master withdraws a started task from a live worker, so we must not give up.
+                while let Err(error) = held_task.settle(&client, &settlement).await
+                    && classify(&error) == ErrorClass::Rejected
+                    && error.kind() != ClaimLost
+                {
+                    tracing::debug!(%error, task = %held_task.task, "cannot return a stopped task");
+                    backoff.wait().await;
+                }
+                held_tasks.update(|table| table.finish_settlement(&held_task, false));
+            });
+        }
+    }
+}
