@@ -4,7 +4,7 @@
 //! never parses them and their numbers pass unchanged. Unknown fields are ignored.
 
 use pinfold_client::settings::Settings;
-use pinfold_recipes::{Assignment, ScheduleDefinition};
+use pinfold_recipes::{Assignment, AttemptDetails, ScheduleDefinition};
 use serde::{Deserialize, Serialize};
 
 /// The version of the protocol, which changes if an older peer would misread a message.
@@ -89,17 +89,33 @@ impl ChildMessage {
 #[derive(Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub(super) enum SupervisorMessage<'a> {
-    Start { run: u64, id: &'a str, name: &'a str, payload: &'a str, attempt: u32, token: i64 },
-    Cancel { run: u64, reason: &'a str },
+    Start {
+        run: u64,
+        id: &'a str,
+        name: &'a str,
+        payload: &'a str,
+        attempt: u32,
+        token: i64,
+        #[serde(flatten)]
+        details: AttemptDetails,
+    },
+    Cancel {
+        run: u64,
+        reason: &'a str,
+    },
 }
 
 impl SupervisorMessage<'_> {
-    pub(super) fn start(run: u64, task: &Assignment) -> SupervisorMessage<'_> {
+    pub(super) fn start(
+        run: u64,
+        task: &Assignment,
+        details: AttemptDetails,
+    ) -> SupervisorMessage<'_> {
         let Assignment { task, payload, attempt, token, name } = task;
         // A payload that is not UTF-8 is not JSON. The child rejects the replacement as such.
         let payload = std::str::from_utf8(payload).unwrap_or("\u{fffd}");
         let (id, attempt, token) = (task.as_str(), *attempt, *token);
-        SupervisorMessage::Start { run, id, name, payload, attempt, token }
+        SupervisorMessage::Start { run, id, name, payload, attempt, token, details }
     }
 
     pub(super) fn to_line(&self) -> Vec<u8> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::{FutureExt, LocalBoxFuture, OptionFuture};
 use futures::stream::{FuturesUnordered, StreamExt};
-use pinfold_recipes::{Assignment, WorkerEvent};
+use pinfold_recipes::{Assignment, AttemptDetails, WorkerEvent};
 use pinfold_system::private_memory;
 use rustix::process::Pid;
 use tokio::sync::mpsc::{Receiver, channel};
@@ -294,13 +294,14 @@ impl<'a> Supervisor<'a> {
                 let handle = ProcessHandle::spawn(child, self.spec, self.events.0.clone());
                 self.children.insert(child, Supervised { handle, ids: None });
             }
-            // The worker has lost the task since its start was recorded. The revocation follows.
-            PoolCommand::Start(_, run) if !self.holds(&run.task) => {
-                self.pool.on_start_recorded(run.id, false, Instant::now());
-            }
-            PoolCommand::Start(child, Run { id, task }) => {
-                handle(child).inspect(|it| it.send(&SupervisorMessage::start(id, &task)));
-            }
+            PoolCommand::Start(child, Run { id, task }) => match self.details(&task) {
+                Some(details) => {
+                    handle(child)
+                        .inspect(|it| it.send(&SupervisorMessage::start(id, &task, details)));
+                }
+                // The worker has lost the task since its start was recorded. The revocation follows.
+                None => self.pool.on_start_recorded(id, false, Instant::now()),
+            },
             PoolCommand::Cancel(child, run, reason) => {
                 let message = SupervisorMessage::Cancel { run, reason: &reason };
                 handle(child).inspect(|it| it.send(&message));
@@ -341,8 +342,10 @@ impl<'a> Supervisor<'a> {
         self.starts.push(Box::pin(async move { (id, started.await.is_ok()) }));
     }
 
-    fn holds(&self, task: &Assignment) -> bool {
-        self.connection.as_ref().is_some_and(|it| it.worker.holds(task))
+    /// Returns the details of a task, or `None` if its handler may no longer run.
+    fn details(&self, task: &Assignment) -> Option<AttemptDetails> {
+        let worker = &self.connection.as_ref()?.worker;
+        worker.details(task).filter(|_| worker.holds(task))
     }
 
     /// Records the ending of a task, or returns the task to the queue if it never ran.
