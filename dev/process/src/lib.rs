@@ -7,10 +7,21 @@ mod server;
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{TcpListener, TcpStream, ToSocketAddrs};
+use std::process::Command;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
 pub use server::{SUPER_DIGEST, ServerProcess};
+
+/// Options for a JVM that exits before its optimising compiler would have paid for itself.
+pub const SHORT_LIVED_JVM: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
+
+/// Returns a command that starts a JVM for a test. Benchmarks must not use it.
+pub fn java() -> Command {
+    let mut command = Command::new("java");
+    command.args(SHORT_LIVED_JVM);
+    command
+}
 
 /// Returns an unused loopback port between 20000 and 31999.
 ///

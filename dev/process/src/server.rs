@@ -91,7 +91,7 @@ impl ServerProcess {
         let port = if port == 0 { free_port() } else { port };
         let config = write_zookeeper_config(dir, port, settings)
             .with_context(|| format!("cannot write zoo.cfg in {}", dir.display()))?;
-        let mut command = Command::new("java");
+        let mut command = crate::java();
         command
             .args(["-Xmx512m", "-cp", &format!("{}/*", jars.display())])
             .arg("-Dzookeeper.extendedTypesEnabled=true")

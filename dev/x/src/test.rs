@@ -150,6 +150,8 @@ impl Runner<'_> {
         let mut command = Command::new(workspace::debug_dir()?.join("xtask"));
         command.args(part.command_line(self.args.all, &self.args.arguments));
         command.env(step::REPORT_VARIABLE, report);
+        // The tests start hundreds of interpreters, which should not each compile the package.
+        command.env_remove("PYTHONDONTWRITEBYTECODE");
         // A part that runs alone writes directly to the terminal.
         if self.args.parts.len() != 1 {
             let log = File::create(log)?;

@@ -142,9 +142,7 @@ impl ServerProgram {
                 command.env("SERVER_JVMFLAGS", flags).args(["serve", "--config"]);
             }
             ServerProgram::ZooKeeper(jars) => {
-                command = Command::new("java");
-                // These options trade peak performance for a faster start.
-                command.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto"]);
+                command = pinfold_testkit::process::java();
                 command.args(["-Xmx256m", "-cp"]).arg(jars.join("*"));
                 command.arg(NO_ADMIN_SERVER).args(&instance.jvm_flags);
                 command.arg("org.apache.zookeeper.server.quorum.QuorumPeerMain");

@@ -75,6 +75,16 @@ pub fn venv(name: &str, requirements: &[&str]) -> Result<PathBuf> {
     Ok(entry.join("bin/python"))
 }
 
+/// Installs `packages` from conda-forge below the cache entry `dir`, and returns their prefix.
+pub(crate) fn conda_forge(dir: &Path, packages: &[&str]) -> Result<PathBuf> {
+    step::require(&["micromamba"])?;
+    eprintln!("downloading {} from conda-forge", packages.join(" "));
+    let mut create = Command::new("micromamba");
+    create.args(["create", "--yes", "--channel", "conda-forge", "--prefix"]).arg(dir.join("root"));
+    step::output(create.args(packages))?;
+    Ok(dir.join("root"))
+}
+
 /// Returns the path of the cached program `name`, running `cargo install` with `args` if necessary.
 pub(crate) fn cargo_tool(name: &str, version: &str, args: &[&str]) -> Result<PathBuf> {
     let entry = get_or_create(name, version, |dir| {

@@ -147,12 +147,9 @@ fn generate_interface(library: &Path) -> Result<()> {
 
 /// Returns a Maven command that runs in `kotlin/` and keeps its downloads in the cache.
 fn maven() -> Result<Command> {
-    let mut command = Command::new("mvn");
-    command.current_dir(workspace::root().join("kotlin"));
-    if std::env::var_os("MAVEN_OPTS").is_none() {
-        // The Kotlin compiler exits before the JVM's optimising compiler has paid for itself.
-        command.env("MAVEN_OPTS", "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC");
-    }
+    let mut command = maven::command(&workspace::root().join("kotlin"));
+    // Surefire passes this property to the JVM that runs the tests.
+    command.arg(format!("-DargLine={}", pinfold_process::SHORT_LIVED_JVM.join(" ")));
     command.args(["--batch-mode", "--no-transfer-progress"]);
     command.arg(format!("-Dmaven.repo.local={}", cache::dir()?.join("maven").display()));
     command.arg(format!("-Dbuild.folder={}", build_dir()?.display()));
@@ -224,7 +221,7 @@ fn test_deployed_jar() -> Result<()> {
     step::output(resolve.arg(format!("-Dmdep.outputFile={}", jars.display())))?;
     let jars = fs::read_to_string(&jars)?;
     let classpath = format!("{}/test-classes:{}", build_dir()?.display(), jars.trim());
-    let mut java = Command::new("java");
+    let mut java = pinfold_process::java();
     java.current_dir(&project).args(["-cp", &classpath, "HelloKt"]);
     step::expect_output(&mut java, &workspace::root().join("examples/01-hello/expected.txt"))?;
     step::count(1, 0);

@@ -30,11 +30,21 @@ pub fn jars(name: &str, jars: &[Jar]) -> Result<PathBuf> {
     let entry = cache::get_or_create(name, &pom, |dir| {
         eprintln!("downloading {name} and its dependencies from Maven Central");
         fs::write(dir.join("pom.xml"), &pom)?;
-        let mut maven = Command::new("mvn");
-        maven.current_dir(dir).args(["-q", "-B", "dependency:copy-dependencies"]);
+        let mut maven = command(dir);
+        maven.args(["-q", "-B", "dependency:copy-dependencies"]);
         step::output(maven.args(["-DoutputDirectory=lib", "-DincludeScope=runtime"])).map(drop)
     })?;
     Ok(entry.join("lib"))
+}
+
+/// Returns a Maven command that runs in `dir`.
+pub(crate) fn command(dir: &Path) -> Command {
+    let mut command = Command::new("mvn");
+    if std::env::var_os("MAVEN_OPTS").is_none() {
+        command.env("MAVEN_OPTS", pinfold_process::SHORT_LIVED_JVM.join(" "));
+    }
+    command.current_dir(dir);
+    command
 }
 
 /// Compiles `sources` against the jars in the directory `jars`, and returns the class directory.

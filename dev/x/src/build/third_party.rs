@@ -46,7 +46,7 @@ pub fn curator() -> Result<PathBuf> {
 pub fn java_program(class: &str, source: &Path) -> Result<Command> {
     let jars = curator()?;
     let classes = maven::compile(&format!("java-{class}"), &[source.to_owned()], &jars)?;
-    let mut command = Command::new("java");
+    let mut command = pinfold_process::java();
     command.arg("-cp").arg(format!("{}/*:{}", jars.display(), classes.display()));
     command.args(["-Dfile.encoding=UTF-8", "-Dstdout.encoding=UTF-8", class]);
     Ok(command)
@@ -84,10 +84,7 @@ impl Redis {
             return Redis::debian();
         }
         let entry = cache::get_or_create("conda-redis", PACKAGE, |dir| {
-            eprintln!("downloading {PACKAGE} from conda-forge");
-            let mut create = Command::new("micromamba");
-            create.args(["create", "--yes", "--channel", "conda-forge", PACKAGE, "--prefix"]);
-            step::output(create.arg(dir.join("root"))).map(drop)
+            cache::conda_forge(dir, &[PACKAGE]).map(drop)
         })?;
         let root = entry.join("root");
         Ok(Redis { program: root.join("bin/redis-server"), libraries: root.join("lib") })

@@ -69,7 +69,7 @@ pub(super) fn kotlin(fix: bool) -> Result<()> {
     let jars = maven::jars("ktlint-1.8.0", &[("com.pinterest.ktlint", "ktlint-cli", "1.8.0")])?;
     let mut files = sources("", "kt")?;
     files.retain(|file| !first_line(file).starts_with(b"// Generated"));
-    let mut ktlint = Command::new("java");
+    let mut ktlint = pinfold_process::java();
     ktlint.current_dir(workspace::root()).arg("-cp").arg(jars.join("*"));
     ktlint.args(["com.pinterest.ktlint.Main", "--log-level=error"]);
     step::run(ktlint.args(fix.then_some("--format")).args(files))

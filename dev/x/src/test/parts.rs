@@ -35,7 +35,10 @@ pub(super) const BASIC: &[Stage] = &[
 /// The level that `cargo x test --extended` runs.
 pub(super) const EXTENDED: &[Stage] = &[
     Stage { lanes: &[&[HARNESS_CLIPPY], &[DENY]], shared: &[] },
-    Stage { lanes: &[KOTLIN_LANE, CROSS_LANGUAGE_LANE, COMPUTE_LANE], shared: SERVER_PARTS },
+    Stage {
+        lanes: &[KOTLIN_LANE, CROSS_LANGUAGE_LANE, COMPUTE_LANE, WAITING_LANE],
+        shared: SERVER_PARTS,
+    },
     Stage { lanes: &[&[PACKAGES]], shared: &[] },
 ];
 
@@ -108,15 +111,28 @@ const CROSS_LANGUAGE_LANE: &[Part] = &[
     Part::new("bench", "Check that every benchmark produces a result").runs("bench --quick"),
 ];
 
+/// The parts that spend most of their time waiting for timeouts.
+const WAITING_LANE: &[Part] = &[
+    Part::new("suites", "Run the test suites of third-party clients on Pinfold")
+        .runs("conformance suites")
+        .options("--quick --only-pinfold", ""),
+    Part::new("clients", "Run kazoo, libzookeeper_mt, zkCli, the Java client and Curator")
+        .runs("conformance clients"),
+    Part::new("recipes", "Run the recipe tests on Apache ZooKeeper").runs("conformance recipes"),
+    Part::new("older-recipes", "Test caches on releases with and without persistent watches")
+        .runs("conformance recipes")
+        .options("--zookeeper 3.4.14,3.6.4 -- data::cache", "--zookeeper all"),
+    Part::new("migration", "Move the data of a killed Apache ZooKeeper to Pinfold and back")
+        .runs("conformance migration")
+        .options("--zookeeper 3.4.14,3.9.5 --kafka", "--zookeeper all --kafka"),
+];
+
 /// The parts that can run beside any other.
 const SERVER_PARTS: &[Part] = &[
     Part::new("cpp", "Test the C++ wrapper and examples").runs("build capi --test --language cpp"),
     Part::new("harnesses", "Run the tests of the harnesses and the seed inputs of the fuzzers")
         .runs("part rust --harnesses")
         .arguments_after("--"),
-    Part::new("suites", "Run the test suites of third-party clients on Pinfold")
-        .runs("conformance suites")
-        .options("--quick --only-pinfold", ""),
     Part::new("crash", "Kill the server with SIGKILL under a write load")
         .runs("chaos crash")
         .options("--rounds 5", "--rounds 100"),
@@ -137,15 +153,6 @@ const SERVER_PARTS: &[Part] = &[
     Part::new("zoo-cfg", "Start Pinfold and Apache ZooKeeper with published zoo.cfg files")
         .runs("conformance configurations")
         .options("--quick", ""),
-    Part::new("recipes", "Run the recipe tests on Apache ZooKeeper").runs("conformance recipes"),
-    Part::new("older-recipes", "Test caches on releases with and without persistent watches")
-        .runs("conformance recipes")
-        .options("--zookeeper 3.4.14,3.6.4 -- data::cache", "--zookeeper all"),
-    Part::new("migration", "Move the data of a killed Apache ZooKeeper to Pinfold and back")
-        .runs("conformance migration")
-        .options("--zookeeper 3.4.14,3.9.5 --kafka", "--zookeeper all --kafka"),
-    Part::new("clients", "Run kazoo, libzookeeper_mt, zkCli, the Java client and Curator")
-        .runs("conformance clients"),
     Part::new("console", "Test the web console in Chromium").runs("part console"),
 ];
 

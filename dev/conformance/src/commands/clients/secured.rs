@@ -11,7 +11,7 @@ use pinfold_client::{Acl, Client, CreateMode, Options, Sasl, Tls};
 use pinfold_testkit::free_port;
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 use xtask::build::workspace;
 use xtask::step;
@@ -53,7 +53,7 @@ pub(super) fn run(
     let running = server.start_with_config(&config, &[(JAAS_PROPERTY, &jaas)], Stdio::inherit())?;
     let (plain, secure) = (running.address(), &format!("localhost:{port}"));
     tls::run_all(server, &format!("127.0.0.1:{port}"), jars, accept, failures);
-    let mut java = Command::new("java");
+    let mut java = pinfold_testkit::process::java();
     java.arg(format!("-D{JAAS_PROPERTY}={jaas}")).arg("-cp").arg(jars.join("*"));
     java.arg(script_path("SecuredStory.java")).args([plain, secure]).arg(&stores);
     let java = step::output(&mut java)?;

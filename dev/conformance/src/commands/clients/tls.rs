@@ -47,7 +47,7 @@ fn kazoo() -> Result<Command> {
 }
 
 fn java(jars: &Path) -> Command {
-    let mut command = Command::new("java");
+    let mut command = pinfold_testkit::process::java();
     command.arg("-cp").arg(jars.join("*")).arg(script_path("TlsStory.java"));
     command
 }
@@ -58,7 +58,7 @@ fn c_client(jars: &Path) -> Result<Command> {
     let entry = cache::get_or_create("libzookeeper-tls", &fs::read_to_string(&story)?, |dir| {
         let source = download_source(dir)?;
         let client = source.join("zookeeper-client/zookeeper-client-c");
-        let mut jute = Command::new("java");
+        let mut jute = pinfold_testkit::process::java();
         jute.current_dir(&client).arg("-cp").arg(jars.join("*"));
         jute.args(["org.apache.jute.compiler.generated.Rcc", "-l", "c"]);
         step::output(jute.arg(source.join("zookeeper-jute/src/main/resources/zookeeper.jute")))?;

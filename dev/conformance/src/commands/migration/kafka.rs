@@ -86,7 +86,7 @@ impl Broker {
 }
 
 fn java(jars: &Path, class: &str) -> Command {
-    let mut command = Command::new("java");
+    let mut command = pinfold_testkit::process::java();
     command.args(["-Xmx256m", "-cp", &format!("{}/*", jars.display()), class]);
     command
 }

@@ -30,10 +30,7 @@ fn from_conda_forge(target: Target) -> Result<PathBuf> {
     let version = version.split(' ').nth(1).context("rustc --version printed no version")?;
     let name = format!("rust-std-{target}");
     let entry = cache::get_or_create(&name, version, |dir| {
-        step::require(&["micromamba"])?;
-        let mut create = Command::new("micromamba");
-        create.args(["create", "--yes", "--no-deps", "--channel", "conda-forge", "--prefix"]);
-        step::output(create.arg(dir.join("root")).arg(format!("{name}=={version}"))).map(drop)
+        cache::conda_forge(dir, &["--no-deps", &format!("{name}=={version}")]).map(drop)
     })?;
     Ok(entry.join("root"))
 }
