@@ -4,13 +4,15 @@
 //! Monitoring requests are handled as soon as the ports are bound. Client sessions are rejected
 //! until the state has been recovered.
 
+mod repair;
+
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
-use pinfold_replication::{LogStore, NodeConfig, NodeId, RaftNode};
+use pinfold_replication::{LogStore, NodeConfig, NodeId, RaftNode, StoreError};
 use pinfold_state::StateMachine;
-use pinfold_storage::{Claim, DataDir};
+use pinfold_storage::{Claim, DataDir, Error, Identity};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::task::JoinHandle;
 
@@ -21,25 +23,40 @@ use crate::connection::{Port, PortKind};
 use crate::environment::{Environment, Fault, Listener, listen_error};
 use crate::error::ServerError;
 use crate::listener::{self, ListenerKind};
-use crate::log_store::{self, ClusterInfo, DiskLog};
+use crate::log_store::{self, ClusterInfo, DiskLog, Opened};
 use crate::message::Message;
 use crate::peers::{self, Acceptor, ClusterStatus, Connector, Transport};
 use crate::pipeline::{Pipeline, Snapshots, restore};
 use crate::security::Security;
 use crate::shared::Shared;
+use repair::repair;
 
 /// A server that has bound its ports but has not yet determined which ensemble it belongs to.
 pub(crate) struct Bootstrap {
     pub(crate) shared: Arc<Shared>,
+    claim: Claim,
+    /// The damage that keeps the claimed directory from being opened.
+    damage: Option<StoreError>,
+    services: Services,
+    /// The HTTP services and their bound addresses.
+    pub(crate) http: Vec<(HttpService, String)>,
+}
+
+/// The parts of a server that run before its data is loaded.
+struct Services {
     inbox: UnboundedReceiver<Message>,
     acceptor: Arc<Acceptor>,
-    claim: Claim,
     /// The cluster ID to use if this server bootstraps a new ensemble.
     new_cluster: u64,
     /// The tasks that accept client and HTTP connections.
     accepting: Vec<JoinHandle<()>>,
-    /// The HTTP services and their bound addresses.
-    pub(crate) http: Vec<(HttpService, String)>,
+}
+
+/// The verified contents of a data directory.
+struct Loaded {
+    cluster_info: ClusterInfo,
+    /// The store, with the state in its newest snapshot and the term of that snapshot.
+    opened: Opened<Result<(StateMachine, u64), ServerError>>,
 }
 
 /// A server that has recovered its state and is ready to run.
@@ -72,12 +89,20 @@ impl Bootstrap {
         let audit = AuditLog::open(&config.audit, &environment)?;
         let (sender, inbox) = unbounded_channel();
         let new_cluster = log_store::new_cluster(environment.random()?);
-        let claim = config.claim(&environment.fs)?;
+        let (mut claim, damage) = config.claim(&environment.fs)?;
+        let damage = damage.map(|error| match error {
+            Error::LogPlace { .. } => log_store::missing_log(&config.data_dir),
+            error => StoreError::damage(error.without_remedy()),
+        });
+        if damage.is_none() && config.ensemble.has_peers() {
+            claim.forget_unused_identity();
+        }
+        let is_new = claim.is_new() && damage.is_none();
         let may_bootstrap =
-            claim.is_new() && config.storage.may_bootstrap(&*environment.fs, &config.data_dir);
+            is_new && config.storage.may_bootstrap(&*environment.fs, &config.data_dir);
         let acceptor = Arc::new(Acceptor {
             id,
-            cluster_status: ClusterStatus::new(id, may_bootstrap, !claim.is_new()),
+            cluster_status: ClusterStatus::new(id, may_bootstrap, !is_new),
             snapshots: OnceLock::new(),
             pipeline: sender.clone(),
             connector: Connector::open(&config.peer_tls, environment.clone())?,
@@ -95,81 +120,113 @@ impl Bootstrap {
         let serve_http =
             |port: HttpPort| tokio::spawn(port.serve(shared.clone(), listener::serve_local));
         accepting.extend(ports.into_iter().map(serve_http));
-        Ok(Bootstrap { shared, inbox, acceptor, claim, new_cluster, accepting, http })
+        let services = Services { inbox, acceptor, new_cluster, accepting };
+        Ok(Bootstrap { shared, claim, damage, services, http })
     }
 
-    /// Returns `true` if the data directory is new and the ensemble must be discovered from the
-    /// peers.
-    pub(crate) fn needs_discovery(&self) -> bool {
-        self.claim.is_new() && self.shared.config.ensemble.has_peers()
+    /// Joins or bootstraps an ensemble if the data directory is new, repairs the directory if it is
+    /// damaged, and replays the log. Only a server with peers ever waits.
+    pub(crate) async fn start(self) -> Result<Recovered, ServerError> {
+        if !self.shared.config.ensemble.has_peers() {
+            return self.start_alone();
+        }
+        let Bootstrap { shared, claim, damage, services, .. } = self;
+        let acceptor = &services.acceptor;
+        let mut directory = match damage {
+            Some(damage) => repair(&shared, acceptor, claim, damage).await?,
+            None if claim.is_new() => {
+                let cluster_info = discover(&shared, &services).await;
+                claim.open(|| cluster_info.identity())?
+            }
+            None => claim.open(Identity::default)?,
+        };
+        let loaded = match load(&shared, &directory) {
+            Err(ServerError::Store(damage)) if damage.is_damage() => {
+                directory = repair(&shared, acceptor, directory.into_claim(), damage).await?;
+                load(&shared, &directory)?
+            }
+            loaded => loaded?,
+        };
+        assemble(shared, services, directory, loaded)
     }
 
-    /// Polls the peers until this server has joined or bootstrapped an ensemble.
-    pub(crate) async fn discover(&self) -> ClusterInfo {
-        let cluster_info =
-            peers::discover(&self.acceptor, &self.shared.config, self.new_cluster).await;
-        let is_planted = |fault| self.shared.environment.is_planted(fault);
-        let is_initial_member = cluster_info.initial_members.contains(self.shared.id);
-        let skips_abstaining = is_planted(Fault::VoteOfEmptied)
-            || is_planted(Fault::MembersByList) && !is_initial_member;
-        ClusterInfo { joined_late: cluster_info.joined_late && !skips_abstaining, ..cluster_info }
+    /// Opens the data directory of a server without peers and replays the log. Must be called from
+    /// within a Tokio runtime.
+    pub(crate) fn start_alone(self) -> Result<Recovered, ServerError> {
+        let Bootstrap { shared, claim, damage, services, .. } = self;
+        let refuse = |damage| log_store::refusal(&damage, false).into();
+        if let Some(damage) = damage {
+            return Err(refuse(damage));
+        }
+        let cluster_info = ClusterInfo::standalone(services.new_cluster, shared.id);
+        let directory = claim.open(|| cluster_info.identity())?;
+        match load(&shared, &directory) {
+            Err(ServerError::Store(damage)) if damage.is_damage() => Err(refuse(damage)),
+            loaded => assemble(shared, services, directory, loaded?),
+        }
     }
+}
 
-    /// Opens the data directory and replays the log. Must be called from within a Tokio runtime.
-    ///
-    /// A new directory is initialized from `cluster_info`, or as a standalone server if that is
-    /// `None`.
-    pub(crate) fn recover(
-        self,
-        cluster_info: Option<ClusterInfo>,
-    ) -> Result<Recovered, ServerError> {
-        let Bootstrap { shared, inbox, acceptor, claim, new_cluster, accepting, .. } = self;
-        let (id, config, environment) = (shared.id, &shared.config, &shared.environment);
-        let standalone = || ClusterInfo::standalone(new_cluster, id);
-        let directory = claim.open(|| cluster_info.unwrap_or_else(standalone).identity())?;
-        let _ = environment.fs.remove(&config.data_dir.join(INITIALIZE));
-        let cluster_info = ClusterInfo::read(&directory)?;
-        check_server_id(id, &cluster_info, &config.data_dir)?;
-        let syncs = shared.statistics.syncs.clone();
-        let mut opened =
-            DiskLog::open_in(&directory, &cluster_info, environment, syncs, |reader| {
-                let (index, term) = (reader.id().index, reader.id().term);
-                let state = restore(reader, environment)?;
-                environment.state(id, index, || state.digest());
-                Ok::<_, ServerError>((state, term))
-            })?;
-        if environment.is_planted(Fault::MembersByList) {
-            let known = opened.log.start()?.membership_index;
-            opened.log.save_membership(known, &config.ensemble.founders())?;
-        }
-        let (state, term) =
-            opened.snapshot.transpose()?.unwrap_or_else(|| (StateMachine::new(), 0));
-        *shared.state_mut() = state;
-        tokio::spawn(opened.log.keep_mark_current());
-        let seed = environment.random()?;
-        let mut consensus = RaftNode::new(&NodeConfig { seed, ..NodeConfig::new(id) }, opened.log)?;
-        if environment.is_planted(Fault::CommitOfOldCopy) {
-            consensus.plant_unchecked_commit();
-        }
-        let (cluster, connector) = (cluster_info.cluster, &acceptor.connector);
-        let pipeline = &acceptor.pipeline;
-        let transport = Transport::new(cluster, id, config, &opened.snapshots, pipeline, connector);
-        let _ = acceptor.snapshots.set(opened.snapshots.clone());
-        acceptor.cluster_status.set_cluster(
-            cluster_info,
-            cluster == new_cluster,
-            opened.has_seen_election,
-        );
-        let every = config.snapshot_every;
-        let snapshots = Snapshots::new(opened.snapshots, environment.clone(), every);
-        let mut pipeline =
-            Pipeline::new(shared.clone(), consensus, transport, inbox, snapshots, term)?;
-        pipeline.recover()?;
-        if let Some(audit) = &shared.audit {
-            audit.log_start();
-        }
-        Ok(Recovered { directory, pipeline, accepting })
+/// Polls the peers until this server has joined or bootstrapped an ensemble.
+async fn discover(shared: &Shared, services: &Services) -> ClusterInfo {
+    let cluster_info =
+        peers::discover(&services.acceptor, &shared.config, services.new_cluster).await;
+    let is_planted = |fault| shared.environment.is_planted(fault);
+    let is_initial_member = cluster_info.initial_members.contains(shared.id);
+    let skips_abstaining =
+        is_planted(Fault::VoteOfEmptied) || is_planted(Fault::MembersByList) && !is_initial_member;
+    ClusterInfo { joined_late: cluster_info.joined_late && !skips_abstaining, ..cluster_info }
+}
+
+/// Verifies the files of `directory`, and restores the state from its newest snapshot.
+fn load(shared: &Shared, directory: &DataDir) -> Result<Loaded, ServerError> {
+    let (id, config, environment) = (shared.id, &shared.config, &shared.environment);
+    let _ = environment.fs.remove(&config.data_dir.join(INITIALIZE));
+    let cluster_info = ClusterInfo::read(directory)?;
+    check_server_id(id, &cluster_info, &config.data_dir)?;
+    let (syncs, kept) = (shared.statistics.syncs.clone(), config.storage.retained_snapshots());
+    let opened = DiskLog::open_in(directory, &cluster_info, environment, syncs, kept, |reader| {
+        let (index, term) = (reader.id().index, reader.id().term);
+        let state = restore(reader, environment)?;
+        environment.state(id, index, || state.digest());
+        Ok((state, term))
+    })?;
+    Ok(Loaded { cluster_info, opened })
+}
+
+/// Creates the pipeline and replays the log. Must be called from within a Tokio runtime.
+fn assemble(
+    shared: Arc<Shared>,
+    Services { inbox, acceptor, new_cluster, accepting }: Services,
+    directory: DataDir,
+    Loaded { cluster_info, mut opened }: Loaded,
+) -> Result<Recovered, ServerError> {
+    let (id, config, environment) = (shared.id, &shared.config, &shared.environment);
+    if environment.is_planted(Fault::MembersByList) {
+        let known = opened.log.start()?.membership_index;
+        opened.log.save_membership(known, &config.ensemble.founders())?;
     }
+    let (state, term) = opened.snapshot.transpose()?.unwrap_or_else(|| (StateMachine::new(), 0));
+    *shared.state_mut() = state;
+    tokio::spawn(opened.log.keep_mark_current());
+    let seed = environment.random()?;
+    let mut consensus = RaftNode::new(&NodeConfig { seed, ..NodeConfig::new(id) }, opened.log)?;
+    if environment.is_planted(Fault::CommitOfOldCopy) {
+        consensus.plant_unchecked_commit();
+    }
+    let (cluster, connector) = (cluster_info.cluster, &acceptor.connector);
+    let files = (&opened.snapshots, consensus.store().suspects());
+    let transport = Transport::new(cluster, id, config, files, &acceptor.pipeline, connector);
+    let _ = acceptor.snapshots.set(opened.snapshots.clone());
+    let has_bootstrapped = cluster == new_cluster;
+    acceptor.cluster_status.set_cluster(cluster_info, has_bootstrapped, opened.has_seen_election);
+    let snapshots = Snapshots::new(opened.snapshots, environment.clone(), config.snapshot_every);
+    let mut pipeline = Pipeline::new(shared.clone(), consensus, transport, inbox, snapshots, term)?;
+    pipeline.recover()?;
+    if let Some(audit) = &shared.audit {
+        audit.log_start();
+    }
+    Ok(Recovered { directory, pipeline, accepting })
 }
 
 /// Checks that the server ID has not changed if this server started out standalone. The existing

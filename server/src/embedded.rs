@@ -123,7 +123,8 @@ impl Builder {
     /// Starts the server.
     ///
     /// This blocks until the data directory has been recovered. Clients can connect as soon as it
-    /// returns.
+    /// returns. A member of an ensemble whose directory is empty or damaged also waits for its
+    /// peers.
     ///
     /// # Errors
     ///
@@ -276,13 +277,13 @@ impl Server {
             true => shared.config.tls.listen.clone().unwrap_or_default(),
             false => shared.config.listen.clone(),
         };
-        // Only call `block_on` if discovery is needed. A standalone server may be started from
-        // inside a runtime, where `block_on` panics.
-        let cluster_info =
-            bootstrap.needs_discovery().then(|| runtime.block_on(bootstrap.discover()));
-        let recovered = {
+        let recovered = if shared.config.ensemble.has_peers() {
+            // The caller may be inside another runtime, where `block_on` panics.
+            let start = || runtime.block_on(bootstrap.start());
+            shared.environment.join(start, || ()).map_err(ServerError::Thread)?.0?
+        } else {
             let _guard = runtime.enter();
-            bootstrap.recover(cluster_info)?
+            bootstrap.start_alone()?
         };
         let failure =
             Arc::new(Failure { error: Mutex::new(None), happened: watch::Sender::new(false) });

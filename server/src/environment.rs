@@ -121,6 +121,10 @@ pub enum Fault {
     CommitOfOldCopy,
     /// A single voter serves clients although its configuration lists other voters.
     LoneFounder,
+    /// A server takes a damaged end of its log for a torn write, and votes.
+    VoteOfDamaged,
+    /// A damaged server sets its files aside without waiting for a leader.
+    DiscardWithoutLeader,
 }
 
 /// The environment that a server runs in. The default is the real operating system.

@@ -128,3 +128,17 @@ pub enum ServerError {
     #[error("a server thread panicked; see the log for details")]
     Panicked,
 }
+
+impl ServerError {
+    /// Returns `true` if the server has stopped at a damaged or missing file, which it may be able
+    /// to repair when it starts again.
+    #[doc(hidden)]
+    pub fn is_damage(&self) -> bool {
+        match self {
+            ServerError::Data(error) => error.is_unreadable(),
+            ServerError::Store(error)
+            | ServerError::Consensus(pinfold_replication::Error::Store(error)) => error.is_damage(),
+            _ => false,
+        }
+    }
+}

@@ -5,7 +5,11 @@
 
 mod adoption;
 mod cluster_info;
+mod damage;
 mod mark;
+mod rewrite;
+mod scrub;
+mod startup;
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,8 +20,8 @@ use pinfold_replication::{
     EntryKind, HardState, LogEntry, LogStore, Membership, SnapshotMeta, Start, StoreError,
 };
 use pinfold_storage::{
-    DataDir, KEPT_SNAPSHOTS, Log, LogOptions, MAX_RECORD_DATA, Marked, Record, Register,
-    SnapshotId, SnapshotReader, SnapshotStore, SyncMark,
+    DataDir, KEPT_SNAPSHOTS, Log, LogOptions, MAX_RECORD_DATA, Record, Register, SnapshotId,
+    SnapshotReader, SnapshotStore, SyncMark, Upkeep,
 };
 
 use crate::environment::{Environment, Fault};
@@ -26,6 +30,10 @@ pub use adoption::adopt;
 #[cfg(feature = "simulation")]
 pub(crate) use adoption::adopt_in;
 pub(crate) use cluster_info::{ClusterInfo, new_cluster};
+pub(crate) use damage::{classify, missing_log, refusal, start_over};
+pub(crate) use rewrite::SmallFile;
+use scrub::Scrubber;
+pub(crate) use scrub::{Suspect, Suspects};
 
 /// The name of the register that holds the term, the vote and the membership.
 pub const REGISTER: &str = "consensus";
@@ -34,10 +42,6 @@ const REGISTER_VERSION: u8 = 1;
 /// Older releases reject this version. An older release therefore cannot open the data directory
 /// and vote.
 const ABSTAINS_VERSION: u8 = 2;
-/// The end of each error message about a data directory that has lost records.
-const LOST_DATA_REMEDY: &str = "if the data is lost and the rest of the ensemble is running, \
-                                delete this server's data except myid and let it catch up; \
-                                otherwise use `pinfold restore`";
 
 /// The log, snapshots and consensus state of this server. Created by [`DiskLog::open`].
 pub struct DiskLog {
@@ -45,6 +49,9 @@ pub struct DiskLog {
     snapshots: SnapshotStore,
     register: Register,
     mark: Arc<SyncMark>,
+    upkeep: Upkeep,
+    scrubber: Scrubber,
+    suspects: Suspects,
     saved: Saved,
     // The log position up to which we treat the log as compacted. Records before this position may
     // still be on disk.
@@ -101,99 +108,9 @@ impl DiskLog {
         environment.log = options;
         let (cluster, initial_members) = (dir.cluster(), initial_members.clone());
         let cluster_info = ClusterInfo { cluster, initial_members, joined_late: false };
-        DiskLog::open_in(dir, &cluster_info, &environment, Arc::default(), |reader| reader)
-    }
-
-    /// Recovers a data directory that belongs to the given cluster, using the log options of
-    /// `environment`.
-    ///
-    /// The newest snapshot is passed to `restore` in parallel with verifying the log, because both
-    /// can be slow. The duration of each log sync is recorded in `syncs`, in milliseconds.
-    ///
-    /// # Errors
-    ///
-    /// See [`DiskLog::open`].
-    pub(crate) fn open_in<S>(
-        dir: &DataDir,
-        cluster_info: &ClusterInfo,
-        environment: &Environment,
-        syncs: Arc<Quantiles>,
-        restore: impl FnOnce(SnapshotReader) -> S,
-    ) -> Result<Opened<S>, StoreError> {
-        let snapshots = dir.snapshots().map_err(StoreError::new)?;
-        let (reader, rejected) = snapshots.latest_valid().map_err(StoreError::new)?;
-        let newest = reader.as_ref().map(snapshot_meta).transpose()?;
-        let applied = newest.as_ref().map_or(0, |meta| meta.index);
-        let mut register = dir.register(REGISTER);
-        let found = register.read().map_err(StoreError::new)?;
-        let is_new = found.is_none();
-        let marked = mark::read(dir, environment)?;
-        let mut saved = match found {
-            Some(bytes) => read_saved(dir, &bytes)?,
-            None => Saved::new(cluster_info),
-        };
-        let HardState { term, vote, commit, .. } = saved.hard_state;
-        let synced = marked.map_or(0, |marked| marked.must_reach(dir.cluster(), term));
-        // The log must contain every record that was synced or committed, unless a snapshot already
-        // covers it.
-        let must_reach = Some(synced.max(commit)).filter(|index| *index > applied).unwrap_or(0);
-        let needs_no_log = |meta| must_reach == 0 && saved.needs_no_log(meta, cluster_info);
-        let is_unused = is_new && must_reach == 0;
-        if !dir.has_log() && !is_unused && !newest.as_ref().is_some_and(needs_no_log) {
-            return Err(missing_log_error(dir));
-        }
-        // When a server installs a snapshot from the leader, it first stores the snapshot and then
-        // saves the snapshot's membership. If the server crashed between these steps, we take the
-        // membership from the snapshot.
-        if let Some(meta) = newest.as_ref().filter(|meta| meta.index > saved.membership_index) {
-            (saved.membership, saved.membership_index) = (meta.membership.clone(), meta.index);
-        }
-        let options = LogOptions { must_reach, ..environment.log };
-        let both = environment.join(|| dir.log(options), || reader.map(restore));
-        let (log, snapshot) = both.map_err(StoreError::new)?;
-        let mut log = log.map_err(StoreError::new)?;
-        if is_new {
-            initialize(dir, &log, newest.as_ref(), &mut register, &saved)?;
-        }
-        let is_continued_by_log = |meta: &SnapshotMeta| match log.term(meta.index) {
-            Some(term) => term == meta.term,
-            None => log.last_index() >= meta.index,
-        };
-        // The server may have crashed after it stored a snapshot from the leader but before it
-        // reset the log. In that case, reset the log here.
-        if newest.as_ref().is_some_and(|meta| !is_continued_by_log(meta)) {
-            log.reset(applied + 1).map_err(StoreError::new)?;
-        }
-        if log.first_index() > applied + 1 {
-            return Err(gap_error(dir, &log, applied, &rejected));
-        }
-        let compacted = compacted(&snapshots, &log, applied)?;
-        let last = log.last_index();
-        if environment.is_planted(Fault::TruncateCommitted) && last > applied + 1 {
-            log.truncate_after(last - 1).map_err(StoreError::new)?;
-            saved.hard_state.commit = commit.min(last - 1);
-        }
-        let mark = Marked { cluster: dir.cluster(), term, vote, synced: log.last_index() };
-        let mark = Arc::new(dir.mark(mark).map_err(StoreError::new)?);
-        log.set_mark(mark.clone());
-        let store = snapshots.clone();
-        let has_seen_election = Arc::new(AtomicBool::new(saved.has_seen_election()));
-        let flag = has_seen_election.clone();
-        let environment = environment.clone();
-        let log = Self {
-            log,
-            snapshots,
-            register,
-            mark,
-            saved,
-            compacted,
-            newest,
-            applied,
-            syncs,
-            has_seen_election,
-            environment,
-        };
-        Ok(Opened { log, snapshot, snapshots: store, has_seen_election: flag })
+        DiskLog::open_in(dir, &cluster_info, &environment, Arc::default(), usize::MAX, |reader| {
+            reader
+        })
     }
 
     fn save(&mut self, saved: Saved) -> Result<(), StoreError> {
@@ -215,77 +132,8 @@ pub fn decode_register(bytes: &[u8]) -> Option<HardState> {
     Saved::decode(bytes).map(|saved| saved.hard_state)
 }
 
-fn read_saved(dir: &DataDir, bytes: &[u8]) -> Result<Saved, StoreError> {
-    Saved::decode(bytes).ok_or_else(|| {
-        let path = dir.path().join(REGISTER);
-        StoreError::message(format!("{} has an unsupported format version", path.display()))
-    })
-}
-
-/// Saves the initial membership, which must be the first write to a new directory.
-fn initialize(
-    dir: &DataDir,
-    log: &Log,
-    newest: Option<&SnapshotMeta>,
-    register: &mut Register,
-    saved: &Saved,
-) -> Result<(), StoreError> {
-    if newest.is_some() || log.last_index() > 0 {
-        let path = dir.path().join(REGISTER);
-        return Err(StoreError::message(format!(
-            "{} is missing, but a log or snapshot exists; if this directory is a backup, create a \
-             data directory from it with `pinfold restore`",
-            path.display()
-        )));
-    }
-    register.write(&saved.encode()).map_err(StoreError::new)
-}
-
-fn missing_log_error(dir: &DataDir) -> StoreError {
-    StoreError::message(format!(
-        "the log files of {} are missing; mount the log disk if there is one; {LOST_DATA_REMEDY}",
-        dir.path().display()
-    ))
-}
-
-fn gap_error(
-    dir: &DataDir,
-    log: &Log,
-    applied: u64,
-    rejected: &[pinfold_storage::Error],
-) -> StoreError {
-    let mut text = format!(
-        "the log in {} starts at record {}, but the newest valid snapshot ends at record \
-         {applied}; the records in between are missing",
-        dir.path().display(),
-        log.first_index()
-    );
-    for error in rejected {
-        text.push_str(&format!("; {}", error.without_remedy()));
-    }
-    StoreError::message(format!("{text}; {LOST_DATA_REMEDY}"))
-}
-
-/// Returns the oldest snapshot that has no gap between its index and the start of the log. Returns
-/// index 0 if the log still starts at its first record.
-fn compacted(snapshots: &SnapshotStore, log: &Log, applied: u64) -> Result<SnapshotId, StoreError> {
-    if log.first_index() == 1 {
-        return Ok(SnapshotId { index: 0, term: 0 });
-    }
-    let listed = snapshots.list().map_err(StoreError::new)?;
-    let mut usable =
-        listed.into_iter().filter(|id| id.index + 1 >= log.first_index() && id.index <= applied);
-    usable.next().ok_or_else(|| StoreError::message("no snapshot reaches the start of the log"))
-}
-
-fn snapshot_meta(reader: &SnapshotReader) -> Result<SnapshotMeta, StoreError> {
-    let SnapshotId { index, term } = reader.id();
-    let membership = Membership::decode(reader.note()).ok_or_else(|| {
-        StoreError::message(format!(
-            "cannot decode the membership in the snapshot at record {index}"
-        ))
-    })?;
-    Ok(SnapshotMeta { index, term, membership })
+fn snapshot_id(meta: &SnapshotMeta) -> SnapshotId {
+    SnapshotId { index: meta.index, term: meta.term }
 }
 
 /// Durably writes a snapshot of the state at `meta`, and deletes the snapshots that exceed the
@@ -312,7 +160,7 @@ pub(crate) fn write_snapshot_keeping(
     blocks: impl IntoIterator<Item = Bytes>,
     kept: usize,
 ) -> Result<(), StoreError> {
-    let id = SnapshotId { index: meta.index, term: meta.term };
+    let id = snapshot_id(meta);
     let mut writer = store.create(id, &meta.membership.encode()).map_err(StoreError::new)?;
     for block in blocks {
         writer.write_block(&block).map_err(StoreError::new)?;
@@ -344,7 +192,12 @@ impl LogStore for DiskLog {
     }
 
     fn entries(&self, low: u64, high: u64, max_bytes: u64) -> Result<Vec<LogEntry>, StoreError> {
-        let records = self.log.read(low, high, max_bytes).map_err(StoreError::new)?;
+        let records = self.log.read(low, high, max_bytes).map_err(classify);
+        let records = records.inspect_err(|error| {
+            if error.is_damage() {
+                self.suspects.report(Suspect::Record(StoreError::damage(error.to_string())));
+            }
+        })?;
         let entries = records.into_iter().map(|Record { index, term, kind, data }| {
             let kind = EntryKind::from_u8(kind).ok_or_else(|| {
                 StoreError::message(format!("log record {index} has unknown kind {kind}"))
@@ -357,7 +210,7 @@ impl LogStore for DiskLog {
     fn append(&mut self, entries: &[LogEntry]) -> Result<(), StoreError> {
         let Some(first) = entries.first() else { return Ok(()) };
         if first.index <= self.log.last_index() {
-            self.log.truncate_after(first.index - 1).map_err(StoreError::new)?;
+            self.log.truncate_after(first.index - 1).map_err(classify)?;
         }
         let records: Vec<Record> = entries
             .iter()
@@ -368,7 +221,7 @@ impl LogStore for DiskLog {
                 data: data.clone(),
             })
             .collect();
-        self.log.append(&records).map_err(StoreError::new)
+        self.log.append(&records).map_err(classify)
     }
 
     fn begin_sync(&mut self) {
@@ -382,7 +235,7 @@ impl LogStore for DiskLog {
         {
             return Ok(());
         }
-        let took = self.log.sync().map_err(StoreError::new)?;
+        let took = self.log.sync().map_err(classify)?;
         self.syncs.add(took.as_millis() as u64);
         Ok(())
     }
@@ -401,7 +254,7 @@ impl LogStore for DiskLog {
     }
 
     fn snapshot_taken(&mut self, meta: &SnapshotMeta) -> Result<(), StoreError> {
-        let mut kept = self.snapshots.list().map_err(StoreError::new)?;
+        let mut kept = self.snapshots.list().map_err(classify)?;
         // Ignore snapshots that are newer than `meta`. Such a snapshot has just arrived from the
         // leader, and the log may not reach its index.
         kept.retain(|id| id.index <= meta.index);
@@ -414,32 +267,34 @@ impl LogStore for DiskLog {
         // that snapshot. If there are fewer than three snapshots, keep the whole log. Keeping more
         // records would slow down startup, which reads the entire log.
         let oldest = kept.len().checked_sub(KEPT_SNAPSHOTS).and_then(|at| kept.get(at));
-        if let Some(oldest) = oldest
+        // A peer that is receiving an older snapshot needs the records after that one.
+        let pinned = self.snapshots.oldest_pinned();
+        if let Some(oldest) = oldest.map(|oldest| pinned.unwrap_or(*oldest).min(*oldest))
             && oldest.index > self.compacted.index
         {
-            self.compacted = *oldest;
-            self.log.purge_before(oldest.index + 1).map_err(StoreError::new)?;
+            self.compacted = oldest;
+            self.log.purge_before(oldest.index + 1).map_err(classify)?;
         }
         Ok(())
     }
 
     fn install_snapshot(&mut self, meta: &SnapshotMeta) -> Result<(), StoreError> {
-        let id = SnapshotId { index: meta.index, term: meta.term };
-        if !self.snapshots.list().map_err(StoreError::new)?.contains(&id) {
+        let id = snapshot_id(meta);
+        if !self.snapshots.list().map_err(classify)?.contains(&id) {
             let text = format!(
-                "cannot install the snapshot at record {}: it was not received",
+                "cannot install the snapshot at record {}: its file is missing",
                 meta.index
             );
-            return Err(StoreError::message(text));
+            return Err(StoreError::damage(text));
         }
-        self.log.reset(meta.index + 1).map_err(StoreError::new)?;
+        self.log.reset(meta.index + 1).map_err(classify)?;
         self.compacted = id;
         self.newest = Some(meta.clone());
         Ok(())
     }
 
     fn close(&mut self) -> Result<(), StoreError> {
-        self.mark.flush().map_err(StoreError::new)
+        self.mark.flush().map_err(classify)
     }
 
     fn max_entry_size(&self) -> usize {

@@ -13,6 +13,7 @@ mod cluster_status;
 mod connector;
 mod discovery;
 mod hello;
+mod leader_search;
 mod link;
 mod snapshot;
 mod transport;
@@ -25,5 +26,6 @@ pub(crate) use discovery::discover;
 pub(crate) use hello::HELLO as HELLO_BYTES;
 #[cfg(feature = "fuzz")]
 pub(crate) use hello::{Hello, HelloResponse};
+pub(crate) use leader_search::find_leader;
 pub(crate) use link::LEADER_TIMEOUT;
 pub(crate) use transport::Transport;

@@ -17,6 +17,7 @@ mod propose;
 mod queue;
 mod quorum_health;
 mod read_index;
+mod repair;
 mod responses;
 mod sessions;
 mod snapshots;
@@ -370,7 +371,7 @@ mod tests {
         let log = LogOptions::default();
         let environment = Environment::of(world.clone(), Arc::new(OsFileSystem), log);
         let config = Config { data_dir: data_dir.to_owned(), ..Config::default() };
-        Bootstrap::begin(config, environment).unwrap().recover(None).unwrap()
+        Bootstrap::begin(config, environment).unwrap().start_alone().unwrap()
     }
 
     #[tokio::test]

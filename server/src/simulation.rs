@@ -53,11 +53,7 @@ async fn run(config: Config, environment: Environment, stop: Boxed<()>) -> Resul
         stop.await;
         let _ = sender.send(Message::Stop);
     });
-    let cluster_info = match bootstrap.needs_discovery() {
-        true => Some(bootstrap.discover().await),
-        false => None,
-    };
-    let Recovered { mut pipeline, directory, .. } = bootstrap.recover(cluster_info)?;
+    let Recovered { mut pipeline, directory, .. } = bootstrap.start().await?;
     let ended = pipeline.run().await;
     pipeline.finish();
     drop(directory);

@@ -75,6 +75,8 @@ pub(crate) struct Statistics {
     pub(crate) last_snapshot: Mutex<Option<(i64, i64)>>,
     /// The number of snapshots that failed to be written.
     pub(crate) snapshot_errors: Counter,
+    /// The number of times that damaged or missing files were replaced. It is never reset.
+    pub(crate) repairs: Counter,
     /// The number of `snapshot` commands rejected by the rate limit. `restores_limited` counts the
     /// rejected `restore` commands.
     pub(crate) snapshots_limited: Counter,

@@ -14,6 +14,7 @@
 
 mod config;
 mod consensus;
+mod leader_query;
 mod logger;
 mod membership;
 mod message;
@@ -29,6 +30,8 @@ pub use config::NodeConfig;
 pub use consensus::{
     Committed, Consensus, Error, Outgoing, Progress, Proposed, ReadState, Role, Status,
 };
+#[doc(hidden)] // Only exported for the server.
+pub use leader_query::{ConfirmedLeader, LeaderQuery};
 pub use membership::{Membership, MembershipChange, MembershipStep};
 pub use node::RaftNode;
 pub use store::{EntryKind, HardState, LogEntry, LogStore, SnapshotMeta, Start, StoreError};

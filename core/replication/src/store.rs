@@ -196,16 +196,32 @@ pub struct StoreError {
     message: String,
     #[source]
     source: Option<Box<dyn std::error::Error + Send + Sync>>,
+    is_damage: bool,
 }
 
 impl StoreError {
     /// Creates an error from a message, without an underlying source.
     pub fn message(message: impl Into<String>) -> Self {
-        Self { message: message.into(), source: None }
+        Self { message: message.into(), source: None, is_damage: false }
+    }
+
+    /// Creates an error about stored data that is damaged or missing.
+    ///
+    /// If [`LogStore::entries`] returns such an error for entries that a peer needs, the node keeps
+    /// running and asks again later. The store must then repair itself.
+    #[doc(hidden)]
+    pub fn damage(message: impl Into<String>) -> Self {
+        Self { is_damage: true, ..Self::message(message) }
+    }
+
+    /// Returns `true` if this error was created by [`StoreError::damage`].
+    #[doc(hidden)]
+    pub fn is_damage(&self) -> bool {
+        self.is_damage
     }
 
     /// Wraps `source` and uses its text as the message.
     pub fn new(source: impl std::error::Error + Send + Sync + 'static) -> Self {
-        Self { message: source.to_string(), source: Some(Box::new(source)) }
+        Self { message: source.to_string(), source: Some(Box::new(source)), is_damage: false }
     }
 }

@@ -6,7 +6,8 @@
 //! `raft` panics if a storage read fails. The node therefore prefetches committed entries itself,
 //! which lets it handle read errors. `raft` can still issue a read that fails. In that case, we
 //! record the error and return no entries. The node then stops before it sends any message based on
-//! the failed read.
+//! the failed read. If the entries were meant for a peer and the store can repair itself, the peer
+//! waits instead.
 
 use std::collections::VecDeque;
 use std::sync::Mutex;
@@ -150,7 +151,7 @@ impl<L: LogStore> Tail<L> {
     }
 
     /// Reads entries from the cache, or from disk if the entry at `low` is not cached.
-    fn read(&self, low: u64, high: u64, max: u64) -> Result<Vec<Entry>, StoreError> {
+    pub(crate) fn read(&self, low: u64, high: u64, max: u64) -> Result<Vec<Entry>, StoreError> {
         if self.position(low).is_some() {
             return Ok(self.slice(low, high, max).cloned().collect());
         }
@@ -188,7 +189,7 @@ impl<L: LogStore> raft::Storage for Tail<L> {
         low: u64,
         high: u64,
         max_size: impl Into<Option<u64>>,
-        _context: GetEntriesContext,
+        context: GetEntriesContext,
     ) -> raft::Result<Vec<Entry>> {
         if low < self.store.first_index() {
             return Err(raft::Error::Store(StorageError::Compacted));
@@ -199,6 +200,9 @@ impl<L: LogStore> raft::Storage for Tail<L> {
             // changes. That scan does not need the data of the entries.
             None => self.read_without_data(low, high),
         };
+        if context.can_async() && found.as_ref().is_err_and(StoreError::is_damage) {
+            return Err(raft::Error::Store(StorageError::LogTemporarilyUnavailable));
+        }
         Ok(found.unwrap_or_else(|error| {
             *self.read_error.lock().unwrap_or_else(std::sync::PoisonError::into_inner) =
                 Some(error);

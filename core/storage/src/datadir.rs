@@ -7,6 +7,8 @@
 
 mod log_location;
 mod purpose;
+mod quarantine;
+mod repair;
 
 use std::fmt;
 use std::io;
@@ -19,6 +21,8 @@ use crate::mark::{MARK_FILE, Marked, SyncMark};
 use crate::{Log, LogOptions, Register, SnapshotStore};
 pub(crate) use log_location::LOG_SUBDIR;
 pub(crate) use purpose::Purpose;
+pub use quarantine::Quarantine;
+pub use repair::Upkeep;
 
 /// The newest supported format version of a data directory and its files.
 pub const FORMAT_VERSION: u32 = 2;
@@ -501,6 +505,21 @@ pub(crate) fn write_identity(
     fs.sync_dir(path).context("sync", path)
 }
 
+fn read_text(fs: &dyn FileSystem, path: &Path) -> Result<String> {
+    let file = fs.open_to_read(path).context("open", path)?;
+    let size = file.size().context("read the size of", path)?.min(4096);
+    let mut bytes = vec![0; size as usize];
+    file.read_at(&mut bytes, 0).context("read", path)?;
+    String::from_utf8(bytes).map_err(|_| Error::corrupt(path, 0, "the file is not valid UTF-8"))
+}
+
+/// Returns `true` if the text of an identity file ends with the checksum of its other lines.
+fn has_valid_checksum(text: &str) -> bool {
+    text.rsplit_once("checksum ").is_some_and(|(body, checksum)| {
+        checksum.trim() == format!("{:08x}", crc32fast::hash(body.as_bytes()))
+    })
+}
+
 /// Reads the identity file in `dir`. Returns the identity and the external log directory, if there
 /// is one.
 pub(crate) fn read_identity(
@@ -508,12 +527,8 @@ pub(crate) fn read_identity(
     dir: &Path,
 ) -> Result<(Identity, Option<PathBuf>)> {
     let path = &dir.join(IDENTITY_FILE);
-    let file = fs.open_to_read(path).context("open", path)?;
-    let size = file.size().context("read the size of", path)?.min(4096);
-    let mut bytes = vec![0; size as usize];
-    file.read_at(&mut bytes, 0).context("read", path)?;
+    let text = read_text(fs, path)?;
     let corrupt = |reason: &str| Error::corrupt(path, 0, reason);
-    let text = String::from_utf8(bytes).map_err(|_| corrupt("the file is not valid UTF-8"))?;
     let mut lines = text.lines();
     if lines.next() != Some(IDENTITY_HEADER) {
         return Err(corrupt("invalid identity file header"));
@@ -532,7 +547,6 @@ pub(crate) fn read_identity(
     }
     let cluster = field(lines.next(), "cluster ");
     let cluster = cluster.and_then(|value| u64::from_str_radix(&value, 16).ok());
-    let body = text.rfind("checksum ").map_or("", |at| &text[..at]);
     let mut next = lines.next();
     let mut optional = |name: &str| {
         let found = field(next, name);
@@ -542,8 +556,7 @@ pub(crate) fn read_identity(
         found
     };
     let (note, log) = (optional("note "), optional("log "));
-    let checksum = field(next, "checksum ");
-    if checksum != Some(format!("{:08x}", crc32fast::hash(body.as_bytes()))) {
+    if !has_valid_checksum(&text) {
         return Err(corrupt("checksum mismatch"));
     }
     let cluster = cluster.ok_or_else(|| corrupt("missing or invalid cluster ID"))?;

@@ -3,6 +3,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use rustix::io::Errno;
+
 /// A `Result` whose error type is the storage [`Error`].
 pub type Result<T> = std::result::Result<T, Error>;
 
@@ -94,7 +96,8 @@ pub enum Error {
     /// A file is corrupt in a way that a crash cannot explain.
     #[error(
         "{}; nothing was changed; if the rest of the ensemble is running, delete this server's \
-         data except myid and let it catch up; otherwise use `pinfold restore`",
+         data except myid and let it catch up; otherwise use `pinfold restore`; see \"A damaged \
+         file\" in the runbook",
         self.without_remedy()
     )]
     Corrupt {
@@ -174,6 +177,17 @@ impl Error {
     /// Returns `true` if stored data is corrupt or missing, as opposed to inaccessible.
     pub fn is_damage(&self) -> bool {
         matches!(self, Self::Corrupt { .. } | Self::Incomplete { .. })
+    }
+
+    /// Returns `true` if a file that should exist is damaged or missing, or if the disk cannot read
+    /// it. Missing permissions, exhausted resources and failed writes do not count.
+    #[doc(hidden)]
+    pub fn is_unreadable(&self) -> bool {
+        let Self::Io { action, source, .. } = self else { return self.is_damage() };
+        // File systems with checksums report a mismatch as `EIO` or `EBADMSG`.
+        let is_bad_block = matches!(Errno::from_io_error(source), Some(Errno::IO | Errno::BADMSG));
+        matches!(source.kind(), io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof)
+            || is_bad_block && *action == "read"
     }
 
     /// Returns the message without the advice that only applies to a server's own directory.

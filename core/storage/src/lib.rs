@@ -34,6 +34,8 @@ mod syncer;
 
 pub use backup::{Backup, BackupOutcome, BackupReport, back_up};
 pub use datadir::{Claim, DataDir, FORMAT_VERSION, Identity};
+#[doc(hidden)] // Only exported for the server.
+pub use datadir::{Quarantine, Upkeep};
 pub use disk::OsFileSystem;
 pub use error::{Error, Result};
 pub use faulty::FaultyFileSystem;
@@ -41,11 +43,15 @@ pub use filesystem::{File, FileSystem, Lock};
 pub use inspection::{
     Inspection, LogEnd, Records, Rest, RestorableRange, SegmentContents, StoredRecord,
 };
+#[doc(hidden)] // Only exported for the server.
+pub use log::LogCheck;
 pub use log::{Log, LogOptions};
 #[doc(hidden)] // Only exported for the server.
 pub use mark::{Marked, SyncMark};
 pub use record::{MAX_RECORD_DATA, Record};
 pub use register::Register;
+#[doc(hidden)] // Only exported for the server.
+pub use snapshot::SnapshotPin;
 pub use snapshot::{
     KEPT_SNAPSHOTS, MAX_BLOCK, SnapshotId, SnapshotReader, SnapshotStore, SnapshotWriter,
 };

@@ -4,6 +4,8 @@
 //! segment is synced before the next one is created, so only the last segment can end in a torn
 //! write. Old records are purged by removing whole segments.
 
+mod check;
+
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,6 +19,7 @@ use crate::mark::{Marked, SyncMark};
 use crate::record::{self, MAX_RECORD_DATA, Record};
 use crate::recovery;
 use crate::segment::{END_MARK, HEADER, Segment, Spare};
+pub use check::LogCheck;
 
 /// Maximum number of purged segment files that are kept for reuse.
 ///

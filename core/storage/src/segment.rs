@@ -1,5 +1,6 @@
 //! A single segment file of the write-ahead log.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -189,23 +190,7 @@ impl Segment {
         while until < high && u64::from(self.offset(until) - from) <= max_bytes {
             until += 1;
         }
-        let mut bytes = vec![0; (self.offset(until) - from) as usize];
-        self.file.read_at(&mut bytes, u64::from(from)).context("read", &self.path)?;
-        let bytes = Bytes::from(bytes);
-        let mut records = Vec::with_capacity((until - low) as usize);
-        let mut at = 0;
-        for index in low..until {
-            let found = record::decode(&bytes, at, u64::from(from), self.salt())
-                .filter(|found| found.record.index == index);
-            let Some(found) = found else {
-                let offset = u64::from(from) + at as u64;
-                let reason = format!("record {index} is unreadable");
-                return Err(Error::corrupt(&self.path, offset, reason));
-            };
-            at = found.end;
-            records.push(found.record);
-        }
-        Ok(records)
+        read_records(&*self.file, &self.path, self.salt(), low..until, from..self.offset(until))
     }
 
     /// Decodes every record and pairs it with its byte offset. `bytes` must contain the entire
@@ -238,6 +223,33 @@ impl Segment {
     }
 }
 
+/// Reads the records with the given `indexes`, which occupy the byte `offsets` of a segment file.
+pub(crate) fn read_records(
+    file: &dyn File,
+    path: &Path,
+    salt: Salt,
+    indexes: Range<u64>,
+    offsets: Range<u32>,
+) -> Result<Vec<Record>> {
+    let from = u64::from(offsets.start);
+    let mut bytes = vec![0; offsets.len()];
+    file.read_at(&mut bytes, from).context("read", path)?;
+    let bytes = Bytes::from(bytes);
+    let mut records = Vec::with_capacity((indexes.end - indexes.start) as usize);
+    let mut at = 0;
+    for index in indexes {
+        let found =
+            record::decode(&bytes, at, from, salt).filter(|found| found.record.index == index);
+        let Some(found) = found else {
+            let reason = format!("record {index} is unreadable");
+            return Err(Error::corrupt(path, from + at as u64, reason));
+        };
+        at = found.end;
+        records.push(found.record);
+    }
+    Ok(records)
+}
+
 /// Encodes the header of the segment `number`, whose first record has the index `first`.
 pub(crate) fn header(cluster: u64, number: u64, first: u64) -> [u8; HEADER as usize] {
     let mut header = [0; HEADER as usize];
@@ -250,7 +262,7 @@ pub(crate) fn header(cluster: u64, number: u64, first: u64) -> [u8; HEADER as us
     header
 }
 
-fn read_header(path: &Path, bytes: &[u8], cluster: u64, number: u64) -> Result<u64> {
+pub(crate) fn read_header(path: &Path, bytes: &[u8], cluster: u64, number: u64) -> Result<u64> {
     let corrupt = |offset, reason: &str| Err(Error::corrupt(path, offset, reason));
     let Some(found) = bytes.get(..HEADER as usize) else {
         return corrupt(bytes.len() as u64, "the segment header is truncated");

@@ -11,13 +11,14 @@
 
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
+use crate::datadir::Quarantine;
 use crate::error::{Context, Error, Result};
 use crate::filesystem::{File, FileSystem};
 
@@ -80,6 +81,21 @@ pub struct SnapshotStore {
     /// A counter that gives each writer its own temporary file, even if two writers have the same
     /// snapshot ID.
     next_writer_id: Arc<AtomicU64>,
+    /// The ID of each live [`SnapshotPin`].
+    pins: Arc<Mutex<Vec<SnapshotId>>>,
+}
+
+/// A guard that keeps a snapshot from being purged.
+#[derive(Debug)]
+pub struct SnapshotPin(SnapshotStore, SnapshotId);
+
+impl Drop for SnapshotPin {
+    fn drop(&mut self) {
+        let mut pins = self.0.pins();
+        if let Some(at) = pins.iter().position(|id| *id == self.1) {
+            pins.swap_remove(at);
+        }
+    }
 }
 
 impl fmt::Debug for SnapshotStore {
@@ -104,7 +120,8 @@ impl SnapshotStore {
             }
         }
         fs.sync_dir(dir).context("sync", dir)?;
-        Ok(Self { fs, dir: dir.to_owned(), cluster, next_writer_id: Arc::default() })
+        let (next_writer_id, pins) = Default::default();
+        Ok(Self { fs, dir: dir.to_owned(), cluster, next_writer_id, pins })
     }
 
     /// Returns the IDs of all finished snapshots, oldest first, without validating the files.
@@ -188,7 +205,7 @@ impl SnapshotStore {
     }
 
     /// Deletes all but the newest `keep` snapshots, and returns the IDs of the remaining snapshots,
-    /// oldest first.
+    /// oldest first. A snapshot that the server has pinned is not deleted.
     ///
     /// # Errors
     ///
@@ -196,7 +213,8 @@ impl SnapshotStore {
     pub fn purge(&self, keep: usize) -> Result<Vec<SnapshotId>> {
         let mut found = self.list()?;
         let excess = found.len().saturating_sub(keep);
-        for id in found.drain(..excess) {
+        let pinned = self.pins().clone();
+        for id in found.extract_if(..excess, |id| !pinned.contains(id)) {
             let path = self.dir.join(id.name());
             self.fs.remove(&path).context("remove", &path)?;
         }
@@ -206,7 +224,42 @@ impl SnapshotStore {
         Ok(found)
     }
 
-    fn open_unchecked(&self, id: SnapshotId) -> Result<SnapshotReader> {
+    fn pins(&self) -> MutexGuard<'_, Vec<SnapshotId>> {
+        self.pins.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[doc(hidden)]
+impl SnapshotStore {
+    /// Keeps the snapshot `id` until the returned guard is dropped.
+    pub fn pin(&self, id: SnapshotId) -> SnapshotPin {
+        self.pins().push(id);
+        SnapshotPin(self.clone(), id)
+    }
+
+    /// Returns the oldest pinned snapshot.
+    pub fn oldest_pinned(&self) -> Option<SnapshotId> {
+        self.pins().iter().min().copied()
+    }
+
+    /// Moves the snapshot `id` into `quarantine` if it exists, and recreates the directory if that
+    /// is missing.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Error::Io`] if a file operation fails.
+    pub fn set_aside(&self, id: SnapshotId, quarantine: &mut Quarantine) -> Result<()> {
+        self.fs.create_dir_all(&self.dir).context("create", &self.dir)?;
+        crate::datadir::sync_parents(&*self.fs, &self.dir);
+        quarantine.take(&self.dir, |name| name == id.name())
+    }
+
+    /// Opens a snapshot and verifies only its header.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as [`SnapshotStore::open_checked`].
+    pub fn open_unchecked(&self, id: SnapshotId) -> Result<SnapshotReader> {
         let reader = SnapshotReader::open(&*self.fs, &self.dir.join(id.name()))?;
         match reader.id == id && reader.cluster == self.cluster {
             true => Ok(reader),

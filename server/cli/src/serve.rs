@@ -175,22 +175,40 @@ pub(crate) fn run(serve: &Serve) -> Result<(), ServerError> {
             signal(SignalKind::terminate()).map_err(ServerError::Thread)?,
         )
     };
-    let Some(server) = runtime.block_on(start(config, &mut interrupt, &mut terminate))? else {
-        // Do not wait for the startup thread, which may still be waiting for peers.
-        runtime.shutdown_background();
-        return Ok(());
-    };
+    loop {
+        let starting = start(config.clone(), &mut interrupt, &mut terminate);
+        let Some(server) = runtime.block_on(starting)? else {
+            // Do not wait for the startup thread, which may still be waiting for peers.
+            runtime.shutdown_background();
+            return Ok(());
+        };
+        if runtime.block_on(serve_until_signal(&server, &mut interrupt, &mut terminate)) {
+            return server.stop_with_process();
+        }
+        match server.stop() {
+            Err(error) if error.is_damage() => {
+                tracing::warn!("cannot repair the damage from memory; starting the server again");
+            }
+            stopped => return stopped,
+        }
+    }
+}
+
+/// Announces the server and waits. Returns `true` at a signal, and `false` if the server fails.
+async fn serve_until_signal(
+    server: &Server,
+    interrupt: &mut Signal,
+    terminate: &mut Signal,
+) -> bool {
     // Ignore write errors. The server keeps running even if its parent has closed the pipe.
     let _ = crate::output::print(&format!("pinfold: serving on {}\n", server.address()));
     if let Some(secure) = server.secure_address() {
         let _ = crate::output::print(&format!("pinfold: serving TLS on {secure}\n"));
     }
-    runtime.block_on(async {
-        tokio::select! {
-            _ = interrupt.recv() => tracing::info!("received SIGINT; shutting down"),
-            _ = terminate.recv() => tracing::info!("received SIGTERM; shutting down"),
-            () = server.failed() => {}
-        }
-    });
-    server.stop_with_process()
+    tokio::select! {
+        _ = interrupt.recv() => tracing::info!("received SIGINT; shutting down"),
+        _ = terminate.recv() => tracing::info!("received SIGTERM; shutting down"),
+        () = server.failed() => return false,
+    }
+    true
 }

@@ -254,11 +254,12 @@ fn counters(set: &mut MetricSet, statistics: &Statistics) {
         ("stale_sessions_expired", &statistics.sessions_expired),
         ("tls_handshake_exceeded", &statistics.handshakes_exceeded),
         ("request_throttle_wait_count", &statistics.waits),
-        // The remaining counters track limits that only exist in Pinfold.
+        // The remaining counters only exist in Pinfold.
         ("slow_clients_closed", &statistics.slow_clients_closed),
         ("stalled_requests_closed", &statistics.stalled_requests_closed),
         ("watches_rejected", &statistics.watches_rejected),
         ("reads_rejected", &statistics.reads_rejected),
+        ("repair_count", &statistics.repairs),
     ];
     for (name, counter) in counters {
         set.add(name, Value::Counter(counter.get()));

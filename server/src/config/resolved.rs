@@ -12,6 +12,9 @@ use crate::error::ServerError;
 /// The settings that can only be set by name, as in zoo.cfg or with [`Config::property`].
 #[derive(Debug)]
 pub(crate) struct Settings {
+    /// Whether the server repairs damaged files instead of stopping (`pinfold.autoRepair`).
+    /// Defaults to `true`.
+    pub(crate) auto_repair: bool,
     /// The limit on the memory of the data, in bytes (`pinfold.dataBytes`). 0 means unlimited, and
     /// the default of `None` derives the limit from the memory that the process may use.
     pub(crate) data_bytes: Option<usize>,
@@ -31,6 +34,7 @@ impl Settings {
     /// Returns the defaults, which may depend on the fields of `config`.
     pub(super) fn defaults(config: &Config) -> Settings {
         Settings {
+            auto_repair: true,
             data_bytes: None,
             total_unread_bytes: config.limits.unread_bytes.max(1 << 30),
             partial_request_bytes: 256 << 20,
@@ -45,6 +49,7 @@ impl Settings {
     /// Returns [`ServerError::Setting`] if the value is invalid.
     pub(super) fn set(&mut self, setting: &Setting) -> Result<bool, ServerError> {
         match setting.name() {
+            "pinfold.autoRepair" => self.auto_repair = setting.strict_bool()?,
             "pinfold.dataBytes" => self.data_bytes = Some(setting.bytes(usize::MAX)?),
             "pinfold.totalUnreadBytes" => self.total_unread_bytes = setting.bytes(usize::MAX)?,
             "pinfold.partialRequestBytes" => {

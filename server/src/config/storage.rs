@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use pinfold_storage::{Claim, DataDir, FileSystem, KEPT_SNAPSHOTS};
+use pinfold_storage::{Claim, DataDir, Error, FileSystem, KEPT_SNAPSHOTS};
 
 use crate::config::Config;
 use crate::config::setting::Setting;
@@ -95,19 +95,23 @@ impl Storage {
 }
 
 impl Config {
-    /// Locks the data directory and locates its log.
+    /// Locks the data directory and locates its log. Also returns the damage, if the identity file
+    /// or the `log` directory is unusable.
     ///
     /// # Errors
     ///
-    /// See [`DataDir::claim_with_log`].
-    pub(crate) fn claim(&mut self, fs: &Arc<dyn FileSystem>) -> Result<Claim, ServerError> {
+    /// See [`DataDir::claim_to_repair`].
+    pub(crate) fn claim(
+        &mut self,
+        fs: &Arc<dyn FileSystem>,
+    ) -> Result<(Claim, Option<Error>), ServerError> {
         if !self.storage.creates_directories {
             self.check_directories()?;
         }
         let log_dir = self.storage.log_dir.as_deref();
-        let claim = DataDir::claim_with_log(fs.clone(), &self.data_dir, log_dir)?;
+        let (claim, damage) = DataDir::claim_to_repair(fs.clone(), &self.data_dir, log_dir)?;
         self.storage.log_dir = claim.log_dir().map(Path::to_owned);
-        Ok(claim)
+        Ok((claim, damage))
     }
 
     /// Returns the directory that contains the log segments.

@@ -1,5 +1,7 @@
 //! The identity of the cluster that a data directory belongs to.
 
+use std::path::Path;
+
 use pinfold_replication::{Membership, NodeId, StoreError};
 use pinfold_storage::{DataDir, Identity};
 
@@ -48,7 +50,17 @@ impl ClusterInfo {
     ///
     /// Returns an error if the directory's note cannot be decoded.
     pub(crate) fn read(directory: &DataDir) -> Result<ClusterInfo, StoreError> {
-        let note = directory.note();
+        let identity = Identity { cluster: directory.cluster(), note: directory.note().to_owned() };
+        ClusterInfo::decode(&identity, directory.path())
+    }
+
+    /// Decodes the identity of the data directory at `path`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the note cannot be decoded.
+    pub(crate) fn decode(identity: &Identity, path: &Path) -> Result<ClusterInfo, StoreError> {
+        let note = &*identity.note;
         let (note, joined_late) =
             note.strip_suffix(LATE_SUFFIX).map_or((note, false), |note| (note, true));
         let digits = (0..note.len()).step_by(2).map(|at| note.get(at..at + 2));
@@ -59,10 +71,10 @@ impl ClusterInfo {
             "" => Some(Membership::single(1)),
             _ => bytes.and_then(|bytes| Membership::decode(&bytes)),
         };
-        let path = directory.path().display();
+        let path = path.display();
         let invalid =
             || StoreError::message(format!("cannot decode the initial membership in {path}"));
         let initial_members = initial_members.ok_or_else(invalid)?;
-        Ok(ClusterInfo { cluster: directory.cluster(), initial_members, joined_late })
+        Ok(ClusterInfo { cluster: identity.cluster, initial_members, joined_late })
     }
 }

@@ -7,7 +7,7 @@ use pinfold_replication::StoreError;
 use pinfold_storage::{DataDir, Error, Marked};
 
 use super::DiskLog;
-use crate::environment::Environment;
+use crate::environment::{Environment, Fault};
 
 /// The time between two updates of the mark. Damage to records that were synced less than this long
 /// before a crash cannot be told from a torn write.
@@ -15,7 +15,7 @@ const INTERVAL: Duration = Duration::from_millis(500);
 
 /// Returns the mark that the previous run left in `dir`, if there is a readable one.
 pub(super) fn read(dir: &DataDir, environment: &Environment) -> Result<Option<Marked>, StoreError> {
-    if dir.is_fresh() {
+    if dir.is_fresh() || environment.is_planted(Fault::VoteOfDamaged) {
         return Ok(None);
     }
     match Marked::read(&*environment.fs, dir.path()) {

@@ -92,6 +92,14 @@ impl Acceptor {
             _ = cancelled => None,
         };
         let Some((mut socket, hello)) = greeted else { return Ok(()) };
+        if let Some(inbox) = self.cluster_status.diversion(hello) {
+            // Closing the link makes the peer resend what the pipeline needs to know.
+            return tokio::select! {
+                biased;
+                () = inbox.closed() => Ok(()),
+                ended = divert(socket, hello.from, &inbox) => ended,
+            };
+        }
         let Some(response) = self.cluster_status.respond(hello) else { return Ok(()) };
         response.send(&mut socket).await?;
         if !matches!(response, HelloResponse::Welcome { .. }) {
@@ -143,6 +151,26 @@ impl Acceptor {
             _ => Ok(Some(frame)),
         })
     }
+}
+
+/// Accepts a link, and passes its frames to `inbox` without storing anything.
+async fn divert(
+    mut socket: Socket,
+    from: NodeId,
+    inbox: &UnboundedSender<Message>,
+) -> std::io::Result<()> {
+    HelloResponse::Welcome { accepts_member_list: false }.send(&mut socket).await?;
+    let mut input = BytesMut::new();
+    while socket.read_buf(&mut input).await? > 0 {
+        while let Some(frame) = Frame::decode(&mut input).map_err(std::io::Error::other)? {
+            if matches!(frame, Frame::SnapshotStart(_)) {
+                return Ok(());
+            }
+            let _ = inbox.send(Message::Peer { from, frame });
+        }
+        input.reserve(64 << 10);
+    }
+    Ok(())
 }
 
 /// Fixes the host in the `server.N` line that a peer reports for itself.

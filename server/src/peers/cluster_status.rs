@@ -6,10 +6,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use pinfold_replication::NodeId;
+use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::Instant;
 
 use crate::lock::lock;
 use crate::log_store::ClusterInfo;
+use crate::message::Message;
 use crate::peers::hello::{Caller, Hello, HelloResponse};
 
 /// The time for which a server's consent to bootstrap an ensemble is valid. The candidate must
@@ -37,6 +39,8 @@ struct Inner {
     /// The run ID of each server that this server has invited as an original member of the cluster.
     /// This field is `None` unless the current process bootstrapped the cluster.
     invited: Option<BTreeMap<NodeId, u32>>,
+    /// The cluster in which a damaged server is looking for a leader, and the inbox of that search.
+    diversion: Option<(u64, UnboundedSender<Message>)>,
 }
 
 impl ClusterStatus {
@@ -47,6 +51,23 @@ impl ClusterStatus {
     /// Returns `true` if this server may help bootstrap an ensemble.
     pub(super) fn may_bootstrap(&self) -> bool {
         self.may_bootstrap
+    }
+
+    /// Returns `true` if the data directory is not new, even if it is damaged.
+    pub(super) fn has_data(&self) -> bool {
+        self.has_data
+    }
+
+    /// Sends the frames from members of `cluster` to `inbox`, until its receiver is dropped.
+    pub(super) fn divert(&self, cluster: u64, inbox: UnboundedSender<Message>) {
+        lock(&self.inner).diversion = Some((cluster, inbox));
+    }
+
+    /// Returns the inbox for the frames that follow `hello`, if they are diverted.
+    pub(super) fn diversion(&self, hello: Hello) -> Option<UnboundedSender<Message>> {
+        let (cluster, inbox) = lock(&self.inner).diversion.clone()?;
+        let is_member = hello.to == self.id && hello.caller == Caller::Member(cluster);
+        (is_member && !inbox.is_closed()).then_some(inbox)
     }
 
     /// Tries to give `candidate` this server's consent to bootstrap, and returns `true` on success.

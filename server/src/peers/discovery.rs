@@ -105,7 +105,8 @@ pub(crate) async fn discover(
             tracing::info!("bootstrapping a new ensemble with servers {:?}", round.new_servers);
             return discovery.own;
         }
-        if warning.is_due(true, Instant::now()) {
+        // A server that has only lost its identity file logs its own warning.
+        if warning.is_due(!acceptor.cluster_status.has_data(), Instant::now()) {
             tracing::warn!("waiting for an ensemble to join: {}", discovery.describe_wait(&round));
         }
         sleep(POLL_INTERVAL).await;

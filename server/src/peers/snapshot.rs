@@ -11,30 +11,37 @@ use bytes::{Bytes, BytesMut};
 use pinfold_replication::{SnapshotMeta, StoreError};
 use pinfold_storage::{SnapshotId, SnapshotStore, SnapshotWriter};
 use tokio::io::AsyncWriteExt;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::config::Member;
+use crate::log_store::Suspects;
 use crate::message::{Frame, SnapshotOffer};
 use crate::peers::connector::Connector;
 use crate::peers::hello::{Hello, HelloResponse};
 
+/// The time limit for the peer to accept one block, or to store the snapshot after the last one.
+/// The sender keeps its log during a transfer, so a hung peer must not prolong it without limit.
+const STALL_TIMEOUT: Duration = Duration::from_secs(120);
+
 /// Sends a snapshot followed by its announcement, and waits until the peer has stored it durably. A
-/// `bytes_per_second` of 0 disables the rate limit.
+/// `bytes_per_second` of 0 disables the rate limit. A damaged file is reported to `suspects`.
 pub(crate) async fn send(
     connector: &Connector,
     hello: Hello,
     peer: Member,
-    store: SnapshotStore,
+    (store, suspects): (SnapshotStore, Suspects),
     meta: SnapshotMeta,
     announcement: Bytes,
     bytes_per_second: usize,
 ) -> io::Result<()> {
     let id = SnapshotId { index: meta.index, term: meta.term };
     let opened = connector.environment.offload(move || store.open_checked(id)).await?;
-    let reader = opened.map_err(io::Error::other)?;
+    let unreadable = |error| io::Error::other(suspects.report_snapshot(id, error));
+    let reader = opened.map_err(unreadable)?;
     let mut socket = connector.connect(&peer, None).await?;
     hello.send(&mut socket).await?;
-    if !matches!(HelloResponse::receive(&mut socket).await?, HelloResponse::Welcome { .. }) {
+    let response = timeout(STALL_TIMEOUT, HelloResponse::receive(&mut socket)).await??;
+    if !matches!(response, HelloResponse::Welcome { .. }) {
         return Err(io::Error::other("the peer rejected the snapshot connection"));
     }
     let mut out = BytesMut::new();
@@ -42,19 +49,22 @@ pub(crate) async fn send(
     Frame::SnapshotStart(SnapshotOffer { index: id.index, term: id.term, note }).encode(&mut out);
     let (started, mut sent) = (Instant::now(), 0);
     for block in reader {
-        let block = block.map_err(io::Error::other)?;
+        let block = block.map_err(unreadable)?;
         sent += block.len();
         Frame::SnapshotBlock(block).encode(&mut out);
-        socket.write_all_buf(&mut out).await?;
+        timeout(STALL_TIMEOUT, socket.write_all_buf(&mut out)).await??;
         if bytes_per_second > 0 {
             let due = Duration::from_secs_f64(sent as f64 / bytes_per_second as f64);
             sleep(due.saturating_sub(started.elapsed())).await;
         }
     }
     Frame::SnapshotEnd(announcement).encode(&mut out);
-    socket.write_all_buf(&mut out).await?;
-    socket.flush().await?;
-    match HelloResponse::receive(&mut socket).await? {
+    let finish = async {
+        socket.write_all_buf(&mut out).await?;
+        socket.flush().await?;
+        HelloResponse::receive(&mut socket).await
+    };
+    match timeout(STALL_TIMEOUT, finish).await?? {
         HelloResponse::Welcome { .. } => Ok(()),
         other => Err(io::Error::other(format!("unexpected response to a snapshot: {other:?}"))),
     }

@@ -2,19 +2,25 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_replication::{NodeId, Outgoing, SnapshotMeta};
-use pinfold_storage::SnapshotStore;
+use pinfold_storage::{SnapshotId, SnapshotStore};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::UnboundedSender;
+use tokio::time::{Instant, timeout};
 
 use crate::config::{Config, Ensemble, Member};
+use crate::log_store::Suspects;
 use crate::message::{Frame, Message};
 use crate::peers::connector::Connector;
 use crate::peers::hello::{Caller, Hello};
 use crate::peers::link::PeerLink;
 use crate::peers::snapshot;
+
+/// The shortest time for which a peer can fetch the log after a snapshot that it has received.
+const MIN_CATCH_UP: Duration = Duration::from_secs(10);
 
 /// The set of outgoing links to all peers.
 #[derive(Debug)]
@@ -24,6 +30,7 @@ pub(crate) struct Transport {
     ensemble: Ensemble,
     links: BTreeMap<NodeId, PeerLink>,
     snapshots: SnapshotStore,
+    suspects: Suspects,
     snapshot_bytes_per_second: usize,
     pipeline: UnboundedSender<Message>,
     connector: Connector,
@@ -36,7 +43,7 @@ impl Transport {
         cluster: u64,
         id: NodeId,
         config: &Config,
-        snapshots: &SnapshotStore,
+        (snapshots, suspects): (&SnapshotStore, &Suspects),
         pipeline: &UnboundedSender<Message>,
         connector: &Connector,
     ) -> Transport {
@@ -46,6 +53,7 @@ impl Transport {
             ensemble: config.ensemble.clone(),
             links: BTreeMap::new(),
             snapshots: snapshots.clone(),
+            suspects: suspects.clone(),
             snapshot_bytes_per_second: config.snapshot_bytes_per_second,
             pipeline: pipeline.clone(),
             connector: connector.clone(),
@@ -107,10 +115,15 @@ impl Transport {
     ///
     /// If the peer's main link fails, we abort the transfer. The peer may have lost power, and the
     /// transfer would then wait forever for a response.
+    ///
+    /// The snapshot and the log after it are kept during the transfer, and for twice as long
+    /// afterwards. Otherwise a busy leader could purge them before the peer has caught up.
     fn send_snapshot(&self, to: NodeId, link: &PeerLink, meta: SnapshotMeta, announcement: Bytes) {
         let Some(endpoint) = link.endpoint() else { return };
         let (hello, broken) = (self.hello(to), link.broken());
-        let (snapshots, pipeline) = (self.snapshots.clone(), self.pipeline.clone());
+        let pin = self.snapshots.pin(SnapshotId { index: meta.index, term: meta.term });
+        let snapshots = (self.snapshots.clone(), self.suspects.clone());
+        let (pipeline, started) = (self.pipeline.clone(), Instant::now());
         let (connector, rate) = (self.connector.clone(), self.snapshot_bytes_per_second);
         tracing::info!(to, index = meta.index, "sending a snapshot to a peer");
         self.runtime.spawn(async move {
@@ -125,6 +138,10 @@ impl Transport {
                 tracing::warn!(to, %error, "cannot send a snapshot to a peer");
             }
             let _ = pipeline.send(Message::SnapshotSent { to, delivered: sent.is_ok() });
+            if sent.is_ok() {
+                let _ = timeout(MIN_CATCH_UP.max(2 * started.elapsed()), broken.notified()).await;
+            }
+            drop(pin);
         });
     }
 }

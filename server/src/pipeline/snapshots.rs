@@ -146,6 +146,16 @@ impl Pipeline {
         self.snapshots.write(self.log.last().clone(), image, kept, self.shared.pipeline());
     }
 
+    /// Writes a snapshot of the current state on this thread, and purges nothing. An empty log
+    /// needs no snapshot.
+    pub(super) fn write_snapshot_and_wait(&self) -> Result<SnapshotMeta, StoreError> {
+        let (meta, image) = (self.log.last().clone(), self.shared.state().snapshot());
+        if meta.index > 0 {
+            write_snapshot_keeping(&self.snapshots.store, &meta, image.blocks(), usize::MAX)?;
+        }
+        Ok(meta)
+    }
+
     /// Starts a snapshot regardless of the entry count, unless one is already in progress.
     pub(super) fn take_snapshot_now(&mut self) {
         if !self.snapshots.is_writing() {

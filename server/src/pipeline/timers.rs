@@ -83,6 +83,7 @@ impl Pipeline {
             self.watch_leader(now);
             self.change_members(now)?;
             self.review_members(now)?;
+            self.maintain_files(now)?;
             self.provide_snapshot();
             self.review_followers(now);
             self.publish_quorum();

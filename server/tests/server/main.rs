@@ -14,6 +14,7 @@ mod peer_tls;
 mod pipelining;
 mod quotas;
 mod recovery;
+mod repair;
 mod requests;
 mod sasl;
 mod sessions;

@@ -9,7 +9,8 @@ use raft::eraftpb::{Message, MessageType};
 
 use super::RaftNode;
 use crate::consensus::Consensus;
-use crate::store::{LogStore, StoreError};
+use crate::store::{LogEntry, LogStore, StoreError};
+use crate::tail::MAX_BATCH_BYTES;
 use crate::{NodeId, translate};
 
 impl<L: LogStore> RaftNode<L> {
@@ -29,6 +30,33 @@ impl<L: LogStore> RaftNode<L> {
             let is_behind = progress.matched + 1 < raft.raft_log.committed;
             progress.matched == 0 || is_behind && self.rewound.contains(&peer)
         })
+    }
+
+    /// Returns the stored entries after `index`, from memory as far as possible. Together with a
+    /// snapshot at `index`, they can replace a damaged log.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if an entry is not in memory and cannot be read.
+    #[doc(hidden)]
+    pub fn entries_after(&self, index: u64) -> Result<Vec<LogEntry>, StoreError> {
+        let (mut entries, end) = (Vec::new(), self.store().last_index() + 1);
+        loop {
+            let next = index + 1 + entries.len() as u64;
+            if next >= end {
+                return Ok(entries);
+            }
+            for entry in self.raw.store().read(next, end, MAX_BATCH_BYTES)? {
+                entries.push(translate::entry_from_raft(&entry)?);
+            }
+        }
+    }
+
+    /// Returns the log store in order to repair it. The caller may compact applied entries, but
+    /// must not change any other.
+    #[doc(hidden)]
+    pub fn store_mut(&mut self) -> &mut L {
+        &mut self.tail().store
     }
 
     /// Makes this server commit up to a heartbeat's index without checking its own entries. The

@@ -11,7 +11,7 @@ use crate::segment::Segment;
 use crate::snapshot::SnapshotId;
 
 /// The register in which a server stores its vote. Every data directory has it, and no backup does.
-const VOTE_REGISTER: &str = "consensus";
+pub(super) const VOTE_REGISTER: &str = "consensus";
 
 /// The reason for claiming a directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

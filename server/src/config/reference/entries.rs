@@ -84,6 +84,9 @@ const STORAGE: &[SettingDoc] = settings! {
     /// `false`, a majority suffices, so two empty servers can start a second ensemble while the
     /// third server, which has the data, is down.
     "pinfold.bootstrapNeedsAllVoters" = "false";
+    /// Whether the server repairs a damaged or missing log, vote register or identity file by
+    /// itself. With `false`, it stops and names the file. A damaged snapshot is always replaced.
+    "pinfold.autoRepair" = "true";
     /// How many entries are logged between snapshots. Large entries count once per KiB. Once the
     /// state reaches 32 MiB, the log must also grow by the size of the state before the next
     /// snapshot.

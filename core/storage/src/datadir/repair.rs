@@ -1,0 +1,240 @@
+//! Claims a damaged data directory, and replaces its files.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::purpose::{self, Purpose, VOTE_REGISTER};
+use super::{
+    Claim, DataDir, IDENTITY_FILE, Identity, LOG_SUBDIR, Quarantine, RESTORING_FILE,
+    SNAPSHOTS_SUBDIR, create_subdirs, has_valid_checksum, lock, log_location, read_identity,
+    read_text, write_identity,
+};
+use crate::error::{Context, Error, Result};
+use crate::filesystem::FileSystem;
+use crate::mark::Marked;
+use crate::register::Register;
+use crate::segment::Segment;
+use crate::snapshot::SnapshotId;
+
+impl DataDir {
+    /// Locks the directory like [`DataDir::claim_with_log`], even if its identity file or its `log`
+    /// directory is damaged or missing. In that case the error is returned next to the claim, and
+    /// the claim can only be used for [`Claim::start_over`].
+    ///
+    /// # Errors
+    ///
+    /// Returns all other errors of [`DataDir::claim_with_log`].
+    #[doc(hidden)]
+    pub fn claim_to_repair(
+        fs: Arc<dyn FileSystem>,
+        path: &Path,
+        log_dir: Option<&Path>,
+    ) -> Result<(Claim, Option<Error>)> {
+        let configured = log_location::configured_dir(path, log_dir);
+        let (identity, damage) = if has_lost_identity(&*fs, path) {
+            (None, Error::incomplete(path, format!("{IDENTITY_FILE} is missing")))
+        } else {
+            let error = match DataDir::claim_for(Purpose::Serve, fs.clone(), path, log_dir) {
+                Ok(claim) => return Ok((claim, None)),
+                Err(error) => error,
+            };
+            match (read_identity(&*fs, path), &error) {
+                // If the setting has changed, the log may be intact in another place.
+                (Ok((identity, recorded)), Error::LogPlace { .. })
+                    if recorded == configured && fs.list(log_dir.unwrap_or(path)).is_ok() =>
+                {
+                    (Some(identity), error)
+                }
+                (Err(_), Error::Format { path: file, .. })
+                    if read_text(&*fs, file).is_ok_and(|text| !has_valid_checksum(&text)) =>
+                {
+                    (None, error)
+                }
+                (Err(_), _) if error.is_unreadable() => (None, error),
+                _ => return Err(error),
+            }
+        };
+        let locks = vec![lock(&*fs, path)?];
+        let claim = Claim { fs, path: path.to_owned(), identity, log_dir: configured, locks };
+        Ok((claim, Some(damage)))
+    }
+
+    /// Closes the directory, but keeps it locked.
+    #[doc(hidden)]
+    pub fn into_claim(self) -> Claim {
+        let DataDir { fs, path, identity, log_dir, _locks: locks, .. } = self;
+        Claim { fs, path, identity: Some(identity), log_dir, locks }
+    }
+
+    /// Returns a handle with which any thread can check the directory's small files.
+    #[doc(hidden)]
+    pub fn upkeep(&self) -> Upkeep {
+        let DataDir { fs, path, identity, log_dir, .. } = self;
+        let (identity, log_dir) = (identity.clone(), log_dir.clone());
+        Upkeep { fs: fs.clone(), path: path.clone(), identity, log_dir }
+    }
+}
+
+#[doc(hidden)]
+impl Claim {
+    /// Returns the stored identity, or `None` if the directory is new or has lost it.
+    pub fn identity(&self) -> Option<&Identity> {
+        self.identity.as_ref()
+    }
+
+    /// Returns the vote register.
+    pub fn vote_register(&self) -> Register {
+        Register::new(self.fs.clone(), &self.path, VOTE_REGISTER)
+    }
+
+    /// Treats the directory as new if it holds nothing but an identity.
+    ///
+    /// The first start may have been interrupted, or every other file may have been deleted. In the
+    /// second case the server must rejoin as cautiously as one that has lost its disk.
+    pub fn forget_unused_identity(&mut self) {
+        let fs = &*self.fs;
+        let has_log = self.log_dir.as_ref().is_some_and(|dir| log_location::has_log(fs, dir));
+        let has_voted = Marked::read(fs, &self.path).is_ok_and(|marked| marked.term > 0);
+        if !has_log && !has_voted && !has_data(fs, &self.path) {
+            self.identity = None;
+        }
+    }
+
+    /// Moves all data into a quarantine, and initializes the directory with `identity`, the vote
+    /// `register` and the sync `mark`.
+    ///
+    /// The identity file is moved first and written last, and the register is replaced atomically.
+    /// After a crash, every release therefore finds a damaged directory that still has its vote.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Error::Locked`] if another process uses the log, and [`Error::Unwritable`] or
+    /// [`Error::Io`] if a file operation fails.
+    pub fn start_over(
+        self,
+        identity: Identity,
+        register: &[u8],
+        mark: Marked,
+    ) -> Result<(DataDir, Quarantine)> {
+        let Claim { fs, path, log_dir, mut locks, .. } = self;
+        let external_log = log_dir.as_ref().map(|dir| dir.join(LOG_SUBDIR));
+        if let Some(log) = external_log.as_ref().filter(|_| locks.len() == 1) {
+            fs.create_dir_all(log).context("create", log)?;
+            locks.push(lock(&*fs, log)?);
+        }
+        let directory = DataDir { fs, path, identity, log_dir, fresh: false, _locks: locks };
+        let DataDir { fs, path, identity, log_dir, .. } = &directory;
+        let mut quarantine = directory.upkeep().quarantine();
+        quarantine.take(path, |name| name == IDENTITY_FILE)?;
+        quarantine.copy(VOTE_REGISTER)?;
+        directory.mark(mark)?;
+        directory.register(VOTE_REGISTER).write(register)?;
+        for log in external_log.iter().chain([&path.join(LOG_SUBDIR)]) {
+            quarantine.take(log, is_segment)?;
+        }
+        quarantine.take(&path.join(SNAPSHOTS_SUBDIR), is_snapshot)?;
+        create_subdirs(&**fs, path, log_dir.as_deref())?;
+        // A directory that has a register must also have a log.
+        directory.log(crate::LogOptions::default())?;
+        write_identity(&**fs, path, identity, log_dir.as_deref())?;
+        Ok((directory, quarantine))
+    }
+}
+
+/// Checks and rewrites the small files of an open data directory.
+#[derive(Clone, Debug)]
+pub struct Upkeep {
+    fs: Arc<dyn FileSystem>,
+    path: PathBuf,
+    identity: Identity,
+    log_dir: Option<PathBuf>,
+}
+
+impl Upkeep {
+    /// Returns the destination for the files of a new repair.
+    pub fn quarantine(&self) -> Quarantine {
+        Quarantine::new(self.fs.clone(), &self.path, self.log_dir.as_deref())
+    }
+
+    /// Checks that the data directory itself still exists.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Error::Io`] if it cannot be listed.
+    pub fn verify_directory(&self) -> Result<()> {
+        self.fs.list(&self.path).map(drop).context("list", &self.path)
+    }
+
+    /// Checks that the identity file is intact.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error for which [`Error::is_unreadable`] holds if it is not, and [`Error::Io`] if
+    /// it cannot be checked.
+    pub fn verify_identity(&self) -> Result<()> {
+        match read_identity(&*self.fs, &self.path) {
+            Ok((identity, _)) if identity == self.identity => Ok(()),
+            Ok(_) | Err(Error::Format { .. }) => {
+                Err(Error::corrupt(&self.path.join(IDENTITY_FILE), 0, "the identity has changed"))
+            }
+            Err(error) => Err(error.missing_as_damage()),
+        }
+    }
+
+    /// Checks that the vote register is intact.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as [`Upkeep::verify_identity`].
+    pub fn verify_register(&self) -> Result<()> {
+        let value = Register::new(self.fs.clone(), &self.path, VOTE_REGISTER).read()?;
+        let missing = || Error::incomplete(&self.path, format!("{VOTE_REGISTER} is missing"));
+        value.map(drop).ok_or_else(missing)
+    }
+
+    /// Keeps a copy of the identity file in `quarantine`, and writes the file again.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Error::Unwritable`] or [`Error::Io`] if a file operation fails.
+    pub fn rewrite_identity(&self, quarantine: &mut Quarantine) -> Result<()> {
+        quarantine.copy(IDENTITY_FILE)?;
+        write_identity(&*self.fs, &self.path, &self.identity, self.log_dir.as_deref())
+    }
+
+    /// Keeps a copy of the vote register in `quarantine`, and replaces its value.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Error::Io`] if a file operation fails.
+    pub fn rewrite_register(&self, quarantine: &mut Quarantine, value: &[u8]) -> Result<()> {
+        quarantine.copy(VOTE_REGISTER)?;
+        Register::new(self.fs.clone(), &self.path, VOTE_REGISTER).write(value)
+    }
+}
+
+fn is_segment(name: &str) -> bool {
+    Segment::parse_number(name).is_some()
+}
+
+fn is_snapshot(name: &str) -> bool {
+    SnapshotId::parse(name).is_some()
+}
+
+/// Returns `true` if `path` contains a vote register, a log segment or a snapshot.
+fn has_data(fs: &dyn FileSystem, path: &Path) -> bool {
+    let has = |dir: &Path, matches: fn(&str) -> bool| {
+        fs.list(dir).is_ok_and(|names| names.iter().any(|name| matches(name)))
+    };
+    has(path, |name| name == VOTE_REGISTER)
+        || has(&path.join(LOG_SUBDIR), is_segment)
+        || has(&path.join(SNAPSHOTS_SUBDIR), is_snapshot)
+}
+
+/// Returns `true` if `path` holds a server's data, but no identity file.
+fn has_lost_identity(fs: &dyn FileSystem, path: &Path) -> bool {
+    let is_identity = |name: &String| name == IDENTITY_FILE || name == RESTORING_FILE;
+    fs.list(path).is_ok_and(|names| !names.iter().any(is_identity))
+        && !purpose::has_manifest(fs, path)
+        && has_data(fs, path)
+}

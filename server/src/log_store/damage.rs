@@ -1,0 +1,60 @@
+//! Tells damage from other storage errors, and restarts a damaged data directory without its data.
+
+use std::path::Path;
+
+use pinfold_replication::{ConfirmedLeader, StoreError};
+use pinfold_storage::{Claim, DataDir, Error, FileSystem, Marked, Quarantine};
+
+use super::{ClusterInfo, Saved};
+
+/// Converts a storage error. If a file is damaged or missing, the result says so without a remedy,
+/// because the server may repair it.
+pub(crate) fn classify(error: Error) -> StoreError {
+    match error.is_unreadable() {
+        true => StoreError::damage(error.without_remedy()),
+        false => StoreError::new(error),
+    }
+}
+
+/// Returns the damage of a data directory whose log is gone.
+pub(crate) fn missing_log(data_dir: &Path) -> StoreError {
+    StoreError::damage(format!(
+        "the log files of {} are missing, or the disk that holds them is not mounted",
+        data_dir.display()
+    ))
+}
+
+/// Returns the error with which a server stops instead of repairing `damage`.
+pub(crate) fn refusal(damage: &StoreError, has_peers: bool) -> StoreError {
+    let section = if has_peers { "A damaged file" } else { "A damaged standalone server" };
+    StoreError::message(format!(
+        "{damage}; no file was deleted or overwritten; if the rest of the ensemble is running, \
+         delete this server's data except myid and let it catch up; otherwise use `pinfold \
+         restore`; see \"{section}\" in the runbook"
+    ))
+}
+
+/// Sets all files of the damaged directory at `path` aside, so that the server can catch up from
+/// `leader` like an empty one. The server keeps its last vote if either copy of it is readable.
+///
+/// # Errors
+///
+/// Returns an error if a file operation fails.
+pub(crate) fn start_over(
+    claim: Claim,
+    (fs, path): (&dyn FileSystem, &Path),
+    cluster_info: ClusterInfo,
+    leader: ConfirmedLeader,
+) -> Result<(DataDir, Quarantine), Error> {
+    let cluster_info = ClusterInfo { joined_late: true, ..cluster_info };
+    let cluster = cluster_info.cluster;
+    let register = claim.vote_register().read().ok().flatten();
+    let saved = register.and_then(|bytes| Saved::decode(&bytes)).map(|saved| saved.hard_state);
+    let marked = Marked::read(fs, path).ok().filter(|marked| marked.cluster == cluster);
+    let votes = [saved.map(|it| (it.term, it.vote)), marked.map(|it| (it.term, it.vote))];
+    let (term, vote) = votes.into_iter().flatten().max().unwrap_or_default();
+    let hard_state = leader.hard_state(term, vote);
+    let saved = Saved { hard_state, ..Saved::new(&cluster_info) };
+    let mark = Marked { cluster, term: hard_state.term, vote: hard_state.vote, synced: 0 };
+    claim.start_over(cluster_info.identity(), &saved.encode(), mark)
+}
