@@ -244,7 +244,9 @@ enum {
     PINFOLD_ERR_WOULD_DEADLOCK = -1011,
     /** The caller cancelled the operation. Anything that the operation had started to acquire is
      * released. */
-    PINFOLD_ERR_CANCELLED = -1012
+    PINFOLD_ERR_CANCELLED = -1012,
+    /** The task was not submitted, because more than `max_waiting` tasks would be waiting. */
+    PINFOLD_ERR_QUEUE_FULL = -1013
 };
 
 /* ===============================================================================================
@@ -1016,6 +1018,14 @@ typedef struct pinfold_submit_options_t {
     const char *const *metadata;
     /** The number of elements in `metadata`. */
     size_t metadata_count;
+    /**
+     * Makes the submission fail with `PINFOLD_ERR_QUEUE_FULL` if more than this number of tasks
+     * would be waiting in the queue. Concurrent submitters can exceed it slightly. 0 means no
+     * limit.
+     */
+    uint32_t max_waiting;
+    /** Reserved. The library ignores this field. */
+    int32_t reserved_after_max_waiting;
 } pinfold_submit_options_t;
 
 /** A borrowed byte buffer. */

@@ -1382,6 +1382,9 @@ struct SubmitOptions {
     /// Strings that the queue keeps with the task and never reads, such as a request ID. They take
     /// at most 4,096 bytes as JSON. A name must not be empty or contain `=`.
     std::map<std::string, std::string> metadata{};
+    /// Makes the submission fail with `QUEUE_FULL` if more than this number of tasks would be
+    /// waiting in the queue. Concurrent submitters can exceed it slightly. 0 means no limit.
+    std::uint32_t max_waiting = 0;
 };
 
 /// Options for a client. An empty string or list leaves an option unset.
@@ -1531,6 +1534,7 @@ public:
         to.period_ms = from.period.count();
         to.metadata_count = from.metadata.size();
         to.metadata = store(from.metadata);
+        to.max_waiting = from.max_waiting;
     }
     const pinfold_submit_options_t* get() const { return &to; }
 

@@ -138,6 +138,8 @@ export const ErrorCode = {
    * released.
    */
   CANCELLED: -1012,
+  /** The task was not submitted, because more than `max_waiting` tasks would be waiting. */
+  QUEUE_FULL: -1013,
 } as const;
 
 /** The name of an error code. */
@@ -990,6 +992,11 @@ export interface SubmitOptions {
    * most 4,096 bytes as JSON. A name must not be empty or contain `=`. Default: none.
    */
   readonly metadata?: Readonly<Record<string, string>> | undefined;
+  /**
+   * Makes the submission fail with `QUEUE_FULL` if more than this number of tasks would be waiting
+   * in the queue. Concurrent submitters can exceed it slightly. 0 means no limit. Default: 0.
+   */
+  readonly maxWaiting?: number | undefined;
 }
 
 /** @internal The type of each option, in the order of the API table. */
@@ -1012,6 +1019,7 @@ export const SUBMIT_OPTIONS = {
   maxStarts: { kind: "U32", isNullable: false },
   periodMs: { kind: "I64", isNullable: false },
   metadata: { kind: "Properties", isNullable: false },
+  maxWaiting: { kind: "U32", isNullable: false },
 } as const;
 
 /** The metadata of a znode. */
@@ -1639,19 +1647,19 @@ export const OPERATIONS: Record<string, readonly string[]> = {
     "root", "payload", "max_attempts", "initial_backoff_ms", "backoff_factor", "max_backoff_ms",
     "delay_ms", "not_before_ms", "priority", "needs", "key", "schedule_to_start_ms",
     "start_to_close_ms", "heartbeat_ms", "name", "limit_key", "max_running", "max_starts",
-    "period_ms", "metadata",
+    "period_ms", "metadata", "max_waiting",
   ],
   task_queue_submit_many: [
     "root", "payloads", "max_attempts", "initial_backoff_ms", "backoff_factor", "max_backoff_ms",
     "delay_ms", "not_before_ms", "priority", "needs", "key", "schedule_to_start_ms",
     "start_to_close_ms", "heartbeat_ms", "name", "limit_key", "max_running", "max_starts",
-    "period_ms", "metadata",
+    "period_ms", "metadata", "max_waiting",
   ],
   task_queue_submit_many_keyed: [
     "root", "payloads", "keys", "max_attempts", "initial_backoff_ms", "backoff_factor",
     "max_backoff_ms", "delay_ms", "not_before_ms", "priority", "needs", "key",
     "schedule_to_start_ms", "start_to_close_ms", "heartbeat_ms", "name", "limit_key", "max_running",
-    "max_starts", "period_ms", "metadata",
+    "max_starts", "period_ms", "metadata", "max_waiting",
   ],
   task_queue_result: ["root", "task"],
   task_queue_results: ["root"],
@@ -1681,13 +1689,13 @@ export const OPERATIONS: Record<string, readonly string[]> = {
     "root", "schedule", "payload", "cron", "zone", "every_ms", "missed", "max_attempts",
     "initial_backoff_ms", "backoff_factor", "max_backoff_ms", "delay_ms", "not_before_ms",
     "priority", "needs", "key", "schedule_to_start_ms", "start_to_close_ms", "heartbeat_ms", "name",
-    "limit_key", "max_running", "max_starts", "period_ms", "metadata",
+    "limit_key", "max_running", "max_starts", "period_ms", "metadata", "max_waiting",
   ],
   schedule_add_skip_overlap: [
     "root", "schedule", "payload", "cron", "zone", "every_ms", "missed", "max_attempts",
     "initial_backoff_ms", "backoff_factor", "max_backoff_ms", "delay_ms", "not_before_ms",
     "priority", "needs", "key", "schedule_to_start_ms", "start_to_close_ms", "heartbeat_ms", "name",
-    "limit_key", "max_running", "max_starts", "period_ms", "metadata",
+    "limit_key", "max_running", "max_starts", "period_ms", "metadata", "max_waiting",
   ],
   schedule_declare: ["root", "tasks", "schedules"],
   schedule_list: ["root"],

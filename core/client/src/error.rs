@@ -24,7 +24,8 @@ pub enum Outcome {
 pub enum ErrorKind {
     /// An error code defined by the ZooKeeper protocol.
     Protocol(ErrorCode),
-    /// The server returned an error code that this client does not recognize.
+    /// An error code without a variant of its own: [`ErrorKind::QUEUE_FULL`], or a code from the
+    /// server that this client does not recognize.
     Unknown(i32),
     /// The client has been closed.
     Closed,
@@ -43,6 +44,10 @@ pub enum ErrorKind {
 }
 
 impl ErrorKind {
+    /// A task was not submitted because its queue has reached `max_waiting`.
+    // This enum is released and cannot gain variants.
+    pub const QUEUE_FULL: ErrorKind = ErrorKind::Unknown(-1013);
+
     /// Returns the numeric error code.
     pub fn code(self) -> i32 {
         match self {
@@ -62,6 +67,7 @@ impl ErrorKind {
     pub fn name(self) -> &'static str {
         match self {
             ErrorKind::Protocol(code) => code.name(),
+            ErrorKind::QUEUE_FULL => "QUEUE_FULL",
             ErrorKind::Unknown(_) => "API_ERROR",
             ErrorKind::Closed => "CLOSED",
             ErrorKind::InFlightFull => "IN_FLIGHT_FULL",

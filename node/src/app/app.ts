@@ -22,6 +22,8 @@ export interface AppOptions extends Omit<ClientOptions, "renewSession"> {
   readonly keepResultsMs?: number | undefined;
   /** The abilities of the App's workers, which are matched against each task's `needs`. */
   readonly abilities?: readonly string[] | undefined;
+  /** The number of waiting jobs at which `submit` rejects with QUEUE_FULL. Default: no limit. */
+  readonly maxWaiting?: number | undefined;
 }
 
 /** Options for `App.task`. The inherited options are the defaults for each job. */
@@ -63,7 +65,7 @@ const CONCURRENCY = 8;
 const DAY_MS = 86_400_000;
 const MAX_NAME_BYTES = 255;
 const { renewSession: _renewSession, ...CLIENT_NAMES } = CLIENT_DEFAULTS;
-const APP_NAMES = { ...CLIENT_NAMES, hosts: 1, keepResultsMs: 1, abilities: 1 };
+const APP_NAMES = { ...CLIENT_NAMES, hosts: 1, keepResultsMs: 1, abilities: 1, maxWaiting: 1 };
 
 /**
  * A set of named tasks that share one queue.
@@ -83,6 +85,8 @@ export class App {
   readonly connection: Connection;
   readonly #keepResultsMs: number;
   readonly #abilities: readonly string[];
+  /** The options that apply to each job unless its task overrides them. */
+  readonly #jobDefaults: Pick<JobOptions, "maxWaiting">;
   readonly #definitions = new Map<string, Definition>();
   readonly #hooks = new Hooks();
   readonly #workers = new Set<Promise<AppWorker>>();
@@ -93,7 +97,7 @@ export class App {
       throw argument.invalid(`root must be a path such as "/shop", not ${JSON.stringify(root)}`);
     }
     const given = argument.options("options", options, APP_NAMES);
-    const { hosts, keepResultsMs = DAY_MS, abilities, ...client } = given;
+    const { hosts, keepResultsMs = DAY_MS, abilities, maxWaiting = 0, ...client } = given;
     if (hosts !== undefined) argument.text("options.hosts", hosts);
     // A child of `pinfold work` passes these options on without opening a client.
     optionFields("", client);
@@ -104,6 +108,7 @@ export class App {
     this.connection = new Connection(root, { hosts, client });
     this.#keepResultsMs = Number(keepResultsMs);
     this.#abilities = argument.texts("options.abilities", abilities);
+    this.#jobDefaults = { maxWaiting: argument.uint32("options.maxWaiting", maxWaiting) };
     onAppCreated(this);
   }
 
@@ -133,7 +138,8 @@ export class App {
     const definition = new Definition(name, handler as Handler, schedules, isExclusive);
     this.#definitions.set(name, definition);
     const call = (...args: Args): Returned => runDirectly(name, () => handler(...args));
-    const methods = submitter(this.connection, this.#hooks, name, defaults, definition);
+    const jobOptions = { ...this.#jobDefaults, ...defaults };
+    const methods = submitter(this.connection, this.#hooks, name, jobOptions, definition);
     const task = Object.defineProperties(call, Object.getOwnPropertyDescriptors(methods));
     return task as Task<Args, Returned>;
   }
@@ -149,7 +155,7 @@ export class App {
     options?: JobOptions<Parameters<Signature>>,
   ): RemoteTask<Parameters<Signature>, JobResult<ReturnType<Signature>>> {
     const defaults = checkJobOptions(`${checkName(name)}: options`, options);
-    return submitter(this.connection, this.#hooks, name, defaults);
+    return submitter(this.connection, this.#hooks, name, { ...this.#jobDefaults, ...defaults });
   }
 
   /**

@@ -68,6 +68,7 @@ __all__ = [
     "Partition",
     "Perms",
     "QueueCounts",
+    "QueueFullError",
     "QueueItem",
     "QueueMetrics",
     "QuotaExceededError",
@@ -181,6 +182,7 @@ SUBMIT_OPTIONS: tuple[str, ...] = (
     "max_starts",
     "period_ms",
     "metadata",
+    "max_waiting",
 )
 
 
@@ -758,6 +760,13 @@ class CancelledError(Error):
 
     code = -1012
     name = "CANCELLED"
+
+
+class QueueFullError(Error):
+    """The task was not submitted, because more than `max_waiting` tasks would be waiting."""
+
+    code = -1013
+    name = "QUEUE_FULL"
 
 
 class _Stat(NamedTuple):

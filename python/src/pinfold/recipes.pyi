@@ -339,9 +339,10 @@ class SubmitOptions(TypedDict, total=False):
     max_starts: int
     period_ms: int
     metadata: Mapping[str, str]
+    max_waiting: int
 
 class TaskQueue(_recipes.TaskQueue):
-    def __init__(self, client: Client, root: str) -> None: ...
+    def __init__(self, client: Client, root: str, *, max_waiting: int | None = None) -> None: ...
     # The options are told apart here; at run time they are a dictionary until they are looked up.
     def submit(  # type: ignore[override]
         self, payload: bytes, *, timeout: float | None = None, **options: Unpack[SubmitOptions]

@@ -243,6 +243,12 @@ pub struct pinfold_submit_options_t {
     pub metadata: *const *const c_char,
     /// The number of elements in `metadata`.
     pub metadata_count: usize,
+    /// Makes the submission fail with `PINFOLD_ERR_QUEUE_FULL` if more than this number of tasks
+    /// would be waiting in the queue. Concurrent submitters can exceed it slightly. 0 means no
+    /// limit.
+    pub max_waiting: u32,
+    /// Reserved. The library ignores this field.
+    pub reserved_after_max_waiting: i32,
 }
 
 impl Default for pinfold_submit_options_t {
@@ -269,6 +275,8 @@ impl Default for pinfold_submit_options_t {
             period_ms: 0,
             metadata: ptr::null(),
             metadata_count: 0,
+            max_waiting: 0,
+            reserved_after_max_waiting: 0,
         }
     }
 }
@@ -296,6 +304,7 @@ impl CSubmitOptions {
             given.max_starts.into(),
             given.period_ms.into(),
             properties(given.metadata, given.metadata_count, "options.metadata")?.into(),
+            given.max_waiting.into(),
         ])
     }
 }

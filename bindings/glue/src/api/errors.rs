@@ -21,6 +21,7 @@ impl ErrorCode {
             ErrorKind::ClaimLost,
             ErrorKind::NotConnected,
             ErrorKind::TaskFailed,
+            ErrorKind::QUEUE_FULL,
         ];
         let protocol_kinds = client::ErrorCode::ALL.iter().map(|code| ErrorKind::from(*code));
         protocol_kinds
@@ -340,4 +341,10 @@ pub(super) static ERRORS: &[ErrorCode] = &[
         "Yes for an acquisition or a wait. Check first if the call was a write.",
     )
     .with_outcomes(&[(NotApplied, "the call's `AbortSignal` in Node had already fired")]),
+    error(
+        -1013,
+        "QUEUE_FULL",
+        "The task was not submitted, because more than `max_waiting` tasks would be waiting.",
+        "Yes, once the workers have caught up.",
+    ),
 ];

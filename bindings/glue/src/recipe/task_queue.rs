@@ -45,7 +45,7 @@ impl Recipes {
                 let (queue, payloads) = (self.task_queue(&mut call), call.payloads("payloads"));
                 let keys = Some(call.strings("keys")).filter(|keys| !keys.is_empty());
                 let batch = batch(payloads, keys, &mut call)?;
-                let batch = with_metadata(batch, &call.strings("each_metadata"))?;
+                let batch = with_own_options(batch, &mut call)?;
                 Ok(task_ids(&queue.submit_batch_with(batch).await?))
             }
             "results" => {
@@ -145,14 +145,17 @@ fn batch(
     Ok(payloads.into_iter().zip(keys.into_iter().map(keyed)).collect())
 }
 
-/// Gives each task of a batch its own metadata, from one JSON object per task.
-fn with_metadata(
+/// Gives each task of a batch its own limit key and metadata, if the call lists them.
+fn with_own_options(
     batch: Vec<(Bytes, TaskOptions)>,
-    objects: &[String],
+    call: &mut RecipeCall,
 ) -> Result<Vec<(Bytes, TaskOptions)>, Error> {
-    let each = batch.into_iter().enumerate().map(|(index, (payload, options))| {
-        let object = objects.get(index).map_or("", String::as_str);
-        let metadata: BTreeMap<String, String> = serde_json::from_str(object)
+    let mut limit_keys = call.strings("limit_keys").into_iter();
+    let mut objects = call.strings("each_metadata").into_iter();
+    let each = batch.into_iter().map(|(payload, options)| {
+        let options = limit_keys.next().into_iter().fold(options, TaskOptions::limit_key);
+        let Some(object) = objects.next() else { return Ok((payload, options)) };
+        let metadata: BTreeMap<String, String> = serde_json::from_str(&object)
             .map_err(|error| Error::invalid_argument(format!("invalid metadata: {error}")))?;
         Ok((payload, options.metadata(metadata)))
     });

@@ -30,6 +30,10 @@ pub(crate) enum Failpoint {
     ForgetRecentStarts,
     /// Keeps a worker from reporting the limit keys of revoked handlers that are still running.
     HideRevokedHandlers,
+    /// Lets submitters use the part of a quota that accepted tasks need.
+    FillQuota,
+    /// Keeps a worker from marking an assignment whose outcome is waiting for room.
+    HideEndedAttempt,
 }
 
 /// Returns `true` if the simulation that runs `client` has planted `failpoint`.
@@ -47,6 +51,8 @@ pub(crate) fn is_planted(client: &Client, failpoint: Failpoint) -> bool {
         Failpoint::ForgetRunningTasks => "forget-running-tasks",
         Failpoint::ForgetRecentStarts => "forget-recent-starts",
         Failpoint::HideRevokedHandlers => "hide-revoked-handlers",
+        Failpoint::FillQuota => "fill-quota",
+        Failpoint::HideEndedAttempt => "hide-ended-attempt",
     };
     client.options().world.as_ref().is_some_and(|world| world.is_planted(name))
 }

@@ -9,11 +9,12 @@
 //!    long-running recipes, such as caches and observers. [`Backoff::retry_in_any_session`] does
 //!    the same for a call, and fails if the new session cannot connect.
 //!
-//! [`create_once`] builds on the second way to create a znode without duplicating it.
+//! [`create_once`] builds on the second way to create a znode without duplicating it, and
+//! [`retry_until_room`] to wait for a full quota or server.
 
 use std::time::Duration;
 
-use pinfold_client::ErrorCode::{NodeExists, SessionExpired};
+use pinfold_client::ErrorCode::{NodeExists, QuotaExceeded, SessionExpired};
 use pinfold_client::{Client, Error, ErrorKind, SessionState};
 
 use crate::base::session::{
@@ -164,6 +165,26 @@ where
     loop {
         match request().await {
             Err(error) => backoff.retry_on_disconnect(client, error).await?,
+            done => return done,
+        }
+    }
+}
+
+/// Runs `step` until it is not rejected for lack of room, in a quota or on the servers. The first
+/// such rejection is logged as `cannot {action}`.
+pub(crate) async fn retry_until_room<T, R>(action: &str, step: impl Fn() -> R) -> Result<T, Error>
+where
+    R: Future<Output = Result<T, Error>>,
+{
+    let mut backoff = Backoff::new();
+    loop {
+        match step().await {
+            Err(error) if error.is(QuotaExceeded) => {
+                if backoff.attempts() == 0 {
+                    tracing::warn!(%error, "cannot {action}; waiting until there is room");
+                }
+                backoff.wait().await;
+            }
             done => return done,
         }
     }

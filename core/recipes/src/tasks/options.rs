@@ -71,6 +71,7 @@ pub struct TaskOptions {
     max_running: u32,
     max_starts: u32,
     period_ms: u64,
+    pub(crate) max_waiting: u32,
     metadata: Metadata,
 }
 
@@ -170,6 +171,21 @@ impl TaskOptions {
         TaskOptions { limit_key, max_running, max_starts, period_ms, ..self }
     }
 
+    /// Replaces the key of the limit.
+    #[doc(hidden)]
+    pub fn limit_key(self, limit_key: String) -> TaskOptions {
+        TaskOptions { limit_key, ..self }
+    }
+
+    /// Makes the submission fail with `QUEUE_FULL` if more than `tasks` tasks would be waiting in
+    /// the queue, including delayed ones. The default, 0, is no limit. Schedules ignore the limit.
+    ///
+    /// A batch is accepted or refused as a whole. The limit is exact for one queue handle. Each
+    /// other handle that submits at the same moment can exceed it by an eighth, or by one batch.
+    pub fn max_waiting(self, tasks: u32) -> TaskOptions {
+        TaskOptions { max_waiting: tasks, ..self }
+    }
+
     /// Attaches strings to the task, such as a request ID or a trace context. They take at most
     /// [`crate::MAX_METADATA`] bytes as JSON, and a name must not be empty or contain `=`.
     ///
@@ -219,6 +235,7 @@ impl TaskOptions {
             max_running: limit.max_running,
             max_starts: limit.max_starts,
             period_ms: limit.period_ms,
+            max_waiting: 0,
             metadata: head.metadata.clone(),
         }
     }

@@ -3,6 +3,7 @@
 mod cancellation;
 mod finished;
 mod pause;
+pub(crate) mod purge;
 
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
@@ -14,7 +15,7 @@ use tokio::time::{Instant, sleep};
 
 use self::cancellation::Cancellation;
 use crate::base::registration::validate_id;
-use crate::base::retry::{Backoff, retry_on_disconnect};
+use crate::base::retry::{Backoff, retry_on_disconnect, retry_until_room};
 use crate::base::session::invalid_argument;
 use crate::tasks::claim::claim::Claim;
 use crate::tasks::claim::claimants::Claimants;
@@ -110,8 +111,9 @@ impl TaskQueue {
     ///
     /// # Errors
     /// Returns `INVALID_ARGUMENT` if the payload exceeds [`crate::MAX_PAYLOAD`] bytes or an option
-    /// is invalid. Also fails if the server rejects a request, the client is closed or a new
-    /// session cannot connect.
+    /// is invalid. Returns `QUEUE_FULL` if the queue has reached [`TaskOptions::max_waiting`], and
+    /// `QUOTA_EXCEEDED` if its quota or the servers are full. Also fails if the server rejects a
+    /// request, the client is closed or a new session cannot connect.
     ///
     /// The error's outcome is `MaybeApplied` if the call cannot tell whether it created the task.
     /// For example, the task may have finished and been deleted while the client was disconnected.
@@ -155,9 +157,11 @@ impl TaskQueue {
         if batch.iter().any(|(_, options)| options.delay_ms > 0) {
             ensure_server_time(client, layout).await;
         }
+        let limits = batch.iter().map(|(_, options)| options.max_waiting);
+        let max_waiting = limits.filter(|limit| *limit > 0).min().unwrap_or(0);
         let records =
             batch.into_iter().map(|(payload, options)| Ok((options.head(client)?, payload)));
-        self.submit_records(records.collect::<Result<_, Error>>()?).await
+        self.submit_within(records.collect::<Result<_, Error>>()?, max_waiting.into()).await
     }
 
     /// Submits several tasks like [`TaskQueue::submit_batch_with`], with the options as structs.
@@ -177,8 +181,18 @@ impl TaskQueue {
         &self,
         records: Vec<(TaskHead, Bytes)>,
     ) -> Result<Vec<TaskId>, Error> {
+        self.submit_within(records, 0).await
+    }
+
+    /// Submits `records` unless more than `max_waiting` tasks would be waiting. 0 is no limit.
+    async fn submit_within(
+        &self,
+        records: Vec<(TaskHead, Bytes)>,
+        max_waiting: u64,
+    ) -> Result<Vec<TaskId>, Error> {
         let Inner { client, layout, sequencer, .. } = &*self.inner();
-        let tasks = Submission::new((client, layout), sequencer, records)?.run().await?;
+        let submission = Submission::new((client, layout), sequencer, records)?;
+        let tasks = submission.with_max_waiting(max_waiting).run().await?;
         tasks.last().into_iter().for_each(|task| self.warn_if_unserved(task));
         Ok(tasks)
     }
@@ -357,7 +371,7 @@ impl TaskQueue {
     ///
     /// The first claim registers the worker with an ephemeral znode. If `worker` is empty, a unique
     /// ID is generated and reused for all claims on this handle. When a worker vanishes, the other
-    /// workers reclaim its tasks.
+    /// workers reclaim its tasks. If a quota or the servers are full, the call waits for room.
     ///
     /// This method is cancel safe. If the future is dropped just after claiming a task, the task is
     /// returned in the background and the attempt is not counted. Wait for [`TaskQueue::settled`]
@@ -383,7 +397,8 @@ impl TaskQueue {
         };
         validate_id(worker)?;
         let start = || Claimants::start(inner.client.clone(), inner.layout.clone());
-        inner.claimants.get_or_init(start).claim(worker, abilities).await
+        let claimants = inner.claimants.get_or_init(start);
+        retry_until_room("claim a task", || claimants.claim(worker, abilities)).await
     }
 
     /// Waits until every [`Claim`] of this handle and its clones has been dropped, and the tasks of

@@ -117,6 +117,9 @@ pub(crate) struct TaskHead {
     /// Any other assignment counts from its creation.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) offer: bool,
+    /// Whether the handler of this assignment has returned, and its outcome waits to be stored.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) ended: bool,
     /// Whether the task may have crashed or blocked a supervised process. A worker that supervises
     /// processes gives such a task one to itself.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -131,6 +134,12 @@ impl TaskHead {
     /// Returns `true` if the task becomes a dead letter when its current attempt fails.
     pub(crate) fn is_last_attempt(&self) -> bool {
         self.attempt >= self.max.unwrap_or(DEFAULT_MAX_ATTEMPTS)
+    }
+
+    /// Returns `true` if the outcome of this assignment waits to be stored. A master of an earlier
+    /// release copies `ended` into the task's next offer, where it means nothing.
+    pub(crate) fn has_ended(&self) -> bool {
+        self.ended && !self.offer
     }
 }
 
@@ -164,7 +173,7 @@ pub(crate) fn assigned_head(client: &Client, head: &TaskHead) -> TaskHead {
     let (started, from) = (now(client), String::new());
     let assigned_attempt = if head.last.is_some() { head.attempt } else { 0 };
     let head = TaskHead { turn, started, from, assigned_attempt, ..head.clone() };
-    TaskHead { not_before: 0, delay: 0, offer: false, unstarted: false, ..head }
+    TaskHead { not_before: 0, delay: 0, offer: false, ended: false, unstarted: false, ..head }
 }
 
 /// The details of a task's most recent failed attempt.

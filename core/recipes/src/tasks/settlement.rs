@@ -6,6 +6,7 @@
 
 pub(crate) mod batcher;
 mod commit;
+mod repetition;
 mod reports;
 
 use std::sync::Arc;
@@ -70,6 +71,8 @@ pub(crate) struct HeldTask {
 #[derive(Debug)]
 struct SharedClaimState {
     state: Mutex<ClaimState>,
+    /// Locked while a rejected settlement is being repeated.
+    repetition: Mutex<()>,
     reports: Reports,
 }
 
@@ -83,6 +86,8 @@ struct ClaimState {
     progress: bool,
     /// Whether a reply has been lost, in which case a settlement may already have been applied.
     reply_lost: bool,
+    /// Whether a settlement has been rejected, so that the next one must first make room.
+    deletes_first: bool,
 }
 
 /// The way in which an attempt ends.
@@ -137,8 +142,8 @@ impl HeldTask {
         (head, payload): (TaskHead, Bytes),
         stat: &Stat,
     ) -> HeldTask {
-        let state =
-            ClaimState { version: stat.version, progress: head.progress, reply_lost: false };
+        let (version, progress) = (stat.version, head.progress);
+        let state = ClaimState { version, progress, reply_lost: false, deletes_first: false };
         HeldTask {
             layout: layout.clone(),
             worker: worker.to_owned(),
@@ -150,6 +155,7 @@ impl HeldTask {
             batcher: None,
             shared: Arc::new(SharedClaimState {
                 state: Mutex::new(state),
+                repetition: Mutex::default(),
                 reports: Reports::default(),
             }),
         }
@@ -177,9 +183,13 @@ impl HeldTask {
         let head = TaskHead { progress: state.progress, offer: false, ..self.head.clone() };
         ops.extend(self.destination_ops(settlement, &head, now_ms));
         // Delete the assignment before creating the task's next znode. This frees space for the new
-        // znode even if a quota is full. Results are the exception, and are created first.
+        // znode even if a quota is full. A result is created first unless it has been rejected, so
+        // that masters learn of it before they see the assignment disappear.
         let at = if matches!(settlement, Settlement::Done(_)) { ops.len() } else { 1 };
         ops.insert(at, MultiOp::Delete { path, version });
+        if state.deletes_first {
+            ops[1..].sort_by_key(|op| !matches!(op, MultiOp::Delete { .. }));
+        }
         ops
     }
 

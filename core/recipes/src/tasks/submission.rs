@@ -4,6 +4,7 @@
 //! that ID, in a new session if necessary. It sends the task again only if it can prove that the
 //! task was never created (see `checkpoint`). Otherwise it reports that the outcome is unknown.
 
+mod admission;
 mod checkpoint;
 mod key;
 mod search;
@@ -18,7 +19,7 @@ use pinfold_client::ErrorCode::{BadVersion, ConnectionLoss, NoNode, NodeExists, 
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, MultiResult, Outcome};
 
-use crate::base::bulk::window;
+use crate::base::bulk::{read_each, window};
 use crate::base::payload::{check_payload, encode};
 use crate::base::retry::Backoff;
 use crate::base::session::{
@@ -27,6 +28,7 @@ use crate::base::session::{
 use crate::base::znode::create_persistent_op;
 use crate::tasks::layout::Layout;
 use crate::tasks::record::{TaskHead, TaskId};
+pub(crate) use admission::Admission;
 use checkpoint::{Checkpoint, children_created};
 use key::task_of;
 pub(crate) use key::{Key, check_distinct_keys};
@@ -66,6 +68,10 @@ pub(crate) struct Submission<'a> {
     tasks: Vec<Option<TaskId>>,
     /// The indices of the tasks that still have to be sent.
     todo: BTreeSet<usize>,
+    /// How many of the tasks in `todo` the queue's quota has room for, as far as it is known.
+    admitted: usize,
+    /// The limit on the backlog. It is 0 if there is none, and once the batch has been admitted.
+    max_waiting: u64,
     /// The tasks whose reply was lost.
     lost: Vec<SentTask>,
     /// The indices of the tasks whose idempotence key already exists.
@@ -109,6 +115,8 @@ impl<'a> Submission<'a> {
             tasks: vec![None; items.len()],
             todo: (0..items.len()).collect(),
             items,
+            admitted: 0,
+            max_waiting: 0,
             lost: Vec::new(),
             duplicate_keys: Vec::new(),
             checkpoint: Checkpoint::default(),
@@ -117,6 +125,11 @@ impl<'a> Submission<'a> {
             last: MAX_TASK_NUMBER,
             has_created: false,
         })
+    }
+
+    /// Refuses the whole batch if more than `max_waiting` tasks would be waiting. 0 is no limit.
+    pub(crate) fn with_max_waiting(self, max_waiting: u64) -> Submission<'a> {
+        Submission { max_waiting, ..self }
     }
 
     /// Submits the batch and returns the task IDs in the order of the payloads.
@@ -152,16 +165,21 @@ impl<'a> Submission<'a> {
         }
     }
 
-    /// Sends the pending tasks until a create fails, and waits for all replies.
+    /// Sends the pending tasks that are admitted until a create fails, and waits for all replies.
     async fn send(&mut self) -> Result<(), Error> {
         let sequencer = self.sequencer;
-        let (turn, checkpoint) =
+        let (mut turn, checkpoint) =
             sequencer.take_turn(&self.client, self.layout, self.refuted).await?;
         if has_ended(self.client.state()) {
             return Err(session_ended_error(self.client.state()));
         }
         if sequencer.floor(&checkpoint) > self.last {
             return Err(numbers_exhausted(self.layout));
+        }
+        if let Err(refusal) = self.admit(&mut turn.admission).await {
+            turn.record_error(&refusal);
+            drop(turn);
+            return self.set_aside_duplicates(refusal).await;
         }
         (self.checkpoint, self.refuted, self.sender) = (checkpoint, None, self.client.clone());
         // These reads are pipelined ahead of the creates, so they add no round trip.
@@ -191,12 +209,48 @@ impl<'a> Submission<'a> {
         outcome
     }
 
-    /// Sends pending tasks until the limits on creates and `bytes` in flight are reached.
+    /// Finds out how many of the pending tasks may be sent. Fails if none may.
+    async fn admit(&mut self, admission: &mut Admission) -> Result<(), Error> {
+        let queue = (&self.client, self.layout);
+        admission.admit_to_backlog(queue, self.todo.len() as u64, self.max_waiting).await?;
+        self.max_waiting = 0;
+        self.admitted = admission.admit_to_quota(queue, self.pending_tasks()).await?;
+        Ok(())
+    }
+
+    fn pending_tasks(&self) -> impl Iterator<Item = &(TaskHead, Bytes)> + Send {
+        self.todo.iter().map(|index| &self.items[*index])
+    }
+
+    /// Sets aside the pending tasks whose idempotence key exists, because they need no room.
+    /// Returns `refusal` if there are none.
+    async fn set_aside_duplicates(&mut self, refusal: Error) -> Result<(), Error> {
+        if classify(&refusal) != ErrorClass::Rejected {
+            return Err(refusal);
+        }
+        let key = |index: &usize| &self.items[*index].0.key;
+        let keyed: Vec<usize> =
+            self.todo.iter().filter(|it| !key(it).is_empty()).copied().collect();
+        let paths = keyed.iter().map(|index| self.layout.key(key(index))).collect();
+        let stats = read_each(&self.client, paths, Client::exists).await?;
+        let mut outcome = Err(refusal);
+        for (index, _) in keyed.into_iter().zip(stats).filter(|(_, stat)| stat.flatten().is_some())
+        {
+            self.todo.remove(&index);
+            self.duplicate_keys.push(index);
+            outcome = Ok(());
+        }
+        outcome
+    }
+
+    /// Sends admitted tasks until the limits on creates and `bytes` in flight are reached.
     fn fill_window(&mut self, creating: &FuturesUnordered<PendingCreate>, bytes: &mut usize) {
         while creating.len() < window(&self.client, MAX_IN_FLIGHT)
             && *bytes < MAX_BYTES_IN_FLIGHT
+            && self.admitted > 0
             && let Some(index) = self.todo.pop_first()
         {
+            self.admitted -= 1;
             *bytes += self.items[index].1.len();
             creating.push(self.create(index));
         }

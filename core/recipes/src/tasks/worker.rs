@@ -7,6 +7,7 @@ pub(crate) mod held_tasks;
 pub(crate) mod identity;
 pub(crate) mod needs;
 pub(crate) mod outcome;
+pub(crate) mod pause_marker;
 pub(crate) mod prefetch;
 pub(crate) mod slots;
 pub(crate) mod table;

@@ -270,9 +270,9 @@ async fn unreadable_znodes_are_skipped() {
     w.abort();
 }
 
-/// A task can still be failed when the quota leaves no room for its result.
+/// A result replaces its assignment, so it needs no additional znode.
 #[tokio::test]
-async fn task_can_be_failed_when_the_quota_is_full() {
+async fn task_can_be_completed_when_the_znode_quota_is_full() {
     // Always use an embedded server, because ZooKeeper does not enforce quotas by default.
     let builder = Server::builder().property("enforceQuota", "true").unwrap();
     let server = builder.start().unwrap();
@@ -288,11 +288,8 @@ async fn task_can_be_failed_when_the_quota_is_full() {
         let created = client.create(&path, data.to_owned(), mode, &Acl::open_unsafe()).await;
         created.unwrap();
     }
-    let refused = claim.complete(Bytes::new()).await.unwrap_err();
-    assert_eq!(refused.name(), "QUOTA_EXCEEDED");
-    claim.fail(refused.to_string()).await.unwrap();
-    let result = queue.result(&task).await.unwrap().result;
-    assert!(result.unwrap_err().contains("QUOTA_EXCEEDED"));
+    claim.complete(body("r")).await.unwrap();
+    assert_eq!(queue.result(&task).await.unwrap().result.unwrap(), "r");
 }
 
 /// A client that may not delete tasks gets an error instead of waiting forever.

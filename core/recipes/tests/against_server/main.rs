@@ -34,6 +34,7 @@ mod queue {
 mod tasks {
     mod attempts;
     mod cancellation;
+    mod capacity;
     mod claim;
     mod clock;
     mod dead_letter;

@@ -277,7 +277,7 @@ class Results(_RecipeStream[RecipeEvent], _recipes.Results):
 # option sets
 
 class TaskQueue(_recipes.TaskQueue):
-    def __init__(self, client: Client, root: str) -> None: ...
+    def __init__(self, client: Client, root: str, *, max_waiting: int | None = None) -> None: ...
     # The options are told apart here; at run time they are a dictionary until they are looked up.
     def submit(  # type: ignore[override]
         self, payload: bytes, *, timeout: float | None = None, **options: Unpack[SubmitOptions]

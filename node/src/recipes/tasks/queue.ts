@@ -58,9 +58,11 @@ export interface DeadLetterOptions extends WaitOptions {
 export class TaskQueue {
   readonly #inbox: Inbox;
   readonly #root: string;
+  readonly #maxWaiting: number | undefined;
 
-  /** `root` is made when it is missing. */
-  constructor(client: Client, root: string) {
+  /** `root` is created if it is missing. `maxWaiting` is the default for each submission. */
+  constructor(client: Client, root: string, options?: Pick<SubmitOptions, "maxWaiting">) {
+    this.#maxWaiting = argument.options("options", options, { maxWaiting: 1 }).maxWaiting;
     this.#inbox = Inbox.of(client);
     this.#root = root;
   }
@@ -82,7 +84,7 @@ export class TaskQueue {
       this.#rootText(),
       argument.payloads("payloads", payloads),
       ...(isKeyed ? [argument.texts("options.keys", given.keys)] : []),
-      ...submitOptions(given),
+      ...submitOptions(given, this.#maxWaiting),
     ];
     const name = isKeyed ? "task_queue_submit_many_keyed" : "task_queue_submit_many";
     return this.#inbox.recipe(name, args, record.paths, options, SUBMIT_MANY_NAMES);
@@ -279,7 +281,7 @@ export class TaskQueue {
     const args = (given: SubmitOptions): unknown[] => [
       this.#rootText(),
       payload(),
-      ...submitOptions(given),
+      ...submitOptions(given, this.#maxWaiting),
     ];
     return this.#inbox.recipe("task_queue_submit", args, record.task, options, SUBMIT_NAMES);
   }
@@ -308,8 +310,9 @@ export function submit(
 }
 
 /** @internal The options in the order of the table; undefined stands for a default. */
-export function submitOptions(options: SubmitOptions): unknown[] {
-  return argument.inOrder("options.", options, SUBMIT_OPTIONS);
+export function submitOptions(options: SubmitOptions, maxWaiting?: number): unknown[] {
+  const isOwn = maxWaiting === undefined || options.maxWaiting !== undefined;
+  return argument.inOrder("options.", isOwn ? options : { ...options, maxWaiting }, SUBMIT_OPTIONS);
 }
 
 const SUBMIT_NAMES = { ...SUBMIT_OPTIONS, ...SIGNAL };

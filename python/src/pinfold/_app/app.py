@@ -66,6 +66,8 @@ class App:
     :param hosts: The servers. The default is ``PINFOLD_HOSTS``, or else ``127.0.0.1:2181``.
     :param keep_results: How long results are kept. ``None`` keeps them forever.
     :param abilities: The abilities of the application's workers, which tasks can list in ``needs``.
+    :param max_waiting: The number of waiting jobs at which ``submit`` raises
+        :class:`QueueFullError`. By default there is no limit.
     :param client_options: Options of :class:`Client`, such as ``auth`` and ``tls_ca_file``.
     """
 
@@ -76,6 +78,7 @@ class App:
         *,
         keep_results: Duration | None = timedelta(days=1),
         abilities: Sequence[str] = (),
+        max_waiting: int | None = None,
         **client_options: Unpack[ClientOptions],
     ) -> None:
         if not isinstance(root, str) or not root.startswith("/"):
@@ -91,6 +94,9 @@ class App:
             if self._keep_results_ms == 0:
                 raise ValueError("keep_results must be positive, or None to keep results forever")
         self._abilities = to.words("abilities", abilities)
+        self._max_waiting = max_waiting
+        if max_waiting is not None and not (isinstance(max_waiting, int) and max_waiting > 0):
+            raise ValueError(f"max_waiting is {max_waiting!r}, but must be a positive int or None")
         self._connection = Connection(hosts, client_options)
         self._tasks: dict[str, DefinedTask[..., Any]] = {}
         self._schedules: dict[str, dict[str, Any]] = {}

@@ -41,7 +41,9 @@ class RemoteTask(Generic[P, R]):
 
     def _set_options(self, options: Mapping[str, Any]) -> None:
         self._options = dict(options)
-        self._queue_options = queue_options(self.name, options)
+        self._queue_options = queue_options(
+            self.name, {"max_waiting": self._app._max_waiting, **options}
+        )
 
     def options(self, **options: Unpack[TaskOptions]) -> Self:
         """Returns a copy of the task in which ``options`` override those of the definition.
@@ -118,28 +120,23 @@ class RemoteTask(Generic[P, R]):
     async def _submit_many(self, call: Call, calls: Iterable[tuple[Any, ...]]) -> list[Job[R]]:
         if isinstance(self._queue_options.get("key"), str):
             raise ValueError(f"task {self.name}: submit_many needs a function as key, not a string")
-        # A batch has one set of options, so each limit key needs its own batch.
-        batches: dict[str | None, list[tuple[int, bytes, dict[str, Any]]]] = {}
-        for index, args in enumerate(calls):
+        payloads, each = [], []
+        for args in calls:
             if not isinstance(args, tuple):
                 problem = f"submit_many takes a tuple of arguments for each call, not {args!r}"
                 raise TypeError(f"task {self.name}: {problem}")
             payload, options = self._prepare_job(args, {})
-            batches.setdefault(options.get("limit_key"), []).append((index, payload, options))
-        ids: dict[int, str] = {}
-        for batch in batches.values():
-            indexes, payloads, each = zip(*batch, strict=True)
-            keys = [options.pop("key") for options in each if "key" in options]
-            root, values = self._app.root, submit_options(each[0])
-            if self._app._hooks.on_submit:
-                metadata = [dump(options["metadata"]).decode() for options in each]
-                op = Op.recipe("task_queue_submit_each", root, payloads, keys, metadata, *values)
-            elif keys:
-                op = Op.recipe("task_queue_submit_many_keyed", root, payloads, keys, *values)
-            else:
-                op = Op.recipe("task_queue_submit_many", root, payloads, *values)
-            ids.update(zip(indexes, await call(op, None), strict=True))
-        return [self.job(ids[index]) for index in range(len(ids))]
+            payloads.append(payload)
+            each.append(options)
+        if not each:
+            return []
+        keys = [options.pop("key") for options in each if "key" in options]
+        limit_keys = [options["limit_key"] for options in each if "limit_key" in options]
+        has_hooks = bool(self._app._hooks.on_submit)
+        metadata = [dump(options["metadata"]).decode() for options in each if has_hooks]
+        arguments = (payloads, keys, metadata, limit_keys, *submit_options(each[0]))
+        op = Op.recipe("task_queue_submit_each", self._app.root, *arguments)
+        return [self.job(id) for id in await call(op, None)]
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.name} in {self._app.root}>"

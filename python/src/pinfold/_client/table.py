@@ -110,6 +110,8 @@ class PlainTaskOptions(TypedDict, total=False):
     """The period of ``max_starts``. The two options must be set together."""
     metadata: Mapping[str, str] | None
     """Strings that the queue keeps with the task and never reads, such as a request ID. They take at most 4,096 bytes as JSON. A name must not be empty or contain ``=``."""
+    max_waiting: int | None
+    """Makes the submission fail with ``QUEUE_FULL`` if more than this number of tasks would be waiting in the queue. Concurrent submitters can exceed it slightly. ``None`` means no limit."""
 
 
 # For each of these options, its name in the API table and its type.
@@ -126,4 +128,5 @@ PLAIN_TASK_OPTIONS = {
     "max_starts": ("max_starts", "count"),
     "period": ("period_ms", "Duration"),
     "metadata": ("metadata", "dict[str, str] | None"),
+    "max_waiting": ("max_waiting", "count"),
 }

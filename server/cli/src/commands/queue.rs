@@ -18,6 +18,7 @@ use crate::output::{self, escape};
 mod limit;
 mod log;
 mod operator;
+mod purge;
 mod schedule;
 mod stdin;
 mod worker;
@@ -70,6 +71,12 @@ pub(crate) enum QueueCommand {
     Replay(Replay),
     /// Deletes results and dead letters, along with their idempotency keys.
     Forget(Selection),
+    /// Deletes waiting tasks, or the tasks in other states, and prints their number.
+    ///
+    /// The tasks and their idempotency keys are deleted permanently, without a dead letter, so the
+    /// command also works when a quota or the servers are full. A program that is running one of
+    /// the tasks is stopped. Tasks that are submitted or change their state meanwhile may remain.
+    Purge(purge::Purge),
     /// Manages schedules, which submit tasks periodically.
     #[command(subcommand)]
     Schedule(schedule::ScheduleCommand),
@@ -142,6 +149,9 @@ pub(crate) struct Submit {
     name: Option<String>,
     #[command(flatten)]
     limit: limit::LimitArgs,
+    /// Fails with QUEUE_FULL if more than this number of tasks would be waiting. 0 means no limit.
+    #[arg(long, default_value_t = 0, value_name = "NUMBER")]
+    max_waiting: u32,
     /// Waits for the result and prints it instead of the task ID.
     #[arg(long)]
     wait: bool,
@@ -219,6 +229,7 @@ pub(crate) async fn run(command: &QueueCommand) -> Result<u8, Failure> {
         QueueCommand::Dead(args) => operator::dead(args).await,
         QueueCommand::Replay(args) => operator::replay(args).await,
         QueueCommand::Forget(args) => operator::forget(args).await,
+        QueueCommand::Purge(args) => purge::purge(args).await,
         QueueCommand::Schedule(command) => schedule::run(command).await,
     }
 }
@@ -297,6 +308,7 @@ impl Submit {
             .schedule_to_start(time(legacy.schedule_to_start_ms, self.schedule_to_start))
             .start_to_close(time(legacy.start_to_close_ms, self.start_to_close))
             .heartbeat(time(legacy.heartbeat_ms, self.heartbeat))
+            .max_waiting(self.max_waiting)
             .limit(self.limit.limit());
         options = self.max_attempts.into_iter().fold(options, TaskOptions::max_attempts);
         options = self.not_before_ms.into_iter().fold(options, TaskOptions::not_before_ms);

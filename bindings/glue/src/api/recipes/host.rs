@@ -18,12 +18,13 @@ pub(in crate::api) fn operations(recipe: &str) -> &'static [Operation] {
 
 static TASK_QUEUE: &[Operation] = &[Operation {
     name: "task_queue_submit_each",
-    doc: "Submits tasks like `task_queue_submit_many_keyed`, each with its own metadata.",
-    args: &with_options::<4, { 4 + SUBMIT_OPTIONS.len() }>([
+    doc: "Submits tasks like `task_queue_submit_many_keyed`, each with its own metadata and limit.",
+    args: &with_options::<5, { 5 + SUBMIT_OPTIONS.len() }>([
         ROOT,
         arg("payloads", Kind::BytesList, "The payloads of the tasks."),
         arg("keys", Kind::TextList, "One idempotency key for each payload, or none at all."),
-        arg("each_metadata", Kind::TextList, "One JSON object of strings for each payload."),
+        arg("each_metadata", Kind::TextList, "One JSON object for each payload, or none at all."),
+        arg("limit_keys", Kind::TextList, "One limit key for each payload, or none at all."),
     ]),
     result: "paths",
     errors: &["INVALID_ARGUMENT"],

@@ -131,6 +131,13 @@ pub(super) const SUBMIT_OPTIONS: &[Arg] = &[
         "Strings that the queue keeps with the task and never reads, such as a request ID. They \
          take at most 4,096 bytes as JSON. A name must not be empty or contain `=`.",
     ),
+    opt(
+        "max_waiting",
+        Kind::U32,
+        Default::Number(0),
+        "Makes the submission fail with `QUEUE_FULL` if more than this number of tasks would be \
+         waiting in the queue. Concurrent submitters can exceed it slightly. 0 means no limit.",
+    ),
 ];
 
 /// Returns `leading` followed by [`SUBMIT_OPTIONS`].

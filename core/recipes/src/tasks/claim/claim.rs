@@ -1,5 +1,6 @@
 //! The handle of a task that a worker has claimed without a master.
 
+use std::future::{pending, ready};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -15,7 +16,6 @@ use crate::base::guard::{is_alive, wait_for_removal, wait_for_session_lapse};
 use crate::base::in_transit::InTransit;
 use crate::base::payload::{check_payload, check_size_limit};
 use crate::base::registration::Registration;
-use crate::base::retry::Backoff;
 use crate::base::session::{ErrorClass, classify, has_ended};
 use crate::tasks::claim::policy::ClaimTicket;
 use crate::tasks::locate::revocation_reason;
@@ -96,6 +96,8 @@ async fn enforce_deadlines(
             }
         }
         let Some(Overdue { reason, .. }) = deadlines.tick(Instant::now()).pop() else { continue };
+        // The time that an outcome waits for room does not count against the attempt.
+        held_task.wait_for_repetition().await;
         if settled.load(Ordering::Acquire) {
             return;
         }
@@ -104,14 +106,10 @@ async fn enforce_deadlines(
         log_missed_deadline(task, &held_task.worker, &reason);
         let settlement =
             Settlement::Failed(AttemptFailure::new(Cause::Deadline, reason, DEFAULT_MAX_ATTEMPTS));
-        let mut backoff = Backoff::new();
-        // A rejection can be temporary, for example when a quota is full, so keep retrying.
-        while let Err(error) = held_task.settle(&client, &settlement).await {
-            if error.kind() == ClaimLost || has_ended(client.state()) {
-                break;
-            }
-            tracing::warn!(%error, %task, "cannot return an overdue claim; retrying");
-            backoff.wait().await;
+        if let Err(error) = held_task.settle_persistently(&client, &settlement, pending()).await
+            && !has_ended(client.state())
+        {
+            tracing::warn!(%error, %task, "cannot return an overdue claim");
         }
         return;
     }
@@ -191,7 +189,12 @@ impl Claim {
         !self.settled.load(Ordering::Acquire) && !self.lost.load(Ordering::Acquire)
     }
 
-    async fn settle(&self, settlement: Settlement) -> Result<(), Error> {
+    /// Settles the claim, and repeats a rejected write until `give_up` completes.
+    async fn settle(
+        &self,
+        settlement: Settlement,
+        give_up: impl Future<Output = ()>,
+    ) -> Result<(), Error> {
         if self.settled.load(Ordering::Acquire) {
             return Err(self.held_task.claim_lost_error());
         }
@@ -202,7 +205,7 @@ impl Claim {
         let outcome = match settlement {
             Settlement::Done(_) if is_lost => self.held_task.was_committed(&self.client).await,
             _ if is_lost => Ok(()),
-            settlement => self.held_task.settle(&self.client, &settlement).await,
+            _ => self.held_task.settle_persistently(&self.client, &settlement, give_up).await,
         };
         match outcome {
             Ok(()) => self.settled.store(true, Ordering::Release),
@@ -259,8 +262,8 @@ impl Claim {
         let was_rejected = self.rejection.lock().unwrap_or_else(PoisonError::into_inner).is_some();
         match self.drop_settlement() {
             None => Ok(()),
-            Some(settlement) if was_rejected => self.settle(settlement).await,
-            Some(_) => self.settle(Settlement::Returned).await,
+            Some(settlement) if was_rejected => self.settle(settlement, ready(())).await,
+            Some(_) => self.settle(Settlement::Returned, ready(())).await,
         }
     }
 
@@ -275,7 +278,7 @@ impl Claim {
             return Ok(());
         }
         let failure = vanished_failure(&self.held_task.worker, DEFAULT_MAX_ATTEMPTS);
-        self.settle(Settlement::Failed(failure)).await
+        self.settle(Settlement::Failed(failure), ready(())).await
     }
 
     /// Waits until work on the task must stop, and returns the cause and the reason.
@@ -316,6 +319,9 @@ impl Claim {
 
     /// Commits the result of the task.
     ///
+    /// Like [`crate::Worker::complete`], this method, [`Claim::fail`] and [`Claim::release`] wait
+    /// while there is no room for the outcome. Drop the future to stop waiting.
+    ///
     /// # Errors
     /// Returns `CLAIM_LOST` if the worker has lost the task. [`crate::Worker::complete`] explains
     /// the outcome of this error.
@@ -329,7 +335,7 @@ impl Claim {
         let checked =
             check_payload(&self.client, format_args!("the result of task {}", self.task), &result);
         checked.map_err(|error| self.record_error(error.with_path(self.held_task.path())))?;
-        self.settle(Settlement::Done(result)).await
+        self.settle(Settlement::Done(result), pending()).await
     }
 
     /// Fails the current attempt. See [`crate::Worker::fail`].
@@ -349,7 +355,7 @@ impl Claim {
         failure: impl Into<Failure>,
         trace: impl Into<String>,
     ) -> Result<(), Error> {
-        self.settle(failure.into().into_settlement(trace.into())).await
+        self.settle(failure.into().into_settlement(trace.into()), pending()).await
     }
 
     /// Returns the task to the queue without counting the attempt.
@@ -357,7 +363,7 @@ impl Claim {
     /// # Errors
     /// Returns an error if the session ends or the server rejects the request.
     pub async fn release(&self) -> Result<(), Error> {
-        self.settle(Settlement::Declined).await
+        self.settle(Settlement::Declined, pending()).await
     }
 }
 
@@ -366,15 +372,20 @@ impl Drop for Claim {
         let Some(settlement) = self.drop_settlement() else { return };
         self.ticket.record(&settlement);
         let (held_task, client) = (self.held_task.clone(), self.client.clone());
-        let guards = (Arc::clone(&self.registration), self.in_transit.clone());
+        let (registration, in_transit) = (Arc::clone(&self.registration), self.in_transit.clone());
         // A runtime that is shutting down never runs this future. In that case, the task is
         // reclaimed after the session ends.
         self.runtime.spawn(async move {
-            if let Err(error) = held_task.settle(&client, &settlement).await {
+            // `TaskQueue::settled` does not wait for a write that has to be repeated.
+            let never = async {
+                drop(in_transit);
+                pending().await
+            };
+            if let Err(error) = held_task.settle_persistently(&client, &settlement, never).await {
                 let task = &held_task.task;
                 tracing::warn!(%error, %task, "cannot settle a dropped claim");
             }
-            drop(guards);
+            drop(registration);
         });
     }
 }

@@ -4,7 +4,7 @@
 //! waiting tasks, and claims a suitable task for each pending request. It also reclaims the tasks
 //! of workers that have vanished.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,7 +35,9 @@ use crate::tasks::master::requests::{read_task, worker_head};
 use crate::tasks::record::{TaskId, WorkerHead};
 use crate::tasks::settlement::batcher::Batcher;
 use crate::tasks::settlement::expire_waiting_task;
+use crate::tasks::worker::identity::is_generated;
 use crate::tasks::worker::needs::can_run;
+use crate::tasks::worker::pause_marker;
 
 /// The maximum number of tasks or workers that are read or reclaimed concurrently.
 const MAX_IN_FLIGHT: usize = 64;
@@ -49,6 +51,8 @@ const LOOKAHEAD_BYTES: usize = 64 << 20;
 /// The maximum delay before reclaiming the tasks of a vanished worker, in milliseconds. The actual
 /// delay is random.
 const MAX_RECLAIM_DELAY_MS: u64 = 500;
+/// The delay before a reclaim that the server rejected is repeated.
+const REJECTION_DELAY: Duration = Duration::from_secs(5);
 /// The upper limit for `spread`. When workers compete for tasks, the dispatcher picks at random
 /// from at most this many tasks of equal priority.
 const MAX_SPREAD: usize = 64;
@@ -95,8 +99,9 @@ pub(super) struct Dispatcher {
     batcher: Batcher,
     clock: ClockReadings,
     is_paused: bool,
-    /// The IDs of paused workers, which receive no tasks.
-    paused_workers: BTreeSet<String>,
+    /// The IDs of paused workers, which receive no tasks, and whether each marker has been checked
+    /// for adoption.
+    paused_workers: BTreeMap<String, bool>,
     /// The vanished workers whose tasks we still have to reclaim. Each entry includes the time at
     /// which to reclaim them, and the earliest time comes first.
     vanished: BTreeSet<(Instant, String)>,
@@ -134,7 +139,7 @@ impl Dispatcher {
             batcher: Batcher::start(client),
             clock: ClockPoller::for_claims(client, layout).subscribe(),
             is_paused: false,
-            paused_workers: BTreeSet::new(),
+            paused_workers: BTreeMap::new(),
             vanished: BTreeSet::new(),
             spread: 1,
         };
@@ -212,10 +217,17 @@ impl Dispatcher {
     }
 
     /// Publishes which of the requesting workers are failing, and reads the registrations that the
-    /// policy needs. Neither is necessary as long as no task fails.
+    /// policy needs. Neither is necessary as long as no task fails. Also adopts the pause markers of
+    /// generated IDs.
     async fn exchange_registrations(&mut self) -> Result<(), Error> {
         let now = Instant::now();
         for ClaimRequest { worker, abilities, registration, .. } in &self.requests {
+            if let Some(is_checked @ false) = self.paused_workers.get_mut(worker) {
+                if is_generated(worker) {
+                    pause_marker::adopt(&self.client, &self.layout.paused_worker(worker)).await?;
+                }
+                *is_checked = true;
+            }
             if let Some(failing) = self.policy.unpublished_failing(worker, now) {
                 let abilities = abilities.clone();
                 let head = WorkerHead { abilities, failing, ..WorkerHead::default() };
@@ -289,7 +301,9 @@ impl Dispatcher {
         for batch in due.chunks(self.window()) {
             let reclaims = batch.iter().map(|(_, id)| reclaim_orphans(client, layout, id, None));
             for ((_, worker), outcome) in batch.iter().zip(join_all(reclaims).await) {
-                self.skip_rejection(outcome, worker)?;
+                if self.skip_rejection(outcome, worker)?.is_none() {
+                    self.vanished.insert((now + REJECTION_DELAY, worker.clone()));
+                }
             }
         }
         Ok(())
@@ -320,7 +334,7 @@ impl Dispatcher {
         let workers = client.get_children(&layout.workers());
         self.is_paused = paused.await?.is_some();
         let paused_workers = none_if_missing(paused_workers.await)?.unwrap_or_default().0;
-        self.paused_workers = paused_workers.into_iter().collect();
+        self.paused_workers = paused_workers.into_iter().map(|worker| (worker, false)).collect();
         let since_promotion = 1 + self.random() as u32 % PROMOTION_INTERVAL;
         self.backlog = Backlog::new(self.window(), CACHE_BYTES, since_promotion);
         self.backlog.insert_listing(&tasks.await?.0).await;
@@ -345,7 +359,7 @@ impl Dispatcher {
                 self.paused_workers.remove(&worker);
             }
             (Some(QueueNode::PausedWorker(worker)), _) => {
-                self.paused_workers.insert(worker);
+                self.paused_workers.insert(worker, false);
             }
             (Some(QueueNode::Worker(worker)), EventKind::Deleted) => {
                 // This event may refer to an earlier registration with the same worker ID. We
@@ -434,7 +448,7 @@ impl Dispatcher {
     /// Takes a task from the front of the backlog. Only tasks that the requesting worker can and
     /// may run are considered.
     fn pick_task(&mut self, request: &ClaimRequest) -> Option<Ready> {
-        if self.is_paused || self.paused_workers.contains(&request.worker) {
+        if self.is_paused || self.paused_workers.contains_key(&request.worker) {
             return None;
         }
         let skip = if self.spread == 1 { 0 } else { self.random() % self.spread };

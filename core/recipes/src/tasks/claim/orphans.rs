@@ -3,7 +3,7 @@
 //! A task is orphaned when it is still assigned to a worker that has vanished.
 
 use bytes::Bytes;
-use pinfold_client::ErrorCode::{NoNode, NodeExists};
+use pinfold_client::ErrorCode::{NoNode, NodeExists, QuotaExceeded};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp};
 
@@ -42,7 +42,8 @@ pub(super) async fn reclaim_orphans(
             // The guard operations failed. Either the vanished worker has registered again, or the
             // caller has lost its own registration.
             Err(error) if matches!(error.kind(), Protocol(NoNode | NodeExists)) => {}
-            Err(error) if classify(&error) == ErrorClass::Rejected => {
+            // The caller tries again later if there is no room.
+            Err(error) if classify(&error) == ErrorClass::Rejected && !error.is(QuotaExceeded) => {
                 tracing::warn!(%error, worker, %task, "cannot reclaim an orphaned task");
             }
             Err(error) => return Err(error),

@@ -16,7 +16,7 @@ use tokio::time::sleep;
 
 use crate::base::events::EventQueue;
 use crate::base::guard::wait_for_session_lapse;
-use crate::base::retry::retry_on_disconnect;
+use crate::base::retry::{retry_on_disconnect, retry_until_room};
 use crate::base::session::{
     ErrorClass, classify, has_ended, next_session, session_ended_error, wait_for_connection,
     wait_for_end, wait_for_stop,
@@ -103,7 +103,7 @@ impl Master {
     ) -> Result<Master, Error> {
         let options = MasterOptions { id: resolve_id(client, &options.id)?, ..options };
         let (layout, client) = (Layout::new(root), &client.living());
-        retry_on_disconnect(client, || layout.prepare(client)).await?;
+        prepare(client, &layout).await?;
         let events =
             Arc::new(EventQueue::with_pinned(|event| matches!(event, MasterEvent::Asked(_))));
         let answers = Arc::new(EventQueue::with_pinned(|_| true));
@@ -162,6 +162,12 @@ impl Drop for Master {
     fn drop(&mut self) {
         self.stop.send_replace(true);
     }
+}
+
+/// Creates the queue's znodes, as soon as there is room for them.
+async fn prepare(client: &Client, layout: &Layout) -> Result<(), Error> {
+    let prepare = || retry_on_disconnect(client, || layout.prepare(client));
+    retry_until_room("create the queue", prepare).await
 }
 
 /// The delay before the master rejoins the election. It applies when another client has deleted one
@@ -237,14 +243,13 @@ impl Candidacy {
     /// The `Leadership` is stored in `leadership`. This allows the caller to resign even after
     /// dropping this future.
     async fn term(&self, leadership: &mut Option<Leadership>) -> TermEnd {
-        if let Err(error) =
-            retry_on_disconnect(&self.client, || self.layout.prepare(&self.client)).await
-        {
+        if let Err(error) = prepare(&self.client, &self.layout).await {
             return TermEnd::Failed(error);
         }
         let election = LeaderElection::new(self.client.clone(), &self.layout.master());
         let data = Bytes::from(self.options.id.clone());
-        let leadership = match election.campaign(data).await {
+        let campaign = || election.campaign(data.clone());
+        let leadership = match retry_until_room("register the master", campaign).await {
             Ok(won) => leadership.insert(won),
             Err(error) => return TermEnd::Failed(error),
         };

@@ -49,7 +49,7 @@ pub(crate) enum Reclaimed {
     Gone,
     /// The assignment belongs to the worker's current registration.
     Kept,
-    /// The assignment was kept because the worker has started it.
+    /// The assignment was kept because the worker has started it, or is storing its outcome.
     Started,
 }
 
@@ -89,6 +89,12 @@ impl Reclaim<'_> {
             };
             if since.is_some_and(|since| since < stat.czxid) {
                 return Ok(Reclaimed::Kept);
+            }
+            // The handler has returned, so running it again would not help.
+            if self.failure.cause == Cause::Deadline
+                && decode::<TaskHead>(&data).is_ok_and(|(head, _)| head.has_ended())
+            {
+                return Ok(Reclaimed::Started);
             }
             let unstarted = self.check_unstarted(&data, &stat).await?;
             if unstarted.is_none() && matches!(self.keep, Keep::Started) {
@@ -134,7 +140,7 @@ impl Reclaim<'_> {
         let mut ops = vec![MultiOp::Delete { path, version: stat.version }];
         match decode::<TaskHead>(data) {
             Ok((head, payload)) => {
-                let head = TaskHead { offer: false, ..head };
+                let head = TaskHead { offer: false, ended: false, ..head };
                 let settlement = if is_started {
                     let mut failure = self.failure.clone();
                     failure.reason.push_str(&format!(" during attempt {}", head.attempt));

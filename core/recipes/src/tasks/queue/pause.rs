@@ -60,7 +60,7 @@ impl TaskQueue {
     ///
     /// The pause takes effect when the worker is notified of it, and the worker keeps the tasks
     /// that it holds. The pause outlives this session, and also applies to any later worker with
-    /// the same ID.
+    /// the same ID. If the worker's ID was generated, the pause ends with the worker.
     ///
     /// # Errors
     /// Returns `INVALID_ARGUMENT` if the ID is not a valid znode name, and otherwise the same

@@ -8,6 +8,7 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use pinfold_client::ErrorCode::{BadVersion, NoNode};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp, Watch};
+use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
 use crate::base::failpoint::{Failpoint, is_planted};
@@ -22,7 +23,7 @@ use crate::tasks::schedule::due::Plan;
 use crate::tasks::schedule::overlap::{LatestTasks, Overlap, submission_id};
 use crate::tasks::schedule::record::ScheduleRecord;
 use crate::tasks::schedule::set_back::{Continuation, SetBack};
-use crate::tasks::submission::new_task_op;
+use crate::tasks::submission::{Admission, new_task_op};
 
 /// Submits the tasks of all schedules, using one multi for each due time.
 pub(crate) struct Submitter<'a> {
@@ -32,6 +33,7 @@ pub(crate) struct Submitter<'a> {
     check: MultiOp,
     clock: &'a ClockPoller,
     latest: LatestTasks<'a>,
+    admission: Mutex<Admission>,
 }
 
 /// The reason why the submitter stopped following one version of a schedule.
@@ -51,7 +53,8 @@ impl<'a> Submitter<'a> {
         check: MultiOp,
         clock: &'a ClockPoller,
     ) -> Submitter<'a> {
-        Submitter { client, layout, check, clock, latest: LatestTasks::new(client, layout) }
+        let (latest, admission) = (LatestTasks::new(client, layout), Mutex::default());
+        Submitter { client, layout, check, clock, latest, admission }
     }
 
     /// Follows all schedules until the future is dropped, which is safe at any time.
@@ -228,9 +231,10 @@ impl<'a> Submitter<'a> {
     async fn submit(&self, name: &str, record: &ScheduleRecord, version: i32) -> Result<(), Error> {
         let ScheduleRecord { head, payload } = record;
         let (id, submitted) = (submission_id(name, head.last), now(self.client));
-        let task = TaskHead { id, submitted, ..head.task.clone() };
+        let task = [(TaskHead { id, submitted, ..head.task.clone() }, payload.clone())];
+        self.admission.lock().await.admit_to_quota((self.client, self.layout), task.iter()).await?;
         let mut ops = self.update_ops(name, record, version);
-        ops.push(new_task_op(self.layout, &task, payload));
+        ops.push(new_task_op(self.layout, &task[0].0, payload));
         let submitted = self.client.multi(ops).await;
         self.latest.on_submit_reply(name, &submitted);
         let is_parent_missing = |error: &Error| error.is(NoNode) && error.op_index() == Some(2);

@@ -6,7 +6,8 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
+use bytes::Bytes;
+use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists, QuotaExceeded};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp};
 use tokio::sync::oneshot;
@@ -78,6 +79,16 @@ impl Reports {
     }
 }
 
+/// How a report is written. Each form needs less room than the one before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Form {
+    Whole,
+    /// Creates the znode empty and then fills it. Full servers accept that as an update.
+    InTwoSteps,
+    /// Leaves the znode empty, which only counts as a heartbeat.
+    Heartbeat,
+}
+
 impl HeldTask {
     /// Queues a progress report in place of the one that is waiting, if any.
     ///
@@ -121,7 +132,7 @@ impl HeldTask {
         }
     }
 
-    /// Writes one report.
+    /// Writes one report, or as much of it as there is room for.
     ///
     /// The first report also sets a flag in the assignment's record, so that any client that
     /// finishes the task deletes the progress znode in the same multi.
@@ -132,23 +143,30 @@ impl HeldTask {
         data: &[u8],
     ) -> Result<(), Error> {
         let mut progress_exists = state.progress;
-        let mut backoff = Backoff::new();
+        let (mut backoff, mut form) = (Backoff::new(), Form::Whole);
         loop {
-            let error =
-                match client.multi(self.progress_ops(state, progress_exists, client, data)).await {
-                    Ok(_) => {
-                        state.version += i32::from(!state.progress);
-                        state.progress = true;
-                        return Ok(());
-                    }
-                    Err(error) => error,
-                };
+            let ops = self.progress_ops(state, progress_exists, client, (data, form));
+            let Err(error) = client.multi(ops).await else {
+                state.version += i32::from(!state.progress);
+                state.progress = true;
+                return Ok(());
+            };
             match classify(&error) {
                 ErrorClass::Session => return Err(error),
                 ErrorClass::Connection => wait_for_connection(client).await?,
                 ErrorClass::Rejected => match error.kind() {
                     Protocol(NoNode | BadVersion | NodeExists)
                         if backoff.attempts() < MAX_CONFLICT_RETRIES => {}
+                    // An error would fail the attempt, although the task can still finish.
+                    Protocol(QuotaExceeded) => {
+                        tracing::debug!(%error, task = %self.task, "no room for a progress report");
+                        form = match form {
+                            Form::Whole if !progress_exists => Form::InTwoSteps,
+                            Form::Whole | Form::InTwoSteps => Form::Heartbeat,
+                            Form::Heartbeat => return Ok(()),
+                        };
+                        continue;
+                    }
                     _ => return Err(error),
                 },
             }
@@ -162,7 +180,7 @@ impl HeldTask {
         state: &ClaimState,
         progress_exists: bool,
         client: &Client,
-        data: &[u8],
+        (data, form): (&[u8], Form),
     ) -> Vec<MultiOp> {
         let (path, version) = (self.path(), state.version);
         let claim = if state.progress {
@@ -172,13 +190,19 @@ impl HeldTask {
             MultiOp::SetData { path, data: Some(encode(&head, &self.payload)), version }
         };
         let (attempt, worker) = (self.head.attempt, self.worker.clone());
-        let record = encode(&ProgressHead { attempt, worker, at: now(client) }, data);
-        let path = self.layout.progress_of(&self.task);
-        let report = match progress_exists {
-            true => MultiOp::SetData { path, data: Some(record), version: -1 },
-            false => create_persistent_op(path, record),
+        let record = match form {
+            Form::Heartbeat => Bytes::new(),
+            _ => encode(&ProgressHead { attempt, worker, at: now(client) }, data),
         };
-        vec![claim, report]
+        let path = self.layout.progress_of(&self.task);
+        match (progress_exists, form) {
+            (true, _) => vec![claim, MultiOp::set(path, record, -1)],
+            (false, Form::InTwoSteps) => {
+                let create = create_persistent_op(path.clone(), Bytes::new());
+                vec![claim, create, MultiOp::set(path, record, -1)]
+            }
+            (false, _) => vec![claim, create_persistent_op(path, record)],
+        }
     }
 
     /// Refreshes `state` from the assignment's znode. Returns `true` if the progress znode exists.

@@ -9,6 +9,7 @@ use tokio::time::Instant;
 
 use crate::tasks::layout::Layout;
 use crate::tasks::record::TaskId;
+use crate::tasks::submission::admission::Admission;
 use crate::tasks::submission::checkpoint::{Checkpoint, children_created};
 
 /// The age at which the next submission replaces the checkpoint. With an older checkpoint, a lost
@@ -19,22 +20,38 @@ const CHECKPOINT_LIFETIME: Duration = Duration::from_secs(1);
 /// latest checkpoint of the queue.
 #[derive(Debug, Default)]
 pub(crate) struct Sequencer {
-    /// A fair lock. It is held across a request only while there is no checkpoint, because no task
-    /// may be sent until the queue is known to exist.
-    turn: tokio::sync::Mutex<Option<ConnectFailure>>,
+    /// A fair lock. It is held across a request only if no task may be sent before the reply: until
+    /// the queue is known to exist, and while the room in it is read.
+    turn: tokio::sync::Mutex<TurnState>,
     known: Mutex<Option<KnownState>>,
 }
 
 /// The latest `NOT_CONNECTED` error of a submission that held the turn. The submissions that were
 /// waiting fail with it too. Otherwise each of them would wait for a full connect timeout in turn.
 #[derive(Debug)]
-pub(super) struct ConnectFailure {
+struct ConnectFailure {
     error: Error,
     at: Instant,
 }
 
+/// The state that belongs to the submission that holds the turn.
+#[derive(Debug, Default)]
+pub(super) struct TurnState {
+    failure: Option<ConnectFailure>,
+    pub(super) admission: Admission,
+}
+
+impl TurnState {
+    /// Records the error of a request that was made during the turn.
+    pub(super) fn record_error(&mut self, error: &Error) {
+        if error.kind() == ErrorKind::NotConnected {
+            self.failure = Some(ConnectFailure { error: error.clone(), at: Instant::now() });
+        }
+    }
+}
+
 /// The right to send tasks, which passes to the next submission when it is dropped.
-type Turn<'a> = tokio::sync::MutexGuard<'a, Option<ConnectFailure>>;
+type Turn<'a> = tokio::sync::MutexGuard<'a, TurnState>;
 
 #[derive(Clone, Copy, Debug)]
 struct KnownState {
@@ -65,25 +82,17 @@ impl Sequencer {
         // If the task had used up its cooperative budget, `lock` would yield before it joins the
         // lock's queue, and a later submission could overtake this one.
         let mut turn = unconstrained(self.turn.lock()).await;
-        if let Some(failure) = turn.as_ref().filter(|failure| failure.at > queued_at) {
+        if let Some(failure) = turn.failure.as_ref().filter(|failure| failure.at > queued_at) {
             return Err(failure.error.clone());
         }
         let latest = self.known().map(|known| known.checkpoint);
         if let Some(checkpoint) = latest.filter(|latest| Some(*latest) != refuted) {
             return Ok((turn, checkpoint));
         }
-        match open_queue(client, layout, refuted.is_some()).await {
-            Ok(checkpoint) => {
-                self.store(checkpoint);
-                Ok((turn, checkpoint))
-            }
-            Err(error) => {
-                if error.kind() == ErrorKind::NotConnected {
-                    *turn = Some(ConnectFailure { error: error.clone(), at: Instant::now() });
-                }
-                Err(error)
-            }
-        }
+        let opened = open_queue(client, layout, refuted.is_some()).await;
+        let checkpoint = opened.inspect_err(|error| turn.record_error(error))?;
+        self.store(checkpoint);
+        Ok((turn, checkpoint))
     }
 
     /// Returns `true` if the caller should read a new checkpoint. Only one caller is chosen for

@@ -56,9 +56,9 @@ impl Worker {
     /// Runs `handler` for every assigned task and commits the outcome. Returns when the worker has
     /// stopped.
     ///
-    /// Each call to the handler runs in its own Tokio task. If the handler panics or its result is
-    /// rejected, for example because of its size or an ACL, the attempt fails with that reason and
-    /// the worker continues.
+    /// Each call to the handler runs in its own Tokio task. If the handler panics or
+    /// [`Worker::complete`] rejects its result, the attempt fails with that reason and the worker
+    /// continues.
     ///
     /// At most `capacity` handlers run at once. The handler of a revoked task is aborted, and
     /// counts until it has reached its next `.await`.
@@ -120,8 +120,8 @@ impl Worker {
 
     /// Completes or fails a task, depending on `outcome`.
     ///
-    /// If the result is rejected, for example because of its size or an ACL, committing it again
-    /// would not help. The attempt then fails with the rejection as its reason.
+    /// If [`Worker::complete`] rejects the result, for example because of its size, the attempt
+    /// fails with the rejection as its reason.
     ///
     /// # Errors
     /// Returns the same errors as [`Worker::complete`] and [`Worker::fail`]. After `CLAIM_LOST`,
@@ -139,6 +139,7 @@ impl Worker {
             |error: &Error| classify(error) == ErrorClass::Rejected && error.kind() != ClaimLost;
         if let Err(rejection) = &committed
             && is_still_held(rejection)
+            && !self.is_stopping()
             && let Err(error) = self.fail(&held, Failure::from_rejection(rejection)).await
             && is_still_held(&error)
         {

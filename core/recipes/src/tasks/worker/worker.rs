@@ -4,6 +4,7 @@
 pub(crate) mod details;
 pub(crate) mod supervision;
 
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -17,7 +18,7 @@ use tokio::time::timeout;
 use crate::base::events::EventQueue;
 use crate::base::guard::is_alive;
 use crate::base::payload::{check_payload, check_size_limit};
-use crate::base::session::{ErrorClass, claim_lost, classify};
+use crate::base::session::{ErrorClass, claim_lost, classify, wait_for_stop};
 use crate::tasks::layout::Layout;
 use crate::tasks::master::reclaim::vanished_failure;
 use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, MAX_PROGRESS, TaskId};
@@ -62,7 +63,8 @@ impl Worker {
     ///
     /// If the ID is in use, for example because a previous process crashed, this waits until the
     /// other worker stops or its session ends. If this worker's session expires, it continues on a
-    /// new session until the client is closed.
+    /// new session until the client is closed. If a quota or the servers are full, it waits for
+    /// room to register.
     ///
     /// This function must be called from within a Tokio runtime.
     ///
@@ -94,6 +96,7 @@ impl Worker {
             current_tx,
             demand: demand_rx,
             published: published_tx,
+            owns_pause_marker: AtomicBool::new(false),
         };
         let task = tokio::spawn(worker_loop.run(registered, stopped));
         let (failures, task) = (OnceLock::new(), Some(task));
@@ -239,8 +242,17 @@ impl Worker {
         self.inspect(held, |_, _| ()).is_some()
     }
 
+    /// Returns `true` once the worker has been asked to stop.
+    pub(super) fn is_stopping(&self) -> bool {
+        *self.stop.borrow()
+    }
+
     /// Commits the result of a task. The commit continues in the background if the future is
     /// dropped.
+    ///
+    /// If a quota, the servers' limit or an ACL rejects a result, a failure or a release, the worker
+    /// repeats the write until it succeeds or the worker stops. The task's time limits do not apply
+    /// meanwhile. The exception is the result of an unnamed task, for which `NO_AUTH` is returned.
     ///
     /// # Errors
     /// Returns `CLAIM_LOST` if the task has been reassigned or this worker does not hold it. The
@@ -380,8 +392,10 @@ impl Worker {
             failures.push(FailedAttempt { task, attempt, reason, trace });
         }
         let (held_tasks, current) = (Arc::clone(&self.held_tasks), self.current.clone());
+        let stopped = self.stop.subscribe();
         Some(tokio::spawn(async move {
-            let outcome = settle_across_sessions(&held_task, client, current, &settlement).await;
+            let outcome =
+                settle_across_sessions(&held_task, client, (current, stopped), &settlement).await;
             // After any rejection other than `CLAIM_LOST`, the worker still holds the task.
             let kept = outcome.as_ref().is_err_and(|error| {
                 classify(error) == ErrorClass::Rejected && error.kind() != ClaimLost
@@ -528,10 +542,11 @@ fn not_held_error(layout: &Layout, worker: &str, task: &TaskId) -> Error {
 async fn settle_across_sessions(
     held_task: &HeldTask,
     mut client: Client,
-    mut current: watch::Receiver<Client>,
+    (mut current, mut stopped): (watch::Receiver<Client>, watch::Receiver<bool>),
     settlement: &Settlement,
 ) -> Result<(), Error> {
-    let error = match held_task.settle(&client, settlement).await {
+    let give_up = wait_for_stop(&mut stopped);
+    let error = match held_task.settle_persistently(&client, settlement, give_up).await {
         Err(error) if classify(&error) == ErrorClass::Session => error,
         outcome => return outcome,
     };

@@ -10,6 +10,7 @@ mod starts;
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -24,7 +25,7 @@ use crate::base::events::EventQueue;
 use crate::base::guard::{wait_for_removal, wait_for_session_lapse};
 use crate::base::payload::decode;
 use crate::base::registration::Registration;
-use crate::base::retry::{Backoff, retry_on_disconnect};
+use crate::base::retry::{Backoff, retry_on_disconnect, retry_until_room};
 use crate::base::session::{
     ErrorClass, classify, has_ended, next_session, session_ended_error, wait_for_connection,
     wait_for_stop,
@@ -35,6 +36,7 @@ use crate::tasks::record::{Cause, TaskHead, TaskId};
 use crate::tasks::settlement::{HeldTask, Settlement};
 use crate::tasks::worker::assignment::{WorkerEvent, WorkerOptions};
 use crate::tasks::worker::held_tasks::HeldTasks;
+use crate::tasks::worker::pause_marker;
 use crate::tasks::worker::table::TaskTable;
 
 /// The delay before warning that no master is running. Workers and masters can start in any order,
@@ -54,8 +56,18 @@ pub(crate) struct Registered {
 }
 
 impl Registered {
-    /// Registers the worker. The watch is set first, so that no assignment is missed.
+    /// Registers the worker, as soon as there is room for it.
     pub(crate) async fn register(
+        client: &Client,
+        layout: &Layout,
+        options: &WorkerOptions,
+    ) -> Result<Registered, Error> {
+        let register = || Registered::try_register(client, layout, options);
+        retry_until_room("register the worker", register).await
+    }
+
+    /// Registers the worker. The watch is set first, so that no assignment is missed.
+    async fn try_register(
         client: &Client,
         layout: &Layout,
         options: &WorkerOptions,
@@ -91,6 +103,8 @@ pub(crate) struct WorkerLoop {
     /// The latest `Demand` that has been published. It tells the master whether the worker accepts
     /// new tasks.
     pub(crate) published: watch::Sender<Demand>,
+    /// Whether the worker has a generated ID and is paused. See `pause_marker`.
+    pub(crate) owns_pause_marker: AtomicBool,
 }
 
 /// The settings that determine whether the worker asks the master for new tasks.
@@ -138,6 +152,12 @@ impl WorkerLoop {
             outcome = self.run_sessions(registered, stopped) => outcome,
             never = held_tasks.enforce_time_limits(&id) => match never {},
         };
+        if *self.owns_pause_marker.get_mut() {
+            let path = self.layout.paused_worker(&id);
+            let remove = || pause_marker::remove(&self.client, &path);
+            // If this fails, the marker is deleted when the session ends.
+            drop(self.finish_shutdown(retry_on_disconnect(&self.client, remove)).await);
+        }
         self.events.close();
         match outcome {
             Err(error) if error.kind() == Closed => Ok(()),
@@ -233,7 +253,8 @@ impl WorkerLoop {
     /// If the old session is still alive, the old registration is deleted first, so that the master
     /// reclaims its tasks.
     async fn reregister(&mut self, old: &mut Registration) -> Result<Registered, Error> {
-        let accepts = self.published.borrow().accepts_tasks();
+        let (is_paused, old_client) = (*self.owns_pause_marker.get_mut(), self.client.clone());
+        let accepts = self.published.borrow().accepts_tasks() && !is_paused;
         let capacity = if accepts { *self.held_tasks.usable.borrow() } else { 0 };
         let options = WorkerOptions { capacity, ..self.options.clone() };
         let mut backoff = Backoff::with_max_delay(Duration::from_millis(100));
@@ -241,7 +262,13 @@ impl WorkerLoop {
             let attempt = async {
                 wait_for_connection(&self.client).await?;
                 old.remove().await?;
-                Registered::register(&self.client, &self.layout, &options).await
+                let registered = Registered::register(&self.client, &self.layout, &options).await?;
+                // The name was free, so the old session has ended and has taken its marker along.
+                if is_paused && self.client != old_client {
+                    let path = self.layout.paused_worker(&options.id);
+                    pause_marker::restore(&self.client, &path).await?;
+                }
+                Ok(registered)
             };
             match attempt.await {
                 Err(error) if classify(&error) == ErrorClass::Rejected => return Err(error),

@@ -187,6 +187,9 @@ public class WouldDeadlockException internal constructor(failure: Failure) : Pin
  */
 public class CancelledException internal constructor(failure: Failure) : PinfoldException(failure)
 
+/** The task was not submitted, because more than `max_waiting` tasks would be waiting. */
+public class QueueFullException internal constructor(failure: Failure) : PinfoldException(failure)
+
 /** Returns the exception that corresponds to the failure's code. */
 internal fun exceptionOf(failure: Failure): Exception =
     when (failure.code) {
@@ -238,6 +241,7 @@ internal fun exceptionOf(failure: Failure): Exception =
         -1010 -> TaskFailedException(failure)
         -1011 -> WouldDeadlockException(failure)
         -1012 -> CancelledException(failure)
+        -1013 -> QueueFullException(failure)
         else -> ApiException(failure)
     }
 
@@ -756,6 +760,12 @@ public class SubmitOptions internal constructor() {
      */
     public var metadata: Map<String, String> = emptyMap()
 
+    /**
+     * Makes the submission fail with `QUEUE_FULL` if more than this number of tasks would be
+     * waiting in the queue. Concurrent submitters can exceed it slightly. 0 means no limit.
+     */
+    public var maxWaiting: Int = 0
+
     /** Returns the options in the order of the API table. */
     internal fun values(): Array<Value> =
         arrayOf(
@@ -777,6 +787,7 @@ public class SubmitOptions internal constructor() {
             value(maxStarts),
             value("period", period),
             values(metadata.entries) { (name, text) -> value(name, text) },
+            value(maxWaiting),
         )
 }
 

@@ -25,13 +25,17 @@ class TaskQueue:
 
     Every method takes a ``timeout`` in seconds, after which it raises :class:`CallTimeoutError`. A
     method that writes may still take effect, which the error's ``outcome`` reports.
+
+    :param max_waiting: The default for the option of :meth:`submit` with this name, which makes it
+        raise :class:`QueueFullError` if more tasks would be waiting.
     """
 
     _results: Callable[..., Any]
     _claim: Callable[..., Any]
 
-    def __init__(self, client: Any, root: str) -> None:
+    def __init__(self, client: Any, root: str, *, max_waiting: int | None = None) -> None:
         self._client, self.root = own_client(type(self), client), root
+        self._max_waiting = max_waiting
 
     def submit(self, payload: bytes, *, timeout: float | None = None, **options: Any) -> Any:
         """Submits a task and returns its ID. A lost response never causes a duplicate.
@@ -44,6 +48,7 @@ class TaskQueue:
             or ``max_attempts``. The README describes each of them under "Task queues without App".
         :raises InvalidArgumentError: If the payload is too large or an option is invalid.
         """
+        options.setdefault("max_waiting", self._max_waiting)
         return submit(self._client, self.root, payload, timeout=timeout, **options)
 
     def submit_json(self, value: Any, *, timeout: float | None = None, **options: Any) -> Any:
@@ -64,7 +69,7 @@ class TaskQueue:
         can be repeated without creating duplicates. A single ``key`` for several payloads raises
         :class:`InvalidArgumentError`.
         """
-        values = submit_options(options)
+        values = submit_options({"max_waiting": self._max_waiting, **options})
         if keys is None:
             op = Op.recipe("task_queue_submit_many", self.root, list(payloads), *values)
         else:

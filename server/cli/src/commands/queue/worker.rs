@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::Args;
-use pinfold_client::{Client, ErrorKind, SessionState};
+use pinfold_client::{Client, Error, ErrorKind, SessionState};
 use pinfold_recipes::{Claim, TaskId, TaskQueue, max_payload};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::unix::pipe;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::log::Log;
 use crate::commands::Failure;
@@ -28,6 +28,8 @@ use crate::commands::signals::{SHUTDOWN_SIGNALS, Signals};
 
 /// How long to keep forwarding standard error after a program has been stopped.
 const LOG_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long the worker keeps trying to store an outcome after a second signal.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Arguments of `queue work`.
 #[derive(Debug, Args)]
@@ -134,9 +136,9 @@ async fn renew(client: &Client) -> Result<Client, Failure> {
 
 /// Runs the program for one claimed task and records the outcome.
 ///
-/// If the server rejects the outcome, the worker logs the error and continues. The attempt is then
-/// recorded as failed, with the server's error as the reason. No failure is recorded if the task
-/// already belongs to another worker.
+/// If there is no room for the outcome, the worker waits for room or a second signal. After any
+/// other rejection it logs the error and continues. The attempt is then recorded as failed, with
+/// the server's error as the reason, unless the task already belongs to another worker.
 async fn attempt(
     Work { program: argv, inheritance, .. }: &Work,
     claim: Claim,
@@ -170,28 +172,17 @@ async fn attempt(
         (_, reason) = claim.lost() => Err(reason),
         outcome = pipes.communicate(&mut program, &claim.payload, limit) => Ok(outcome?),
     };
-    let recorded = match outcome {
-        Ok(ProgramEnd::Succeeded(out)) => claim.complete(out).await,
-        Ok(ProgramEnd::Failed { status, stderr_tail }) => {
-            claim.fail(format!("exit status {status}: {stderr_tail}")).await
-        }
-        Ok(ProgramEnd::TooMuchOutput) => {
-            program.stop(grace_period(client)).await;
-            pipes.finish().await;
-            let reason = format!(
-                "the result of task {} has {} bytes or more, the limit is {limit}",
-                claim.task,
-                limit + 1
-            );
-            tracing::warn!(task = %claim.task, reason, "stopped the program; failing the attempt");
-            claim.fail(reason).await
-        }
-        Err(reason) => {
-            program.stop(grace_period(client)).await;
-            pipes.finish().await;
-            tracing::warn!(task = %claim.task, reason, "stopped the program; releasing the task");
-            claim.release().await
-        }
+    if !matches!(outcome, Ok(ProgramEnd::Succeeded(_) | ProgramEnd::Failed { .. })) {
+        program.stop(grace_period(client)).await;
+        pipes.finish().await;
+    }
+    let give_up = async {
+        wait_for_signals(signal_count, 2).await;
+        sleep(SETTLE_TIMEOUT).await;
+    };
+    let recorded = tokio::select! {
+        recorded = settle(&claim, outcome, limit) => recorded,
+        () = give_up => Err(Error::new(ErrorKind::Closed, "received a second signal")),
     };
     if let Err(error) = recorded {
         tracing::warn!(task = %claim.task, %error, "cannot settle the task; abandoning it");
@@ -202,6 +193,34 @@ async fn attempt(
         }
     }
     Ok(())
+}
+
+/// Stores the outcome of a program that has exited. An error is the reason why the worker stopped
+/// the program, and `limit` is the maximum size of a result.
+async fn settle(
+    claim: &Claim,
+    outcome: Result<ProgramEnd, String>,
+    limit: usize,
+) -> Result<(), Error> {
+    match outcome {
+        Ok(ProgramEnd::Succeeded(out)) => claim.complete(out).await,
+        Ok(ProgramEnd::Failed { status, stderr_tail }) => {
+            claim.fail(format!("exit status {status}: {stderr_tail}")).await
+        }
+        Ok(ProgramEnd::TooMuchOutput) => {
+            let reason = format!(
+                "the result of task {} has {} bytes or more, the limit is {limit}",
+                claim.task,
+                limit + 1
+            );
+            tracing::warn!(task = %claim.task, reason, "stopped the program; failing the attempt");
+            claim.fail(reason).await
+        }
+        Err(reason) => {
+            tracing::warn!(task = %claim.task, reason, "stopped the program; releasing the task");
+            claim.release().await
+        }
+    }
 }
 
 /// How the program's run for one task ended.

@@ -21,6 +21,25 @@ fn stdout(server: &Server, args: &[&str]) -> String {
 }
 
 #[test]
+fn purge_makes_room_in_a_queue_that_has_reached_max_waiting() {
+    let server = server();
+    let submit =
+        |name| run(&server, &["queue", "submit", "/q", "p", "--name", name, "--max-waiting", "3"]);
+    assert!(["a", "a", "b"].into_iter().all(|name| submit(name).status.success()));
+    let refused = submit("b");
+    assert_eq!(refused.status.code(), Some(125));
+    assert!(text(&refused.stderr).contains("QUEUE_FULL"), "{refused:?}");
+    let purge = |args: &[&str]| stdout(&server, &[&["queue", "purge", "/q"], args].concat());
+    assert_eq!(purge(&["--dry-run"]), "would purge 3 tasks\n");
+    assert_eq!(purge(&["--state", "done,dead"]), "purged 0 tasks\n");
+    assert_eq!(purge(&["--name", "a"]), "purged 2 tasks\n");
+    assert!(submit("b").status.success());
+    for args in [&["/q", "--state", "late"][..], &["/typo"]] {
+        assert!(!run(&server, &[&["queue", "purge"], args].concat()).status.success());
+    }
+}
+
+#[test]
 fn keyed_lines_can_be_submitted_twice() {
     let server = server();
     let first = submit_keyed(&server, "a\tone\nb\ttwo\tcolumns\n");

@@ -8,10 +8,12 @@ use pinfold_client::{Error, Watch};
 use super::{Intake, WorkerLoop};
 use crate::base::payload::encode;
 use crate::base::registration::Registration;
-use crate::base::retry::retry_on_disconnect;
+use crate::base::retry::{retry_on_disconnect, retry_until_room};
 use crate::tasks::master::requests::worker_head;
 use crate::tasks::record::WorkerHead;
 use crate::tasks::settlement::Settlement;
+use crate::tasks::worker::identity::is_generated;
+use crate::tasks::worker::pause_marker;
 use crate::tasks::worker::table::TaskTable;
 
 impl WorkerLoop {
@@ -29,8 +31,9 @@ impl WorkerLoop {
             let usable_now = *usable.borrow_and_update();
             let capacity = if current.accepts_tasks() { usable_now } else { 0 };
             let publish = || self.publish_capacity(registration, capacity);
-            let Ok((mut marker, mut record)) = retry_on_disconnect(&self.client, publish).await
-            else {
+            let publish = || retry_on_disconnect(&self.client, publish);
+            let published = retry_until_room("publish the worker's capacity", publish).await;
+            let Ok((mut marker, mut record)) = published else {
                 // Another branch of `run` reports the loss of the session or the registration.
                 return std::future::pending().await;
             };
@@ -57,9 +60,15 @@ impl WorkerLoop {
         registration: &Registration,
         capacity: u32,
     ) -> Result<(Watch, Watch), Error> {
-        let marker = self.client.exists_watch(&self.layout.paused_worker(&self.options.id));
+        let marker_path = self.layout.paused_worker(&self.options.id);
+        let marker = self.client.exists_watch(&marker_path);
         let record = self.client.get_watch(registration.path());
         let ((paused, marker), (data, _, record)) = (marker.await?, record.await?);
+        let owns_marker = paused.is_some() && is_generated(&self.options.id);
+        self.owns_pause_marker.store(owns_marker, Ordering::Relaxed);
+        if owns_marker {
+            pause_marker::adopt(&self.client, &marker_path).await?;
+        }
         let capacity = if paused.is_some() { 0 } else { capacity };
         if worker_head(&data) != Some(self.head(capacity)) {
             self.write_capacity(registration, capacity).await?;

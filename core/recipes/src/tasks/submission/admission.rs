@@ -1,0 +1,105 @@
+//! Decides whether a queue accepts new tasks.
+//!
+//! A submitter refuses a task if the backlog has reached `max_waiting`, or if the task would use
+//! the part of a hard quota that accepted tasks need in order to finish. Submitters do not
+//! coordinate. Each one reads how much room is left, uses a small share of it, and reads again.
+
+mod quota;
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use pinfold_client::{Client, Error, ErrorKind};
+use tokio::time::Instant;
+
+use self::quota::QuotaWatch;
+use crate::base::failpoint::{Failpoint, is_planted};
+use crate::tasks::layout::Layout;
+use crate::tasks::record::TaskHead;
+
+/// How long a submitter relies on a reading of the room that is left.
+const READING_LIFETIME: Duration = Duration::from_secs(1);
+/// A submitter fills one part in this many of the free places before it counts the backlog again.
+const BACKLOG_SHARES: u64 = 8;
+
+/// What one submitter knows about the room in a queue.
+///
+/// A session's reads follow its earlier writes, so each reading includes the tasks that the
+/// submitter has sent.
+#[derive(Debug, Default)]
+pub(crate) struct Admission {
+    backlog: Option<BacklogReading>,
+    quota: Option<QuotaWatch>,
+}
+
+#[derive(Debug)]
+struct BacklogReading {
+    waiting: u64,
+    /// The number of tasks that have been admitted since the reading.
+    admitted: u64,
+    expires: Instant,
+}
+
+impl Admission {
+    /// Admits `count` tasks to the backlog, either all or none. A `max_waiting` of 0 is no limit.
+    ///
+    /// # Errors
+    /// Returns `QUEUE_FULL` if more than `max_waiting` tasks would be waiting.
+    pub(super) async fn admit_to_backlog(
+        &mut self,
+        (client, layout): (&Client, &Layout),
+        count: u64,
+        max_waiting: u64,
+    ) -> Result<(), Error> {
+        let is_within_share = self.backlog.as_mut().is_some_and(|reading| {
+            reading.admitted += count;
+            reading.admitted <= max_waiting.saturating_sub(reading.waiting) / BACKLOG_SHARES
+                && Instant::now() < reading.expires
+        });
+        if max_waiting == 0 || is_within_share {
+            return Ok(());
+        }
+        let waiting = count_waiting(client, layout).await?;
+        if waiting + count > max_waiting {
+            let message = format!(
+                "cannot add {count} to the {waiting} waiting tasks, because max_waiting is \
+                 {max_waiting}"
+            );
+            return Err(Error::new(ErrorKind::QUEUE_FULL, message).with_path(layout.root()));
+        }
+        let expires = Instant::now() + READING_LIFETIME;
+        self.backlog = Some(BacklogReading { waiting, admitted: count, expires });
+        Ok(())
+    }
+
+    /// Returns how many of `tasks` may be sent now, in order. This is at least one.
+    ///
+    /// # Errors
+    /// Returns `QUOTA_EXCEEDED` if the first task would use the reserve of a hard quota.
+    pub(crate) async fn admit_to_quota(
+        &mut self,
+        (client, layout): (&Client, &Layout),
+        tasks: impl Iterator<Item = &(TaskHead, Bytes)>,
+    ) -> Result<usize, Error> {
+        self.quota.take_if(|watch| watch.is_outdated(client));
+        let watch = match &mut self.quota {
+            Some(watch) => watch,
+            unknown => unknown.insert(Box::pin(QuotaWatch::start(client, layout)).await?),
+        };
+        match &mut watch.quota {
+            Some(quota) if !is_planted(client, Failpoint::FillQuota) => {
+                Box::pin(quota.admit(client, layout, tasks)).await
+            }
+            _ => Ok(usize::MAX),
+        }
+    }
+}
+
+/// Returns the number of waiting tasks, including delayed ones. The request is sent at once.
+fn count_waiting(
+    client: &Client,
+    layout: &Layout,
+) -> impl Future<Output = Result<u64, Error>> + use<> {
+    let parent = client.exists(&layout.tasks());
+    async { Ok(parent.await?.map_or(0, |stat| stat.num_children.unsigned_abs().into())) }
+}

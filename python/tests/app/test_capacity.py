@@ -1,0 +1,56 @@
+"""Tests ``max_waiting``, and batches whose jobs have different limit keys."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from typing import Any
+
+import pytest
+
+import pinfold
+
+
+def test_submit_fails_while_the_backlog_has_reached_max_waiting(hosts: str) -> None:
+    with contextlib.closing(pinfold.App("/shop", hosts, max_waiting=3)) as app:
+        send = app.remote("send")
+        first, _ = send.submit_many([(1,), (2,)])
+        with pytest.raises(pinfold.QueueFullError, match="max_waiting is 3") as raised:
+            send.submit_many([(3,), (4,)])
+        assert raised.value.outcome == "not_applied"
+        send.submit(3)
+        with pytest.raises(pinfold.QueueFullError):
+            send.submit(4)
+        assert first.cancel()
+        send.submit(4)
+        send.options(max_waiting=None).submit(5)
+
+
+def test_max_waiting_of_a_queue_is_the_default_of_its_submissions(hosts: str) -> None:
+    with pinfold.Client(hosts) as client:
+        queue = pinfold.TaskQueue(client, "/queue", max_waiting=1)
+        queue.submit(b"")
+        with pytest.raises(pinfold.QueueFullError):
+            queue.submit(b"")
+        with pytest.raises(pinfold.QueueFullError):
+            queue.submit_many([b""])
+        queue.submit(b"", max_waiting=2)
+
+
+@pytest.mark.parametrize("value", [0, -1, "3"])
+def test_invalid_max_waiting_is_rejected_when_the_app_is_created(value: Any) -> None:
+    with pytest.raises((TypeError, ValueError), match="max_waiting"):
+        pinfold.App("/shop", max_waiting=value)
+
+
+def test_submit_many_sends_jobs_with_different_limit_keys_as_one_batch(hosts: str) -> None:
+    users = ["ann", "bob", "ann", "eve"]
+    with contextlib.closing(pinfold.App("/shop", hosts)) as app, pinfold.Client(hosts) as client:
+        send = app.remote("send", limit_key=lambda user: user, max_running=1)
+        with pytest.raises(pinfold.QueueFullError):
+            send.options(max_waiting=3).submit_many([(user,) for user in users])
+        jobs = send.submit_many([(user,) for user in users])
+        assert sorted(client.get_children("/shop/tasks")[0]) == [job.id for job in jobs]
+        for job, user in zip(jobs, users, strict=True):
+            header = client.get(f"/shop/tasks/{job.id}")[0].split(b"\n")[0]
+            assert any(user in need for need in json.loads(header)["needs"])
