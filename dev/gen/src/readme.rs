@@ -81,6 +81,7 @@ fn language(file: &str) -> &'static str {
         Some("rs") => "rust",
         Some("py") => "python",
         Some("mjs" | "js") => "js",
+        Some("mts" | "ts") => "ts",
         Some("c") => "c",
         Some("kt") => "kotlin",
         _ => "text",

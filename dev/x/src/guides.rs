@@ -2,6 +2,7 @@
 
 pub(crate) mod applications;
 mod moving;
+pub(crate) mod observability;
 mod programs;
 
 use crate::build::{capi, kotlin, node, python, workspace};
@@ -26,6 +27,7 @@ pub(crate) fn run(args: Args) -> Result<()> {
     let mut failures = Vec::new();
     programs::run(&args, &mut failures);
     applications::run(&args, &mut failures);
+    observability::run(&args, &mut failures);
     moving::run(&args, &mut failures)?;
     step::fail_if_any(&failures)
 }

@@ -4,6 +4,7 @@
 //! `.editorconfig`, so editors use them too. If `fix` is `true`, the tools fix what they can.
 
 use crate::build::{cache, maven, node, python, workspace};
+use crate::guides::observability;
 use crate::step;
 use anyhow::Result;
 use std::path::{Path, PathBuf};
@@ -115,7 +116,9 @@ fn first_line(file: &Path) -> Vec<u8> {
 
 /// Returns a command that runs one of the [`PYPI_TOOLS`] in the repository's root directory.
 fn pypi_tool(name: &str) -> Result<Command> {
-    let mut command = Command::new(cache::venv("linters", PYPI_TOOLS)?.with_file_name(name));
+    // The type checkers also need the libraries that the integrations and their examples import.
+    let requirements = [PYPI_TOOLS, observability::REQUIREMENTS].concat();
+    let mut command = Command::new(cache::venv("linters", &requirements)?.with_file_name(name));
     command.current_dir(workspace::root());
     Ok(command)
 }

@@ -1,0 +1,57 @@
+//! Tests the recipes in `examples/observability` with the real SDKs of both languages.
+
+use super::Args;
+use crate::build::{cache, node, python, third_party, workspace};
+use crate::{files, step};
+use anyhow::Result;
+use fs_err as fs;
+use std::process::Command;
+
+/// The pip requirements of the recipes.
+pub(crate) const REQUIREMENTS: &[&str] = &[
+    "opentelemetry-sdk==1.46.2",
+    "opentelemetry-exporter-otlp-proto-http==1.46.1",
+    "sentry-sdk==3.1.0",
+    "structlog==26.1.0",
+];
+
+const NODE_PACKAGES: &[&str] = &[
+    "@opentelemetry/api@1.9.1",
+    "@opentelemetry/exporter-trace-otlp-proto@0.223.3",
+    "@opentelemetry/sdk-trace-node@2.12.2",
+    "@sentry/node@11.27.0",
+    "pino@10.4.0",
+];
+
+pub(super) fn run(args: &Args, failures: &mut Vec<String>) {
+    const NAME: &str = "observability";
+    if args.selects(NAME) {
+        step::record_result(NAME, test(), failures);
+    }
+}
+
+/// Copies the recipes beside their dependencies, compiles them with `--strict` and runs their test.
+fn test() -> Result<()> {
+    python::interpreter()?;
+    node::prepare()?;
+    let (root, dir) = (workspace::root(), tempfile::tempdir()?);
+    let modules = dir.path().join("node_modules");
+    let installed = third_party::node_modules("observability", NODE_PACKAGES)?;
+    for name in ["@opentelemetry", "@sentry", "pino"] {
+        files::symlink(&installed.join(name), &modules.join(name))?;
+    }
+    files::symlink(&root.join("node"), &modules.join("pinfold"))?;
+    let sources = root.join("examples/observability");
+    for source in [files::list(&sources, ".mts")?, files::list(&sources, ".py")?].concat() {
+        fs::copy(&source, dir.path().join(source.file_name().unwrap_or_default()))?;
+    }
+
+    let mut tsc = Command::new("node");
+    tsc.current_dir(&dir).arg(root.join("node/node_modules/typescript/bin/tsc"));
+    step::run(tsc.args(["--strict", "--module", "nodenext", "--skipLibCheck", "checkout.mts"]))?;
+
+    let requirements = [REQUIREMENTS, &[python::PYTEST]].concat();
+    let mut pytest = Command::new(cache::venv("observability-python", &requirements)?);
+    pytest.current_dir(&dir).env("PYTHONPATH", root.join("python/src"));
+    step::run(step::prepend_path(pytest.args(["-m", "pytest", "-q"]), &workspace::debug_dir()?))
+}

@@ -1,0 +1,27 @@
+"""Reports each failed attempt to the Sentry project that SENTRY_DSN names."""
+
+from collections.abc import Iterator
+
+import sentry_sdk
+
+import pinfold
+
+
+def add_error_reports(app: pinfold.App) -> None:
+    @app.lifespan
+    def sentry() -> Iterator[None]:
+        sentry_sdk.init()
+        yield
+        sentry_sdk.flush()
+
+    @app.middleware
+    def report_errors(task: pinfold.RunningTask) -> Iterator[None]:
+        with sentry_sdk.isolation_scope() as scope:
+            scope.set_tags({"task": task.name, "job": task.id, "attempt": task.attempt})
+            try:
+                yield
+            except (pinfold.Retry, pinfold.GiveBack):
+                raise
+            except Exception:
+                sentry_sdk.capture_exception()
+                raise

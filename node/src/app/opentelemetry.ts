@@ -1,0 +1,107 @@
+/// <reference types="node" preserve="true" />
+
+/** Traces the jobs of an App with OpenTelemetry. Needs the package `@opentelemetry/api`. */
+
+import {
+  type Attributes,
+  context,
+  propagation,
+  ROOT_CONTEXT,
+  type Span,
+  SpanKind,
+  SpanStatusCode,
+  type Tracer,
+  type TracerProvider,
+  trace,
+} from "@opentelemetry/api";
+import * as argument from "../argument";
+import { GiveBackError } from "../recipes/tasks/failure";
+import type { App } from "./app";
+import { describeThrown } from "./attempt";
+
+/** Options for `instrument`. */
+export interface InstrumentOptions {
+  /** The provider of the tracer. Default: the global one. */
+  readonly tracerProvider?: TracerProvider | undefined;
+}
+
+/** The methods that the global proxy and the provider of an SDK add. */
+interface Flushable extends TracerProvider {
+  getDelegate?(): Flushable;
+  forceFlush?(): Promise<void>;
+}
+
+const MAX_METADATA_BYTES = 4096;
+
+const instrumented = new WeakSet<App>();
+
+/**
+ * Records a span for each submission and each attempt, in the trace of the submitter.
+ *
+ * Call it before adding other middleware, so that those run inside the span. A second call for the
+ * same App does nothing.
+ */
+export function instrument(app: App, options?: InstrumentOptions): void {
+  const { tracerProvider } = argument.options("options", options, { tracerProvider: 1 });
+  if (instrumented.has(app)) return;
+  instrumented.add(app);
+  // The SDK may be registered after this call, and by another copy of the API.
+  const provider = (): Flushable => tracerProvider ?? trace.getTracerProvider();
+  const tracer = (): Tracer => provider().getTracer("pinfold");
+  const describe = (operation: string, task: string): Attributes => ({
+    "messaging.system": "pinfold",
+    "messaging.operation.name": operation,
+    "messaging.operation.type": operation,
+    "messaging.destination.name": task,
+    "pinfold.queue": app.root,
+  });
+
+  app.onSubmit(function traceSubmission(name, metadata) {
+    const attributes = describe("create", name);
+    const span = tracer().startSpan(`create ${name}`, { kind: SpanKind.PRODUCER, attributes });
+    inject(span, metadata);
+    span.end();
+  });
+
+  app.middleware(async function traceAttempt({ id, name, attempt, metadata }, next) {
+    const parent = propagation.extract(ROOT_CONTEXT, metadata);
+    const creation = trace.getSpanContext(parent);
+    const attributes = { "messaging.message.id": id, "pinfold.attempt": attempt };
+    const spanOptions = {
+      kind: SpanKind.CONSUMER,
+      attributes: { ...describe("process", name), ...attributes },
+      links: creation ? [{ context: creation }] : [],
+    };
+    const span = tracer().startSpan(`process ${name}`, spanOptions, parent);
+    try {
+      await context.with(trace.setSpan(parent, span), next);
+    } catch (error) {
+      if (!(error instanceof GiveBackError)) recordFailure(span, error);
+      throw error;
+    } finally {
+      span.end();
+    }
+  });
+
+  app.lifespan(function flushSpans() {
+    return () => (provider().getDelegate?.() ?? provider()).forceFlush?.();
+  });
+}
+
+/** Adds the context of `span`, except for fields that would make the metadata too large. */
+function inject(span: Span, metadata: Record<string, string>): void {
+  const fields: Record<string, string> = {};
+  propagation.inject(trace.setSpan(context.active(), span), fields);
+  // The smallest fields go first, so that large baggage cannot displace the trace's ID.
+  for (const [name, value] of Object.entries(fields).sort(([, a], [, b]) => a.length - b.length)) {
+    const bytes = Buffer.byteLength(JSON.stringify({ ...metadata, [name]: value }));
+    if (bytes <= MAX_METADATA_BYTES) metadata[name] = value;
+  }
+}
+
+function recordFailure(span: Span, error: unknown): void {
+  const message = describeThrown(error);
+  span.setAttribute("error.type", error instanceof Error ? error.name : "_OTHER");
+  span.recordException(error instanceof Error ? error : message);
+  span.setStatus({ code: SpanStatusCode.ERROR, message });
+}
