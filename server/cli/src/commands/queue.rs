@@ -17,6 +17,7 @@ use crate::output::{self, escape};
 
 mod limit;
 mod log;
+mod metadata;
 mod operator;
 mod purge;
 mod schedule;
@@ -149,6 +150,8 @@ pub(crate) struct Submit {
     name: Option<String>,
     #[command(flatten)]
     limit: limit::LimitArgs,
+    #[command(flatten)]
+    metadata: metadata::MetadataArgs,
     /// Fails with QUEUE_FULL if more than this number of tasks would be waiting. 0 means no limit.
     #[arg(long, default_value_t = 0, value_name = "NUMBER")]
     max_waiting: u32,
@@ -309,6 +312,7 @@ impl Submit {
             .start_to_close(time(legacy.start_to_close_ms, self.start_to_close))
             .heartbeat(time(legacy.heartbeat_ms, self.heartbeat))
             .max_waiting(self.max_waiting)
+            .metadata(self.metadata.entries())
             .limit(self.limit.limit());
         options = self.max_attempts.into_iter().fold(options, TaskOptions::max_attempts);
         options = self.not_before_ms.into_iter().fold(options, TaskOptions::not_before_ms);

@@ -9,6 +9,7 @@ use pinfold_recipes::{
 };
 
 use super::limit::LimitArgs;
+use super::metadata::MetadataArgs;
 use super::print;
 use crate::commands::Failure;
 use crate::commands::duration::parse_duration;
@@ -78,6 +79,8 @@ pub(crate) struct Add {
     name: Option<String>,
     #[command(flatten)]
     limit: LimitArgs,
+    #[command(flatten)]
+    metadata: MetadataArgs,
     #[command(flatten)]
     session: Session,
 }
@@ -190,6 +193,7 @@ impl Add {
         let overlap = if self.skip_overlap { Overlap::Skip } else { Overlap::Allow };
         let mut options =
             TaskOptions::new().priority(self.priority).needs(&self.needs).limit(self.limit.limit());
+        options = options.metadata(self.metadata.entries());
         options = self.max_attempts.into_iter().fold(options, TaskOptions::max_attempts);
         options = self.name.iter().fold(options, TaskOptions::name);
         definition.payload(self.payload.clone()).options(options).missed(missed).overlap(overlap)

@@ -78,3 +78,18 @@ fn dead_letters_are_selected_by_cause() {
     assert!(run(&server, &["queue", "forget", "/q", "--cause", "cancelled"]).status.success());
     assert_eq!(stdout(&server, &["queue", "dead", "/q"]), "");
 }
+
+#[test]
+fn metadata_flag_applies_to_tasks_and_schedules() {
+    let server = server();
+    let stdout = |args: &[&str]| text(&run(&server, args).stdout).to_owned();
+    let task = stdout(&["queue", "submit", "/q", "x", "--metadata", "query=a=b"]);
+    let add = ["queue", "schedule", "add", "/q", "s", "x", "--every", "1h"];
+    run(&server, &[&add[..], &["--metadata", "query=a=b"]].concat());
+    for path in [format!("/q/tasks/{}", task.trim()), "/q/schedules/s".to_owned()] {
+        let record = stdout(&["get", &path]);
+        assert!(record.contains(r#"\"metadata\":{\"query\":\"a=b\"}"#), "{record}");
+    }
+    let invalid = run(&server, &["queue", "submit", "/q", "x", "--metadata", "query"]);
+    assert!(text(&invalid.stderr).contains("expected NAME=VALUE"), "{invalid:?}");
+}
