@@ -15,6 +15,10 @@ import pytest
 import pinfold
 from pinfold import RunningTask
 
+if sys.version_info < (3, 11):
+    # AnyIO depends on this backport.
+    from exceptiongroup import ExceptionGroup
+
 request: ContextVar[str] = ContextVar("request", default="")
 
 
@@ -203,12 +207,11 @@ def test_invalid_metadata_is_refused(app: pinfold.App, has_hook: bool) -> None:
         task.options(metadata={"user": 17}).submit_many([()])
 
 
-@pytest.mark.skipif(sys.version_info < (3, 11), reason="Python 3.10 has no exception groups")
 def test_instructions_work_inside_an_exception_group(app: pinfold.App) -> None:
     def body() -> None:
         attempt = pinfold.current_task().attempt
         members = [OSError(), pinfold.Retry(0) if attempt == 1 else pinfold.Fatal("no stock")]
-        raise ExceptionGroup("outer", [ExceptionGroup("inner", members)])  # noqa: F821
+        raise ExceptionGroup("outer", [ExceptionGroup("inner", members)])
 
     job = define(app, "def", body, max_attempts=5, initial_backoff=3600).submit()
     with app.worker():
