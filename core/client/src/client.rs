@@ -2,6 +2,7 @@
 
 mod builder;
 mod convert;
+mod range;
 mod retry;
 mod size;
 

@@ -6,7 +6,7 @@
 
 use bytes::{Bytes, BytesMut};
 use pinfold_proto::records::{
-    Create2Response, CreateResponse, GetAclResponse, GetAllChildrenNumberResponse,
+    ChildRange, Create2Response, CreateResponse, GetAclResponse, GetAllChildrenNumberResponse,
     GetChildren2Response, GetEphemeralsResponse, RequestHeader, StatResponse, WhoAmIResponse,
 };
 use pinfold_proto::{
@@ -178,6 +178,18 @@ fn encode_read(out: &mut BytesMut, xid: i32, chroot: &str, request: &Request) ->
             ReplyKind::Identities
         }
     }
+}
+
+/// Appends a request for a part of a node's children, and returns how to decode its response.
+pub(crate) fn encode_child_range(
+    out: &mut BytesMut,
+    xid: i32,
+    chroot: &str,
+    path: &str,
+    range: &ChildRange,
+) -> ReplyKind {
+    put(out, xid, OpCode::GetChildren2, &(&*to_server(chroot, path), false, range));
+    ReplyKind::Children
 }
 
 fn create_op(mode: CreateMode) -> OpCode {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use arcstr::ArcStr;
 use pinfold_proto::acl::{Acl, Id, Perms};
 use pinfold_proto::error::ErrorCode;
+use pinfold_proto::records::ChildRange;
 use pinfold_proto::stat::Stat;
 
 use crate::acl;
@@ -60,6 +61,30 @@ impl StateMachine {
         let node = self.readable(path, Perms::READ, ids)?;
         let prefix = if path.len() <= 1 { 1 } else { path.len() + 1 };
         Ok((node.children().map(|child| &child[prefix..]).collect(), node.stat()))
+    }
+
+    /// Returns the names of the znode's children that are in `range`, along with the znode's stat.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`StateMachine::get_children`].
+    pub fn get_child_range(
+        &self,
+        path: &str,
+        range: &ChildRange,
+        ids: &[Id],
+    ) -> Result<(Vec<String>, Stat), ErrorCode> {
+        let node = self.readable(path, Perms::READ, ids)?;
+        let prefix = if path.len() <= 1 { "/".to_owned() } else { format!("{path}/") };
+        let bound = format!("{prefix}{}", range.bound);
+        let limit = usize::try_from(range.limit).unwrap_or(0);
+        let name = |child: &ArcStr| child[prefix.len()..].to_owned();
+        let names = if range.is_descending {
+            let bound = (!range.bound.is_empty()).then_some(bound.as_str());
+            node.children_before(bound).take(limit).map(name).collect()
+        } else {
+            node.children_after(&bound).take(limit).map(name).collect()
+        };
+        Ok((names, node.stat()))
     }
 
     /// Returns a znode's ACL and stat. Password hashes are masked unless the caller has `ADMIN`

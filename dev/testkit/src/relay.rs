@@ -50,6 +50,8 @@ struct State {
     trap: Option<Trap>,
     /// The total number of bytes from clients that have been discarded.
     lost: usize,
+    /// The total number of bytes that have been forwarded to clients.
+    replied: usize,
     /// The delay before each frame or chunk of data is forwarded.
     delay: Duration,
     /// Whether the relay splits the streams into ZooKeeper frames.
@@ -91,8 +93,15 @@ impl Relay {
         let address = listener.local_addr()?.to_string();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let delay = Duration::ZERO;
-        let state =
-            State { mode: Mode::Open, generation: 0, trap: None, lost: 0, delay, is_framed };
+        let state = State {
+            mode: Mode::Open,
+            generation: 0,
+            trap: None,
+            lost: 0,
+            replied: 0,
+            delay,
+            is_framed,
+        };
         let state = Arc::new(watch::Sender::new(state));
         let (running, dropped) = oneshot::channel::<()>();
         let (server, shared) = (Arc::from(server), Arc::clone(&state));
@@ -147,6 +156,11 @@ impl Relay {
         let mut state = self.state.subscribe();
         // The wait cannot fail, because `self` owns the sender.
         let _ = state.wait_for(|state| state.lost >= bytes).await;
+    }
+
+    /// Returns the total number of bytes that the relay has forwarded to clients.
+    pub fn replied_bytes(&self) -> usize {
+        self.state.borrow().replied
     }
 
     /// Arms a fault for the next request whose opcode is in `ops`. The relay forwards that request
@@ -275,6 +289,10 @@ impl Forwarder {
                     }
                 });
             }
+            self.state.send_if_modified(|state| {
+                state.replied += reply.len();
+                false
+            });
             if to.write_all(&reply).await.is_err() {
                 return;
             }

@@ -94,6 +94,10 @@ impl ReadContext<'_> {
                     false => jute::write(out, &children),
                 });
             }
+            Read::GetChildRange { path, range } => {
+                let reply = self.state.get_child_range(&path, &range, self.ids)?;
+                self.ok(|out| jute::write(out, &reply));
+            }
             Read::GetAcl { path } => {
                 let (acl, stat) = self.state.get_acl(&path, self.ids)?;
                 self.ok(|out| jute::write(out, &GetAclResponse { acl, stat }));

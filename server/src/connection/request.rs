@@ -3,11 +3,11 @@
 use bytes::Bytes;
 use pinfold_proto::jute;
 use pinfold_proto::records::{
-    AddWatchRequest, AuthPacket, CheckVersionRequest, CheckWatchesRequest, CreateRequest,
-    CreateTtlRequest, DeleteRequest, ExistsRequest, GetAclRequest, GetAllChildrenNumberRequest,
-    GetChildrenRequest, GetDataRequest, GetEphemeralsRequest, GetSaslRequest, ReconfigRequest,
-    RemoveWatchesRequest, RequestHeader, SetAclRequest, SetDataRequest, SetWatches, SetWatches2,
-    SyncRequest,
+    AddWatchRequest, AuthPacket, CheckVersionRequest, CheckWatchesRequest, ChildRange,
+    CreateRequest, CreateTtlRequest, DeleteRequest, ExistsRequest, GetAclRequest,
+    GetAllChildrenNumberRequest, GetChildrenRequest, GetDataRequest, GetEphemeralsRequest,
+    GetSaslRequest, ReconfigRequest, RemoveWatchesRequest, RequestHeader, SetAclRequest,
+    SetDataRequest, SetWatches, SetWatches2, SyncRequest,
 };
 use pinfold_proto::{
     Acl, AddWatchMode, CreateMode, DecodeError, ErrorCode, MultiOp, MultiRequest, OpCode,
@@ -73,6 +73,10 @@ pub(crate) enum Read {
         path: String,
         watch: bool,
         with_stat: bool,
+    },
+    GetChildRange {
+        path: String,
+        range: ChildRange,
     },
     GetAcl {
         path: String,
@@ -442,8 +446,12 @@ fn node_read(code: OpCode, body: &[u8]) -> Result<Read, DecodeError> {
         }
         OpCode::WhoAmI => Read::WhoAmI,
         _ => {
-            let GetChildrenRequest { path, watch } = read(body)?;
-            Read::GetChildren { path, watch, with_stat: code == OpCode::GetChildren2 }
+            let (GetChildrenRequest { path, watch }, rest) = jute::from_bytes_prefix(body)?;
+            let with_stat = code == OpCode::GetChildren2;
+            match ChildRange::decode(rest).filter(|_| with_stat && !watch) {
+                Some(range) => Read::GetChildRange { path, range },
+                None => Read::GetChildren { path, watch, with_stat },
+            }
         }
     })
 }

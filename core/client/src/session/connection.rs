@@ -260,7 +260,7 @@ impl Session {
     }
 
     fn send(&mut self, connection: &mut Connection, call: Call, now: Instant) {
-        let Call { request, completion, watch, remove, lost_connections, .. } = call;
+        let Call { request, completion, watch, remove, range, lost_connections, .. } = call;
         if let Request::AddAuth { scheme, auth } = &request {
             connection.auths.push_back((scheme.clone(), auth.clone(), completion));
             wire::encode(&mut connection.out, XID_AUTH, "", connection.server_version, &request);
@@ -271,6 +271,7 @@ impl Session {
         pending.is_write = request.is_write();
         pending.is_close = request == Request::Close;
         pending.lost_connections = lost_connections;
+        pending.range = range;
         match remove {
             Some(key) => self.send_removal(connection, &mut pending, key),
             None => {
@@ -313,7 +314,12 @@ impl Session {
             }
             let (chroot, out) = (&self.shared.config.hosts.chroot, &mut connection.out);
             let request = adapted.as_ref().unwrap_or(&request);
-            pending.kind = wire::encode(out, pending.xid, chroot, server_version, request);
+            pending.kind = match (&pending.range, request) {
+                (Some(range), Request::GetChildren { path, .. }) => {
+                    wire::encode_child_range(out, pending.xid, chroot, path, range)
+                }
+                _ => wire::encode(out, pending.xid, chroot, server_version, request),
+            };
         }
         pending.subject = Subject::of(request);
         if let Some(error) = unsupported {

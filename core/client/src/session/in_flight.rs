@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use tokio::time::Instant;
 
+use pinfold_proto::records::ChildRange;
 use pinfold_proto::{ErrorCode, WatcherType};
 
 use crate::shared::{Call, Completion};
@@ -32,6 +33,8 @@ pub(crate) struct PendingRequest {
     pub(crate) watch: Option<(WatchKind, Arc<str>, Target)>,
     /// The watches that this request removes.
     pub(crate) removal: Option<Removal>,
+    /// The part of the children that this request asks for.
+    pub(crate) range: Option<Box<ChildRange>>,
     /// The result, if the client resolved this request without asking the server. The result is
     /// delivered after all earlier requests have completed.
     pub(crate) local: Option<Result<Response, Error>>,
@@ -64,6 +67,7 @@ impl PendingRequest {
             is_close: false,
             watch: None,
             removal: None,
+            range: None,
             local: None,
             created: Vec::new(),
             probe: None,
@@ -83,7 +87,12 @@ impl PendingRequest {
         let Subject::Read(request) = self.subject else { return None };
         let (watch, lost_connections) =
             (self.watch.map(|(_, _, target)| target), self.lost_connections + 1);
-        Some(Call { watch, lost_connections, ..Call::new(request, self.completion) })
+        Some(Call {
+            watch,
+            range: self.range,
+            lost_connections,
+            ..Call::new(request, self.completion)
+        })
     }
 
     /// Returns `true` if this request is a write that may have reached the server. `written` is the

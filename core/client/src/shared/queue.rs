@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
+use pinfold_proto::records::ChildRange;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
@@ -22,6 +23,8 @@ pub(crate) struct Call {
     pub(crate) watch: Option<Target>,
     /// The watch that the request removes.
     pub(crate) remove: Option<WatchKey>,
+    /// The part of the children that a `GetChildren` request asks for.
+    pub(crate) range: Option<Box<ChildRange>>,
     /// The instant at which the call began to wait for the session's first connection.
     pub(crate) queued_at: Option<Instant>,
     /// The number of connections that were lost while the call was in flight.
@@ -35,6 +38,7 @@ impl Call {
             completion,
             watch: None,
             remove: None,
+            range: None,
             queued_at: None,
             lost_connections: 0,
         }

@@ -255,6 +255,31 @@ async fn remove_all_watches_succeeds_if_the_connection_is_lost() {
 }
 
 #[tokio::test]
+async fn children_are_listed_in_pages_also_after_a_reconnect() {
+    let server = server();
+    let relay = Relay::to(&server.address()).unwrap();
+    let client = Client::connect(options(relay.address())).await.unwrap();
+    for path in ["/p", "/p/c", "/p/a", "/p/d", "/p/b", "/q"] {
+        client.create(path, "", CreateMode::Persistent, &Acl::open_unsafe()).await.unwrap();
+    }
+    let (names, stat) = client.get_children_after("/p", "", 3).await.unwrap();
+    assert_eq!((names.concat().as_str(), stat.num_children), ("abc", 4));
+    assert_eq!(client.get_children_after("/p", "bb", 9).await.unwrap().0, ["c", "d"]);
+    assert_eq!(client.get_children_after("/", "p", 1).await.unwrap().0, ["q"]);
+    assert_eq!(client.get_children_before("/p", "", 2).await.unwrap().0, ["d", "c"]);
+    assert!(client.get_children_before("/p", "a", 2).await.unwrap().0.is_empty());
+    assert!(client.get_children_after("/x", "", 1).await.unwrap_err().is(ErrorCode::NoNode));
+    let closed = [Acl { perms: pinfold_client::Perms::ADMIN, ..Acl::open_unsafe().remove(0) }];
+    client.set_acl("/q", &closed, -1).await.unwrap();
+    assert!(client.get_children_after("/q", "", 1).await.unwrap_err().is(ErrorCode::NoAuth));
+    relay.lose_requests();
+    let page = client.get_children_before("/p", "c", 1);
+    relay.lost(1).await;
+    relay.cut();
+    assert_eq!(page.await.unwrap().0, ["b"]);
+}
+
+#[tokio::test]
 async fn set_data_in_a_multi_updates_the_server_time() {
     let server = server();
     let client = client(&server).await;

@@ -113,6 +113,37 @@ pub struct GetChildrenRequest {
     pub watch: bool,
 }
 
+/// Pinfold's extension of `getChildren2`, which asks for a part of the children. It follows the
+/// [`GetChildrenRequest`]. A server that does not know it ignores it, and returns all children.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ChildRange {
+    /// Distinguishes this record from other bytes after a request.
+    tag: i32,
+    /// The name after which the range starts. If it is empty, the range starts at the first child.
+    pub bound: String,
+    /// The maximum number of names.
+    pub limit: i32,
+    /// Whether the children are taken in descending order of their names.
+    pub is_descending: bool,
+}
+
+impl ChildRange {
+    const TAG: i32 = i32::from_be_bytes(*b"page");
+
+    /// Returns the range of up to `limit` children that follow `bound` in the given order.
+    pub fn new(bound: &str, limit: u16, is_descending: bool) -> ChildRange {
+        let (tag, bound, limit) = (ChildRange::TAG, bound.to_owned(), limit.into());
+        ChildRange { tag, bound, limit, is_descending }
+    }
+
+    /// Decodes the bytes after a [`GetChildrenRequest`]. Returns `None` if they are not a range.
+    pub fn decode(rest: &[u8]) -> Option<ChildRange> {
+        let rest = Some(rest).filter(|rest| rest.starts_with(&ChildRange::TAG.to_be_bytes()))?;
+        crate::jute::from_bytes_prefix(rest).ok().map(|(range, _)| range)
+    }
+}
+
 /// The response to a `getChildren` request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GetChildrenResponse {

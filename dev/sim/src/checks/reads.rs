@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 
 use pinfold_proto::jute;
-use pinfold_proto::records::{GetChildren2Response, GetDataResponse, StatResponse};
+use pinfold_proto::records::{ChildRange, GetChildren2Response, GetDataResponse, StatResponse};
 use serde::de::DeserializeOwned;
 
 use crate::checks::reference_model::{CONFIG, ReferenceModel};
@@ -63,16 +63,35 @@ impl ReadReply<'_> {
         self.expect(actual == expected, &actual, &expected)
     }
 
-    pub(crate) fn check_children(&self, model: &ReferenceModel) -> Result<(), String> {
+    pub(crate) fn check_children(
+        &self,
+        model: &ReferenceModel,
+        range: Option<ChildRange>,
+    ) -> Result<(), String> {
         let actual: Option<GetChildren2Response> = self.decode()?;
         let expected = model.node(self.path, self.zxid);
         let is_correct = match (&actual, expected) {
             (None, None) => true,
             (Some(actual), Some(node)) => {
-                actual.children == node.children && actual.stat == node.stat
+                actual.children == select(&node.children, range.as_ref())
+                    && actual.stat == node.stat
             }
             _ => false,
         };
         self.expect(is_correct, &actual, &expected)
     }
+}
+
+/// Returns the part of the sorted `children` that a request with `range` asks for.
+fn select(children: &[String], range: Option<&ChildRange>) -> Vec<String> {
+    let mut names = children.to_vec();
+    let Some(ChildRange { bound, limit, is_descending, .. }) = range else { return names };
+    if *is_descending {
+        names.retain(|name| bound.is_empty() || name < bound);
+        names.reverse();
+    } else {
+        names.retain(|name| name > bound);
+    }
+    names.truncate(*limit as usize);
+    names
 }

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::{Bytes, BytesMut};
 use pinfold_proto::records::{
-    ConnectRequest, ConnectResponse, ExistsRequest, GetChildrenRequest, GetDataRequest,
+    ChildRange, ConnectRequest, ConnectResponse, ExistsRequest, GetChildrenRequest, GetDataRequest,
     ReplyHeader, RequestHeader,
 };
 use pinfold_proto::{ErrorCode, FrameDecoder, OpCode, XID_PING, jute};
@@ -306,8 +306,9 @@ impl Checks {
                 }
             }
             Some(OpCode::GetChildren2) => {
-                let GetChildrenRequest { path, watch } = decode(&request.body)?;
-                reply(&path).check_children(&self.model)?;
+                let (GetChildrenRequest { path, watch }, rest) =
+                    jute::from_bytes_prefix(&request.body).map_err(|error| error.to_string())?;
+                reply(&path).check_children(&self.model, ChildRange::decode(rest))?;
                 if watch && err == 0 {
                     watches.arm(path, true, zxid);
                 }
