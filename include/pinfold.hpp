@@ -1385,6 +1385,9 @@ struct SubmitOptions {
     /// Makes the submission fail with `QUEUE_FULL` if more than this number of tasks would be
     /// waiting in the queue. Concurrent submitters can exceed it slightly. 0 means no limit.
     std::uint32_t max_waiting = 0;
+    /// The age at which the master deletes this task's result, in milliseconds. 0 uses the master's
+    /// `keep_results_ms`.
+    milliseconds keep_result{0};
 };
 
 /// Options for a client. An empty string or list leaves an option unset.
@@ -1535,6 +1538,7 @@ public:
         to.metadata_count = from.metadata.size();
         to.metadata = store(from.metadata);
         to.max_waiting = from.max_waiting;
+        to.keep_result_ms = from.keep_result.count();
     }
     const pinfold_submit_options_t* get() const { return &to; }
 
@@ -3739,18 +3743,21 @@ public:
     /// - `keep_dead`: The age at which the master deletes a dead letter, in milliseconds. 0 keeps
     ///   dead letters forever.
     /// - `listener`: Receives the events of the returned handle.
+    /// - `max_results`: The number of results above which the master deletes the oldest, whatever
+    ///   their age. 0 means no limit.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<BasicMaster<Waiting>> master(const Text& root, const Text& id,
                                         std::uint32_t max_attempts = 3,
                                         AssignmentStrategy strategy = AssignmentStrategy::least_loaded,
                                         milliseconds keep_results = {}, milliseconds keep_dead = {},
-                                        Listener listener = {}) const {
-        return this->template run<BasicMaster<Waiting>>(pinfold_master_start,
-                                                        pinfold_master_start_async, root.c_str(),
-                                                        id.c_str(), max_attempts,
+                                        Listener listener = {},
+                                        std::uint32_t max_results = 0) const {
+        return this->template run<BasicMaster<Waiting>>(pinfold_master_start_max_results,
+                                                        pinfold_master_start_max_results_async,
+                                                        root.c_str(), id.c_str(), max_attempts,
                                                         static_cast<std::int32_t>(strategy),
                                                         keep_results.count(), keep_dead.count(),
-                                                        listener.give());
+                                                        max_results, listener.give());
     }
     /// Registers a worker. The returned handle emits an `assigned` event for each task that the
     /// worker receives. If a live worker has the same ID, the call waits until that worker is gone.

@@ -997,6 +997,11 @@ export interface SubmitOptions {
    * in the queue. Concurrent submitters can exceed it slightly. 0 means no limit. Default: 0.
    */
   readonly maxWaiting?: number | undefined;
+  /**
+   * The age at which the master deletes this task's result, in milliseconds. 0 uses the master's
+   * `keep_results_ms`. Default: 0.
+   */
+  readonly keepResultMs?: bigint | number | undefined;
 }
 
 /** @internal The type of each option, in the order of the API table. */
@@ -1020,6 +1025,7 @@ export const SUBMIT_OPTIONS = {
   periodMs: { kind: "I64", isNullable: false },
   metadata: { kind: "Properties", isNullable: false },
   maxWaiting: { kind: "U32", isNullable: false },
+  keepResultMs: { kind: "I64", isNullable: false },
 } as const;
 
 /** The metadata of a znode. */
@@ -1647,19 +1653,19 @@ export const OPERATIONS: Record<string, readonly string[]> = {
     "root", "payload", "max_attempts", "initial_backoff_ms", "backoff_factor", "max_backoff_ms",
     "delay_ms", "not_before_ms", "priority", "needs", "key", "schedule_to_start_ms",
     "start_to_close_ms", "heartbeat_ms", "name", "limit_key", "max_running", "max_starts",
-    "period_ms", "metadata", "max_waiting",
+    "period_ms", "metadata", "max_waiting", "keep_result_ms",
   ],
   task_queue_submit_many: [
     "root", "payloads", "max_attempts", "initial_backoff_ms", "backoff_factor", "max_backoff_ms",
     "delay_ms", "not_before_ms", "priority", "needs", "key", "schedule_to_start_ms",
     "start_to_close_ms", "heartbeat_ms", "name", "limit_key", "max_running", "max_starts",
-    "period_ms", "metadata", "max_waiting",
+    "period_ms", "metadata", "max_waiting", "keep_result_ms",
   ],
   task_queue_submit_many_keyed: [
     "root", "payloads", "keys", "max_attempts", "initial_backoff_ms", "backoff_factor",
     "max_backoff_ms", "delay_ms", "not_before_ms", "priority", "needs", "key",
     "schedule_to_start_ms", "start_to_close_ms", "heartbeat_ms", "name", "limit_key", "max_running",
-    "max_starts", "period_ms", "metadata", "max_waiting",
+    "max_starts", "period_ms", "metadata", "max_waiting", "keep_result_ms",
   ],
   task_queue_result: ["root", "task"],
   task_queue_results: ["root"],
@@ -1690,12 +1696,14 @@ export const OPERATIONS: Record<string, readonly string[]> = {
     "initial_backoff_ms", "backoff_factor", "max_backoff_ms", "delay_ms", "not_before_ms",
     "priority", "needs", "key", "schedule_to_start_ms", "start_to_close_ms", "heartbeat_ms", "name",
     "limit_key", "max_running", "max_starts", "period_ms", "metadata", "max_waiting",
+    "keep_result_ms",
   ],
   schedule_add_skip_overlap: [
     "root", "schedule", "payload", "cron", "zone", "every_ms", "missed", "max_attempts",
     "initial_backoff_ms", "backoff_factor", "max_backoff_ms", "delay_ms", "not_before_ms",
     "priority", "needs", "key", "schedule_to_start_ms", "start_to_close_ms", "heartbeat_ms", "name",
     "limit_key", "max_running", "max_starts", "period_ms", "metadata", "max_waiting",
+    "keep_result_ms",
   ],
   schedule_declare: ["root", "tasks", "schedules"],
   schedule_list: ["root"],
@@ -1708,7 +1716,9 @@ export const OPERATIONS: Record<string, readonly string[]> = {
   claim_fail: ["recipe", "reason", "retryable", "trace"],
   claim_release: ["recipe"],
   claim_progress: ["recipe", "data"],
-  master_start: ["root", "id", "max_attempts", "strategy", "keep_results_ms", "keep_dead_ms"],
+  master_start: [
+    "root", "id", "max_attempts", "strategy", "keep_results_ms", "keep_dead_ms", "max_results",
+  ],
   master_assign: ["recipe", "task", "worker"],
   master_stop: ["recipe"],
   worker_start: ["root", "id", "capacity", "abilities"],

@@ -95,7 +95,7 @@ pub use tasks::dead_letter::DeadLetter;
 pub use tasks::key_limit::KeyLimit;
 pub use tasks::master::assignment_request::{FreeWorker, Question};
 pub use tasks::master::event::MasterEvent;
-pub use tasks::master::master::{Master, MasterOptions};
+pub use tasks::master::master::{Master, MasterBuilder, MasterOptions};
 pub use tasks::master::strategy::{LeastLoaded, RoundRobin, Strategy, WaitingTask, WorkerLoad};
 pub use tasks::metrics::{Latency, QueueCounts, QueueMetrics};
 pub use tasks::options::submit_options::SubmitOptions;

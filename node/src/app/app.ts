@@ -10,16 +10,15 @@ import { Hooks, type Lifespan, type Middleware, type SubmitHook } from "./hooks"
 import { Job } from "./job";
 import { onAppCreated, refuseWhileLoading } from "./loading";
 import { checkJobOptions, type JobOptions } from "./options";
+import { checkRetention, type Retention, type RetentionOptions } from "./retention";
 import { type Declaration, declare, type TaskSchedule } from "./schedule";
 import { type JobResult, type RemoteTask, submitter, type Task } from "./task";
 import { type Manifest, startWorker } from "./worker";
 
 /** Options for `new App`. The inherited options configure the App's client. */
-export interface AppOptions extends Omit<ClientOptions, "renewSession"> {
+export interface AppOptions extends Omit<ClientOptions, "renewSession">, RetentionOptions {
   /** The servers, as `host:port,host:port`. Default: PINFOLD_HOSTS, or else `127.0.0.1:2181`. */
   readonly hosts?: string | undefined;
-  /** How long results are kept, in milliseconds. 0 keeps them forever. Default: one day. */
-  readonly keepResultsMs?: number | undefined;
   /** The abilities of the App's workers, which are matched against each task's `needs`. */
   readonly abilities?: readonly string[] | undefined;
   /** The number of waiting jobs at which `submit` rejects with QUEUE_FULL. Default: no limit. */
@@ -62,10 +61,10 @@ export interface AppWorker {
 }
 
 const CONCURRENCY = 8;
-const DAY_MS = 86_400_000;
 const MAX_NAME_BYTES = 255;
 const { renewSession: _renewSession, ...CLIENT_NAMES } = CLIENT_DEFAULTS;
-const APP_NAMES = { ...CLIENT_NAMES, hosts: 1, keepResultsMs: 1, abilities: 1, maxWaiting: 1 };
+const RETENTION_NAMES = { keepResultsMs: 1, keepFailedMs: 1, maxResults: 1 };
+const APP_NAMES = { ...CLIENT_NAMES, ...RETENTION_NAMES, hosts: 1, abilities: 1, maxWaiting: 1 };
 
 /**
  * A set of named tasks that share one queue.
@@ -83,7 +82,7 @@ export class App {
   readonly root: string;
   /** @internal */
   readonly connection: Connection;
-  readonly #keepResultsMs: number;
+  readonly #retention: Retention;
   readonly #abilities: readonly string[];
   /** The options that apply to each job unless its task overrides them. */
   readonly #jobDefaults: Pick<JobOptions, "maxWaiting">;
@@ -97,16 +96,14 @@ export class App {
       throw argument.invalid(`root must be a path such as "/shop", not ${JSON.stringify(root)}`);
     }
     const given = argument.options("options", options, APP_NAMES);
-    const { hosts, keepResultsMs = DAY_MS, abilities, maxWaiting = 0, ...client } = given;
+    const { keepResultsMs, keepFailedMs, maxResults, ...others } = given;
+    const { hosts, abilities, maxWaiting = 0, ...client } = others;
     if (hosts !== undefined) argument.text("options.hosts", hosts);
     // A child of `pinfold work` passes these options on without opening a client.
     optionFields("", client);
-    if (argument.int64("options.keepResultsMs", keepResultsMs) < 0n) {
-      throw argument.invalid("options.keepResultsMs must not be negative");
-    }
+    this.#retention = checkRetention({ keepResultsMs, keepFailedMs, maxResults });
     this.root = root;
     this.connection = new Connection(root, { hosts, client });
-    this.#keepResultsMs = Number(keepResultsMs);
     this.#abilities = argument.texts("options.abilities", abilities);
     this.#jobDefaults = { maxWaiting: argument.uint32("options.maxWaiting", maxWaiting) };
     onAppCreated(this);
@@ -250,7 +247,7 @@ export class App {
       const message = `the App ${this.root} has no tasks; define them with app.task(name, handler)`;
       throw new PinfoldError("INVALID_STATE", message);
     }
-    const settings = { keepResultsMs: this.#keepResultsMs, abilities: this.#abilities };
+    const settings = { retention: this.#retention, abilities: this.#abilities };
     return { root: this.root, ...settings, definitions, hooks: this.#hooks };
   }
 

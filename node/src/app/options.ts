@@ -2,13 +2,14 @@
 
 import * as argument from "../argument";
 import { SUBMIT_OPTIONS, type SubmitOptions } from "../vocabulary";
+import { toKeepResultMs } from "./retention";
 
 /** A key, or a function that computes it from the arguments of the task. */
 export type TaskKey<Args extends unknown[]> = string | ((...args: Args) => string);
 
 /** The options of a job. A task defines their defaults, and `Task.options` overrides them. */
 export interface JobOptions<Args extends unknown[] = unknown[]>
-  extends Omit<SubmitOptions, "name" | "startToCloseMs" | "key" | "limitKey"> {
+  extends Omit<SubmitOptions, "name" | "startToCloseMs" | "key" | "limitKey" | "keepResultMs"> {
   /**
    * The time limit for one attempt, in milliseconds. When it passes, the attempt fails and the
    * task's signal aborts. `pinfold work` also kills the process. Default: no limit.
@@ -21,6 +22,11 @@ export interface JobOptions<Args extends unknown[] = unknown[]>
   readonly key?: TaskKey<Args> | undefined;
   /** The key that `maxRunning` and `maxStarts` apply to. Default: the name of the task. */
   readonly limitKey?: TaskKey<Args> | undefined;
+  /**
+   * How long the job's result is kept, in milliseconds. With `false`, it is deleted within a
+   * second, and `Infinity` keeps it forever. Default: the App's `keepResultsMs`.
+   */
+  readonly keepResultMs?: number | false | undefined;
 }
 
 /** The options of `Task.options`. */
@@ -47,7 +53,8 @@ export function checkJobOptions<Options extends object>(
   const isComputedKey = ([name, value]: [string, unknown]): boolean =>
     (name === "key" || name === "limitKey") && typeof value === "function";
   const plain: JobOptions = Object.fromEntries(defined.filter((entry) => !isComputedKey(entry)));
-  argument.inOrder(`${subject}.`, plain, JOB_OPTIONS);
+  const keepResultMs = toKeepResultMs(`${subject}.keepResultMs`, plain.keepResultMs);
+  argument.inOrder(`${subject}.`, { ...plain, keepResultMs }, JOB_OPTIONS);
   if ((plain.timeLimitMs ?? 0) < 0) {
     throw argument.invalid(`${subject}.timeLimitMs must not be negative`);
   }
@@ -57,7 +64,7 @@ export function checkJobOptions<Options extends object>(
 /** @internal Returns the submit options for one call of the task `name`. */
 export function toSubmitOptions<Args extends unknown[]>(
   name: string,
-  { timeLimitMs, key, limitKey, ...shared }: CallOptions<Args>,
+  { timeLimitMs, key, limitKey, keepResultMs: keep, ...shared }: CallOptions<Args>,
   args: Args,
 ): SubmitOptions {
   const compute = (option: string, given: TaskKey<Args> | undefined): string | undefined => {
@@ -71,5 +78,6 @@ export function toSubmitOptions<Args extends unknown[]>(
   const ownKey = compute("key", key);
   // All tasks of a queue share its keys, so two tasks could otherwise return each other's jobs.
   const keys = { key: ownKey && `${name}:${ownKey}`, limitKey: compute("limitKey", limitKey) };
-  return { ...shared, ...keys, name, startToCloseMs: timeLimitMs };
+  const keepResultMs = toKeepResultMs("keepResultMs", keep);
+  return { ...shared, ...keys, keepResultMs, name, startToCloseMs: timeLimitMs };
 }

@@ -9,11 +9,12 @@ import * as record from "../record";
 import { runAttempt } from "./attempt";
 import type { Definition } from "./definition";
 import type { Hooks } from "./hooks";
+import type { Retention } from "./retention";
 
 /** The settings and tasks of an App that its workers use. */
 export interface Manifest {
   readonly root: string;
-  readonly keepResultsMs: number;
+  readonly retention: Retention;
   readonly abilities: readonly string[];
   readonly definitions: readonly Definition[];
   readonly hooks: Hooks;
@@ -44,7 +45,7 @@ export async function startWorker(
  */
 async function register(
   client: Client,
-  { root, keepResultsMs, abilities, definitions, hooks }: Manifest,
+  { root, retention, abilities, definitions, hooks }: Manifest,
   options: Options,
 ): Promise<Started> {
   const names = definitions.map(({ name }) => name);
@@ -53,7 +54,7 @@ async function register(
   const functions = Object.fromEntries(
     definitions.map((one) => [one.name, asFunction(one, hooks)]),
   );
-  const master = await Master.start(client, root, { keepResultsMs });
+  const master = await Master.start(client, root, retention);
   try {
     const worker = await Worker.start(client, root, { ...options, abilities }, functions);
     return { worker, ended: stopTogether(worker, master) };

@@ -46,7 +46,8 @@ const dir = project({
   "unreachable.cjs": `${HEAD} const app = new App("/b"); app${TASK}
     app.lifespan(async () => { throw new Error("no pool"); });`,
   "hook.cjs": `require.extensions[".ts"] = (module, file) =>
-    module._compile(require("node:fs").readFileSync(file, "utf8").replace("@Injectable", ""), file);`,
+    module._compile(
+      require("node:fs").readFileSync(file, "utf8").replace("@Injectable", ""), file);`,
   "decorated.ts": `${HEAD} @Injectable class A {} exports.b = new App("/b"); exports.b${TASK}`,
   "copy.cjs": 'exports.app = { root: "/b", remote() {}, worker() {} };',
   "blocking.mjs": `import { App } from "pinfold";
@@ -87,6 +88,8 @@ test("a task that misbehaves fails alone, and the child ends with its socket", a
     hosts: null,
     client: { auth: [["digest", "a:b"]], session_timeout_ms: 900 },
     keep_results_ms: 86_400_000,
+    keep_failed_ms: 0,
+    max_results: 0,
     abilities: [],
   });
   assert.deepEqual(tasks.at(-1), { name: "spin", is_async: false });

@@ -134,6 +134,7 @@ EVERY_MS: int = 0
 MAX_ATTEMPTS: int = 3
 KEEP_RESULTS_MS: int = 0
 KEEP_DEAD_MS: int = 0
+MAX_RESULTS: int = 0
 TOKEN: int = 0
 GRACE_MS: int = 0
 CLIENT_OPTIONS: dict[str, str] = {
@@ -183,6 +184,7 @@ SUBMIT_OPTIONS: tuple[str, ...] = (
     "period_ms",
     "metadata",
     "max_waiting",
+    "keep_result_ms",
 )
 
 
@@ -1173,7 +1175,9 @@ class RecipeEvent(NamedTuple):
     @property
     def member(self) -> str:
         """The ID of the group member. Set for ``member_joined``, ``member_updated``, ``member_left``."""
-        return self.worker if self.kind in ["member_joined", "member_updated", "member_left"] else ""
+        return (
+            self.worker if self.kind in ["member_joined", "member_updated", "member_left"] else ""
+        )
 
     @property
     def capacity(self) -> int:
@@ -1183,7 +1187,19 @@ class RecipeEvent(NamedTuple):
     @property
     def data(self) -> bytes:
         """The data of the leader, member, znode or progress report. Set for ``leader_changed``, ``member_joined``, ``member_updated``, ``node_added``, ``node_changed``, ``task_progress``."""
-        return self.payload if self.kind in ["leader_changed", "member_joined", "member_updated", "node_added", "node_changed", "task_progress"] else b""
+        return (
+            self.payload
+            if self.kind
+            in [
+                "leader_changed",
+                "member_joined",
+                "member_updated",
+                "node_added",
+                "node_changed",
+                "task_progress",
+            ]
+            else b""
+        )
 
     @property
     def mzxid(self) -> int:

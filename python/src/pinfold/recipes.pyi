@@ -340,6 +340,7 @@ class SubmitOptions(TypedDict, total=False):
     period_ms: int
     metadata: Mapping[str, str]
     max_waiting: int
+    keep_result_ms: int
 
 class TaskQueue(_recipes.TaskQueue):
     def __init__(self, client: Client, root: str, *, max_waiting: int | None = None) -> None: ...
@@ -429,6 +430,7 @@ class Master(_recipes.Master):
         strategy: AssignmentStrategy | _Strategy = AssignmentStrategy.LEAST_LOADED,
         keep_results_ms: int = 0,
         keep_dead_ms: int = 0,
+        max_results: int = 0,
         on_event: Callable[[RecipeEvent], object] | None = None,
     ) -> None: ...
     def assign(self, task: str, worker: str | None = None) -> None: ...

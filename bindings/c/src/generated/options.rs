@@ -249,6 +249,9 @@ pub struct pinfold_submit_options_t {
     pub max_waiting: u32,
     /// Reserved. The library ignores this field.
     pub reserved_after_max_waiting: i32,
+    /// The age at which the master deletes this task's result, in milliseconds. 0 uses the
+    /// master's `keep_results_ms`.
+    pub keep_result_ms: i64,
 }
 
 impl Default for pinfold_submit_options_t {
@@ -277,6 +280,7 @@ impl Default for pinfold_submit_options_t {
             metadata_count: 0,
             max_waiting: 0,
             reserved_after_max_waiting: 0,
+            keep_result_ms: 0,
         }
     }
 }
@@ -305,6 +309,7 @@ impl CSubmitOptions {
             given.period_ms.into(),
             properties(given.metadata, given.metadata_count, "options.metadata")?.into(),
             given.max_waiting.into(),
+            given.keep_result_ms.into(),
         ])
     }
 }

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use pinfold_client as core;
 use pinfold_recipes::{
-    FreeWorker, LeastLoaded, Master, MasterEvent, MasterOptions, Question, RoundRobin, Strategy,
+    FreeWorker, LeastLoaded, Master, MasterBuilder, MasterEvent, MasterOptions, Question,
+    RoundRobin, Strategy,
 };
 use serde_json::json;
 
@@ -51,7 +52,9 @@ impl Recipes {
                     dead_retention: retention_period(call.milliseconds("keep_dead_ms")?),
                     ..MasterOptions::new(call.text("id"))
                 };
-                let master = Master::start(&self.session, &call.text("root"), options).await?;
+                let builder =
+                    MasterBuilder::from(options).max_results(call.u32("max_results").into());
+                let master = builder.start(&self.session, &call.text("root")).await?;
                 self.services.add::<Master>(ticket);
                 self.register(ticket, master);
                 Ok(Value::Recipe(ticket))

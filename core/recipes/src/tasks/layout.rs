@@ -26,6 +26,8 @@
 //! derived from it. The server then rejects an operation that was meant for one of the previous
 //! assignments, even if the same worker holds the task again.
 
+pub(crate) mod listing;
+
 use std::sync::Arc;
 
 use pinfold_client::{Client, Error};

@@ -6,6 +6,7 @@
 
 pub(crate) mod assignment_request;
 pub(crate) mod backlog;
+pub(crate) mod compact;
 pub(crate) mod deadlines;
 pub(crate) mod event;
 pub(crate) mod isolation;

@@ -10,16 +10,18 @@ use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::lock::election::LeaderElection;
 use crate::tasks::clock::now;
 use crate::tasks::layout::Layout;
+use crate::tasks::layout::listing::Listing;
+use crate::tasks::master::compact::CompactId;
 use crate::tasks::record::{ResultHead, TaskHead, TaskId};
 
 /// The maximum number of recent results from which latencies are computed.
-const SAMPLE_SIZE: usize = 1_000;
+const SAMPLE_SIZE: u16 = 1_000;
 /// The size limit for the sample of results, in bytes. Sampling stops once it has read this much
 /// data.
 const SAMPLE_BYTES: usize = 16 << 20;
 /// The maximum number of results to read concurrently. This is also the sample size for dead
 /// letters.
-const MAX_IN_FLIGHT: usize = 64;
+const MAX_IN_FLIGHT: u16 = 64;
 
 /// The number of tasks in each state, the number of workers, and the leading master.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -104,10 +106,12 @@ fn span(from_ms: i64, to_ms: i64) -> u64 {
     u64::try_from(to_ms.saturating_sub(from_ms)).unwrap_or(0)
 }
 
-fn by_age(names: &[String]) -> Vec<TaskId> {
-    let mut tasks: Vec<TaskId> = names.iter().filter_map(|name| TaskId::parse(name)).collect();
-    tasks.sort_unstable_by_key(TaskId::sequence);
-    tasks
+/// Returns up to `limit` of the tasks with the highest numbers under `parent`, and the total number
+/// of its children.
+async fn newest(client: &Client, parent: String, limit: u16) -> Result<(Vec<TaskId>, u64), Error> {
+    let mut listing = Listing::descending(parent, limit);
+    let tasks = listing.next(client).await?.unwrap_or_default();
+    Ok((tasks.into_iter().map(CompactId::expand).collect(), children(Some(*listing.stat()))))
 }
 
 /// Counts the tasks and workers from the stats of their parent znodes, without reading any task.
@@ -137,16 +141,17 @@ pub(crate) async fn counts(client: &Client, layout: &Layout) -> Result<QueueCoun
 
 /// Returns the age of the oldest waiting task, in milliseconds.
 pub(crate) async fn oldest_waiting(client: &Client, layout: &Layout) -> Result<Option<u64>, Error> {
-    let listed = none_if_missing(client.get_children(&layout.tasks()).await)?.unwrap_or_default().0;
-    for task in by_age(&listed) {
-        // This task may have left the queue since we listed it. In that case, we try the next
-        // oldest task.
-        let Some((data, stat)) = none_if_unreadable(client.get(&layout.task(&task)).await)? else {
-            continue;
-        };
-        let submitted = decode::<TaskHead>(&data).map_or(0, |(head, _)| head.submitted);
-        let since = if submitted > 0 { submitted } else { stat.ctime };
-        return Ok(Some(span(since, now(client))));
+    let mut listing = Listing::ascending(layout.tasks(), MAX_IN_FLIGHT);
+    while let Some(tasks) = listing.next(client).await? {
+        for task in tasks {
+            // This task may have left the queue since we listed it. In that case, we try the next
+            // oldest task.
+            let read = client.get(&layout.task(&task.expand())).await;
+            let Some((data, stat)) = none_if_unreadable(read)? else { continue };
+            let submitted = decode::<TaskHead>(&data).map_or(0, |(head, _)| head.submitted);
+            let since = if submitted > 0 { submitted } else { stat.ctime };
+            return Ok(Some(span(since, now(client))));
+        }
     }
     Ok(None)
 }
@@ -157,14 +162,10 @@ pub(crate) async fn latencies(
     client: &Client,
     layout: &Layout,
 ) -> Result<(Latency, Latency, u64), Error> {
-    let listed =
-        none_if_missing(client.get_children(&layout.results()).await)?.unwrap_or_default().0;
-    let mut tasks = by_age(&listed);
-    tasks.reverse();
-    tasks.truncate(SAMPLE_SIZE);
+    let (tasks, total) = newest(client, layout.results(), SAMPLE_SIZE).await?;
     let (mut waited, mut worked) = (Vec::new(), Vec::new());
     let (mut bytes, mut count) = (0, 0);
-    for batch in tasks.chunks(window(client, MAX_IN_FLIGHT)) {
+    for batch in tasks.chunks(window(client, MAX_IN_FLIGHT.into())) {
         if bytes > SAMPLE_BYTES {
             break;
         }
@@ -185,15 +186,15 @@ pub(crate) async fn latencies(
     Ok((
         Latency::from_samples(waited),
         Latency::from_samples(worked),
-        extrapolate(bytes, count, listed.len()),
+        extrapolate(bytes, count, total),
     ))
 }
 
 /// Returns the estimated total size of all dead letters, in bytes.
 pub(crate) async fn dead_bytes(client: &Client, layout: &Layout) -> Result<u64, Error> {
-    let listed = none_if_missing(client.get_children(&layout.dead()).await)?.unwrap_or_default().0;
-    let last = by_age(&listed).into_iter().rev().take(window(client, MAX_IN_FLIGHT));
-    let stats: Vec<_> = last.map(|task| client.exists(&layout.dead_letter(&task))).collect();
+    let (tasks, total) = newest(client, layout.dead(), MAX_IN_FLIGHT).await?;
+    let last = tasks.iter().take(window(client, MAX_IN_FLIGHT.into()));
+    let stats: Vec<_> = last.map(|task| client.exists(&layout.dead_letter(task))).collect();
     let (mut bytes, mut count) = (0, 0);
     for reply in join_all(stats).await {
         if let Some(stat) = none_if_unreadable(reply)?.flatten() {
@@ -201,12 +202,12 @@ pub(crate) async fn dead_bytes(client: &Client, layout: &Layout) -> Result<u64, 
             count += 1;
         }
     }
-    Ok(extrapolate(bytes, count, listed.len()))
+    Ok(extrapolate(bytes, count, total))
 }
 
 /// Estimates the size of `total` records from a sample of `count` records that occupy `bytes`.
-fn extrapolate(bytes: usize, count: usize, total: usize) -> u64 {
-    (bytes as u64).saturating_mul(total as u64) / (count as u64).max(1)
+fn extrapolate(bytes: usize, count: usize, total: u64) -> u64 {
+    (bytes as u64).saturating_mul(total) / (count as u64).max(1)
 }
 
 #[cfg(test)]

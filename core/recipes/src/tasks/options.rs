@@ -67,6 +67,7 @@ pub struct TaskOptions {
     schedule_to_start_ms: u64,
     start_to_close_ms: u64,
     heartbeat_ms: u64,
+    keep_result_ms: u64,
     limit_key: String,
     max_running: u32,
     max_starts: u32,
@@ -165,6 +166,13 @@ impl TaskOptions {
         TaskOptions { heartbeat_ms: millis(limit), ..self }
     }
 
+    /// Sets how long the task's result is kept, instead of [`crate::MasterOptions::retention`].
+    /// With zero, the master deletes the result within a second, and `Duration::MAX` keeps it
+    /// forever. [`crate::MasterBuilder::max_results`] still applies.
+    pub fn keep_result(self, age: Duration) -> TaskOptions {
+        TaskOptions { keep_result_ms: millis(age).max(1), ..self }
+    }
+
     /// Limits the tasks that share a key. The default, `KeyLimit::default()`, sets no limit.
     pub fn limit(self, limit: KeyLimit) -> TaskOptions {
         let KeyLimit { key: limit_key, max_running, max_starts, period_ms } = limit;
@@ -231,6 +239,7 @@ impl TaskOptions {
             schedule_to_start_ms: head.limits.start,
             start_to_close_ms: head.limits.close,
             heartbeat_ms: head.limits.beat,
+            keep_result_ms: head.keep,
             limit_key: limit.key,
             max_running: limit.max_running,
             max_starts: limit.max_starts,
@@ -256,6 +265,7 @@ impl TaskOptions {
             delay: if delayed > at { self.delay_ms } else { 0 },
             needs: self.stored_needs()?,
             key: self.key.clone().unwrap_or_default(),
+            keep: self.keep_result_ms,
             backoff: TaskBackoff {
                 initial: self.initial_backoff_ms,
                 factor: self.backoff_factor,

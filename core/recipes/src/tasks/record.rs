@@ -77,6 +77,9 @@ pub(crate) struct TaskHead {
     /// The idempotence key. Its znode is deleted together with the task's result or dead letter.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) key: String,
+    /// How long the result is kept in milliseconds, or 0 if the master's retention applies.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) keep: u64,
     /// The delay between a failed attempt and the next one.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) backoff: TaskBackoff,
@@ -300,6 +303,9 @@ pub(crate) struct ResultHead {
     pub(crate) started: i64,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) ended: i64,
+    /// See [`TaskHead::keep`].
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) keep: u64,
     /// The name of the task's function. Empty if the task is unnamed or an earlier release ran it.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) name: String,

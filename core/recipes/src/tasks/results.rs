@@ -20,6 +20,7 @@ use crate::base::payload::decode;
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{session_ended_error, wait_for_connection};
 use crate::base::znode::{none_if_missing, none_if_unreadable};
+use crate::tasks::layout::listing::{FULL_PAGE, Listing};
 use crate::tasks::layout::{Layout, QueueNode};
 use crate::tasks::record::{Cause, DeadHead, ResultHead, TaskId};
 use crate::tasks::retention::RecordKind;
@@ -215,14 +216,10 @@ impl Follower {
     }
 
     async fn list(&mut self) -> Result<(), Error> {
-        let done = self.client.get_children(&self.layout.results());
-        let dead = self.client.get_children(&self.layout.dead());
-        let lists = [(done.await?.0, RecordKind::Done), (dead.await?.0, RecordKind::Dead)].map(
-            |(names, kind)| {
-                let tasks = names.iter().filter_map(|name| TaskId::parse(name));
-                (tasks.collect::<BTreeSet<TaskId>>(), kind)
-            },
-        );
+        let list = |parent| Listing::ascending(parent, FULL_PAGE).collect(&self.client);
+        let (done, dead) = (list(self.layout.results()).await?, list(self.layout.dead()).await?);
+        let lists = [(done, RecordKind::Done), (dead, RecordKind::Dead)]
+            .map(|(tasks, kind)| (BTreeSet::from_iter(tasks), kind));
         // Remove deleted tasks from `seen`. If the queue's root was deleted, task numbering starts
         // over. Stale entries would then make new tasks look like duplicates.
         self.seen.retain(|task| lists.iter().any(|(tasks, _)| tasks.contains(task)));

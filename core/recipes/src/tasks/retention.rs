@@ -3,32 +3,28 @@
 //! A result or dead letter is deleted in the same multi as its idempotence key. Its age is measured
 //! from the creation time of its znode.
 
-use std::collections::{BTreeMap, BTreeSet};
+pub(crate) mod expiry;
+mod records;
+
 use std::time::Duration;
 
-use bytes::Bytes;
-use futures::stream::{self, StreamExt};
 use pinfold_client::ErrorCode::{BadVersion, NoNode};
 use pinfold_client::ErrorKind::Protocol;
-use pinfold_client::{Client, Error, MultiOp, Stat};
-use serde::Deserialize;
+use pinfold_client::{Client, Error, MultiOp};
 use tokio::time::sleep;
 
-use crate::base::bulk::window;
+use self::records::{BATCH_LEN, Deleted, RecordHead};
 use crate::base::payload::decode;
 use crate::base::retry::{Backoff, retry_on_disconnect};
-use crate::base::session::{ErrorClass, after_partial_write, classify, wait_for_connection};
-use crate::base::znode::{none_if_missing, none_if_unreadable};
-use crate::tasks::clock::{now, refresh_server_time};
+use crate::base::session::after_partial_write;
+use crate::base::znode::none_if_missing;
+use crate::tasks::clock::now;
 use crate::tasks::layout::Layout;
-use crate::tasks::record::{KeyHead, TaskId};
+use crate::tasks::layout::listing::Listing;
+use crate::tasks::record::TaskId;
 
-/// The maximum number of requests in flight.
-const MAX_IN_FLIGHT: usize = 64;
-/// The minimum interval between two sweeps.
-const MIN_INTERVAL: Duration = Duration::from_millis(500);
-/// The maximum interval between two sweeps.
-const MAX_INTERVAL: Duration = Duration::from_secs(60);
+/// The interval at which a master without retention counts the results.
+const COUNT_INTERVAL: Duration = Duration::from_secs(60);
 /// The master logs a warning when this many results are stored. Servers keep every result in
 /// memory, and a much larger number of results can become a problem.
 const WARN_THRESHOLD: i32 = 10_000;
@@ -56,23 +52,6 @@ impl RecordKind {
             RecordKind::Dead => layout.dead_letter(task),
         }
     }
-}
-
-/// The header fields of a result or dead letter that identify its idempotence key.
-#[derive(Default, Deserialize)]
-struct Keyed {
-    #[serde(default)]
-    key: String,
-    #[serde(default)]
-    id: String,
-    #[serde(default)]
-    task: Option<KeyedTask>,
-}
-
-#[derive(Default, Deserialize)]
-struct KeyedTask {
-    #[serde(default)]
-    key: String,
 }
 
 /// Deletes results and dead letters, guarding each write with `check`.
@@ -117,30 +96,9 @@ impl RetentionSweep {
         };
         let mut ops: Vec<MultiOp> = self.check.iter().cloned().collect();
         ops.push(MultiOp::Delete { path: path.to_owned(), version: stat.version });
-        if let Some((path, stat)) = self.key_of(&data, task).await? {
-            ops.push(MultiOp::Delete { path, version: stat.version });
-        }
+        let (head, _) = decode::<RecordHead>(&data).unwrap_or_default();
+        ops.extend(self.key_deletion(task, &head).await?);
         Ok(Some(ops))
-    }
-
-    /// Returns the path and stat of the task's idempotence key, if the key still refers to this
-    /// task.
-    async fn key_of(&self, data: &Bytes, task: &TaskId) -> Result<Option<(String, Stat)>, Error> {
-        let record = decode::<Keyed>(data).map(|(record, _)| record).unwrap_or_default();
-        let key = match record.task {
-            Some(inner) if record.key.is_empty() => inner.key,
-            _ => record.key,
-        };
-        if key.is_empty() {
-            return Ok(None);
-        }
-        let path = self.layout.key(&key);
-        let found = none_if_missing(self.client.get(&path).await)?;
-        Ok(found.and_then(|(data, stat)| {
-            let (head, _) = decode::<KeyHead>(&data).ok()?;
-            let is_own = head.task == task.as_str() || head.id == record.id;
-            is_own.then_some((path, stat))
-        }))
     }
 
     /// Periodically logs a warning if many results have accumulated. Runs until a read fails, for
@@ -159,7 +117,7 @@ impl RetentionSweep {
                     "results are never deleted; set {advice} on the masters"
                 );
             }
-            sleep(if kept >= WARN_THRESHOLD { WARN_INTERVAL } else { MAX_INTERVAL }).await;
+            sleep(if kept >= WARN_THRESHOLD { WARN_INTERVAL } else { COUNT_INTERVAL }).await;
         }
     }
 
@@ -170,125 +128,29 @@ impl RetentionSweep {
     /// Returns an error if the session ends. If the server rejects a deletion, the remaining
     /// records are still tried, and the first rejection is returned.
     pub(crate) async fn sweep(&self, kind: RecordKind, age: Duration) -> Result<u64, Error> {
-        let mut times = CreationTimes::default();
-        times.refresh(self, kind).await?;
-        let swept = self.remove(times.due(age, now(&self.client)), kind).await?;
-        let count = swept.count;
-        swept.rejection.map_or(Ok(count), |error| Err(after_partial_write(error, count > 0)))
-    }
-
-    async fn remove(&self, due: Vec<TaskId>, kind: RecordKind) -> Result<Swept, Error> {
-        let mut removals = stream::iter(due)
-            .map(|task| async move { self.forget(&task, kind).await })
-            .buffer_unordered(window(&self.client, MAX_IN_FLIGHT));
-        let mut swept = Swept::default();
-        while let Some(removed) = removals.next().await {
-            match removed {
-                Ok(removed) => swept.count += u64::from(removed),
-                Err(error) if classify(&error) == ErrorClass::Rejected => {
-                    swept.rejection.get_or_insert(error);
+        let (client, before_ms) = (&self.client, now(&self.client).saturating_sub(millis(age)));
+        let mut listing = Listing::ascending(kind.parent_path(&self.layout), BATCH_LEN);
+        let (mut tasks, mut deleted, mut backoff) =
+            (Vec::new(), Deleted::default(), Backoff::new());
+        while !(tasks.is_empty() && listing.is_finished()) {
+            let step = async {
+                if tasks.is_empty() {
+                    tasks = listing.next(client).await?.unwrap_or_default();
                 }
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(swept)
-    }
-
-    /// Repeatedly deletes the records that are at least `age` old, until the session ends or the
-    /// master loses leadership. The future can be dropped at any time.
-    pub(crate) async fn sweep_periodically(&self, kind: RecordKind, age: Duration) {
-        let mut times = CreationTimes::default();
-        loop {
-            let swept = async {
-                times.refresh(self, kind).await?;
-                // If the servers' clock was set back, fresh records look expired by the old time.
-                if !times.due(age, now(&self.client)).is_empty() {
-                    refresh_server_time(&self.client, &self.layout).await;
-                }
-                let due = times.due(age, now(&self.client));
-                times.exclude(&due);
-                self.remove(due, kind).await
+                let mut records = self.read_stats(&tasks, kind).await?;
+                records.retain(|record| record.stat.ctime <= before_ms);
+                self.delete(records, kind, &mut deleted).await
             };
-            match swept.await {
-                Ok(Swept { rejection: Some(error), .. }) if error.op_index() == Some(0) => return,
-                Ok(Swept { rejection: Some(error), .. }) => {
-                    tracing::warn!(%error, "cannot delete some expired task records; keeping them");
+            match step.await {
+                Ok(()) => tasks.clear(),
+                Err(error) => {
+                    let retried = backoff.retry_on_disconnect(client, error).await;
+                    retried.map_err(|error| after_partial_write(error, deleted.count > 0))?;
                 }
-                Ok(_) => {}
-                Err(error) if classify(&error) == ErrorClass::Connection => {
-                    times = CreationTimes::default();
-                }
-                Err(error) if classify(&error) == ErrorClass::Session => return,
-                Err(error) => tracing::warn!(%error, "the retention sweep failed; retrying later"),
-            }
-            if wait_for_connection(&self.client).await.is_err() {
-                return;
-            }
-            sleep(times.next_delay(age, now(&self.client))).await;
-        }
-    }
-}
-
-#[derive(Default)]
-struct Swept {
-    count: u64,
-    rejection: Option<Error>,
-}
-
-/// The creation time of each stored record, in milliseconds since the Unix epoch.
-#[derive(Debug, Default)]
-struct CreationTimes {
-    created: BTreeMap<TaskId, i64>,
-}
-
-impl CreationTimes {
-    /// Lists the stored records, drops the deleted ones, and reads the creation time of the new
-    /// ones.
-    async fn refresh(&mut self, sweep: &RetentionSweep, kind: RecordKind) -> Result<(), Error> {
-        let (client, parent) = (&sweep.client, kind.parent_path(&sweep.layout));
-        let listed =
-            none_if_missing(retry_on_disconnect(client, || client.get_children(&parent)).await)?;
-        let listed = listed.unwrap_or_default().0;
-        let existing: BTreeSet<TaskId> = listed.iter().filter_map(|n| TaskId::parse(n)).collect();
-        self.created.retain(|task, _| existing.contains(task));
-        let fresh: Vec<TaskId> =
-            existing.into_iter().filter(|task| !self.created.contains_key(task)).collect();
-        let mut stats = stream::iter(fresh)
-            .map(|task| {
-                let path = format!("{parent}/{task}");
-                async move { (task, retry_on_disconnect(client, || client.exists(&path)).await) }
-            })
-            .buffer_unordered(window(client, MAX_IN_FLIGHT));
-        while let Some((task, found)) = stats.next().await {
-            if let Some(stat) = none_if_unreadable(found)?.flatten() {
-                self.created.insert(task, stat.ctime);
             }
         }
-        Ok(())
-    }
-
-    fn due(&self, age: Duration, now_ms: i64) -> Vec<TaskId> {
-        let before = now_ms.saturating_sub(millis(age));
-        let due = self.created.iter().filter(|(_, created)| **created <= before);
-        due.map(|(task, _)| task.clone()).collect()
-    }
-
-    /// Excludes these tasks from later sweeps, so that a rejected deletion is not retried.
-    fn exclude(&mut self, tasks: &[TaskId]) {
-        for task in tasks {
-            self.created.insert(task.clone(), i64::MAX);
-        }
-    }
-
-    /// Returns the delay until the next sweep.
-    ///
-    /// The next sweep is due when the oldest record expires, because that record expires first. We
-    /// enforce a minimum delay to avoid listing the records continuously.
-    fn next_delay(&self, age: Duration, now_ms: i64) -> Duration {
-        let oldest = self.created.values().min().copied().unwrap_or(i64::MAX);
-        let remaining = oldest.saturating_add(millis(age)).saturating_sub(now_ms);
-        let remaining = Duration::from_millis(u64::try_from(remaining).unwrap_or(0)).min(age);
-        remaining.max(age / 20).clamp(MIN_INTERVAL, MAX_INTERVAL)
+        let Deleted { count, rejection } = deleted;
+        rejection.map_or(Ok(count), |error| Err(after_partial_write(error, count > 0)))
     }
 }
 
@@ -298,27 +160,4 @@ fn millis(age: Duration) -> i64 {
 
 fn is_conflict(error: &Error) -> bool {
     matches!(error.kind(), Protocol(NoNode | BadVersion))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn sweep_selects_expired_records_and_sleeps_until_the_next() {
-        let task = |n: u32| TaskId::parse(&format!("t-{n:010}")).expect("valid task ID");
-        let mut times = CreationTimes::default();
-        times.created.extend([(task(1), 1_000), (task(2), 5_000)]);
-        let age = Duration::from_secs(10);
-        assert_eq!(times.due(age, 10_999), []);
-        assert_eq!(times.next_delay(age, 9_000), Duration::from_secs(2));
-        assert_eq!(times.due(age, 11_000), [task(1)]);
-        times.exclude(&[task(1)]);
-        assert_eq!(times.due(age, 11_000), []);
-        assert_eq!(times.next_delay(age, 11_000), Duration::from_secs(4));
-        assert_eq!(times.next_delay(age, 14_999), MIN_INTERVAL);
-        assert_eq!(CreationTimes::default().next_delay(age, 0), age);
-        assert_eq!(CreationTimes::default().next_delay(Duration::MAX, 0), MAX_INTERVAL);
-        assert_eq!(CreationTimes::default().due(Duration::MAX, 5), []);
-    }
 }

@@ -22,10 +22,10 @@ pub(crate) use self::commit::{commit_settlement, expire_waiting_task, is_conflic
 use self::commit::{find_dead_letter, log_dead_letter};
 use self::reports::Reports;
 use crate::base::failpoint::{Failpoint, is_planted};
-use crate::base::payload::{decode, encode};
+use crate::base::payload::decode;
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, claim_lost, classify, wait_for_connection};
-use crate::base::znode::{create_persistent_op, none_if_missing};
+use crate::base::znode::none_if_missing;
 use crate::tasks::clock::now;
 use crate::tasks::dead_letter::{NewDeadLetter, delete_progress};
 use crate::tasks::layout::Layout;
@@ -36,6 +36,7 @@ use crate::tasks::record::{
     Cause, DeadHead, LastFailure, ResultHead, TaskHead, TaskId, create_task_ops, truncate_reason,
     truncate_trace,
 };
+use crate::tasks::retention::expiry::result_ops;
 use crate::tasks::worker::needs::function_name;
 
 /// The log target for failed attempts. Bindings that log handler exceptions themselves use it to
@@ -212,14 +213,14 @@ impl HeldTask {
                     submitted: head.submitted,
                     started: head.started,
                     ended: now_ms,
+                    keep: head.keep,
                     name: name.to_owned(),
                     args: (!name.is_empty()).then(|| KeptArguments::of(&self.payload)).flatten(),
                     metadata: head.metadata.clone(),
                 };
-                let result =
-                    create_persistent_op(self.layout.result(&self.task), encode(&done, result));
-                let cleanup = head.progress.then(|| delete_progress(&self.layout, &self.task));
-                std::iter::once(result).chain(cleanup).collect()
+                let mut ops = result_ops(&self.layout, &self.task, &done, result);
+                ops.extend(head.progress.then(|| delete_progress(&self.layout, &self.task)));
+                ops
             }
             Settlement::Returned => {
                 create_task_ops(self.layout.task(&self.task), head, &self.payload)

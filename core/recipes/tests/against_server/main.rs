@@ -46,6 +46,7 @@ mod tasks {
     mod pause;
     mod progress;
     mod queue;
+    mod retention;
     mod retry;
     mod schedule;
     mod schedules;

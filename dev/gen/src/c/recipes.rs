@@ -30,7 +30,8 @@ fn list() -> String {
 }
 
 /// The arguments that were added to an operation after its C function had been released.
-const LATER_ARGUMENTS: &[&str] = &["trace", "grace_ms", "asked", "remove_when_empty"];
+const LATER_ARGUMENTS: &[&str] =
+    &["trace", "grace_ms", "asked", "remove_when_empty", "max_results"];
 
 /// Returns the C functions for `operation`.
 ///

@@ -8,8 +8,15 @@ use std::fmt::Write;
 const NOT_IN_APP: &[&str] = &["hosts", "read_only", "renew_session", "unread_event_limit"];
 
 /// The submit options that an App's tasks omit, or declare by hand in `_app/options.py`.
-const SPECIAL_IN_APP: &[&str] =
-    &["name", "max_attempts", "start_to_close_ms", "not_before_ms", "key", "limit_key"];
+const SPECIAL_IN_APP: &[&str] = &[
+    "name",
+    "max_attempts",
+    "start_to_close_ms",
+    "not_before_ms",
+    "key",
+    "limit_key",
+    "keep_result_ms",
+];
 
 const IMPORTS: &str = "\
 from __future__ import annotations

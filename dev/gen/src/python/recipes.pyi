@@ -364,6 +364,7 @@ class Master(_recipes.Master):
         strategy: AssignmentStrategy | _Strategy = AssignmentStrategy.LEAST_LOADED,
         keep_results_ms: int = 0,
         keep_dead_ms: int = 0,
+        max_results: int = 0,
         on_event: Callable[[RecipeEvent], object] | None = None,
     ) -> None: ...
     def assign(self, task: str, worker: str | None = None) -> Reply[None]: ...

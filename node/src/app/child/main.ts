@@ -82,12 +82,14 @@ function rejectOnUncaughtError<Result>(step: () => Promise<Result>): Promise<Res
 
 /** Returns the fields of the `ready` frame. */
 function describeApp(app: App): Record<string, unknown> {
-  const { root, keepResultsMs, abilities, definitions } = app.manifest();
+  const { root, retention, abilities, definitions } = app.manifest();
   return {
     confirms_starts: true,
     root,
     ...app.connection.describe(),
-    keep_results_ms: keepResultsMs,
+    keep_results_ms: retention.keepResultsMs,
+    keep_failed_ms: retention.keepDeadMs,
+    max_results: retention.maxResults,
     abilities,
     tasks: definitions.map(({ name, isExclusive }) => ({ name, is_async: !isExclusive })),
     schedules: definitions.flatMap(({ schedules }) => schedules),

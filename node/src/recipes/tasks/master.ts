@@ -42,6 +42,8 @@ export interface MasterOptions {
   readonly keepResultsMs?: number | undefined;
   /** Dead letters are removed when they are so old, milliseconds. Default: never. */
   readonly keepDeadMs?: number | undefined;
+  /** The number of results above which the master deletes the oldest. Default: no limit. */
+  readonly maxResults?: number | undefined;
 }
 
 const START: argument.Names<MasterOptions> = {
@@ -50,6 +52,7 @@ const START: argument.Names<MasterOptions> = {
   strategy: 1,
   keepResultsMs: 1,
   keepDeadMs: 1,
+  maxResults: 1,
 };
 
 /**
@@ -91,6 +94,7 @@ export class Master extends Recipe {
           own ? AssignmentStrategy.OWN : strategy,
           argument.int64("keepResultsMs", keepResultsMs),
           argument.int64("keepDeadMs", keepDeadMs),
+          argument.uint32("maxResults", given.maxResults ?? 0),
         ];
       },
       (value) => {

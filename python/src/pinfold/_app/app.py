@@ -9,7 +9,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, TypeVar, overload
 
 from .. import _conversion as to
-from .._client.duration import Duration, to_milliseconds
+from .._client.duration import Duration
 from .._client.table import ClientOptions
 from .._recipes.tasks.shutdown import SHUTDOWN_GRACE_SECONDS
 from .attempt import RunningTask
@@ -20,6 +20,7 @@ from .job import Job, JsonData
 from .json_form.signature import Signature, any_call
 from .local_worker import LocalWorker
 from .options import TaskOptions
+from .retention import Retention
 from .task import AsyncTask, DefinedTask, RemoteTask, Task
 
 if TYPE_CHECKING:
@@ -65,6 +66,9 @@ class App:
     :param root: The path of the queue.
     :param hosts: The servers. The default is ``PINFOLD_HOSTS``, or else ``127.0.0.1:2181``.
     :param keep_results: How long results are kept. ``None`` keeps them forever.
+    :param keep_failed: How long failed and cancelled jobs are kept. ``None`` keeps them forever.
+    :param max_results: The number of results above which the oldest are deleted, whatever their
+        age. ``None`` sets no limit.
     :param abilities: The abilities of the application's workers, which tasks can list in ``needs``.
     :param max_waiting: The number of waiting jobs at which ``submit`` raises
         :class:`QueueFullError`. By default there is no limit.
@@ -77,6 +81,8 @@ class App:
         hosts: str | None = None,
         *,
         keep_results: Duration | None = timedelta(days=1),
+        keep_failed: Duration | None = None,
+        max_results: int | None = None,
         abilities: Sequence[str] = (),
         max_waiting: int | None = None,
         **client_options: Unpack[ClientOptions],
@@ -88,11 +94,7 @@ class App:
             raise TypeError(f"hosts must be a str such as 'zk1:2181,zk2:2181', not {kind}")
         self.root = root
         """The path of the queue."""
-        self._keep_results_ms = 0
-        if keep_results is not None:
-            self._keep_results_ms = to_milliseconds("keep_results", keep_results)
-            if self._keep_results_ms == 0:
-                raise ValueError("keep_results must be positive, or None to keep results forever")
+        self._retention = Retention.of(keep_results, keep_failed, max_results)
         self._abilities = to.words("abilities", abilities)
         self._max_waiting = max_waiting
         if max_waiting is not None and not (isinstance(max_waiting, int) and max_waiting > 0):

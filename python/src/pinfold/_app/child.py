@@ -22,6 +22,7 @@ import time
 from collections.abc import Coroutine, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from contextvars import copy_context
+from dataclasses import asdict
 from functools import cached_property, partial
 from typing import Any
 
@@ -250,7 +251,7 @@ def _ready(app: App) -> Frame:
         "confirms_starts": True,
         "root": app.root,
         **app._connection.describe(),
-        "keep_results_ms": app._keep_results_ms,
+        **asdict(app._retention),
         "abilities": app._abilities,
         "tasks": [{"name": name, "is_async": isinstance(task, AsyncTask)} for name, task in tasks],
         "schedules": list(app._schedules.values()),

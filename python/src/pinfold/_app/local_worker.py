@@ -62,7 +62,14 @@ class LocalWorker:
             client = resources.enter_context(app._connection.open())
             schedules = dump(list(app._schedules.values())).decode()
             client._submit(Op.recipe("schedule_declare", app.root, list(app._tasks), schedules))
-            resources.enter_context(Master(client, app.root, keep_results_ms=app._keep_results_ms))
+            master = Master(
+                client,
+                app.root,
+                keep_results_ms=app._retention.keep_results_ms,
+                keep_dead_ms=app._retention.keep_failed_ms,
+                max_results=app._retention.max_results,
+            )
+            resources.enter_context(master)
             worker = context.run(_Runner, client, app, self._concurrency, self._abilities, run)
             worker.start()
             self._worker, self._resources = worker, resources.pop_all()

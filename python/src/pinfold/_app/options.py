@@ -6,11 +6,12 @@ import math
 from collections.abc import Callable, Mapping
 from datetime import datetime
 from functools import partial
-from typing import Any
+from typing import Any, Literal
 
 from .. import _conversion as to
 from .._client.duration import Duration, to_milliseconds
 from .._client.table import PLAIN_TASK_OPTIONS, PlainTaskOptions
+from .retention import keep_result_ms
 
 
 class TaskOptions(PlainTaskOptions, total=False):
@@ -31,6 +32,9 @@ class TaskOptions(PlainTaskOptions, total=False):
     limit_key: str | Callable[..., object] | None
     """The key that the limits count by, or a function that computes it from the task's arguments.
     The default is the task's name."""
+    keep_result: Duration | Literal[False] | None
+    """How long the job's result is kept, instead of the application's ``keep_results``. With
+    ``False``, the result is deleted within a second. ``math.inf`` keeps it forever."""
 
 
 def queue_options(task: str, options: Mapping[str, Any]) -> dict[str, Any]:
@@ -99,6 +103,7 @@ _OPTIONS: dict[str, tuple[str, Callable[[str, Any], object]]] = {
     "not_before": ("not_before_ms", _instant),
     "key": ("key", _key),
     "limit_key": ("limit_key", _key),
+    "keep_result": ("keep_result_ms", keep_result_ms),
     **{
         name: (queue_name, _CONVERTERS.get(kind, lambda _, value: value))
         for name, (queue_name, kind) in PLAIN_TASK_OPTIONS.items()

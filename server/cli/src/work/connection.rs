@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use pinfold_client::{Client, ClientBuilder, Error, ErrorCode, ErrorKind};
-use pinfold_recipes::{Master, MasterOptions, Schedules, Worker, WorkerOptions};
+use pinfold_recipes::{Master, MasterBuilder, MasterOptions, Schedules, Worker, WorkerOptions};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -158,9 +158,11 @@ async fn register(
     options.abilities.extend(app.abilities.iter().chain(&arguments.abilities).cloned());
     let worker = Worker::start(client, &app.root, options).await?;
     worker.isolate_suspects();
-    let retention = app.keep_results_ms.filter(|ms| *ms > 0).map(Duration::from_millis);
-    let options = MasterOptions { retention, ..MasterOptions::new(worker.id()) };
-    Ok((Master::start(client, &app.root, options).await?, worker))
+    let period = |ms: Option<u64>| ms.filter(|ms| *ms > 0).map(Duration::from_millis);
+    let (retention, dead_retention) = (period(app.keep_results_ms), period(app.keep_failed_ms));
+    let options = MasterOptions { retention, dead_retention, ..MasterOptions::new(worker.id()) };
+    let master = MasterBuilder::from(options).max_results(app.max_results.unwrap_or(0));
+    Ok((master.start(client, &app.root).await?, worker))
 }
 
 fn is_transient(error: &Error) -> bool {

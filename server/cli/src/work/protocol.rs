@@ -19,6 +19,10 @@ pub(super) struct AppDefinition {
     pub(super) client: Settings,
     /// How long results are kept, in milliseconds. `None` and 0 keep them forever.
     pub(super) keep_results_ms: Option<u64>,
+    /// How long failed jobs are kept, in milliseconds. `None` and 0 keep them forever.
+    pub(super) keep_failed_ms: Option<u64>,
+    /// The maximum number of kept results. `None` and 0 set no limit.
+    pub(super) max_results: Option<u64>,
     #[serde(default)]
     pub(super) abilities: Vec<String>,
     pub(super) tasks: Vec<TaskDefinition>,

@@ -37,6 +37,13 @@ pub(super) static OPERATIONS: &[Operation] = &[
                 "The age at which the master deletes a dead letter, in milliseconds. 0 keeps dead \
                  letters forever.",
             ),
+            opt(
+                "max_results",
+                Kind::U32,
+                Default::Number(0),
+                "The number of results above which the master deletes the oldest, whatever their \
+                 age. 0 means no limit.",
+            ),
         ],
         result: "recipe",
         errors: &["INVALID_ARGUMENT"],

@@ -138,6 +138,13 @@ pub(super) const SUBMIT_OPTIONS: &[Arg] = &[
         "Makes the submission fail with `QUEUE_FULL` if more than this number of tasks would be \
          waiting in the queue. Concurrent submitters can exceed it slightly. 0 means no limit.",
     ),
+    number(
+        "keep_result_ms",
+        Kind::I64,
+        0,
+        "The age at which the master deletes this task's result, in milliseconds. 0 uses the \
+         master's `keep_results_ms`.",
+    ),
 ];
 
 /// Returns `leading` followed by [`SUBMIT_OPTIONS`].

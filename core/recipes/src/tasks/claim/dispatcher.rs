@@ -329,7 +329,6 @@ impl Dispatcher {
         }
         let paused = client.exists(&layout.paused());
         let paused_workers = client.get_children(&layout.paused_workers());
-        let tasks = client.get_children(&layout.tasks());
         let parents = client.get_children(&layout.assign());
         let workers = client.get_children(&layout.workers());
         self.is_paused = paused.await?.is_some();
@@ -337,7 +336,7 @@ impl Dispatcher {
         self.paused_workers = paused_workers.into_iter().map(|worker| (worker, false)).collect();
         let since_promotion = 1 + self.random() as u32 % PROMOTION_INTERVAL;
         self.backlog = Backlog::new(self.window(), CACHE_BYTES, since_promotion);
-        self.backlog.insert_listing(&tasks.await?.0).await;
+        self.backlog.insert_listing(&self.client, &self.layout).await?;
         let (parents, workers) = (parents.await?.0, BTreeSet::from_iter(workers.await?.0));
         let now = Instant::now();
         let orphaned = parents.into_iter().filter(|name| !workers.contains(name));
@@ -412,7 +411,10 @@ impl Dispatcher {
             read_count += wanted.len();
             let reads = wanted.iter().map(|(task, at)| read_task(client, layout, None, task, *at));
             for ((task, generation), read) in wanted.iter().zip(join_all(reads).await) {
-                let ready = self.skip_rejection(read, task.as_str())?.flatten();
+                let Some(ready) = self.skip_rejection(read, task.as_str())? else {
+                    self.backlog.on_read_rejected(task, *generation, Instant::now());
+                    continue;
+                };
                 let has_limit = |ready: &Ready| KeyLimit::find(&ready.head.needs).is_some();
                 if !self.has_warned_of_limit && ready.as_ref().is_some_and(has_limit) {
                     self.has_warned_of_limit = true;

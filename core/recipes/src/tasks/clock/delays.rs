@@ -4,14 +4,14 @@
 //! A task that waits for a point in time follows a step in either direction. A task that waits for
 //! a duration follows only a step forward, so setting the clock back does not extend its wait.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use pinfold_client::Stat;
-use tokio::time::Instant;
 
+use crate::base::packed_map::PackedMap;
 use crate::tasks::clock::poller::ClockReading;
-use crate::tasks::record::{TaskHead, TaskId};
+use crate::tasks::master::compact::{CompactId, Moment};
+use crate::tasks::record::TaskHead;
 
 /// The largest difference between a timer and the servers' clock that is put down to latency.
 const TOLERANCE: Duration = Duration::from_millis(100);
@@ -52,56 +52,63 @@ fn span(from_ms: i64, to_ms: i64) -> Duration {
     Duration::from_millis(u64::try_from(to_ms.saturating_sub(from_ms)).unwrap_or(0))
 }
 
+/// How a timer relates to the servers' clock.
 #[derive(Clone, Copy, Debug)]
-struct DelayedTask {
-    timer: Instant,
-    due: Option<DueTime>,
-    /// The time at which the task was added. An earlier reading may precede a clock step that the
-    /// task's due time already includes.
-    added: Instant,
+struct Anchor {
+    at_ms: i64,
+    /// The whole seconds from adding the task until its timer. A reading from before the task was
+    /// added may precede a clock step that `at_ms` already includes.
+    lead_s: u32,
+    /// The rest of that time, in milliseconds.
+    lead_ms: u16,
+    is_relative: bool,
 }
 
-/// The tasks that are not due yet. This type reads no clock, so the caller passes in the time.
+const _: () = assert!(size_of::<Option<Anchor>>() <= 16);
+
+/// The tasks that are not due yet. This type reads no clock, so the caller passes in the time. The
+/// caller also stores the timer of each task.
 #[derive(Debug, Default)]
 pub(crate) struct Delays {
-    tasks: BTreeMap<TaskId, DelayedTask>,
-    by_timer: BTreeSet<(Instant, TaskId)>,
+    by_timer: PackedMap<(Moment, CompactId), Option<Anchor>>,
     /// The tasks that have a [`DueTime`], ordered by it.
-    by_clock: BTreeSet<(i64, TaskId)>,
+    by_clock: PackedMap<(i64, CompactId)>,
 }
 
 impl Delays {
     /// Delays a task until `timer`. If `due` is given, the timer follows the servers' clock.
     pub(crate) fn insert(
         &mut self,
-        task: &TaskId,
-        timer: Instant,
+        task: CompactId,
+        timer: Moment,
         due: Option<DueTime>,
-        now: Instant,
+        now: Moment,
     ) {
-        self.remove(task);
-        self.by_timer.insert((timer, task.clone()));
-        self.by_clock.extend(due.map(|due| (due.at_ms, task.clone())));
-        self.tasks.insert(task.clone(), DelayedTask { timer, due, added: now });
+        self.remove(task, timer);
+        let lead = timer.since(now);
+        let anchor = due.map(|DueTime { at_ms, is_relative, .. }| {
+            self.by_clock.add((at_ms, task));
+            let lead_s = u32::try_from(lead.as_secs()).unwrap_or(u32::MAX);
+            Anchor { at_ms, lead_s, lead_ms: lead.subsec_millis() as u16, is_relative }
+        });
+        self.by_timer.insert((timer, task), anchor);
     }
 
-    pub(crate) fn remove(&mut self, task: &TaskId) {
-        let Some(delayed) = self.tasks.remove(task) else { return };
-        self.by_timer.remove(&(delayed.timer, task.clone()));
-        if let Some(due) = delayed.due {
-            self.by_clock.remove(&(due.at_ms, task.clone()));
+    pub(crate) fn remove(&mut self, task: CompactId, timer: Moment) {
+        if let Some(Some(anchor)) = self.by_timer.remove((timer, task)) {
+            self.by_clock.remove((anchor.at_ms, task));
         }
     }
 
     /// Removes and returns a task whose timer has expired.
-    pub(crate) fn pop_due(&mut self, now: Instant) -> Option<TaskId> {
-        let (_, task) = self.by_timer.first().filter(|(timer, _)| *timer <= now)?.clone();
-        self.remove(&task);
+    pub(crate) fn pop_due(&mut self, now: Moment) -> Option<CompactId> {
+        let (timer, task) = self.by_timer.first_key().filter(|(timer, _)| *timer <= now)?;
+        self.remove(task, timer);
         Some(task)
     }
 
-    pub(crate) fn next_timer(&self) -> Option<Instant> {
-        self.by_timer.first().map(|(timer, _)| *timer)
+    pub(crate) fn next_timer(&self) -> Option<Moment> {
+        self.by_timer.first_key().map(|(timer, _)| timer)
     }
 
     /// Returns `true` if a task waits for a time on the servers' clock.
@@ -113,23 +120,32 @@ impl Delays {
     ///
     /// The cost does not depend on the tasks that are due later: a timer is corrected only when it,
     /// or the servers' clock, makes its task due within two polling intervals.
-    pub(crate) fn follow_clock(&mut self, reading: &ClockReading) -> Vec<(TaskId, Instant)> {
+    pub(crate) fn follow_clock(
+        &mut self,
+        reading: &ClockReading,
+        timer_of: impl Fn(CompactId) -> Option<Moment>,
+    ) -> Vec<(CompactId, Moment)> {
         let ClockReading { requested, received, server_ms, interval } = *reading;
+        let (requested, received) = (Moment::from(requested), Moment::from(received));
         let horizon = 2 * interval;
-        let by_clock = self.by_clock.iter().take_while(|(at, _)| span(server_ms, *at) <= horizon);
-        let by_timer = self.by_timer.iter().take_while(|(at, _)| *at <= received + horizon);
-        let near = by_clock.map(|(_, task)| task).chain(by_timer.map(|(_, task)| task));
-        let correct = |task: &TaskId| {
-            let delayed = self.tasks.get(task).filter(|delayed| delayed.added < requested)?;
-            let due = delayed.due?;
-            let timer = received.checked_add(span(server_ms, due.at_ms))?;
-            let is_late = delayed.timer.duration_since(timer) > TOLERANCE;
-            let is_early = timer.duration_since(delayed.timer) > TOLERANCE && !due.is_relative;
-            (is_late || is_early).then(|| (task.clone(), timer, due))
+        let by_clock = self.by_clock.keys().take_while(|(at, _)| span(server_ms, *at) <= horizon);
+        let by_timer = self.by_timer.keys().take_while(|(at, _)| *at <= received.plus(horizon));
+        let near = by_clock.filter_map(|(_, task)| Some((timer_of(task)?, task))).chain(by_timer);
+        let correct = |(before, task): (Moment, CompactId)| {
+            let Anchor { at_ms, lead_s, lead_ms, is_relative } =
+                (*self.by_timer.get((before, task))?)?;
+            let lead = Duration::from_secs(lead_s.into()) + Duration::from_millis(lead_ms.into());
+            let timer = received.plus(span(server_ms, at_ms));
+            let is_late = before.since(timer) > TOLERANCE;
+            let is_early = timer.since(before) > TOLERANCE && !is_relative;
+            let due = DueTime { at_ms, wait: lead, is_relative };
+            (requested.plus(lead) > before && (is_late || is_early))
+                .then_some((task, before, timer, due))
         };
         let corrections: Vec<_> = near.filter_map(correct).collect();
-        let apply = |(task, timer, due): (TaskId, Instant, DueTime)| {
-            self.insert(&task, timer, Some(due), requested);
+        let apply = |(task, before, timer, due)| {
+            self.remove(task, before);
+            self.insert(task, timer, Some(due), requested);
             (task, timer)
         };
         corrections.into_iter().map(apply).collect()
@@ -138,6 +154,8 @@ impl Delays {
 
 #[cfg(test)]
 mod tests {
+    use tokio::time::Instant;
+
     use super::*;
 
     const SECOND: Duration = Duration::from_secs(1);
@@ -153,14 +171,16 @@ mod tests {
     /// adding the task until its timer.
     fn timer(due: Option<DueTime>, after: Duration, server_ms: i64) -> Duration {
         let (mut delays, start) = (Delays::default(), Instant::now());
-        let task = TaskId::parse("t-1").expect("valid task ID");
-        delays.insert(&task, start + due.expect("a delay").wait, due, start);
+        let task = CompactId::parse("t-1").expect("valid task ID");
+        let before = Moment::from(start + due.expect("a delay").wait);
+        delays.insert(task, before, due, start.into());
         let (requested, received) = (start + after, start + after);
-        delays.follow_clock(&ClockReading { requested, received, server_ms, interval: SECOND });
+        let reading = ClockReading { requested, received, server_ms, interval: SECOND };
+        delays.follow_clock(&reading, |_| Some(before));
         let timer = delays.next_timer().expect("a timer");
         assert_eq!(delays.pop_due(timer), Some(task));
         assert!(!delays.needs_clock());
-        timer - start
+        timer.instant() - start
     }
 
     #[test]

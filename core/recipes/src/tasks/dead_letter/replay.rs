@@ -4,8 +4,6 @@
 //! After a lost reply, the caller uses this ID to find the new task. Concurrent replays of one dead
 //! letter also derive the same ID, so they all return the same task.
 
-use std::collections::HashSet;
-
 use futures::future::join_all;
 use pinfold_client::ErrorCode::{BadVersion, NoNode};
 use pinfold_client::ErrorKind::Protocol;
@@ -32,12 +30,21 @@ pub(crate) async fn replay_many(
     let mut outcomes = Vec::with_capacity(tasks.len());
     for tasks in tasks.chunks(MAX_IN_FLIGHT) {
         let replays: Vec<_> = tasks.iter().map(|task| Replay { client, layout, task }).collect();
+        let since = latest_task_zxid(client, layout);
         // Finish all reads before the first write, so that the new tasks are numbered in order.
         let plans = join_all(replays.iter().map(Replay::plan)).await;
-        let commits = replays.iter().zip(plans).map(|(replay, plan)| replay.commit(plan));
+        let since = since.await;
+        let commits = replays.iter().zip(plans).map(|(replay, plan)| replay.commit(plan, since));
         outcomes.extend(join_all(commits).await);
     }
     outcomes
+}
+
+/// Returns the zxid of the latest change to the waiting tasks, or 0 if it cannot be read. The request
+/// is sent at once. A dead letter that a later read finds can only be replayed after that zxid.
+fn latest_task_zxid(client: &Client, layout: &Layout) -> impl Future<Output = i64> + use<> {
+    let read = client.exists(&layout.tasks());
+    async { read.await.ok().flatten().map_or(0, |stat| stat.pzxid) }
 }
 
 /// Everything that the multi of a replay needs.
@@ -60,7 +67,8 @@ impl Replay<'_> {
     /// Resubmits the task and deletes its dead letter in the same multi. Returns the ID of the new
     /// task.
     pub(crate) async fn run(&self) -> Result<TaskId, Error> {
-        self.commit(self.plan().await).await
+        let since = latest_task_zxid(self.client, self.layout);
+        self.commit(self.plan().await, since.await).await
     }
 
     /// Reads the dead letter and its idempotence key.
@@ -76,15 +84,16 @@ impl Replay<'_> {
     }
 
     /// Carries out a plan. The first multi is sent when the future is first polled.
-    async fn commit(&self, plan: Result<ReplayPlan, Error>) -> Result<TaskId, Error> {
+    async fn commit(&self, plan: Result<ReplayPlan, Error>, since: i64) -> Result<TaskId, Error> {
         let mut is_reply_lost = false;
-        let outcome = self.commit_with_retries(plan?, &mut is_reply_lost).await;
+        let outcome = self.commit_with_retries(plan?, since, &mut is_reply_lost).await;
         outcome.map_err(|error| after_partial_write(error, is_reply_lost))
     }
 
     async fn commit_with_retries(
         &self,
         mut plan: ReplayPlan,
+        since: i64,
         is_reply_lost: &mut bool,
     ) -> Result<TaskId, Error> {
         let mut backoff = Backoff::new();
@@ -103,7 +112,7 @@ impl Replay<'_> {
                     _ => return Err(error),
                 },
             }
-            match self.reread(&plan.dead, &plan.head).await? {
+            match self.reread(&plan.dead, &plan.head, since).await? {
                 ReplayState::Retry(dead) => {
                     *is_reply_lost = false;
                     backoff.wait().await;
@@ -116,22 +125,24 @@ impl Replay<'_> {
 
     /// Checks whether the dead letter still exists or has already been replayed. This is called
     /// after a replay attempt fails.
-    async fn reread(&self, original: &DeadTask, head: &TaskHead) -> Result<ReplayState, Error> {
+    async fn reread(
+        &self,
+        original: &DeadTask,
+        head: &TaskHead,
+        since: i64,
+    ) -> Result<ReplayState, Error> {
         let path = self.layout.dead_letter(self.task);
         retry_on_disconnect(self.client, || self.client.sync(&path)).await?;
         let found = read_dead(self.client, self.layout, self.task.clone()).await?;
         if let Some(next) = found.filter(|next| next.stat.czxid == original.stat.czxid) {
             return Ok(ReplayState::Retry(Box::new(next)));
         }
-        let wanted = HashSet::from([head.id.clone()]);
-        // The new task always has a higher number than the original task, so the search can start
-        // at the original's number.
-        let floor = self.task.sequence();
-        let search = || find(self.client, self.layout, wanted.clone(), floor);
-        let mut found = retry_on_disconnect(self.client, search).await?;
+        let since = since.max(original.stat.czxid);
+        let search = || find(self.client, self.layout, &head.id, since);
+        let found = retry_on_disconnect(self.client, search).await?;
         // We do not update the task's idempotence key here. The next submission with that key
         // repairs the key's znode.
-        found.remove(&head.id).map(ReplayState::Created).ok_or_else(|| self.missing_error())
+        found.map(ReplayState::Created).ok_or_else(|| self.missing_error())
     }
 
     async fn attempt(&self, ReplayPlan { dead, key, head }: &ReplayPlan) -> Result<TaskId, Error> {

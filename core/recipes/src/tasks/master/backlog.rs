@@ -6,40 +6,46 @@
 //! its limit has room. Payloads are cached up to a size limit, and an evicted payload is fetched
 //! again when it is needed.
 //!
-//! The backlog performs no I/O. Its owner reads the tasks and passes them in.
+//! Apart from the first listing, the backlog performs no I/O. Its owner reads the tasks and passes
+//! them in.
 
 mod cache;
 mod gate;
 mod lanes;
 mod ready;
+mod slot;
 pub(crate) mod unknown;
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use pinfold_client::{Client, Error, ErrorCode};
 use tokio::time::Instant;
 
 use self::gate::Gate;
-pub(crate) use self::lanes::{AbilitySets, LaneId, LaneKey, Rank};
-use self::lanes::{Class, Lanes};
+use self::lanes::Lanes;
+pub(crate) use self::lanes::{AbilitySets, LaneId, Rank};
 use self::ready::size;
 pub(crate) use self::ready::{Ready, decode_ready};
+use self::slot::{Metadata, Profiles, Slot, Source};
+use crate::base::packed_map::PackedMap;
 use crate::base::payload::MAX_PAYLOAD;
 use crate::tasks::clock::delays::Delays;
 use crate::tasks::clock::poller::ClockReading;
-use crate::tasks::key_limit::KeyLimit;
+use crate::tasks::layout::Layout;
+use crate::tasks::layout::listing::{FULL_PAGE, Listing};
+use crate::tasks::master::compact::{CompactId, Moment};
 use crate::tasks::master::deadlines::EXPIRY_RETRY_DELAY;
 use crate::tasks::record::TaskId;
 
-/// The number of listed tasks that are added without yielding.
-const NAMES_PER_YIELD: usize = 4_096;
 /// The number of assignments between two promotions. To prevent starvation, a promotion moves the
 /// longest-waiting task to the front regardless of its priority.
 pub(crate) const PROMOTION_INTERVAL: u32 = 16;
 /// The minimum time that a task must wait before it can be promoted.
 const MIN_WAIT_FOR_PROMOTION: Duration = Duration::from_secs(10);
+/// The delay before a task is read again after the server has rejected a read.
+const REREAD_DELAY: Duration = Duration::from_secs(5);
 
 /// A task that missed its start deadline because no worker took it. This includes the version that
 /// its znode had when we read it.
@@ -50,43 +56,20 @@ pub(crate) struct Expired {
     pub(crate) version: i32,
 }
 
-#[derive(Debug)]
-struct Slot {
-    /// The value of the arrival counter when the task was added. A task gets a new generation each
-    /// time it returns to the queue. We compare generations to detect stale reads.
-    generation: u64,
-    /// The time at which the watch reported the task, or `None` if it was found in a listing.
-    seen: Option<Instant>,
-    /// The scheduling data from the task's record, or `None` until the record has been read.
-    metadata: Option<Metadata>,
-}
-
-#[derive(Clone, Debug)]
-struct Metadata {
-    rank: Rank,
-    version: i32,
-    /// The estimated size of the record, in bytes.
-    size: usize,
-    lane: LaneId,
-    limit: Option<Arc<KeyLimit>>,
-    /// The time at which the task last entered the queue or became due.
-    queued: Instant,
-    /// The time at which the task started waiting. The longest-waiting task is promoted first.
-    since: Instant,
-    due: Option<Instant>,
-    expires: Option<Instant>,
-}
-
 /// The waiting tasks of a queue, in the order in which they are assigned.
 #[derive(Debug)]
 pub(crate) struct Backlog {
-    slots: BTreeMap<TaskId, Slot>,
-    generations: u64,
-    unread: BTreeSet<TaskId>,
+    slots: PackedMap<CompactId, Slot>,
+    profiles: Profiles,
+    /// The latest generation. The counter wraps around, and is never 0 for a task.
+    generation: u32,
+    unread: PackedMap<CompactId>,
+    /// The tasks whose read was rejected, ordered by the time of the next try.
+    rereads: PackedMap<(Moment, CompactId)>,
     /// The number of tasks from a listing whose records have not arrived yet.
     unranked_listed: usize,
     /// The expected size in bytes of each read in flight, keyed by task and generation.
-    reading: BTreeMap<(TaskId, u64), usize>,
+    reading: BTreeMap<(CompactId, u64), usize>,
     /// The sum of the sizes in `reading`.
     bytes_in_flight: usize,
     /// A moving average of recent record sizes in bytes, used as the estimate for unread records.
@@ -94,7 +77,8 @@ pub(crate) struct Backlog {
     lanes: Lanes,
     gate: Gate,
     delayed: Delays,
-    expiring: BTreeSet<(Instant, TaskId)>,
+    /// The start deadlines of the tasks that have become due.
+    expiring: PackedMap<(Moment, CompactId)>,
     bytes: usize,
     /// The maximum number of concurrent reads.
     window: usize,
@@ -114,9 +98,11 @@ impl Backlog {
     /// promote tasks as often as one long-lived dispatcher.
     pub(crate) fn new(window: usize, budget: usize, since_promotion: u32) -> Backlog {
         Backlog {
-            slots: BTreeMap::new(),
-            generations: 0,
-            unread: BTreeSet::new(),
+            slots: PackedMap::default(),
+            profiles: Profiles::default(),
+            generation: 0,
+            unread: PackedMap::default(),
+            rereads: PackedMap::default(),
             unranked_listed: 0,
             reading: BTreeMap::new(),
             bytes_in_flight: 0,
@@ -124,7 +110,7 @@ impl Backlog {
             lanes: Lanes::default(),
             gate: Gate::default(),
             delayed: Delays::default(),
-            expiring: BTreeSet::new(),
+            expiring: PackedMap::default(),
             bytes: 0,
             window,
             budget,
@@ -145,91 +131,127 @@ impl Backlog {
     /// Returns `true` if a watch event reported this generation of the task and it has not been
     /// read since.
     pub(crate) fn is_new_arrival(&self, task: &TaskId, generation: u64) -> bool {
-        self.slots.get(task).is_some_and(|slot| {
-            slot.generation == generation && slot.seen.is_some() && slot.metadata.is_none()
+        self.slot(task).is_some_and(|slot| {
+            slot.generation() == generation
+                && matches!(slot, Slot::Unread { source: Source::Event(_), .. })
         })
     }
 
+    fn slot(&self, task: &TaskId) -> Option<&Slot> {
+        self.slots.get(CompactId::of(task)?)
+    }
+
     pub(crate) fn contains(&self, task: &TaskId) -> bool {
-        self.slots.contains_key(task)
+        self.slot(task).is_some()
     }
 
     /// Returns `true` if the task is still in the backlog with the given generation.
     pub(crate) fn is_current(&self, task: &TaskId, generation: u64) -> bool {
-        self.slots.get(task).is_some_and(|slot| slot.generation == generation)
+        self.slot(task).is_some_and(|slot| slot.generation() == generation)
     }
 
     /// Adds a new or modified task as unread. `seen` is the time of the watch event, or `None` if
     /// the task comes from a listing.
     pub(crate) fn insert(&mut self, task: TaskId, seen: Option<Instant>) {
-        self.remove(&task);
-        self.generations += 1;
-        self.unranked_listed += usize::from(seen.is_none());
-        let slot = Slot { generation: self.generations, seen, metadata: None };
-        self.slots.insert(task.clone(), slot);
-        self.unread.insert(task);
+        if let Some(task) = CompactId::of(&task) {
+            self.insert_unread(task, seen.map_or(Source::Listing, |at| Source::Event(at.into())));
+        }
     }
 
-    /// Adds the tasks of a listing as unread.
+    fn insert_unread(&mut self, task: CompactId, source: Source) {
+        self.remove_slot(task);
+        self.generation = self.generation.checked_add(1).unwrap_or(1);
+        self.unranked_listed += usize::from(source == Source::Listing);
+        self.slots.insert(task, Slot::Unread { generation: self.generation, source });
+        self.unread.add(task);
+    }
+
+    /// Lists the waiting tasks of a queue, and adds them as unread.
     ///
-    /// A listing can have millions of names, and the thread may also have to send the heartbeats of
-    /// every session in the process. This method therefore yields regularly.
-    pub(crate) async fn insert_listing(&mut self, names: &[String]) {
-        for (index, names) in names.chunks(NAMES_PER_YIELD).enumerate() {
-            if index > 0 {
-                tokio::task::yield_now().await;
-            }
-            for task in names.iter().filter_map(|name| TaskId::parse(name)) {
-                self.insert(task, None);
-            }
+    /// There can be millions, and the thread may also have to send the heartbeats of every session
+    /// in the process. This method therefore yields after each page.
+    pub(crate) async fn insert_listing(
+        &mut self,
+        client: &Client,
+        layout: &Layout,
+    ) -> Result<(), Error> {
+        let mut listing = Listing::ascending(layout.tasks(), FULL_PAGE);
+        while let Some(tasks) = listing.next(client).await? {
+            tasks.into_iter().for_each(|task| self.insert_unread(task, Source::Listing));
+            tokio::task::yield_now().await;
+        }
+        match listing.stat().czxid {
+            0 => Err(Error::protocol(ErrorCode::NoNode).with_path(layout.tasks())),
+            _ => Ok(()),
         }
     }
 
     pub(crate) fn remove(&mut self, task: &TaskId) {
-        let Some(slot) = self.slots.remove(task) else { return };
-        self.unread.remove(task);
-        let Some(metadata) = slot.metadata else {
-            self.unranked_listed -= usize::from(slot.seen.is_none());
-            return;
-        };
-        if let Some(expires) = metadata.expires {
-            self.expiring.remove(&(expires, task.clone()));
+        if let Some(task) = CompactId::of(task) {
+            self.remove_slot(task);
         }
-        self.withdraw(task, &metadata);
     }
 
-    fn metadata(&self, task: &TaskId) -> Option<&Metadata> {
-        self.slots.get(task)?.metadata.as_ref()
+    fn remove_slot(&mut self, task: CompactId) {
+        match self.slots.remove(task) {
+            Some(Slot::Unread { source, .. }) => {
+                self.unread.remove(task);
+                self.unranked_listed -= usize::from(source == Source::Listing);
+            }
+            Some(Slot::Read(metadata)) => {
+                self.expiring.remove((metadata.expires, task));
+                self.withdraw(task, &metadata);
+                self.profiles.release(metadata.profile);
+            }
+            None => {}
+        }
+    }
+
+    fn metadata(&self, task: CompactId) -> Option<&Metadata> {
+        self.slots.get(task)?.metadata()
     }
 
     /// Removes the task from wherever it waits, so that it cannot be assigned.
-    fn withdraw(&mut self, task: &TaskId, metadata: &Metadata) {
-        self.delayed.remove(task);
-        self.gate.remove(task);
-        self.leave_lane(metadata);
+    fn withdraw(&mut self, task: CompactId, metadata: &Metadata) {
+        self.delayed.remove(task, metadata.queued);
+        self.gate.remove(task, metadata);
+        self.leave_lane(task, metadata);
     }
 
     /// Removes a task from its lane, and returns its record if it was cached there.
-    fn leave_lane(&mut self, metadata: &Metadata) -> Option<Ready> {
-        let lane = self.lanes.get_mut(&metadata.lane)?;
-        lane.ages.remove(&(metadata.since, metadata.rank.task.clone()));
-        lane.evicted.remove(&metadata.rank);
-        let ready = lane.uncache(&metadata.rank);
+    fn leave_lane(&mut self, task: CompactId, metadata: &Metadata) -> Option<Ready> {
+        let lane = self.lanes.get_mut(&metadata.profile.lane)?;
+        lane.ages.remove((metadata.since, task));
+        lane.evicted.remove(metadata.rank(task));
+        let ready = lane.uncache(metadata.rank(task));
         self.bytes -= ready.as_ref().map_or(0, size);
         if lane.first().is_none() {
-            self.lanes.remove(&metadata.lane);
+            self.lanes.remove(&metadata.profile.lane);
         }
         ready
     }
 
     /// Adds a task whose payload must be fetched to its lane.
-    fn enter_uncached(&mut self, metadata: Metadata) {
-        self.gate.insert(&metadata);
-        let (lane, _) = self.lanes.entry(&metadata.lane);
-        if metadata.rank.class != Class::Promoted {
-            lane.ages.insert((metadata.since, metadata.rank.task.clone()));
+    fn enter_uncached(&mut self, task: CompactId, metadata: &Metadata) {
+        self.gate.insert(task, metadata);
+        let (lane, _) = self.lanes.entry(&metadata.profile.lane);
+        if !metadata.is_promoted {
+            lane.ages.add((metadata.since, task));
         }
-        lane.evicted.insert(metadata.rank);
+        lane.evicted.add(metadata.rank(task));
+    }
+
+    fn watch_start_deadline(&mut self, task: CompactId, metadata: &Metadata) {
+        if metadata.expires != Moment::NEVER {
+            self.expiring.add((metadata.expires, task));
+        }
+    }
+
+    /// Ends a read in flight, and returns the task if it still has that generation.
+    fn finish_read(&mut self, task: &TaskId, generation: u64) -> Option<CompactId> {
+        let task = CompactId::of(task)?;
+        self.bytes_in_flight -= self.reading.remove(&(task, generation)).unwrap_or(0);
+        (self.slots.get(task)?.generation() == generation).then_some(task)
     }
 
     /// Records the result of reading a task. `ready` is `None` if the task no longer exists or must
@@ -241,37 +263,45 @@ impl Backlog {
         ready: Option<Ready>,
         now: Instant,
     ) {
-        self.bytes_in_flight -= self.reading.remove(&(task.clone(), generation)).unwrap_or(0);
         if let Some(ready) = &ready {
             self.average_size = (self.average_size + size(ready)) / 2;
         }
-        let Some(slot) = self.slots.get_mut(task).filter(|slot| slot.generation == generation)
-        else {
-            return;
+        let Some(task) = self.finish_read(task, generation) else { return };
+        let (Some(ready), Some(slot)) = (ready, self.slots.get_mut(task)) else {
+            return self.remove_slot(task);
         };
-        let Some(ready) = ready else {
-            self.remove(task);
-            return;
-        };
-        let known = slot.metadata.is_some();
-        self.unranked_listed -= usize::from(!known && slot.seen.is_none());
-        let metadata = slot.metadata.get_or_insert_with(|| Metadata::new(&ready, slot.seen, now));
-        // The record may have changed since the first read, in which case an event will follow.
-        metadata.size = size(&ready);
-        let metadata = metadata.clone();
-        if let Some(expires) = metadata.expires.filter(|_| !known) {
-            self.expiring.insert((expires, task.clone()));
+        if let Slot::Unread { generation, source } = *slot {
+            self.unranked_listed -= usize::from(source == Source::Listing);
+            let profile = self.profiles.acquire(&ready);
+            *slot = Slot::Read(Metadata::new(&ready, (generation, source), profile, now));
         }
-        match metadata.due {
-            Some(due) if due > now => self.delayed.insert(task, due, ready.due_time, now),
-            _ => self.cache(metadata, ready),
+        let Some(metadata) = slot.metadata_mut() else { return };
+        // The record may have changed since the first read, in which case an event will follow.
+        metadata.set_size(&ready);
+        let (metadata, now) = (metadata.clone(), Moment::from(now));
+        if metadata.queued > now {
+            self.delayed.insert(task, metadata.queued, ready.due_time, now);
+        } else {
+            self.watch_start_deadline(task, &metadata);
+            self.cache(task, &metadata, ready);
+        }
+    }
+
+    /// Sets aside a task whose read the server has rejected, and reads it again after a delay.
+    pub(crate) fn on_read_rejected(&mut self, task: &TaskId, generation: u64, now: Instant) {
+        if let Some(task) = self.finish_read(task, generation) {
+            self.insert_unread(task, Source::Rejection);
+            self.unread.remove(task);
+            self.rereads.add(((now + REREAD_DELAY).into(), task));
         }
     }
 
     /// Restores a task that was taken from the backlog but could not be assigned.
     pub(crate) fn put_back(&mut self, ready: Ready) {
-        if let Some(metadata) = self.metadata(&ready.task).cloned() {
-            self.cache(metadata, ready);
+        if let Some(task) = CompactId::of(&ready.task)
+            && let Some(metadata) = self.metadata(task).cloned()
+        {
+            self.cache(task, &metadata, ready);
         }
     }
 
@@ -308,10 +338,11 @@ impl Backlog {
         position: usize,
         now: Instant,
     ) -> Option<(&Ready, Duration)> {
-        let (_, ready) = self.lanes.served.get(id)?.leading().take(id.lookahead()).nth(position)?;
-        let metadata = self.metadata(&ready.task)?;
-        let waited = now.duration_since(metadata.queued);
-        let is_urgent = metadata.expires.is_some_and(|at| at.duration_since(now) <= waited);
+        let (rank, ready) =
+            self.lanes.served.get(id)?.leading().take(id.lookahead()).nth(position)?;
+        let (metadata, now) = (self.metadata(rank.task)?, Moment::from(now));
+        let waited = now.since(metadata.queued);
+        let is_urgent = metadata.expires.since(now) <= waited;
         Some((ready, if is_urgent { Duration::MAX } else { waited }))
     }
 
@@ -321,20 +352,13 @@ impl Backlog {
     /// same priority as the first task. If there are too few eligible tasks to skip, this method
     /// takes the last of them. The backlog keeps tracking the task until `remove` is called.
     pub(crate) fn take(&mut self, id: &LaneId, skip: usize) -> Option<Ready> {
-        let lane = self.lanes.get_mut(id)?;
+        let lane = &*self.lanes.get_mut(id)?;
         let class = lane.first()?.class;
         let eligible = lane.leading().take_while(|(rank, _)| id.is_retry() || rank.class == class);
-        let rank = eligible.take(skip.saturating_add(1)).last()?.0.clone();
-        let ready = lane.uncache(&rank)?;
-        self.bytes -= size(&ready);
-        if let Some(metadata) = self.slots.get(&ready.task).and_then(|slot| slot.metadata.as_ref())
-        {
-            lane.ages.remove(&(metadata.since, ready.task.clone()));
-        }
-        if lane.first().is_none() {
-            self.lanes.remove(id);
-        }
-        self.gate.remove(&ready.task);
+        let rank = *eligible.take(skip.saturating_add(1)).last()?.0;
+        let metadata = self.metadata(rank.task)?.clone();
+        let ready = self.leave_lane(rank.task, &metadata)?;
+        self.gate.remove(rank.task, &metadata);
         self.since_promotion += 1;
         Some(ready)
     }
@@ -349,15 +373,15 @@ impl Backlog {
             return None;
         }
         let lanes = self.lanes.served.iter_mut().filter(|(_, lane)| !lane.has_promoted());
-        let waiting = lanes.filter_map(|(id, lane)| Some((lane.ages.first()?.0, id, lane)));
+        let waiting = lanes.filter_map(|(id, lane)| Some((lane.ages.first_key()?.0, id, lane)));
         let (since, id, lane) = waiting.min_by_key(|(since, ..)| *since)?;
-        if now.duration_since(since) < MIN_WAIT_FOR_PROMOTION {
+        if Moment::from(now).since(since) < MIN_WAIT_FOR_PROMOTION {
             return None;
         }
-        let (_, task) = lane.ages.pop_first()?;
-        let metadata = self.slots.get_mut(&task)?.metadata.as_mut()?;
-        let rank = Rank { class: Class::Promoted, task };
-        lane.change_rank(std::mem::replace(&mut metadata.rank, rank.clone()), rank);
+        let ((_, task), ()) = lane.ages.pop_first()?;
+        let metadata = self.slots.get_mut(task)?.metadata_mut()?;
+        lane.change_rank(metadata.rank(task), Rank::promoted(task));
+        metadata.is_promoted = true;
         self.since_promotion = 0;
         Some(Arc::clone(id))
     }
@@ -369,6 +393,12 @@ impl Backlog {
         self.since_promotion = if is_pending { PROMOTION_INTERVAL } else { before.since_promotion };
     }
 
+    /// Removes all tasks, but keeps the count that [`Backlog::resume_promotions`] continues.
+    pub(crate) fn clear(&mut self) {
+        let before = std::mem::replace(self, Backlog::new(self.window, self.budget, 0));
+        self.resume_promotions(&before);
+    }
+
     /// Returns the promoted task of a lane to its normal position and resets its waiting time. This
     /// is used when the task is declined.
     ///
@@ -377,28 +407,27 @@ impl Backlog {
         let Some(lane) = self.lanes.get_mut(id).filter(|lane| lane.has_promoted()) else {
             return false;
         };
-        let Some((_, ready)) = lane.cached.first_key_value() else { return false };
-        let class = Class::Priority(Reverse(ready.head.priority));
-        let task = ready.task.clone();
-        let Some(metadata) = self.slots.get_mut(&task).and_then(|slot| slot.metadata.as_mut())
-        else {
+        let Some(task) = lane.cached.keys().next().map(|rank| rank.task) else { return false };
+        let Some(metadata) = self.slots.get_mut(task).and_then(Slot::metadata_mut) else {
             return false;
         };
-        metadata.since = now;
-        lane.ages.insert((now, task.clone()));
-        let rank = Rank { class, task };
-        lane.change_rank(std::mem::replace(&mut metadata.rank, rank.clone()), rank);
+        lane.change_rank(metadata.rank(task), metadata.rank_by_priority(task));
+        lane.ages.remove((metadata.since, task));
+        lane.ages.add((now.into(), task));
+        self.gate.restart_wait(task, metadata, now.into());
+        (metadata.since, metadata.is_promoted) = (now.into(), false);
         true
     }
 
-    /// Delays the task so that it is not assigned before `until`.
+    /// Delays a task that was taken from the backlog, so that it is not assigned before `until`.
     pub(crate) fn postpone(&mut self, task: &TaskId, until: Instant) {
-        let Some(metadata) = self.slots.get_mut(task).and_then(|slot| slot.metadata.as_mut())
-        else {
-            return;
-        };
-        metadata.due = Some(until);
-        self.delayed.insert(task, until, None, until);
+        if let Some(task) = CompactId::of(task)
+            && let Some(metadata) = self.slots.get_mut(task).and_then(Slot::metadata_mut)
+        {
+            self.delayed.remove(task, metadata.queued);
+            metadata.queued = until.into();
+            self.delayed.insert(task, metadata.queued, None, metadata.queued);
+        }
     }
 
     /// Returns `true` if a task waits for a time on the servers' clock.
@@ -408,15 +437,15 @@ impl Backlog {
 
     /// Moves the timers and start deadlines of delayed tasks after a step of the servers' clock.
     pub(crate) fn follow_clock(&mut self, reading: &ClockReading) {
-        for (task, due) in self.delayed.follow_clock(reading) {
-            let slot = self.slots.get_mut(&task);
-            let Some(metadata) = slot.and_then(|slot| slot.metadata.as_mut()) else { continue };
-            if let Some(expires) = metadata.expires {
-                self.expiring.remove(&(expires, task.clone()));
-                metadata.expires = due.checked_add(expires.duration_since(metadata.since));
-                self.expiring.extend(metadata.expires.map(|expires| (expires, task)));
+        let timer_of = |task| Some(self.slots.get(task)?.metadata()?.queued);
+        for (task, due) in self.delayed.follow_clock(reading, timer_of) {
+            let Some(metadata) = self.slots.get_mut(task).and_then(Slot::metadata_mut) else {
+                continue;
+            };
+            if metadata.expires != Moment::NEVER {
+                metadata.expires = due.plus(metadata.expires.since(metadata.queued));
             }
-            (metadata.due, metadata.since, metadata.queued) = (Some(due), due, due);
+            (metadata.since, metadata.queued) = (due, due);
         }
     }
 
@@ -437,65 +466,43 @@ impl Backlog {
     ///
     /// An expired task is returned again after `EXPIRY_RETRY_DELAY` if it is still in the backlog.
     pub(crate) fn tick(&mut self, now: Instant) -> Vec<Expired> {
+        let now = Moment::from(now);
         while let Some(task) = self.delayed.pop_due(now) {
-            if let Some(metadata) = self.metadata(&task).cloned() {
-                self.enter_uncached(metadata);
+            if let Some(metadata) = self.metadata(task).cloned() {
+                self.watch_start_deadline(task, &metadata);
+                self.enter_uncached(task, &metadata);
+            }
+        }
+        while let Some(task) = pop_due(&mut self.rereads, now) {
+            if let Some(Slot::Unread { source: Source::Rejection, .. }) = self.slots.get(task) {
+                self.insert_unread(task, Source::Rejection);
             }
         }
         let mut expired = Vec::new();
-        while let Some((expires, _)) = self.expiring.first()
-            && *expires <= now
-        {
-            let Some((_, task)) = self.expiring.pop_first() else { break };
-            let Some(slot) = self.slots.get_mut(&task) else { continue };
-            let Some(metadata) = &mut slot.metadata else { continue };
-            metadata.expires = Some(now + EXPIRY_RETRY_DELAY);
-            self.expiring.insert((now + EXPIRY_RETRY_DELAY, task.clone()));
-            let (generation, metadata) = (slot.generation, metadata.clone());
-            self.withdraw(&task, &metadata);
-            expired.push(Expired { task, generation, version: metadata.version });
+        while let Some(task) = pop_due(&mut self.expiring, now) {
+            let Some(slot) = self.slots.get_mut(task) else { continue };
+            let generation = slot.generation();
+            let Some(metadata) = slot.metadata_mut() else { continue };
+            metadata.expires = now.plus(EXPIRY_RETRY_DELAY);
+            let metadata = metadata.clone();
+            self.watch_start_deadline(task, &metadata);
+            self.withdraw(task, &metadata);
+            expired.push(Expired { task: task.expand(), generation, version: metadata.version });
         }
         expired
     }
 
-    /// Returns the next time at which a task becomes due or misses its start deadline.
+    /// Returns the next time at which a task becomes due, misses its start deadline or must be read
+    /// again.
     pub(crate) fn next_timer(&self) -> Option<Instant> {
-        let expires = self.expiring.first().map(|(at, _)| *at);
-        self.delayed.next_timer().into_iter().chain(expires).min()
+        let timers = [&self.expiring, &self.rereads].map(|timers| Some(timers.first_key()?.0));
+        timers.into_iter().flatten().chain(self.delayed.next_timer()).min().map(Moment::instant)
     }
 }
 
-impl Metadata {
-    fn new(ready: &Ready, seen: Option<Instant>, now: Instant) -> Metadata {
-        // If a watch event reported the task, we measure its delay and its start deadline from that
-        // event. Only tasks that were found in a listing rely on our estimate of the wall clock.
-        let (from, wait) = match (seen, ready.due_time) {
-            (Some(seen), Some(due)) => (seen, due.wait),
-            _ => (now, ready.due_in),
-        };
-        let due = from.checked_add(wait).filter(|_| !wait.is_zero());
-        let limit = Duration::from_millis(ready.head.limits.start);
-        // Limit the age before subtracting it from `now`. Otherwise, the result could precede the
-        // start of the monotonic clock. The limit is the longest duration that affects scheduling.
-        let ago = |age: Duration| {
-            now.checked_sub(age.min(limit.max(MIN_WAIT_FOR_PROMOTION))).unwrap_or(now)
-        };
-        let begin = due.or(seen).unwrap_or_else(|| ago(ready.age));
-        // Every listing delays a declined task again, which must not restart its waiting time.
-        let has_waited = seen.is_none() && !ready.waited.is_zero();
-        let since = due.filter(|_| !has_waited).unwrap_or_else(|| ago(ready.waited));
-        let expires = (!limit.is_zero()).then(|| begin.checked_add(limit));
-        let class = Class::Priority(Reverse(ready.head.priority));
-        Metadata {
-            rank: Rank { class, task: ready.task.clone() },
-            version: ready.version,
-            size: size(ready),
-            lane: LaneKey::of(&ready.head),
-            limit: ready.limit.clone(),
-            queued: begin,
-            since,
-            due,
-            expires: expires.flatten(),
-        }
-    }
+/// Removes and returns a task whose timer has expired.
+fn pop_due(timers: &mut PackedMap<(Moment, CompactId)>, now: Moment) -> Option<CompactId> {
+    let (_, task) = timers.first_key().filter(|(at, _)| *at <= now)?;
+    timers.pop_first();
+    Some(task)
 }

@@ -7,7 +7,6 @@ mod scan;
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
-use std::time::Duration;
 
 use futures::FutureExt;
 use futures::stream::StreamExt;
@@ -25,7 +24,7 @@ use crate::base::znode::parent;
 use crate::lock::election::Leadership;
 use crate::tasks::clock::poller::ClockPoller;
 use crate::tasks::clock::refresh_server_time;
-use crate::tasks::layout::Layout;
+use crate::tasks::layout::{Layout, QueueNode};
 use crate::tasks::master::assignment_request::Answer;
 use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::limiter::WindowWrite;
@@ -34,6 +33,7 @@ use crate::tasks::master::requests::{InFlight, Reply, Requests, is_deposed};
 use crate::tasks::master::scheduler::{Action, AssignFailure, Scheduler};
 use crate::tasks::master::strategy::Strategy;
 use crate::tasks::record::{DeadHead, TaskId};
+use crate::tasks::retention::expiry::{Expiry, Policy};
 use crate::tasks::retention::{RecordKind, RetentionSweep};
 use crate::tasks::schedule::submitter::Submitter;
 
@@ -50,14 +50,20 @@ pub(crate) enum TermEnd {
     Failed(Error),
 }
 
+/// The retention of both kinds of records.
+struct Expiries {
+    results: Expiry,
+    dead: Expiry,
+}
+
 pub(crate) struct LeaderLoop<'a> {
     pub(crate) client: &'a Client,
     pub(crate) layout: &'a Layout,
     pub(crate) leadership: &'a Leadership,
     pub(crate) clock: ClockPoller,
     pub(crate) max_attempts: u32,
-    pub(crate) retention: Option<Duration>,
-    pub(crate) dead_retention: Option<Duration>,
+    pub(crate) retention: Policy,
+    pub(crate) dead_retention: Policy,
     pub(crate) strategy: Option<&'a dyn Strategy>,
     pub(crate) answers: &'a EventQueue<Answer>,
     pub(crate) events: &'a EventQueue<MasterEvent>,
@@ -75,30 +81,21 @@ impl LeaderLoop<'_> {
             biased;
             reason = self.leadership.lost() => TermEnd::Deposed(reason),
             end = self.lead() => end,
-            never = self.enforce_retention() => match never {},
+            never = self.warn_on_many_results() => match never {},
             never = submitter.run() => match never {},
         }
     }
 
-    /// Deletes results and dead letters that are older than their retention period, for as long as
-    /// this master leads.
-    async fn enforce_retention(&self) -> Infallible {
+    fn sweep(&self) -> RetentionSweep {
         let (client, layout) = (self.client.clone(), self.layout.clone());
-        let sweeper = RetentionSweep { client, layout, check: Some(self.leadership.check()) };
-        let sweep = async |kind, age: Option<Duration>| {
-            if let Some(age) = age {
-                sweeper.sweep_periodically(kind, age).await;
-            }
-        };
-        let warn_on_many = async {
-            if self.retention.is_none() {
-                sweeper.warn_on_many_results().await;
-            }
-        };
-        let dead = sweep(RecordKind::Dead, self.dead_retention);
-        tokio::join!(sweep(RecordKind::Done, self.retention), dead, warn_on_many);
-        // The retention sweeps have stopped because of a failure. The same failure also affects the
-        // leader loop, which will report it. We just wait here.
+        RetentionSweep { client, layout, check: Some(self.leadership.check()) }
+    }
+
+    async fn warn_on_many_results(&self) -> Infallible {
+        if self.retention.age.is_none() && self.retention.max_count.is_none() {
+            self.sweep().warn_on_many_results().await;
+        }
+        // A failure also affects the leader loop, which reports it.
         std::future::pending().await
     }
 
@@ -138,12 +135,24 @@ impl LeaderLoop<'_> {
         // The scan compares timestamps with the servers' time, which may have changed since this
         // session last wrote.
         refresh_server_time(self.client, self.layout).await;
+        scheduler.clear_backlog();
         let scan = self.scan_queue(&mut active).await;
         let mut out = Vec::new();
         let ended = match scan {
             Ok(scan) => {
                 *scheduler = Scheduler::from_scan(scan, scheduler, Instant::now(), &mut out);
-                self.follow(scheduler, &mut active, states, out).await?
+                // Retention relies on the watch, so it starts over after a disconnect too.
+                let sweep = self.sweep();
+                let results = Expiry::new(RecordKind::Done, self.retention);
+                let dead = Expiry::new(RecordKind::Dead, self.dead_retention);
+                let expiries = Expiries { results, dead };
+                // A busy `follow` uses up the task's cooperative budget, so it is polled last.
+                tokio::select! {
+                    biased;
+                    never = expiries.results.run(&sweep) => match never {},
+                    never = expiries.dead.run(&sweep) => match never {},
+                    ended = self.follow(scheduler, (&mut active, &expiries), states, out) => ended?,
+                }
             }
             Err(error) if classify(&error) == ErrorClass::Connection => false,
             Err(error) => return Err(TermEnd::Failed(error)),
@@ -161,7 +170,7 @@ impl LeaderLoop<'_> {
     async fn follow(
         &self,
         scheduler: &mut Scheduler,
-        watch: &mut Watch,
+        (watch, expiries): (&mut Watch, &Expiries),
         states: &mut watch::Receiver<SessionState>,
         mut out: Vec<Action>,
     ) -> Result<bool, TermEnd> {
@@ -219,7 +228,7 @@ impl LeaderLoop<'_> {
             // now. Apply them before checking the timers. One of them could be a progress report
             // that extends a deadline.
             while let Some(event) = first.take().or_else(|| watch.try_next()) {
-                self.handle_event(scheduler, &event, &mut out);
+                self.handle_event(scheduler, expiries, &event, &mut out);
             }
             scheduler.tick(&mut out);
             for reply in replies {
@@ -228,10 +237,20 @@ impl LeaderLoop<'_> {
         }
     }
 
-    fn handle_event(&self, scheduler: &mut Scheduler, event: &WatchEvent, out: &mut Vec<Action>) {
-        if let Some(node) = self.layout.parse_path(&event.path) {
-            scheduler.on_event(node, event.kind, out);
+    fn handle_event(
+        &self,
+        scheduler: &mut Scheduler,
+        expiries: &Expiries,
+        event: &WatchEvent,
+        out: &mut Vec<Action>,
+    ) {
+        let Some(node) = self.layout.parse_path(&event.path) else { return };
+        match &node {
+            QueueNode::Result(task) => expiries.results.on_event(task, event.kind),
+            QueueNode::Dead(task) => expiries.dead.on_event(task, event.kind),
+            _ => {}
         }
+        scheduler.on_event(node, event.kind, out);
     }
 
     /// Passes a reply to the scheduler. Returns `true` if the connection was lost.
@@ -244,7 +263,10 @@ impl LeaderLoop<'_> {
         match reply {
             Reply::Fetched { task, generation, outcome } => {
                 let (ready, disconnected) = self.classify_outcome(outcome, task.as_str())?;
-                scheduler.on_task_read(&task, generation, ready.flatten());
+                match ready {
+                    Some(ready) => scheduler.on_task_read(&task, generation, ready),
+                    None => scheduler.on_read_rejected(&task, generation),
+                }
                 Ok(disconnected)
             }
             Reply::Assigned { worker, ready, outcome: Ok(()) } => {

@@ -29,6 +29,7 @@ use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::leader_loop::{LeaderLoop, TermEnd};
 use crate::tasks::master::strategy::{LeastLoaded, Strategy};
 use crate::tasks::record::{DEFAULT_MAX_ATTEMPTS, TaskId};
+use crate::tasks::retention::expiry::Policy;
 use crate::tasks::worker::identity::resolve_id;
 
 /// The configuration of a [`Master`].
@@ -44,7 +45,7 @@ pub struct MasterOptions {
     /// is `None`, the application chooses by answering [`MasterEvent::Asked`].
     pub strategy: Option<Arc<dyn Strategy>>,
     /// How long to keep each result. After this time, the master deletes the result and its
-    /// idempotence key. The deletion can be late by a second, or by a twentieth of this duration.
+    /// idempotence key. The deletion can be late by a second, and a task can set its own time.
     /// The default, `None`, keeps results forever.
     pub retention: Option<Duration>,
     /// How long to keep each dead letter. After this time, the master deletes the dead letter and
@@ -69,6 +70,45 @@ impl MasterOptions {
             retention: None,
             dead_retention: None,
         }
+    }
+}
+
+/// Starts a [`Master`] with the options that [`MasterOptions`] does not have.
+///
+/// ```no_run
+/// # use pinfold_recipes::{MasterBuilder, MasterOptions};
+/// # async fn doc(client: pinfold_client::Client) -> Result<(), pinfold_client::Error> {
+/// let builder = MasterBuilder::from(MasterOptions::new("m1")).max_results(100_000);
+/// let master = builder.start(&client, "/app").await?;
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone, Debug, Default)]
+#[must_use]
+pub struct MasterBuilder {
+    options: MasterOptions,
+    max_results: u64,
+}
+
+impl From<MasterOptions> for MasterBuilder {
+    fn from(options: MasterOptions) -> MasterBuilder {
+        MasterBuilder { options, max_results: 0 }
+    }
+}
+
+impl MasterBuilder {
+    /// Limits the number of kept results. Twice a second, the master deletes the results that
+    /// exceed it, oldest first and whatever their retention. The default, 0, sets no limit.
+    pub fn max_results(self, max_results: u64) -> MasterBuilder {
+        MasterBuilder { max_results, ..self }
+    }
+
+    /// Starts the master like [`Master::start`].
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Master::start`].
+    pub async fn start(self, client: &Client, root: &str) -> Result<Master, Error> {
+        Master::spawn(client, root, self).await
     }
 }
 
@@ -101,6 +141,11 @@ impl Master {
         root: &str,
         options: MasterOptions,
     ) -> Result<Master, Error> {
+        Master::spawn(client, root, options.into()).await
+    }
+
+    async fn spawn(client: &Client, root: &str, builder: MasterBuilder) -> Result<Master, Error> {
+        let MasterBuilder { options, max_results } = builder;
         let options = MasterOptions { id: resolve_id(client, &options.id)?, ..options };
         let (layout, client) = (Layout::new(root), &client.living());
         prepare(client, &layout).await?;
@@ -111,6 +156,7 @@ impl Master {
         let candidate = Candidacy {
             layout,
             options,
+            max_results,
             events: Arc::clone(&events),
             answers: Arc::clone(&answers),
             client: client.clone(),
@@ -177,6 +223,7 @@ const REJOIN_DELAY: Duration = Duration::from_millis(200);
 struct Candidacy {
     layout: Layout,
     options: MasterOptions,
+    max_results: u64,
     events: Arc<EventQueue<MasterEvent>>,
     answers: Arc<EventQueue<Answer>>,
     client: Client,
@@ -260,8 +307,11 @@ impl Candidacy {
             leadership,
             clock: ClockPoller::for_master(&self.client, &self.layout),
             max_attempts: self.options.max_attempts.max(1),
-            retention: self.options.retention,
-            dead_retention: self.options.dead_retention,
+            retention: Policy {
+                age: self.options.retention,
+                max_count: Some(self.max_results).filter(|count| *count > 0),
+            },
+            dead_retention: Policy { age: self.options.dead_retention, max_count: None },
             strategy: self.options.strategy.as_deref(),
             answers: &self.answers,
             events: &self.events,

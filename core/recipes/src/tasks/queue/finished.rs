@@ -11,20 +11,23 @@ use crate::base::session::after_partial_write;
 use crate::tasks::clock::refresh_server_time;
 use crate::tasks::dead_letter::replay::{Replay, replay_many};
 use crate::tasks::dead_letter::{DeadLetter, dead_letter, list_dead, read_letters};
+use crate::tasks::layout::listing::Listing;
 use crate::tasks::queue::{Inner, TaskQueue};
 use crate::tasks::record::{Cause, TaskId};
 use crate::tasks::retention::{RecordKind, RetentionSweep};
 
 /// The maximum number of tasks that are forgotten concurrently.
 const MAX_IN_FLIGHT: usize = 64;
+/// The number of dead letters that are listed in one request.
+const PAGE_LEN: u16 = 1_024;
 
 impl TaskQueue {
     /// Returns up to `limit` dead letters in order of their task numbers, starting after the task
     /// `after`.
     ///
-    /// Each call lists all dead letters. To read many pages, call [`TaskQueue::dead_tasks`] once
-    /// and pass slices of its result to [`TaskQueue::dead_letters_of`]. The call retries after a
-    /// disconnect.
+    /// The call retries after a disconnect. On Apache ZooKeeper, each call lists all dead letters.
+    /// To read many pages there, call [`TaskQueue::dead_tasks`] once and pass slices of its result
+    /// to [`TaskQueue::dead_letters_of`].
     ///
     /// # Errors
     /// Returns an error if the session ends or the server rejects a request.
@@ -34,12 +37,18 @@ impl TaskQueue {
         limit: usize,
     ) -> Result<Vec<DeadLetter>, Error> {
         let Inner { client, layout, .. } = &*self.inner();
-        let mut tasks = list_dead(client, layout).await?;
         let floor = after.map_or(0, |task| task.sequence().saturating_add(1));
-        tasks.retain(|task| task.sequence() >= floor);
-        // A dead letter can be deleted after we list it but before we read it. Such a deletion must
-        // not shorten the page, so we apply the limit after reading.
-        read_letters(client, layout, tasks).take(limit).try_collect().await
+        let mut listing = Listing::ascending(layout.dead(), PAGE_LEN).starting_at(floor);
+        let mut letters = Vec::new();
+        while letters.len() < limit
+            && let Some(tasks) = listing.next_ids(client).await?
+        {
+            // A dead letter can be deleted after we list it but before we read it. Such a deletion
+            // must not shorten the page, so we apply the limit after reading.
+            let read = read_letters(client, layout, tasks).take(limit - letters.len());
+            letters.extend(read.try_collect::<Vec<_>>().await?);
+        }
+        Ok(letters)
     }
 
     /// Returns the tasks whose dead letter has one of the given `causes`, in order of their

@@ -12,6 +12,7 @@ use crate::base::retry::retry_on_disconnect;
 use crate::base::session::wait_for_connection;
 use crate::base::znode::{create_path, none_if_missing};
 use crate::tasks::layout::Layout;
+use crate::tasks::layout::listing::Listing;
 use crate::tasks::metrics::QueueCounts;
 use crate::tasks::record::{TaskId, WorkerHead};
 
@@ -162,11 +163,12 @@ async fn watch_unfinished_task(
 ) -> Result<Option<(String, Watch)>, Error> {
     loop {
         none_if_missing(client.sync(layout.root()).await)?;
-        let Some((waiting, before)) = none_if_missing(client.get_children(&layout.tasks()).await)?
-        else {
+        let mut listing = Listing::descending(layout.tasks(), 64);
+        let (waiting, before) = (listing.next(client).await?.unwrap_or_default(), *listing.stat());
+        if before.czxid == 0 {
             return Ok(None);
-        };
-        let mut unfinished = newest(waiting).map(|task| layout.task(&task));
+        }
+        let mut unfinished = waiting.first().map(|task| layout.task(&task.expand()));
         if unfinished.is_none() {
             unfinished = assigned(client, layout).await?;
         }

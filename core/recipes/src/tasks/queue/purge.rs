@@ -19,6 +19,7 @@ use crate::base::session::{ErrorClass, after_partial_write, classify};
 use crate::base::znode::none_if_missing;
 use crate::tasks::dead_letter::delete_progress;
 use crate::tasks::layout::Layout;
+use crate::tasks::layout::listing::{FULL_PAGE, Listing};
 use crate::tasks::record::{KeyHead, TaskId};
 use crate::tasks::settlement::batcher::Batcher;
 use crate::tasks::status::TaskState;
@@ -122,20 +123,19 @@ impl Purge<'_> {
     async fn run(&self) -> Result<(), Error> {
         let mut rejection = None;
         for parent in retry_on_disconnect(self.client, || self.parents()).await? {
-            let listed = retry_on_disconnect(self.client, || self.client.get_children(&parent));
-            let mut names = none_if_missing(listed.await)?.unwrap_or_default().0;
             // The workers take the oldest tasks, so start at the other end.
-            names.sort_unstable_by(|a, b| b.cmp(a));
-            let tasks = names.into_iter().filter_map(|name| TaskId::parse(&name));
-            let mut deletions = stream::iter(tasks)
-                .map(|task| self.delete(format!("{parent}/{task}"), task))
-                .buffer_unordered(window(self.client, MAX_IN_FLIGHT));
-            while let Some(deleted) = deletions.next().await {
-                match deleted {
-                    Err(error) if classify(&error) == ErrorClass::Rejected => {
-                        rejection.get_or_insert(error);
+            let mut listing = Listing::descending(parent.clone(), FULL_PAGE);
+            while let Some(tasks) = listing.next_ids(self.client).await? {
+                let mut deletions = stream::iter(tasks)
+                    .map(|task| self.delete(format!("{parent}/{task}"), task))
+                    .buffer_unordered(window(self.client, MAX_IN_FLIGHT));
+                while let Some(deleted) = deletions.next().await {
+                    match deleted {
+                        Err(error) if classify(&error) == ErrorClass::Rejected => {
+                            rejection.get_or_insert(error);
+                        }
+                        deleted => deleted?,
                     }
-                    deleted => deleted?,
                 }
             }
         }

@@ -5,15 +5,18 @@
 //! `results` and `dead` before it sends a task. From these stats it can later prove that no task
 //! that it sent has been deleted, without any help from the clients that delete records.
 
-use futures::stream::{self, StreamExt};
 use pinfold_client::{Client, Error, Stat};
 
-use crate::base::bulk::window;
+use crate::base::bulk::read_each;
 use crate::base::session::{ErrorClass, classify};
-use crate::base::znode::none_if_missing;
 use crate::data::sequence::next_sequence;
 use crate::tasks::layout::Layout;
-use crate::tasks::submission::search::MAX_SEARCH_READS;
+use crate::tasks::layout::listing::Listing;
+use crate::tasks::submission::search::PAGE_LEN;
+
+/// The number of records from before a checkpoint after which we stop looking for later ones. The
+/// outcome of the submission is then unknown, but its cost does not depend on the kept records.
+const MAX_OLDER_RECORDS: usize = 10_000;
 
 /// The stats of a queue's parent znodes at some time before a task was sent. The stat of a missing
 /// or unreadable znode is all zeros.
@@ -63,13 +66,13 @@ impl Checkpoint {
     }
 }
 
-/// Returns `true` if every child created since `parent` had the stat `before` still exists.
+/// Returns `true` if we find every child that was created since `parent` had the stat `before`.
 async fn are_later_children_kept(
     client: &Client,
     parent: &str,
     before: &Stat,
 ) -> Result<bool, Error> {
-    let (mut names, now) = none_if_missing(client.get_children(parent).await)?.unwrap_or_default();
+    let now = client.exists(parent).await?.unwrap_or_default();
     let before = if before.czxid == now.czxid { *before } else { Stat::default() };
     let mut unconfirmed = children_created(&now).saturating_sub(children_created(&before));
     let growth = i64::from(now.num_children) - i64::from(before.num_children);
@@ -78,14 +81,19 @@ async fn are_later_children_kept(
         return Ok(true);
     }
     // The newest records usually have the highest task numbers, so this order ends the loop early.
-    names.sort_unstable_by(|a, b| b.cmp(a));
-    let mut stats = stream::iter(names)
-        .map(|name| client.exists(&format!("{parent}/{name}")))
-        .buffered(window(client, MAX_SEARCH_READS));
+    let (mut listing, mut older) = (Listing::descending(parent.to_owned(), PAGE_LEN), 0);
     while unconfirmed > 0
-        && let Some(stat) = stats.next().await
+        && older < MAX_OLDER_RECORDS
+        && let Some(tasks) = listing.next(client).await?
     {
-        unconfirmed -= u64::from(stat?.is_some_and(|stat| stat.czxid > before.pzxid));
+        let paths = tasks.iter().map(|task| format!("{parent}/{}", task.expand())).collect();
+        for stat in read_each(client, paths, Client::exists).await?.into_iter().flatten().flatten()
+        {
+            // A child that was created after `now` was read is not among the unconfirmed ones.
+            let is_counted = stat.czxid > before.pzxid && stat.czxid <= now.pzxid;
+            unconfirmed = unconfirmed.saturating_sub(is_counted.into());
+            older += usize::from(stat.czxid <= before.pzxid);
+        }
     }
     Ok(unconfirmed == 0)
 }

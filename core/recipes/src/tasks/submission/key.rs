@@ -4,7 +4,7 @@
 //! the submission ID. A second write adds the task ID. If a client finds a key without a task ID,
 //! it searches for the submission ID and repairs the key.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 use bytes::Bytes;
 use pinfold_client::ErrorCode::BadVersion;
@@ -83,8 +83,10 @@ pub(super) async fn task_of(
             continue;
         }
         let id = record.map(|head| head.id).unwrap_or_default();
-        let mut found = find(client, layout, HashSet::from([id.clone()]), 0).await?;
-        if let Some(task) = found.remove(&id).filter(|_| !id.is_empty()) {
+        // No task is older than its key.
+        if !id.is_empty()
+            && let Some(task) = find(client, layout, &id, stat.czxid).await?
+        {
             Key { path: path.to_owned(), id }.complete(client, &task, stat.version).await;
             return Ok(Some(task));
         }

@@ -1,6 +1,7 @@
 //! The search for a task by its submission ID.
 
 use std::collections::{HashMap, HashSet};
+use std::ops::Range;
 
 use futures::stream::{self, StreamExt};
 use pinfold_client::{Client, Error};
@@ -9,26 +10,61 @@ use crate::base::bulk::window;
 use crate::base::payload::decode;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::layout::Layout;
+use crate::tasks::layout::listing::{FULL_PAGE, Listing};
+use crate::tasks::master::compact::CompactId;
 use crate::tasks::record::{IdHead, TaskId};
 
 /// The maximum number of concurrent reads during a search.
-pub(super) const MAX_SEARCH_READS: usize = 256;
+const MAX_SEARCH_READS: usize = 256;
+/// The number of tasks that are listed in one request.
+pub(super) const PAGE_LEN: u16 = 256;
+/// The distances from the floor at which the stages of [`find`] end. The task is usually close to
+/// the floor, and must then be found without reading the later tasks of every state.
+const STAGE_ENDS: [u64; 3] = [1 << 10, 1 << 16, u64::MAX];
 /// The maximum number of passes in a search for tasks.
 ///
 /// A task can move after we list it but before we read it, in which case we make another pass. If
 /// the task is still missing after the last pass, we assume that it was deleted.
 const MAX_SEARCH_PASSES: u32 = 10;
 
-/// Searches the tasks numbered `floor` or higher for the given submission IDs. Returns the tasks
-/// that were found, keyed by submission ID.
+/// Searches for the task with the submission ID `id`, which was created at `zxid` or later.
 pub(crate) async fn find(
     client: &Client,
     layout: &Layout,
-    wanted: HashSet<String>,
-    floor: u64,
-) -> Result<HashMap<String, TaskId>, Error> {
+    id: &str,
+    zxid: i64,
+) -> Result<Option<TaskId>, Error> {
     client.sync(layout.root()).await?;
-    Ok(scan(client, layout, wanted, floor).await?.found)
+    let mut floor = 0;
+    for parent in [layout.tasks(), layout.results(), layout.dead()] {
+        floor = raise_floor(client, parent, floor, zxid).await?;
+    }
+    let mut start = floor;
+    for end in STAGE_ENDS.map(|distance| floor.saturating_add(distance)) {
+        let wanted = HashSet::from([id.to_owned()]);
+        if let Some(task) = scan_numbers(client, layout, wanted, start..end).await?.found.remove(id)
+        {
+            return Ok(Some(task));
+        }
+        start = end;
+    }
+    Ok(None)
+}
+
+/// Returns a lower bound, at least `floor`, on the numbers of the tasks created at `zxid` or later.
+/// A child of `parent` that is older than `zxid` has a lower number than all of those.
+async fn raise_floor(client: &Client, parent: String, floor: u64, zxid: i64) -> Result<u64, Error> {
+    let mut listing = Listing::descending(parent.clone(), PAGE_LEN);
+    while let Some(tasks) = none_if_unreadable(listing.next(client).await)?.flatten()
+        && let Some(task) = tasks.last().map(|task| task.expand())
+        && task.sequence() >= floor
+    {
+        let stat = none_if_unreadable(client.exists(&format!("{parent}/{task}")).await)?.flatten();
+        if stat.is_some_and(|stat| stat.czxid < zxid) {
+            return Ok(task.sequence() + 1);
+        }
+    }
+    Ok(floor)
 }
 
 /// The outcome of a search for submission IDs.
@@ -39,12 +75,22 @@ pub(super) struct Scan {
     pub(super) seen: HashSet<TaskId>,
 }
 
-/// Searches like [`find`], but leaves the preceding `sync` to the caller.
+/// Searches the tasks numbered `floor` or higher for the given submission IDs. The caller must
+/// `sync` first.
 pub(super) async fn scan(
     client: &Client,
     layout: &Layout,
-    mut wanted: HashSet<String>,
+    wanted: HashSet<String>,
     floor: u64,
+) -> Result<Scan, Error> {
+    scan_numbers(client, layout, wanted, floor..u64::MAX).await
+}
+
+async fn scan_numbers(
+    client: &Client,
+    layout: &Layout,
+    mut wanted: HashSet<String>,
+    numbers: Range<u64>,
 ) -> Result<Scan, Error> {
     let (mut seen, mut found) = (HashSet::new(), HashMap::new());
     let mut moving = HashSet::new();
@@ -57,13 +103,8 @@ pub(super) async fn scan(
             break;
         }
         for parent in parents(client, layout).await? {
-            let listed = none_if_unreadable(client.get_children(&parent).await)?;
-            let names: Vec<TaskId> = listed
-                .iter()
-                .flat_map(|(names, _)| names)
-                .filter_map(|name| TaskId::parse(name))
-                .filter(|task| task.sequence() >= floor && !seen.contains(task))
-                .collect();
+            let mut names = list(client, &parent, &numbers).await?;
+            names.retain(|task| !seen.contains(task));
             let mut reads = stream::iter(names)
                 .map(|task| async {
                     let data = client.get(&format!("{parent}/{task}")).await;
@@ -89,6 +130,19 @@ pub(super) async fn scan(
         }
     }
     Ok(Scan { found, seen })
+}
+
+/// Returns the tasks under `parent` whose number is in `numbers`.
+async fn list(client: &Client, parent: &str, numbers: &Range<u64>) -> Result<Vec<TaskId>, Error> {
+    let mut listing = Listing::ascending(parent.to_owned(), FULL_PAGE).starting_at(numbers.start);
+    let mut tasks = Vec::new();
+    while tasks.last().is_none_or(|task: &TaskId| task.sequence() < numbers.end)
+        && let Some(page) = none_if_unreadable(listing.next(client).await)?.flatten()
+    {
+        tasks.extend(page.into_iter().map(CompactId::expand));
+    }
+    tasks.retain(|task| numbers.contains(&task.sequence()));
+    Ok(tasks)
 }
 
 async fn parents(client: &Client, layout: &Layout) -> Result<Vec<String>, Error> {

@@ -15,6 +15,9 @@ use crate::tasks::submission::checkpoint::{Checkpoint, children_created};
 /// The age at which the next submission replaces the checkpoint. With an older checkpoint, a lost
 /// reply is more likely to leave the outcome unknown.
 const CHECKPOINT_LIFETIME: Duration = Duration::from_secs(1);
+/// The age at which a submission waits for a new checkpoint before it sends its tasks. The search
+/// after a lost reply reads every task since the checkpoint.
+const MAX_CHECKPOINT_AGE: Duration = Duration::from_secs(10);
 
 /// Lets concurrent submissions send their tasks in the order in which they started, and keeps the
 /// latest checkpoint of the queue.
@@ -85,7 +88,8 @@ impl Sequencer {
         if let Some(failure) = turn.failure.as_ref().filter(|failure| failure.at > queued_at) {
             return Err(failure.error.clone());
         }
-        let latest = self.known().map(|known| known.checkpoint);
+        let recent = self.known().filter(|known| known.requested_at.elapsed() < MAX_CHECKPOINT_AGE);
+        let latest = recent.map(|known| known.checkpoint);
         if let Some(checkpoint) = latest.filter(|latest| Some(*latest) != refuted) {
             return Ok((turn, checkpoint));
         }

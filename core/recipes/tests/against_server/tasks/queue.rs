@@ -184,23 +184,21 @@ async fn search_after_a_lost_reply_skips_older_tasks() {
     assert_eq!(others.counts().await.expect("get the counts").waiting, 3);
 }
 
-/// If the list of tasks exceeds the client's `max_reply`, the search fails and the outcome is
-/// unknown.
+/// If a task exceeds the client's `max_reply`, the search fails and the outcome is unknown.
 #[tokio::test]
 async fn submit_is_maybe_applied_if_the_search_fails() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
-    let payloads = vec![Bytes::new(); 100];
     let others = TaskQueue::new(fixture.client().await, &root);
-    others.submit_many(payloads).await.expect("submit");
+    others.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
     let proxy = fixture.proxy();
     let options = Options { max_reply: 1_000, ..Options::new(proxy.address()) };
     let queue = TaskQueue::new(Client::connect(options).await.expect("connect"), &root);
     proxy.cut_after(CREATES);
     let lost = queue
-        .submit(Bytes::new(), SubmitOptions::default())
+        .submit(vec![0; 2_000].into(), SubmitOptions::default())
         .await
-        .expect_err("list exceeds max_reply");
+        .expect_err("the task exceeds max_reply");
     assert_eq!((lost.name(), lost.outcome()), ("MARSHALLING_ERROR", Outcome::MaybeApplied));
     assert!(lost.message().contains("max_reply"), "{lost}");
     queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit again");

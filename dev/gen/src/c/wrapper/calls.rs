@@ -448,8 +448,10 @@ impl Signature {
             signature.add("Listener listener".to_owned(), default, "listener", doc);
             signature.passed.push("listener.give()".to_owned());
         }
-        // `remove_when_empty` follows the listener, which released programs pass by position.
-        let is_last = |parameter: &Declared| parameter.text.starts_with("bool remove_when_empty");
+        // These options follow the listener, which released programs pass by position.
+        let is_last = |parameter: &Declared| {
+            ["remove_when_empty", "max_results"].iter().any(|name| parameter.text.contains(name))
+        };
         signature.parameters.sort_by_key(|parameter| (parameter.has_default, is_last(parameter)));
         signature
     }

@@ -135,6 +135,24 @@ public class Master private constructor(
             keepResults: Duration = Duration.ZERO,
             keepDead: Duration = Duration.ZERO,
             choose: Strategy? = null,
+        ): Master = start(client, root, id, maxAttempts, strategy, keepResults, keepDead, 0, choose)
+
+        /**
+         * Starts a master like the other overload, and limits the number of kept results.
+         *
+         * @param maxResults The number of results above which the master deletes the oldest,
+         *   whatever their age. 0 means no limit.
+         */
+        public suspend fun start(
+            client: Client,
+            root: String,
+            id: String = "",
+            maxAttempts: Int = 3,
+            strategy: AssignmentStrategy = AssignmentStrategy.LEAST_LOADED,
+            keepResults: Duration = Duration.ZERO,
+            keepDead: Duration = Duration.ZERO,
+            maxResults: Int,
+            choose: Strategy? = null,
         ): Master {
             val session = client.session
             val broadcaster = EventBroadcaster(session, "master_stop", ::masterEvent)
@@ -150,6 +168,7 @@ public class Master private constructor(
                     effectiveStrategy,
                     keepResults,
                     keepDead,
+                    maxResults,
                 )
             return Master(session, handle, broadcaster)
         }

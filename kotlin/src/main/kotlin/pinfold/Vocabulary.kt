@@ -766,6 +766,12 @@ public class SubmitOptions internal constructor() {
      */
     public var maxWaiting: Int = 0
 
+    /**
+     * The age at which the master deletes this task's result, in milliseconds. 0 uses the master's
+     * `keep_results_ms`.
+     */
+    public var keepResult: Duration = Duration.ZERO
+
     /** Returns the options in the order of the API table. */
     internal fun values(): Array<Value> =
         arrayOf(
@@ -788,6 +794,7 @@ public class SubmitOptions internal constructor() {
             value("period", period),
             values(metadata.entries) { (name, text) -> value(name, text) },
             value(maxWaiting),
+            value("keepResult", keepResult),
         )
 }
 

@@ -37,6 +37,7 @@ class Master(Recipe):
         strategy: AssignmentStrategy | Strategy = AssignmentStrategy.LEAST_LOADED,
         keep_results_ms: int = vocabulary.KEEP_RESULTS_MS,
         keep_dead_ms: int = vocabulary.KEEP_DEAD_MS,
+        max_results: int = 0,
         on_event: Callable[[RecipeEvent], object] | None = None,
     ) -> None:
         """Creates a master. Call :meth:`start` or enter a ``with`` block to run it.
@@ -55,11 +56,14 @@ class Master(Recipe):
             keeps results forever.
         :param keep_dead_ms: The age at which the master deletes a dead letter, in milliseconds. 0
             keeps dead letters forever.
+        :param max_results: The number of results above which the master deletes the oldest,
+            whatever their age. 0 means no limit.
         :param on_event: A function that is called with each :class:`RecipeEvent`.
         """
         super().__init__(client, root, id or default_id(), on_event)
         self.max_attempts, self.strategy = max_attempts, strategy
         self.keep_results_ms, self.keep_dead_ms = keep_results_ms, keep_dead_ms
+        self.max_results = max_results
 
     def assign(self, task: str, worker: str | None = None) -> Any:
         """Assigns ``task`` to ``worker``, in response to a ``WORKER_WANTED`` event.
@@ -77,7 +81,7 @@ class Master(Recipe):
         )
         if self._on_event is None:
             self._client._native.mute_task_events(self._recipe)
-        retention = (self.keep_results_ms, self.keep_dead_ms)
+        retention = (self.keep_results_ms, self.keep_dead_ms, self.max_results)
         return Op.recipe(
             "master_start", self.root, self.id, self.max_attempts, strategy.value, *retention
         )

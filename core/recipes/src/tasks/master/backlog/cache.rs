@@ -4,31 +4,33 @@
 //! each lane is cut back to an equal share. A lane may always read ahead by half of its share, so a
 //! lane whose workers are busy cannot keep the other lanes out of the cache.
 
-use super::lanes::Class;
+use std::collections::btree_map::Entry;
+
 use super::{Backlog, Metadata, Ready};
+use crate::tasks::master::compact::CompactId;
 use crate::tasks::record::TaskId;
 
 impl Backlog {
     /// Adds a task whose record has been read to its lane.
-    pub(super) fn cache(&mut self, metadata: Metadata, ready: Ready) {
-        if metadata.limit.is_some() && self.gate.is_held(&ready.task) {
-            return self.gate.cache(ready, self.budget);
+    pub(super) fn cache(&mut self, task: CompactId, metadata: &Metadata, ready: Ready) {
+        if self.gate.is_held(task, metadata) {
+            return self.gate.cache(task, ready, self.budget);
         }
-        self.gate.insert(&metadata);
-        let (lane, is_served) = self.lanes.entry(&metadata.lane);
-        if metadata.rank.class != Class::Promoted {
-            lane.ages.insert((metadata.since, ready.task.clone()));
+        self.gate.insert(task, metadata);
+        let (lane, is_served) = self.lanes.entry(&metadata.profile.lane);
+        if !metadata.is_promoted {
+            lane.ages.add((metadata.since, task));
         }
+        let rank = metadata.rank(task);
         // A record that comes after evicted ones would take the room that is needed to read them.
-        if !lane.evicted.remove(&metadata.rank)
-            && !lane.cached.contains_key(&metadata.rank)
-            && lane.evicted.first().is_some_and(|first| *first < metadata.rank)
+        if lane.evicted.remove(rank).is_none()
+            && !lane.cached.contains_key(&rank)
+            && lane.evicted.first_key().is_some_and(|first| first < rank)
         {
-            lane.evicted.insert(metadata.rank);
-            return;
+            return lane.evicted.add(rank);
         }
         self.bytes -= lane.bytes;
-        lane.cache(metadata.rank, ready);
+        lane.cache(rank, ready);
         if !is_served {
             // Tasks that no worker can run must leave room for the others.
             lane.evict_beyond((self.budget / 4).saturating_sub(self.bytes), 0);
@@ -52,29 +54,29 @@ impl Backlog {
         while self.reading.len() < self.window
             && self.bytes_in_flight + self.average_size.min(max_bytes).max(1) <= max_bytes
         {
-            let Some(task) = self.unread.pop_first() else { break };
-            let Some(slot) = self.slots.get(&task) else { continue };
-            let key = (task, slot.generation);
+            let Some((task, ())) = self.unread.pop_first() else { break };
+            let Some(slot) = self.slots.get(task) else { continue };
+            let key = (task, slot.generation());
             self.bytes_in_flight += self.average_size;
-            self.reading.insert(key.clone(), self.average_size);
+            self.reading.insert(key, self.average_size);
             wanted.push(key);
         }
-        wanted
+        wanted.into_iter().map(|(task, generation)| (task.expand(), generation)).collect()
     }
 
     /// Marks the next evicted tasks of each lane as in flight, and returns them. Even if the cache
     /// is full, each lane receives its first task and up to `read_ahead` bytes.
-    fn refill_lanes(&mut self, read_ahead: usize) -> Vec<(TaskId, u64)> {
+    fn refill_lanes(&mut self, read_ahead: usize) -> Vec<(CompactId, u64)> {
         let mut wanted = Vec::new();
         for lane in self.lanes.served.values() {
-            let first_cached = lane.cached.first_key_value().map(|(rank, _)| rank);
+            let first_cached = lane.cached.first_key_value().map(|(rank, _)| *rank);
             let mut lane_reads = 0;
-            for (at, rank) in lane.evicted.iter().enumerate() {
+            for (at, rank) in lane.evicted.keys().enumerate() {
                 if self.reading.len() >= self.window {
                     return wanted;
                 }
-                let Some(slot) = self.slots.get(&rank.task) else { continue };
-                let size = slot.metadata.as_ref().map_or(self.average_size, |known| known.size);
+                let Some(slot) = self.slots.get(rank.task) else { continue };
+                let size = slot.metadata().map_or(self.average_size, Metadata::size);
                 lane_reads += size;
                 // If this task comes before every cached record, none of them can be assigned yet.
                 // They then do not count toward `read_ahead`.
@@ -85,10 +87,10 @@ impl Backlog {
                 if !is_needed && self.bytes + self.bytes_in_flight + size > self.budget / 2 {
                     break;
                 }
-                let key = (rank.task.clone(), slot.generation);
-                if !self.reading.contains_key(&key) {
+                let key = (rank.task, slot.generation());
+                if let Entry::Vacant(entry) = self.reading.entry(key) {
                     self.bytes_in_flight += size;
-                    self.reading.insert(key.clone(), size);
+                    entry.insert(size);
                     wanted.push(key);
                 }
             }

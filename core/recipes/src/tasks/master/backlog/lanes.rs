@@ -7,18 +7,24 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use tokio::time::Instant;
-
 use super::{Ready, size};
+use crate::base::packed_map::PackedMap;
+use crate::tasks::master::compact::{CompactId, Moment};
 use crate::tasks::master::isolation::TaskKind;
-use crate::tasks::record::{TaskHead, TaskId};
+use crate::tasks::record::TaskHead;
 use crate::tasks::worker::needs::can_run;
 
 /// The sort key of a due task. The task with the smallest rank is assigned first.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Rank {
     pub(super) class: Class,
-    pub(super) task: TaskId,
+    pub(super) task: CompactId,
+}
+
+impl Rank {
+    pub(super) fn promoted(task: CompactId) -> Rank {
+        Rank { class: Class::Promoted, task }
+    }
 }
 
 /// The primary sort key of a task. Tasks of the same class are ordered by age.
@@ -75,15 +81,15 @@ pub(super) struct Lane {
     /// The total size of the records in `cached`, in bytes.
     pub(super) bytes: usize,
     /// The tasks whose payload must be fetched again.
-    pub(super) evicted: BTreeSet<Rank>,
+    pub(super) evicted: PackedMap<Rank>,
     /// The lane's tasks, ordered by the time at which they started waiting. A promoted task is not
     /// included.
-    pub(super) ages: BTreeSet<(Instant, TaskId)>,
+    pub(super) ages: PackedMap<(Moment, CompactId)>,
 }
 
 impl Lane {
     pub(super) fn first(&self) -> Option<&Rank> {
-        match (self.cached.first_key_value(), self.evicted.first()) {
+        match (self.cached.first_key_value(), self.evicted.first().map(|(rank, ())| rank)) {
             (Some((cached, _)), Some(evicted)) => Some(cached.min(evicted)),
             (cached, evicted) => cached.map(|(rank, _)| rank).or(evicted),
         }
@@ -91,8 +97,8 @@ impl Lane {
 
     /// Returns the cached tasks that precede every evicted one.
     pub(super) fn leading(&self) -> impl Iterator<Item = (&Rank, &Ready)> {
-        let evicted = self.evicted.first();
-        self.cached.iter().take_while(move |(rank, _)| evicted.is_none_or(|first| *rank < first))
+        let evicted = self.evicted.first_key();
+        self.cached.iter().take_while(move |(rank, _)| evicted.is_none_or(|first| **rank < first))
     }
 
     pub(super) fn cache(&mut self, rank: Rank, ready: Ready) {
@@ -100,8 +106,8 @@ impl Lane {
         self.bytes -= self.cached.insert(rank, ready).as_ref().map_or(0, size);
     }
 
-    pub(super) fn uncache(&mut self, rank: &Rank) -> Option<Ready> {
-        self.cached.remove(rank).inspect(|ready| self.bytes -= size(ready))
+    pub(super) fn uncache(&mut self, rank: Rank) -> Option<Ready> {
+        self.cached.remove(&rank).inspect(|ready| self.bytes -= size(ready))
     }
 
     /// Evicts the last records until at most `max_bytes` or `min_records` remain. Returns the
@@ -113,7 +119,7 @@ impl Lane {
             && let Some((rank, ready)) = self.cached.pop_last()
         {
             self.bytes -= size(&ready);
-            self.evicted.insert(rank);
+            self.evicted.add(rank);
         }
         before - self.bytes
     }
@@ -121,8 +127,8 @@ impl Lane {
     pub(super) fn change_rank(&mut self, before: Rank, rank: Rank) {
         if let Some(ready) = self.cached.remove(&before) {
             self.cached.insert(rank, ready);
-        } else if self.evicted.remove(&before) {
-            self.evicted.insert(rank);
+        } else if self.evicted.remove(before).is_some() {
+            self.evicted.add(rank);
         }
     }
 

@@ -12,8 +12,8 @@ use crate::tasks::clock::now;
 use crate::tasks::key_limit::KeyLimit;
 use crate::tasks::record::{TaskHead, TaskId};
 
-/// The estimated size of a record without its payload, in bytes.
-const HEADER_BYTES: usize = 256;
+/// The estimated memory of a cached record without its payload, in bytes.
+const HEADER_BYTES: usize = 1_024;
 
 /// A waiting task whose record and payload have been read.
 #[derive(Clone, Debug, PartialEq)]

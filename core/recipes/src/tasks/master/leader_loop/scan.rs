@@ -32,12 +32,11 @@ impl LeaderLoop<'_> {
     /// is never older than the state that the scan found.
     pub(super) async fn scan_queue(&self, watch: &mut Watch) -> Result<Scan, Error> {
         while watch.try_next().is_some() {}
-        let tasks = self.client.get_children(&self.layout.tasks());
         let workers = self.client.get_children(&self.layout.workers());
         let parents = self.client.get_children(&self.layout.assign());
         let paused = self.client.exists(&self.layout.paused());
         let mut scan = Scan::default();
-        scan.backlog.insert_listing(&tasks.await?.0).await;
+        scan.backlog.insert_listing(self.client, self.layout).await?;
         let read = async |name: String| {
             let found = none_if_unreadable(self.client.get(&self.layout.worker(&name)).await)?;
             Ok::<_, Error>(found.map(|(data, stat)| (name, (stat.czxid, worker_head(&data)))))

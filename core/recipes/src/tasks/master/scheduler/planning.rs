@@ -78,7 +78,7 @@ impl Scheduler {
         }
         let fronts = self.backlog.fronts().filter(|(_, lane)| has_capacity || lane.is_isolated());
         let mut visits: BinaryHeap<_> =
-            fronts.map(|(rank, lane)| Reverse((rank.clone(), lane.clone(), 0))).collect();
+            fronts.map(|(rank, lane)| Reverse((*rank, lane.clone(), 0))).collect();
         let (mut assigned, mut fetching) = (0, BTreeSet::new());
         while assigned < MAX_ASSIGNMENTS_PER_PASS
             && let Some(Reverse((rank, lane, mut position))) = visits.pop()

@@ -53,6 +53,16 @@ impl Default for Scan {
 }
 
 impl Scheduler {
+    /// Releases the memory of the waiting tasks, which the next scan reads again.
+    pub(crate) fn clear_backlog(&mut self) {
+        self.backlog.clear();
+    }
+
+    /// Reads a waiting task again after a delay, because the server has rejected a read.
+    pub(crate) fn on_read_rejected(&mut self, task: &TaskId, generation: u64) {
+        self.backlog.on_read_rejected(task, generation, self.now);
+    }
+
     /// Builds a scheduler from a scan of the queue.
     ///
     /// `before` is the previous scheduler, which was in use until the connection was lost. The new

@@ -776,6 +776,7 @@ internal suspend fun Session.masterStart(
     strategy: AssignmentStrategy,
     keepResults: Duration,
     keepDead: Duration,
+    maxResults: Int,
 ): Long {
     return start(
         running,
@@ -786,6 +787,7 @@ internal suspend fun Session.masterStart(
         value(strategy.value),
         value("keepResults", keepResults),
         value("keepDead", keepDead),
+        value(maxResults),
     ).let { it.long }
 }
 

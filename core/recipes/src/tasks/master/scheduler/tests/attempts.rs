@@ -372,14 +372,6 @@ fn new_master_reads_the_priorities_before_it_assigns() {
     }
 }
 
-#[tokio::test]
-async fn long_listing_lets_other_tasks_of_the_runtime_run() {
-    let names: Vec<String> = (0..10_000).map(|n| task(n).to_string()).collect();
-    let (mut backlog, heartbeat) = (listed([]), tokio::spawn(async {}));
-    backlog.insert_listing(&names).await;
-    assert!(heartbeat.is_finished() && backlog.contains(&task(9_999)));
-}
-
 #[test]
 fn task_keeps_its_place_if_the_assignment_parent_is_missing() {
     let mut scheduler = scheduler(&[("a", 1)], 2);

@@ -1,0 +1,179 @@
+//! What the backlog stores for every waiting task.
+//!
+//! Any worker can become the master, so these types are kept small. A task takes 56 bytes here, and
+//! up to 56 more in the indexes of its lane, its limit key, its delay and its start deadline.
+
+use std::cmp::{Ordering, Reverse};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::lanes::{Class, LaneId, LaneKey, Rank};
+use super::{MIN_WAIT_FOR_PROMOTION, Ready, size};
+use crate::tasks::key_limit::KeyLimit;
+use crate::tasks::master::compact::{CompactId, Moment};
+
+/// The unit in which the size of a record is stored, in bytes.
+const SIZE_UNIT: usize = 256;
+
+const _: () = assert!(size_of::<(CompactId, Slot)>() <= 56);
+
+/// A waiting task. It gets a new generation each time it returns to the queue, which reveals stale
+/// reads.
+#[derive(Debug)]
+pub(super) enum Slot {
+    Unread { generation: u32, source: Source },
+    Read(Metadata),
+}
+
+/// How the backlog learned of a task that it has not read yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    Listing,
+    /// A watch reported the task at this time.
+    Event(Moment),
+    /// An earlier read of the task was rejected.
+    Rejection,
+}
+
+impl Slot {
+    pub(super) fn generation(&self) -> u64 {
+        let (Slot::Unread { generation, .. } | Slot::Read(Metadata { generation, .. })) = self;
+        u64::from(*generation)
+    }
+
+    pub(super) fn metadata(&self) -> Option<&Metadata> {
+        if let Slot::Read(metadata) = self { Some(metadata) } else { None }
+    }
+
+    pub(super) fn metadata_mut(&mut self) -> Option<&mut Metadata> {
+        if let Slot::Read(metadata) = self { Some(metadata) } else { None }
+    }
+}
+
+/// The scheduling data from a task's record.
+#[derive(Clone, Debug)]
+pub(super) struct Metadata {
+    pub(super) profile: Arc<Profile>,
+    /// The time at which the task last entered the queue or became due, or at which it becomes due.
+    pub(super) queued: Moment,
+    /// The time at which the task started waiting. The longest-waiting task is promoted first.
+    pub(super) since: Moment,
+    /// The start deadline, or [`Moment::NEVER`].
+    pub(super) expires: Moment,
+    generation: u32,
+    pub(super) version: i32,
+    priority: i32,
+    size_units: u16,
+    pub(super) is_promoted: bool,
+}
+
+impl Metadata {
+    pub(super) fn new(
+        ready: &Ready,
+        (generation, source): (u32, Source),
+        profile: Arc<Profile>,
+        now: Instant,
+    ) -> Metadata {
+        let seen = if let Source::Event(seen) = source { Some(seen) } else { None };
+        // If a watch event reported the task, we measure its delay and its start deadline from that
+        // event. Only tasks that were found in a listing rely on our estimate of the wall clock.
+        let (from, wait) = match (seen, ready.due_time) {
+            (Some(seen), Some(due)) => (seen, due.wait),
+            _ => (now.into(), ready.due_in),
+        };
+        let due = (!wait.is_zero()).then(|| from.plus(wait));
+        let limit = Duration::from_millis(ready.head.limits.start);
+        // Limit the age before subtracting it from `now`. Otherwise, the result could precede the
+        // start of the monotonic clock. The limit is the longest duration that affects scheduling.
+        let ago = |age: Duration| {
+            Moment::from(now.checked_sub(age.min(limit.max(MIN_WAIT_FOR_PROMOTION))).unwrap_or(now))
+        };
+        let queued = due.or(seen).unwrap_or_else(|| ago(ready.age));
+        // Every listing delays a declined task again, which must not restart its waiting time.
+        let has_waited = seen.is_none() && !ready.waited.is_zero();
+        Metadata {
+            profile,
+            queued,
+            since: due.filter(|_| !has_waited).unwrap_or_else(|| ago(ready.waited)),
+            expires: if limit.is_zero() { Moment::NEVER } else { queued.plus(limit) },
+            generation,
+            version: ready.version,
+            priority: ready.head.priority,
+            size_units: 0,
+            is_promoted: false,
+        }
+    }
+
+    pub(super) fn rank(&self, task: CompactId) -> Rank {
+        if self.is_promoted { Rank::promoted(task) } else { self.rank_by_priority(task) }
+    }
+
+    pub(super) fn rank_by_priority(&self, task: CompactId) -> Rank {
+        Rank { class: Class::Priority(Reverse(self.priority)), task }
+    }
+
+    /// Returns the estimated size of the record, in bytes.
+    pub(super) fn size(&self) -> usize {
+        usize::from(self.size_units) * SIZE_UNIT
+    }
+
+    pub(super) fn set_size(&mut self, ready: &Ready) {
+        self.size_units = u16::try_from(size(ready).div_ceil(SIZE_UNIT)).unwrap_or(u16::MAX);
+    }
+}
+
+/// The lane and the limit of a task. All tasks that agree in both share one value.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Profile {
+    pub(super) lane: LaneId,
+    pub(super) limit: Option<Arc<KeyLimit>>,
+}
+
+impl Profile {
+    fn sort_key(&self) -> impl Ord {
+        let limit = self.limit.as_ref();
+        (limit.map(|it| (&it.key, it.max_running, it.max_starts, it.period_ms)), &self.lane)
+    }
+}
+
+impl Ord for Profile {
+    fn cmp(&self, other: &Profile) -> Ordering {
+        self.sort_key().cmp(&other.sort_key())
+    }
+}
+
+impl PartialOrd for Profile {
+    fn partial_cmp(&self, other: &Profile) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+/// The profiles of the waiting tasks.
+#[derive(Debug, Default)]
+pub(super) struct Profiles(BTreeSet<Arc<Profile>>);
+
+impl Profiles {
+    pub(super) fn acquire(&mut self, ready: &Ready) -> Arc<Profile> {
+        let profile = Profile { lane: LaneKey::of(&ready.head), limit: ready.limit.clone() };
+        self.0.get(&profile).cloned().unwrap_or_else(|| {
+            let profile = Arc::new(profile);
+            self.0.insert(Arc::clone(&profile));
+            profile
+        })
+    }
+
+    /// Drops a task's reference to its profile, and the profile itself if no other task has it.
+    pub(super) fn release(&mut self, profile: Arc<Profile>) {
+        if Arc::strong_count(&profile) == 2 {
+            self.0.remove(&profile);
+        }
+    }
+
+    #[cfg(test)]
+    pub(super) fn has_limit(&self) -> bool {
+        self.0.iter().any(|profile| profile.limit.is_some())
+    }
+}

@@ -1,0 +1,107 @@
+//! Eight-byte forms of task IDs and instants, for indexes that have an entry for every task.
+
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::tasks::record::TaskId;
+
+/// The maximum number of digits in a task ID that has a compact form. No server issues more.
+const MAX_DIGITS: u32 = 19;
+
+/// A task ID as its position among all IDs, which are ordered by length and then by number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct CompactId(u64);
+
+impl CompactId {
+    /// Returns `None` unless `name` is `t-` followed by 1 to 19 digits.
+    pub(crate) fn parse(name: &str) -> Option<CompactId> {
+        let digits = name.strip_prefix("t-")?;
+        let append = |position: u64, digit: u8| {
+            digit.is_ascii_digit().then(|| 10 * position + u64::from(digit - b'0') + 1)
+        };
+        let fits = (1..=MAX_DIGITS as usize).contains(&digits.len());
+        fits.then(|| digits.bytes().try_fold(0, append)).flatten().map(CompactId)
+    }
+
+    pub(crate) fn of(task: &TaskId) -> Option<CompactId> {
+        CompactId::parse(task.as_str())
+    }
+
+    pub(crate) fn expand(self) -> TaskId {
+        let (mut number, mut width) = (self.0 - 1, 1);
+        while number >= 10_u64.pow(width) {
+            number -= 10_u64.pow(width);
+            width += 1;
+        }
+        let width = width as usize;
+        TaskId::parse(&format!("t-{number:0width$}")).expect("digits form a valid task ID")
+    }
+}
+
+/// The instant from which every [`Moment`] is measured. Its value has no effect on behavior.
+static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
+
+/// An instant, in nanoseconds from an arbitrary origin. It saturates after 292 years.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Moment(i64);
+
+impl Moment {
+    pub(crate) const NEVER: Moment = Moment(i64::MAX);
+
+    pub(crate) fn instant(self) -> Instant {
+        let distance = Duration::from_nanos(self.0.unsigned_abs());
+        if self.0 < 0 { *ORIGIN - distance } else { *ORIGIN + distance }
+    }
+
+    /// Returns the time from `earlier` until this moment, or zero if `earlier` is later.
+    pub(crate) fn since(self, earlier: Moment) -> Duration {
+        Duration::from_nanos(u64::try_from(self.0.saturating_sub(earlier.0)).unwrap_or(0))
+    }
+
+    pub(crate) fn plus(self, duration: Duration) -> Moment {
+        Moment(self.0.saturating_add(nanos(duration)))
+    }
+}
+
+impl From<Instant> for Moment {
+    fn from(instant: Instant) -> Moment {
+        match instant.checked_duration_since(*ORIGIN) {
+            Some(later) => Moment(nanos(later)),
+            None => Moment(-nanos(ORIGIN.duration_since(instant))),
+        }
+    }
+}
+
+fn nanos(duration: Duration) -> i64 {
+    i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ids_keep_their_names_and_their_order() {
+        let largest = "9".repeat(19);
+        let digits = ["0", "9", "00", "0000000000", "2147483648", "10000000000", &largest];
+        let names = digits.map(|digits| format!("t-{digits}"));
+        let ids = names.each_ref().map(|name| CompactId::parse(name).expect("valid task ID"));
+        assert_eq!(ids.map(|id| id.expand().to_string()), names);
+        assert!(ids.is_sorted());
+        for name in ["t-", "t-1a", "t-+1", "x-1", &format!("t-{largest}0")] {
+            assert_eq!(CompactId::parse(name), None, "{name}");
+        }
+    }
+
+    #[test]
+    fn moments_are_exact_on_both_sides_of_the_origin() {
+        let step = Duration::from_nanos(1_001);
+        for instant in [*ORIGIN - step, *ORIGIN, *ORIGIN + step] {
+            assert_eq!(Moment::from(instant).plus(step).instant(), instant + step);
+            assert_eq!(Moment::from(instant).instant(), instant);
+        }
+        assert_eq!(Moment::from(*ORIGIN).plus(Duration::MAX), Moment::NEVER);
+    }
+}
