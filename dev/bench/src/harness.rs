@@ -18,6 +18,7 @@ mod file_limit;
 mod headlines;
 mod instructions;
 mod library;
+mod old_queue;
 mod plot;
 mod results;
 mod rows;
@@ -52,6 +53,7 @@ use xtask::step::{self, Steps};
 ///                    rows from the process start to the first reply, and the failover row from the
 ///                    kill to the first accepted write. The backlog rows time single tasks from
 ///                    the submit to the result.
+///   longest time     The longest time from a submit to its result, in the old-queue rows.
 ///   resident memory  Memory of the server processes at the end of the run.
 ///   memory added     Growth of the resident memory since the first session was opened.
 ///
@@ -136,6 +138,7 @@ impl Harness<'_> {
             Method::CatchUp => self.measure_during_catch_up(row),
             Method::Client(library) => self.measure_clients(row, library),
             Method::Backlog(library) => self.measure_backlog(row, library),
+            Method::OldQueue { restarts } => self.measure_old_queue(row, restarts),
         }
     }
 

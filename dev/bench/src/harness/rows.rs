@@ -31,6 +31,9 @@ pub(super) enum Method {
     /// Submits and drains `nodes` tasks with this library, and with each of the row's baselines.
     /// `window` is the worker's concurrency.
     Backlog(Library),
+    /// Runs tasks from `sessions` submitters on a queue that keeps `nodes` results, and on an empty
+    /// queue. If it `restarts`, the server is killed during the run. No session may expire.
+    OldQueue { restarts: bool },
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -121,6 +124,8 @@ const ENSEMBLE_TASKS: &[Target] = &[
     (OneServer, SubmitRate, Any),
     (OneServer, Median, Any),
 ];
+
+const OLD_QUEUE: Row = Row { sessions: 40, window: 4, nodes: 4_000_000, ..QUEUE };
 
 const LIMITED_TASKS: &[Target] = &[(Client(Library::RustTasks), Throughput, AtLeast(0.9))];
 
@@ -434,6 +439,20 @@ pub(super) const ROWS: &[Row] = &[
         nodes: 1_000_000,
         targets: &[(TenthOfTasks, Throughput, AtLeast(0.9)), (TenthOfTasks, SubmitRate, Any)],
         ..BACKLOG
+    },
+    Row {
+        name: "old-queue",
+        description: "Rust, 40 submitters on a queue with retention and 4,000,000 kept results",
+        method: Method::OldQueue { restarts: false },
+        targets: &[(EmptyQueue, Throughput, AtLeast(0.9)), (EmptyQueue, Longest, MaxOverhead(1e5))],
+        ..OLD_QUEUE
+    },
+    Row {
+        name: "old-restart",
+        description: "like old-queue, but the server is killed and restarted; no session expires",
+        method: Method::OldQueue { restarts: true },
+        targets: &[(EmptyQueue, Throughput, Any), (EmptyQueue, Longest, Any)],
+        ..OLD_QUEUE
     },
     Row {
         name: "work-python",

@@ -22,6 +22,8 @@ pub(super) enum Baseline {
     OneServer,
     /// Pinfold itself, with a tenth of the row's backlog.
     TenthOfTasks,
+    /// Pinfold itself, on a queue without old results.
+    EmptyQueue,
 }
 
 impl Baseline {
@@ -33,6 +35,7 @@ impl Baseline {
             Baseline::Undisturbed => "Pinfold, undisturbed",
             Baseline::OneServer => "Pinfold, one server",
             Baseline::TenthOfTasks => "Pinfold, a tenth of the tasks",
+            Baseline::EmptyQueue => "Pinfold, empty queue",
         }
     }
 
@@ -49,6 +52,7 @@ pub(super) enum Metric {
     Median,
     P99,
     P999,
+    Longest,
     ServerCpu,
     ClientCpu,
     Memory,
@@ -64,6 +68,7 @@ impl Metric {
             Metric::Median => "median time",
             Metric::P99 => "p99",
             Metric::P999 => "p99.9",
+            Metric::Longest => "longest time",
             Metric::ServerCpu => "CPU/op",
             Metric::ClientCpu => "client CPU/op",
             Metric::Memory => "resident memory",
@@ -79,6 +84,7 @@ impl Metric {
             Metric::Median => of.latency.p50,
             Metric::P99 => of.latency.p99,
             Metric::P999 => of.latency.p999,
+            Metric::Longest => of.latency.max,
             Metric::ServerCpu => of.server_us,
             Metric::ClientCpu => of.load_us,
             Metric::Memory => of.resident_after as f64,
@@ -94,7 +100,7 @@ impl Metric {
     pub(super) fn format(self, value: f64) -> String {
         match self {
             Metric::Throughput | Metric::SubmitRate => format!("{}/s", significant(value, 3)),
-            Metric::Median | Metric::P99 | Metric::P999 => {
+            Metric::Median | Metric::P99 | Metric::P999 | Metric::Longest => {
                 format!("{} ms", significant(value / 1e3, 3))
             }
             Metric::ServerCpu | Metric::ClientCpu => {

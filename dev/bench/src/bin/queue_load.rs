@@ -1,0 +1,156 @@
+//! `pinfold-queue-load`, which runs tasks on a queue that keeps old results.
+
+use std::io::Write;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use bytes::Bytes;
+use clap::Parser;
+use hdrhistogram::Histogram;
+use pinfold_bench::{Latency, Measurement};
+use pinfold_client::{Acl, Client, CreateMode, MultiOp, Options, SessionState};
+use pinfold_recipes::{
+    Master, MasterOptions, TaskOptions, TaskQueue, Worker, WorkerEvent, WorkerOptions,
+    advance_sequences, ensure_path,
+};
+use tokio::task::JoinSet;
+
+const ROOT: &str = "/old-queue";
+const RESULTS: &str = "/old-queue/results";
+const WORKERS: usize = 4;
+const WORKER_CAPACITY: u32 = 32;
+/// The number of results that one multi creates.
+const RESULTS_PER_MULTI: usize = 1_000;
+/// The interval at which results expire. It is that of a queue that keeps 4,000,000 for a day.
+const EXPIRY_INTERVAL: Duration = Duration::from_micros(21_600);
+
+/// Fill a queue with results, print a line, run tasks, and print the measurement as JSON
+#[derive(Parser)]
+#[command(name = "pinfold-queue-load")]
+struct Args {
+    /// Address of the server
+    address: String,
+    /// Number of results that the queue keeps
+    results: u32,
+    /// Number of sessions that submit tasks
+    submitters: usize,
+    /// Number of unfinished tasks per submitter
+    window: usize,
+    /// Duration of the measurement
+    seconds: f64,
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Result<()> {
+    let args = Args::parse();
+    let duration = Duration::from_secs_f64(args.seconds);
+    let mut clients = Vec::new();
+    for _ in 0..1 + WORKERS + args.submitters {
+        clients.push(Client::connect(Options::new(&args.address)).await?);
+    }
+    let (master, workers, submitters) =
+        (&clients[0], &clients[1..=WORKERS], &clients[1 + WORKERS..]);
+    let filling = Instant::now();
+    fill(master, args.results, duration).await?;
+    // The oldest results expire from now on. The others outlast the measurement.
+    let retention = Some(filling.elapsed().max(2 * duration));
+    println!("filled");
+    std::io::stdout().flush()?;
+
+    // The measurement includes the election, as after a change of master.
+    let (started, options) =
+        (Instant::now(), MasterOptions { retention, ..MasterOptions::new("m") });
+    let _master = Master::start(master, ROOT, options).await?;
+    let (mut working, mut submitting) = (JoinSet::new(), JoinSet::new());
+    for (index, client) in workers.iter().enumerate() {
+        working.spawn(work(client.clone(), format!("w{index}")));
+    }
+    for queue in submitters.iter().map(|client| TaskQueue::new(client.clone(), ROOT)) {
+        for _ in 0..args.window {
+            submitting.spawn(submit_until(queue.clone(), started + duration));
+        }
+    }
+    let mut latencies = Histogram::<u64>::new(3)?;
+    loop {
+        tokio::select! {
+            submitter = submitting.join_next() => match submitter {
+                Some(outcome) => latencies.add(outcome??)?,
+                None => break,
+            },
+            Some(worker) = working.join_next() => {
+                worker??;
+                bail!("a worker stopped before the end of the run");
+            }
+        }
+    }
+    let (operations, seconds) = (latencies.len(), started.elapsed().as_secs_f64());
+    let expired = clients.iter().filter(|client| client.state() == SessionState::Expired).count();
+    ensure!(expired == 0, "{expired} of {} sessions expired", clients.len());
+    let oldest = master.exists(&result_path(0)).await?;
+    ensure!(args.results == 0 || oldest.is_none(), "the master did not delete the oldest result");
+    let [p50, p99, p999, max] =
+        [0.5, 0.99, 0.999, 1.0].map(|at| latencies.value_at_quantile(at) as f64);
+    let (per_second, latency) = (operations as f64 / seconds, Latency { p50, p99, p999, max });
+    let measured =
+        Measurement { operations, seconds, per_second, latency, ..Measurement::default() };
+    println!("{}", serde_json::to_string(&measured)?);
+    // We exit without shutting the workers down, because the harness kills the server next.
+    std::process::exit(0)
+}
+
+fn result_path(number: u32) -> String {
+    format!("{RESULTS}/t-{number:010}")
+}
+
+/// Creates `count` results. The first ones are spread over twice the `duration` of the measurement.
+async fn fill(client: &Client, count: u32, duration: Duration) -> Result<()> {
+    let tasks = format!("{ROOT}/tasks");
+    ensure_path(client, &tasks).await?;
+    ensure_path(client, RESULTS).await?;
+    let create = |number: u32| {
+        let now = client.wall_ms();
+        let times = format!(r#""submitted":{now},"started":{now},"ended":{now}"#);
+        let record =
+            format!("{{\"attempt\":1,\"worker\":\"w0\",\"id\":\"a-{number}\",{times}}}\n3");
+        MultiOp::create(result_path(number), record, CreateMode::Persistent, &Acl::open_unsafe())
+    };
+    let (mut numbers, started) = (0..count, Instant::now());
+    while started.elapsed() < 2 * duration
+        && let Some(number) = numbers.next()
+    {
+        client.multi(vec![create(number)]).await?;
+        tokio::time::sleep(EXPIRY_INTERVAL).await;
+    }
+    while !numbers.is_empty() {
+        client.multi(numbers.by_ref().take(RESULTS_PER_MULTI).map(create).collect()).await?;
+    }
+    advance_sequences(client, &[(tasks, count)]).await.context("cannot advance the task numbers")
+}
+
+/// Runs one task after another until `end`, and returns their latencies in microseconds.
+async fn submit_until(queue: TaskQueue, end: Instant) -> Result<Histogram<u64>> {
+    let (mut latencies, payload) = (Histogram::new(3)?, Bytes::from(vec![b'x'; 100]));
+    while latencies.is_empty() || Instant::now() < end {
+        let submitted = Instant::now();
+        let task = queue.submit_with(payload.clone(), TaskOptions::new()).await?;
+        queue.result(&task).await?.result.map_err(|error| anyhow!("a task failed: {error}"))?;
+        latencies.record(u64::try_from(submitted.elapsed().as_micros())?)?;
+    }
+    Ok(latencies)
+}
+
+async fn work(client: Client, id: String) -> Result<()> {
+    let options = WorkerOptions::new(id, WORKER_CAPACITY);
+    let worker = Arc::new(Worker::start(&client, ROOT, options).await?);
+    let mut commits = JoinSet::new();
+    while let Some(event) = worker.next().await {
+        let WorkerEvent::Assigned(task) = event else { continue };
+        let worker = worker.clone();
+        commits.spawn(async move { worker.complete(&task, task.payload.clone()).await });
+        while let Some(result) = commits.try_join_next() {
+            result??;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,65 @@
+//! Measures the rows that compare a queue with many kept results to an empty queue.
+
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use pinfold_bench::Measurement;
+
+use super::Harness;
+use super::cluster::{Cluster, Kind};
+use super::comparison::Series;
+use super::rows::Row;
+use super::target::Baseline;
+
+/// The minimum duration of a measurement. It must cover the work of a new master, or a restart.
+const MIN_SECONDS: f64 = 15.0;
+/// The duration with `--quick`, which leaves the master time to delete a result.
+const QUICK_SECONDS: f64 = 0.6;
+const QUICK_RESULTS: u64 = 1_000;
+const QUICK_SUBMITTERS: usize = 2;
+
+impl Harness<'_> {
+    pub(super) fn measure_old_queue(&self, row: &Row, restarts: bool) -> Result<Vec<Series>> {
+        let row = match self.quick {
+            true => Row { nodes: QUICK_RESULTS, sessions: QUICK_SUBMITTERS, ..*row },
+            false => *row,
+        };
+        let mut series = [Kind::Pinfold.name(), Baseline::EmptyQueue.name()].map(Series::new);
+        for _ in 0..self.rounds {
+            for (series, nodes) in series.iter_mut().zip([row.nodes, 0]) {
+                series.rounds.push(self.run_queue(&Row { nodes, ..row }, restarts)?);
+            }
+        }
+        Ok(series.into())
+    }
+
+    fn run_queue(&self, row: &Row, restarts: bool) -> Result<Measurement> {
+        let mut cluster = self.start(Kind::Pinfold, row, "")?;
+        let seconds = if self.quick { QUICK_SECONDS } else { self.seconds.max(MIN_SECONDS) };
+        let mut command = Command::new(self.programs.own.join("pinfold-queue-load"));
+        command.arg(cluster.hosts()).arg(row.nodes.to_string()).stdout(Stdio::piped());
+        command.args([row.sessions.to_string(), row.window.to_string(), seconds.to_string()]);
+        let mut load = command.spawn().context("cannot start pinfold-queue-load")?;
+        let mut lines = BufReader::new(load.stdout.take().context("no output")?).lines();
+        // The first line reports that the queue is filled.
+        if lines.next().is_some() && restarts {
+            std::thread::sleep(Duration::from_secs_f64(seconds / 3.0));
+            if let Err(error) = restart(&mut cluster) {
+                load.kill()?;
+                load.wait()?;
+                return Err(error);
+            }
+        }
+        let (report, status) = (lines.next(), load.wait()?);
+        ensure!(status.success(), "pinfold-queue-load failed: {status}");
+        serde_json::from_str(&report.context("no measurement")??).context("invalid measurement")
+    }
+}
+
+fn restart(cluster: &mut Cluster) -> Result<()> {
+    cluster.members[0].kill();
+    cluster.members[0].launch()?;
+    cluster.wait_until_serving()
+}
