@@ -75,24 +75,47 @@ export function runAs<Result>(
     publish(data);
     return nextTurn();
   };
-  const { id, name, token, metadata, maxAttempts, submittedAtMs } = attempt;
-  let signal: AbortSignal | undefined;
-  const task: CurrentTask = {
-    id,
-    name,
-    attempt: attempt.attempt,
-    token,
-    metadata,
-    maxAttempts,
-    isLastAttempt: attempt.attempt >= maxAttempts,
-    submittedAtMs,
-    report,
-    get signal() {
-      signal ??= abortingIn(task, attempt.signal);
-      return signal;
+  const task = new Running(attempt, report);
+  return storage.run(task, handler, task);
+}
+
+/** The current task. Its members are own properties, so that it can be spread and destructured. */
+class Running implements CurrentTask {
+  // All attempts share this getter. One in an object literal makes each object slow to create.
+  static readonly #SIGNAL: PropertyDescriptor = {
+    enumerable: true,
+    get(this: Running): AbortSignal {
+      this.#signal ??= abortingIn(this, this.#source);
+      return this.#signal;
     },
   };
-  return storage.run(task, handler, task);
+
+  readonly id: string;
+  readonly name: string;
+  readonly attempt: number;
+  readonly token: bigint;
+  readonly metadata: CurrentTask["metadata"];
+  readonly maxAttempts: number;
+  readonly isLastAttempt: boolean;
+  readonly submittedAtMs: number;
+  readonly report: CurrentTask["report"];
+  declare readonly signal: AbortSignal;
+  readonly #source: AbortSignal;
+  #signal: AbortSignal | undefined;
+
+  constructor(attempt: Attempt, report: CurrentTask["report"]) {
+    this.id = attempt.id;
+    this.name = attempt.name;
+    this.attempt = attempt.attempt;
+    this.token = attempt.token;
+    this.metadata = attempt.metadata;
+    this.maxAttempts = attempt.maxAttempts;
+    this.isLastAttempt = attempt.attempt >= attempt.maxAttempts;
+    this.submittedAtMs = attempt.submittedAtMs;
+    this.report = report;
+    this.#source = attempt.signal;
+    Object.defineProperty(this, "signal", Running.#SIGNAL);
+  }
 }
 
 /**
