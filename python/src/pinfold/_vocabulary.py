@@ -1175,9 +1175,7 @@ class RecipeEvent(NamedTuple):
     @property
     def member(self) -> str:
         """The ID of the group member. Set for ``member_joined``, ``member_updated``, ``member_left``."""
-        return (
-            self.worker if self.kind in ["member_joined", "member_updated", "member_left"] else ""
-        )
+        return self.worker if self.kind in ["member_joined", "member_updated", "member_left"] else ""
 
     @property
     def capacity(self) -> int:
@@ -1187,19 +1185,7 @@ class RecipeEvent(NamedTuple):
     @property
     def data(self) -> bytes:
         """The data of the leader, member, znode or progress report. Set for ``leader_changed``, ``member_joined``, ``member_updated``, ``node_added``, ``node_changed``, ``task_progress``."""
-        return (
-            self.payload
-            if self.kind
-            in [
-                "leader_changed",
-                "member_joined",
-                "member_updated",
-                "node_added",
-                "node_changed",
-                "task_progress",
-            ]
-            else b""
-        )
+        return self.payload if self.kind in ["leader_changed", "member_joined", "member_updated", "node_added", "node_changed", "task_progress"] else b""
 
     @property
     def mzxid(self) -> int:

@@ -40,7 +40,7 @@ pub(crate) async fn replay_many(
     outcomes
 }
 
-/// Returns the zxid of the latest change to the waiting tasks, or 0 if it cannot be read. The request
+/// Returns the zxid of the latest change to the waiting tasks, or 0 if it is unknown. The request
 /// is sent at once. A dead letter that a later read finds can only be replayed after that zxid.
 fn latest_task_zxid(client: &Client, layout: &Layout) -> impl Future<Output = i64> + use<> {
     let read = client.exists(&layout.tasks());
