@@ -68,7 +68,7 @@ async fn work(arguments: &WorkArgs) -> Result<(), Failure> {
     {
         respawn = Respawn::restart();
     }
-    match server.map(pinfold_server::Server::stop) {
+    match server.map(dev_server::DevServer::stop) {
         Some(Err(error)) => Err(Failure::System(format!("--dev: {error}"))),
         _ => Ok(()),
     }

@@ -1,11 +1,45 @@
 //! The temporary server of `pinfold work --dev`.
 
+use std::error::Error;
+use std::sync::Arc;
+
+use pinfold_server::log_store::adopt;
 use pinfold_server::{Server, ServerError};
+use pinfold_state::StateMachine;
+use pinfold_storage::{DataDir, OsFileSystem};
+use tempfile::TempDir;
 
 use crate::commands::Failure;
 
+/// A server whose data is deleted when it stops.
+pub(super) struct DevServer {
+    server: Server,
+    _data: TempDir,
+}
+
+impl DevServer {
+    pub(super) fn address(&self) -> String {
+        self.server.address()
+    }
+
+    pub(super) fn stop(self) -> Result<(), ServerError> {
+        self.server.stop()
+    }
+}
+
+/// Creates a data directory without znodes, whose zxids exceed those of every earlier run.
+///
+/// A server rejects a client that has seen a higher zxid than its own. A program that stays up
+/// across a restart would therefore wait out its session before it opened a new one.
+fn create_data_dir() -> Result<TempDir, Box<dyn Error>> {
+    let data = TempDir::with_prefix("pinfold-")?;
+    let claim = DataDir::claim_to_restore(Arc::new(OsFileSystem), data.path(), None)?;
+    adopt(claim, 1, &StateMachine::new())?;
+    Ok(data)
+}
+
 /// Starts a server at `hosts`, which must be a single address.
-pub(super) fn start(hosts: &str) -> Result<Server, Failure> {
+pub(super) fn start(hosts: &str) -> Result<DevServer, Failure> {
     if hosts.contains([',', '/']) {
         return Err(Failure::System(format!(
             "--dev starts one server and cannot listen on {hosts:?}; set --hosts to one address \
@@ -14,16 +48,18 @@ pub(super) fn start(hosts: &str) -> Result<Server, Failure> {
     }
     let has_port = hosts.rsplit_once(':').is_some_and(|(_, port)| !port.ends_with(']'));
     let address = if has_port { hosts.to_owned() } else { format!("{hosts}:2181") };
-    let server = Server::builder().listen(&address).start().map_err(|error| {
-        let remedy = match error {
-            ServerError::Listen { .. } => {
-                "; omit --dev to use a server that runs there, or choose another address with \
+    let data = create_data_dir().map_err(|error| Failure::System(format!("--dev: {error}")))?;
+    let server =
+        Server::builder().listen(&address).data_dir(data.path()).start().map_err(|error| {
+            let remedy = match error {
+                ServerError::Listen { .. } => {
+                    "; omit --dev to use a server that runs there, or choose another address with \
                  --hosts"
-            }
-            _ => "",
-        };
-        Failure::System(format!("--dev: {error}{remedy}"))
-    })?;
+                }
+                _ => "",
+            };
+            Failure::System(format!("--dev: {error}{remedy}"))
+        })?;
     tracing::info!("serving on {}; the data is deleted when this command exits", server.address());
-    Ok(server)
+    Ok(DevServer { server, _data: data })
 }
