@@ -1,7 +1,11 @@
 import { lost } from "../error";
+import { setTimeout } from "../host/timers";
 import type { Inbox, RecipeSink } from "../inbox";
 import { json } from "../json";
 import type { RecipeEvent } from "../vocabulary";
+
+/** The longest time for which the core keeps the znode of a lost resource, in milliseconds. */
+const SAFETY_MARGIN_MS = 2_000;
 
 /**
  * Something that this client has until it is given up or lost; `signal` aborts at either, and at
@@ -14,6 +18,7 @@ export abstract class Held {
   declare protected readonly recipe: number;
   readonly #giveUp: string;
   readonly #lost = new AbortController();
+  #isReleasing = false;
 
   /** @internal `giveUp` is the operation that ends it. */
   constructor(inbox: Inbox, recipe: number, giveUp: string) {
@@ -51,6 +56,7 @@ export abstract class Held {
 
   /** Gives it up; resolves when the others can see that. */
   release(): Promise<void> {
+    this.#isReleasing = true;
     return this.inbox.recipe(
       this.#giveUp,
       () => [this.recipe],
@@ -58,6 +64,32 @@ export abstract class Held {
         this.#lost.abort(lost("released"));
       },
     );
+  }
+
+  /**
+   * @internal Makes each read of the signal consult the clock, as `isHeld` does. After a pause of
+   * the process, the application's timers run before the event that reports the loss.
+   */
+  protected abortByClock(): void {
+    const { signal } = this.#lost;
+    const inherited = (name: string): unknown =>
+      Reflect.get(Object.getPrototypeOf(signal), name, signal);
+    let isChecked = true;
+    const read = (name: string): unknown => {
+      if (isChecked && !inherited("aborted") && !this.inbox.native.holds(this.recipe)) {
+        isChecked = false;
+        this.#lost.abort(lost(this.#isReleasing ? "released" : "it is no longer held"));
+        // A late response can keep the session alive. The core then never notices a loss.
+        const giveUp = (): void => {
+          if (this.inbox.native.holds(this.recipe)) this.release().catch(() => {});
+        };
+        setTimeout(giveUp, SAFETY_MARGIN_MS).unref();
+      }
+      return inherited(name);
+    };
+    for (const name of ["aborted", "reason", "throwIfAborted"]) {
+      Object.defineProperty(signal, name, { get: () => read(name), configurable: true });
+    }
   }
 
   /** What `JSON.stringify` writes: its fields, a token as a text. */

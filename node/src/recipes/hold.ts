@@ -35,6 +35,7 @@ export class Hold extends Held {
     super(inbox, value[1] as number, giveUp);
     this.token = value[2] as bigint;
     this.path = value[3] as string;
+    this.abortByClock();
   }
 
   /** The operation that makes a `multi` fail once this is lost, whatever this process believes. */
