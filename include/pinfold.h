@@ -5522,7 +5522,7 @@ pinfold_status_t pinfold_task_queue_drain_async(pinfold_client_t *client,
  *   "assigned", "done", "dead", "workers", "is_paused", "oldest_waiting_ms", "waited_count",
  *   "waited_mean_ms", "waited_median_ms", "waited_p95_ms", "waited_max_ms", "worked_count",
  *   "worked_mean_ms", "worked_median_ms", "worked_p95_ms", "worked_max_ms", "done_bytes",
- *   "dead_bytes").
+ *   "dead_bytes", "delayed").
  */
 pinfold_status_t pinfold_task_queue_metrics(pinfold_client_t *client,
                                             const char *root,
@@ -5534,9 +5534,9 @@ pinfold_status_t pinfold_task_queue_metrics(pinfold_client_t *client,
  * `callback`. Read the result with `pinfold_reply_figure` ("waiting", "assigned", "done", "dead",
  * "workers", "is_paused", "oldest_waiting_ms", "waited_count", "waited_mean_ms",
  * "waited_median_ms", "waited_p95_ms", "waited_max_ms", "worked_count", "worked_mean_ms",
- * "worked_median_ms", "worked_p95_ms", "worked_max_ms", "done_bytes", "dead_bytes"). If this
- * function returns a status other than `PINFOLD_OK`, nothing was submitted and `callback` is not
- * called. Use `pinfold_client_cancel` to cancel the operation.
+ * "worked_median_ms", "worked_p95_ms", "worked_max_ms", "done_bytes", "dead_bytes", "delayed").
+ * If this function returns a status other than `PINFOLD_OK`, nothing was submitted and `callback`
+ * is not called. Use `pinfold_client_cancel` to cancel the operation.
  */
 pinfold_status_t pinfold_task_queue_metrics_async(pinfold_client_t *client,
                                                   const char *root,

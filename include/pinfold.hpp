@@ -825,7 +825,7 @@ struct QueueCounts {
 /// The metrics of a task queue. Latencies cover the most recent tasks whose results are still kept,
 /// up to 1,000 tasks.
 struct QueueMetrics {
-    /// The number of tasks that are waiting for a worker.
+    /// The number of waiting tasks, including delayed ones.
     std::int64_t waiting{};
     /// The number of tasks that are assigned to a worker.
     std::int64_t assigned{};
@@ -837,10 +837,11 @@ struct QueueMetrics {
     std::int64_t workers{};
     /// Whether the queue is paused.
     bool is_paused{};
-    /// The age of the oldest waiting task, in milliseconds, or -1 if no task is waiting.
+    /// The longest time for which a waiting task has been due, in milliseconds, or -1 if no task is
+    /// due.
     milliseconds oldest_waiting{};
-    /// The number of tasks in the wait time statistics. Wait time runs from submission to the start
-    /// of the successful attempt.
+    /// The number of tasks in the wait time statistics. Wait time runs from submission, or from the
+    /// end of the last delay, to the start of the successful attempt.
     std::int64_t waited_count{};
     /// The mean wait time, in milliseconds.
     milliseconds waited_mean{};
@@ -865,6 +866,9 @@ struct QueueMetrics {
     std::int64_t done_bytes{};
     /// The estimated total size of the dead letters, in bytes.
     std::int64_t dead_bytes{};
+    /// The number of waiting tasks that are not due yet. It is an estimate if more than 10,000
+    /// tasks or 16 MiB are waiting.
+    std::int64_t delayed{};
 };
 
 /// The record of a task that failed permanently or was cancelled.
@@ -1187,6 +1191,7 @@ inline void read(Source source, QueueMetrics& value) {
     value.worked_max = milliseconds(pinfold_reply_figure(source.reply, "worked_max_ms"));
     value.done_bytes = pinfold_reply_figure(source.reply, "done_bytes");
     value.dead_bytes = pinfold_reply_figure(source.reply, "dead_bytes");
+    value.delayed = pinfold_reply_figure(source.reply, "delayed");
 }
 
 inline void read(Source source, DeadLetter& value) {

@@ -1282,7 +1282,7 @@ export interface QueueCounts {
  * up to 1,000 tasks.
  */
 export interface QueueMetrics {
-  /** The number of tasks that are waiting for a worker. */
+  /** The number of waiting tasks, including delayed ones. */
   readonly waiting: bigint;
   /** The number of tasks that are assigned to a worker. */
   readonly assigned: bigint;
@@ -1294,11 +1294,14 @@ export interface QueueMetrics {
   readonly workers: bigint;
   /** Whether the queue is paused. */
   readonly isPaused: boolean;
-  /** The age of the oldest waiting task, in milliseconds, or -1 if no task is waiting. */
+  /**
+   * The longest time for which a waiting task has been due, in milliseconds, or -1 if no task is
+   * due.
+   */
   readonly oldestWaitingMs: bigint;
   /**
-   * The number of tasks in the wait time statistics. Wait time runs from submission to the start of
-   * the successful attempt.
+   * The number of tasks in the wait time statistics. Wait time runs from submission, or from the
+   * end of the last delay, to the start of the successful attempt.
    */
   readonly waitedCount: bigint;
   /** The mean wait time, in milliseconds. */
@@ -1326,6 +1329,11 @@ export interface QueueMetrics {
   readonly doneBytes: bigint;
   /** The estimated total size of the dead letters, in bytes. */
   readonly deadBytes: bigint;
+  /**
+   * The number of waiting tasks that are not due yet. It is an estimate if more than 10,000 tasks
+   * or 16 MiB are waiting.
+   */
+  readonly delayed?: bigint;
   /**
    * Converts the record for `JSON.stringify`. IDs become strings, and times and counts become
    * numbers.
@@ -1526,7 +1534,7 @@ export const FIELDS = {
   queue_metrics: [
     "waiting", "assigned", "done", "dead", "workers", "isPaused", "oldestWaitingMs", "waitedCount",
     "waitedMeanMs", "waitedMedianMs", "waitedP95Ms", "waitedMaxMs", "workedCount", "workedMeanMs",
-    "workedMedianMs", "workedP95Ms", "workedMaxMs", "doneBytes", "deadBytes",
+    "workedMedianMs", "workedP95Ms", "workedMaxMs", "doneBytes", "deadBytes", "delayed",
   ],
   dead_letter: [
     "task", "attempt", "worker", "cause", "reason", "endedMs", "payload", "name", "trace",

@@ -101,6 +101,7 @@ pub use tasks::metrics::{Latency, QueueCounts, QueueMetrics};
 pub use tasks::options::submit_options::SubmitOptions;
 pub use tasks::options::{MAX_KEY, TaskOptions};
 pub use tasks::progress::{Progress, TaskProgress};
+pub use tasks::queue::backlog::QueueReport;
 pub use tasks::queue::purge::PurgeOptions;
 pub use tasks::queue::{TaskQueue, submit};
 pub use tasks::record::metadata::MAX_METADATA;

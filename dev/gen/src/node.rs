@@ -218,7 +218,8 @@ fn record(out: &mut String, entry: &RecordType) {
                 choices(field).unwrap_or_else(|| field_type(field.kind).to_owned())
             }
         };
-        let _ = writeln!(out, "  readonly {}: {kind};", camel(field.name));
+        let optional = if entry.is_optional(field) { "?" } else { "" };
+        let _ = writeln!(out, "  readonly {}{optional}: {kind};", camel(field.name));
     }
     for (accessor, field) in entry.accessors() {
         let kind = choices(field).unwrap_or_else(|| field_type(field.kind).to_owned());

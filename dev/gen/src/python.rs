@@ -48,7 +48,7 @@ const TIMEOUT_DOC: &str = "The maximum time to wait for the response, in seconds
 /// Released programs unpack these records, so the length of each tuple must not change.
 const EXTRA_ATTRIBUTES: &[(&str, &[&str])] = &[
     ("dead_letter", &["name", "trace"]),
-    ("queue_metrics", &["done_bytes", "dead_bytes"]),
+    ("queue_metrics", &["done_bytes", "dead_bytes", "delayed"]),
     ("task_status", &["waits_for"]),
 ];
 

@@ -1027,7 +1027,7 @@ class _QueueMetrics(NamedTuple):
     """The metrics of a task queue. Latencies cover the most recent tasks whose results are still kept, up to 1,000 tasks."""
 
     waiting: int
-    """The number of tasks that are waiting for a worker."""
+    """The number of waiting tasks, including delayed ones."""
     assigned: int
     """The number of tasks that are assigned to a worker."""
     done: int
@@ -1039,9 +1039,9 @@ class _QueueMetrics(NamedTuple):
     is_paused: bool
     """Whether the queue is paused."""
     oldest_waiting_ms: int
-    """The age of the oldest waiting task, in milliseconds, or -1 if no task is waiting."""
+    """The longest time for which a waiting task has been due, in milliseconds, or -1 if no task is due."""
     waited_count: int
-    """The number of tasks in the wait time statistics. Wait time runs from submission to the start of the successful attempt."""
+    """The number of tasks in the wait time statistics. Wait time runs from submission, or from the end of the last delay, to the start of the successful attempt."""
     waited_mean_ms: int
     """The mean wait time, in milliseconds."""
     waited_median_ms: int
@@ -1069,6 +1069,8 @@ class QueueMetrics(Extended, _QueueMetrics):
     """The estimated total size of the stored results, in bytes."""
     dead_bytes: int
     """The estimated total size of the dead letters, in bytes."""
+    delayed: int
+    """The number of waiting tasks that are not due yet. It is an estimate if more than 10,000 tasks or 16 MiB are waiting."""
 
 
 class _DeadLetter(NamedTuple):

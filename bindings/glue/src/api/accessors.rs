@@ -38,6 +38,11 @@ impl RecordType {
         })
     }
 
+    /// Returns `true` if released programs can construct the record without the count `field`.
+    pub fn is_optional(&self, field: &FieldType) -> bool {
+        matches!((self.name, field.name), ("queue_metrics", "delayed"))
+    }
+
     /// Returns `true` if an accessor replaces `field` in the reference.
     pub fn hides(&self, field: &FieldType) -> bool {
         self.accessors().any(|(it, read)| it.kinds.is_empty() && read.name == field.name)

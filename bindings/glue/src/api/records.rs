@@ -356,7 +356,7 @@ pub(super) static RECORDS: &[RecordType] = &[
         doc: "The metrics of a task queue. Latencies cover the most recent tasks whose results are \
               still kept, up to 1,000 tasks.",
         fields: &[
-            field("waiting", Kind::I64, "The number of tasks that are waiting for a worker."),
+            field("waiting", Kind::I64, "The number of waiting tasks, including delayed ones."),
             field("assigned", Kind::I64, "The number of tasks that are assigned to a worker."),
             field("done", Kind::I64, "The number of tasks that have a committed result."),
             field("dead", Kind::I64, "The number of dead letters."),
@@ -365,13 +365,14 @@ pub(super) static RECORDS: &[RecordType] = &[
             field(
                 "oldest_waiting_ms",
                 Kind::I64,
-                "The age of the oldest waiting task, in milliseconds, or -1 if no task is waiting.",
+                "The longest time for which a waiting task has been due, in milliseconds, or -1 if \
+                 no task is due.",
             ),
             field(
                 "waited_count",
                 Kind::I64,
-                "The number of tasks in the wait time statistics. Wait time runs from submission \
-                 to the start of the successful attempt.",
+                "The number of tasks in the wait time statistics. Wait time runs from submission, \
+                 or from the end of the last delay, to the start of the successful attempt.",
             ),
             field("waited_mean_ms", Kind::I64, "The mean wait time, in milliseconds."),
             field("waited_median_ms", Kind::I64, "The median wait time, in milliseconds."),
@@ -404,6 +405,12 @@ pub(super) static RECORDS: &[RecordType] = &[
                 "dead_bytes",
                 Kind::I64,
                 "The estimated total size of the dead letters, in bytes.",
+            ),
+            field(
+                "delayed",
+                Kind::I64,
+                "The number of waiting tasks that are not due yet. It is an estimate if more than \
+                 10,000 tasks or 16 MiB are waiting.",
             ),
         ],
     },

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use pinfold_recipes::{
-    Cause, Latency, QueueCounts, QueueMetrics, TaskId, TaskOptions, TaskQueue, TaskResult,
+    Cause, Latency, QueueCounts, QueueReport, TaskId, TaskOptions, TaskQueue, TaskResult,
     TaskStatus,
 };
 use serde::Deserialize;
@@ -75,6 +75,14 @@ impl Recipes {
                 let root = call.text("root");
                 result(&root, self.task_queue_at(&root).result_with_cause(&task).await?)
             }
+            "name_of" => {
+                let task = task_id(&call.text("task"))?;
+                Ok(self
+                    .task_queue(&mut call)
+                    .name_of(&task)
+                    .await?
+                    .map_or(Value::Null, Value::Task))
+            }
             "status" => {
                 let task = task_id(&call.text("task"))?;
                 let found = self.task_queue(&mut call).status(&task).await?;
@@ -101,7 +109,7 @@ impl Recipes {
             "is_paused" => return Ok(Value::Bool(queue.is_paused().await?)),
             "counts" => return Ok(Value::Record(counts(queue.counts().await?))),
             "drain" => return Ok(Value::Record(counts(queue.drain().await?))),
-            "metrics" => return Ok(Value::Record(metrics(&queue.metrics().await?))),
+            "metrics" => return Ok(Value::Record(metrics(&queue.report().await?))),
             "cancel" => {
                 let task = task_id(&call.text("task"))?;
                 return Ok(Value::Bool(queue.cancel(&task, &call.text("reason")).await?));
@@ -198,7 +206,7 @@ fn long(number: u64) -> Field {
     Field::Long(i64::try_from(number).unwrap_or(i64::MAX))
 }
 
-fn metrics(metrics: &QueueMetrics) -> Record {
+fn metrics(QueueReport { metrics, delayed, .. }: &QueueReport) -> Record {
     let (counts, oldest) = (&metrics.counts, metrics.oldest_waiting_ms);
     let mut fields = vec![
         ("waiting", long(counts.waiting)),
@@ -226,6 +234,7 @@ fn metrics(metrics: &QueueMetrics) -> Record {
         ("worked_max_ms", long(max_ms)),
         ("done_bytes", long(metrics.done_bytes)),
         ("dead_bytes", long(metrics.dead_bytes)),
+        ("delayed", long(*delayed)),
     ]);
     Record::new(fields)
 }

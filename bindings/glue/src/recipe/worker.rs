@@ -149,6 +149,10 @@ fn outcome(verb: &str, call: &mut RecipeCall) -> Result<HandlerOutcome, Error> {
         "complete" => return Ok(HandlerOutcome::Done(call.bytes("result"))),
         "release" => return Ok(HandlerOutcome::GivenBack),
         "settle" if call.text("ending") == "give_back" => return Ok(HandlerOutcome::GivenBack),
+        "settle" if call.boolean("declined") => {
+            let fallback = Some(call.text("fallback")).filter(|it| !it.is_empty()).map(Into::into);
+            return Ok(HandlerOutcome::Declined { reason: call.text("reason"), fallback });
+        }
         "settle" => (failure(call), call.number("delay_ms").try_into().ok()),
         "fail" => (failure(call), None),
         "retry" => {

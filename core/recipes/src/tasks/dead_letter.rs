@@ -3,6 +3,7 @@
 
 pub(crate) mod replay;
 
+use std::collections::BTreeMap;
 use std::future::ready;
 use std::str::FromStr;
 
@@ -86,7 +87,13 @@ impl DeadTask {
         let (turn, not_before, delay, started) = (0, 0, 0, 0);
         // If the original was not a task record, its deadlines are unknown, so set none.
         let task = task.unwrap_or_else(|| TaskHead { limits: NO_DEADLINES, ..TaskHead::default() });
-        let task = TaskHead { failed_on: Vec::new(), apart: 0, ..task };
+        let task = TaskHead {
+            failed_on: Vec::new(),
+            declined_by: BTreeMap::new(),
+            apart: 0,
+            due: 0,
+            ..task
+        };
         TaskHead { attempt: 1, id, submitted, turn, not_before, delay, started, last, ..task }
     }
 

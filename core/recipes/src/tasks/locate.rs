@@ -18,8 +18,9 @@ use crate::base::retry::Backoff;
 use crate::base::session::{wait_for_connection, wait_for_watch};
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
-use crate::tasks::record::{Cause, DeadHead, TaskHead, TaskId};
+use crate::tasks::record::{Cause, DeadHead, ResultHead, TaskHead, TaskId};
 use crate::tasks::retention::RecordKind;
+use crate::tasks::worker::needs::function_name;
 
 /// How many times we repeat a search that does not find the task. A search can miss a task that
 /// moves between znodes at the same time.
@@ -112,6 +113,20 @@ pub(crate) enum Location {
     Assigned { worker: String, data: Bytes, stat: Stat },
     Done(Bytes, Stat),
     Dead(Bytes, Stat),
+}
+
+impl Location {
+    /// Returns the name of the task's function, or `None` if the record is invalid.
+    pub(crate) fn function_name(&self) -> Option<String> {
+        let head = match self {
+            Location::Waiting(data, _) | Location::Assigned { data, .. } => {
+                decode::<TaskHead>(data).ok()?.0
+            }
+            Location::Done(data, _) => return Some(decode::<ResultHead>(data).ok()?.0.name),
+            Location::Dead(data, _) => *decode::<DeadHead>(data).ok()?.0.task?,
+        };
+        Some(function_name(&head.needs).to_owned())
+    }
 }
 
 /// Returns the location of a task. Returns `None` if the task was never submitted, or if its result

@@ -8,11 +8,10 @@ use crate::base::bulk::{read_each, window};
 use crate::base::payload::decode;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::lock::election::LeaderElection;
-use crate::tasks::clock::now;
 use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::Listing;
 use crate::tasks::master::compact::CompactId;
-use crate::tasks::record::{ResultHead, TaskHead, TaskId};
+use crate::tasks::record::{ResultHead, TaskId};
 
 /// The maximum number of recent results from which latencies are computed.
 const SAMPLE_SIZE: u16 = 1_000;
@@ -51,10 +50,11 @@ pub struct QueueMetrics {
     pub counts: QueueCounts,
     /// Whether the queue is paused.
     pub is_paused: bool,
-    /// The time since the oldest waiting task was submitted, in milliseconds. `None` if no task is
-    /// waiting.
+    /// The longest time for which a waiting task has been due, in milliseconds. `None` if no task
+    /// is due.
     pub oldest_waiting_ms: Option<u64>,
-    /// The time from a task's submission to the start of its successful attempt.
+    /// The time from a task's submission, or from the end of its last delay, to the start of its
+    /// successful attempt.
     pub waited: Latency,
     /// The time from the start of the successful attempt to its result.
     pub worked: Latency,
@@ -139,23 +139,6 @@ pub(crate) async fn counts(client: &Client, layout: &Layout) -> Result<QueueCoun
     Ok(counts)
 }
 
-/// Returns the age of the oldest waiting task, in milliseconds.
-pub(crate) async fn oldest_waiting(client: &Client, layout: &Layout) -> Result<Option<u64>, Error> {
-    let mut listing = Listing::ascending(layout.tasks(), MAX_IN_FLIGHT);
-    while let Some(tasks) = listing.next(client).await? {
-        for task in tasks {
-            // This task may have left the queue since we listed it. In that case, we try the next
-            // oldest task.
-            let read = client.get(&layout.task(&task.expand())).await;
-            let Some((data, stat)) = none_if_unreadable(read)? else { continue };
-            let submitted = decode::<TaskHead>(&data).map_or(0, |(head, _)| head.submitted);
-            let since = if submitted > 0 { submitted } else { stat.ctime };
-            return Ok(Some(span(since, now(client))));
-        }
-    }
-    Ok(None)
-}
-
 /// Returns the waiting latency and the processing latency of recent tasks, and the estimated total
 /// size of all results in bytes.
 pub(crate) async fn latencies(
@@ -179,7 +162,7 @@ pub(crate) async fn latencies(
             if head.submitted == 0 || head.started == 0 || head.ended == 0 {
                 continue;
             }
-            waited.push(span(head.submitted, head.started));
+            waited.push(span(head.submitted.max(head.due), head.started));
             worked.push(span(head.started, head.ended));
         }
     }

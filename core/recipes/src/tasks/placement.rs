@@ -46,6 +46,8 @@ pub(crate) enum Objection {
     FailedLast,
     /// The worker fails most of its attempts, and another worker does not.
     Failing,
+    /// The worker has declined the task because its function does not fit the payload.
+    Unfit,
 }
 
 /// Returns the workers that may receive a task, each with the task's objection to it.
@@ -62,6 +64,7 @@ pub(crate) fn acceptable<'a, T>(
     let has_healthy = workers.clone().any(|(_, health, _)| health == Health::Healthy);
     let failed_on = head.workers_to_avoid();
     let objection = |id: &str, health| match health {
+        _ if head.declined_by.contains_key(id) => Objection::Unfit,
         Health::Probing if has_healthy && !head.is_retry() => Objection::Probe,
         Health::Probing | Health::Failing if has_healthy => Objection::Failing,
         _ if failed_on.last().is_some_and(|last| last == id) => Objection::FailedLast,
@@ -101,9 +104,9 @@ impl TaskHead {
         self.workers_to_avoid().last() == Some(&self.from) && self.attempt != self.assigned_attempt
     }
 
-    /// Returns `true` if an earlier attempt may have failed because of its worker, or crashed it.
+    /// Returns `true` if the task avoids some workers, or may have crashed one.
     pub(crate) fn is_retry(&self) -> bool {
-        self.apart > 0 || !self.workers_to_avoid().is_empty()
+        self.apart > 0 || !self.workers_to_avoid().is_empty() || !self.declined_by.is_empty()
     }
 }
 
@@ -183,6 +186,16 @@ mod tests {
         let head = TaskHead { from: "a".to_owned(), ..TaskHead::default() };
         assert_eq!(choices([Healthy, Healthy, Probing], &head, true), ["abc", "b"]);
         assert_eq!(choices([Healthy, Failing, Probing], &head, true), ["ac", "a"]);
+    }
+
+    #[test]
+    fn unfit_worker_is_accepted_only_if_all_are_unfit() {
+        let unfit = |workers: &[&str]| TaskHead {
+            declined_by: workers.iter().map(|worker| ((*worker).to_owned(), 1)).collect(),
+            ..failed_on(&["c"])
+        };
+        assert_eq!(choices([Healthy, Healthy, Failing], &unfit(&["a", "b"]), false), ["c", "c"]);
+        assert_eq!(choices([Healthy; 3], &unfit(&["a", "b", "c"]), true), ["abc", "abc"]);
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! The public interface for submitting, inspecting, managing and claiming tasks.
 
+pub(crate) mod backlog;
 mod cancellation;
 mod finished;
 mod pause;
@@ -13,6 +14,7 @@ use pinfold_client::{Client, Error};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
+use self::backlog::{Backlog, QueueReport};
 use self::cancellation::Cancellation;
 use crate::base::registration::validate_id;
 use crate::base::retry::{Backoff, retry_on_disconnect, retry_until_room};
@@ -22,9 +24,7 @@ use crate::tasks::claim::claimants::Claimants;
 use crate::tasks::clock::{ensure_server_time, refresh_server_time};
 use crate::tasks::layout::Layout;
 use crate::tasks::locate::{locate, wait_until_finished};
-use crate::tasks::metrics::{
-    QueueCounts, QueueMetrics, counts, dead_bytes, latencies, oldest_waiting,
-};
+use crate::tasks::metrics::{QueueCounts, QueueMetrics, counts, dead_bytes, latencies};
 use crate::tasks::options::TaskOptions;
 use crate::tasks::options::submit_options::SubmitOptions;
 use crate::tasks::progress::{Progress, TaskProgress, read_progress};
@@ -278,6 +278,18 @@ impl TaskQueue {
         Ok(Some(TaskStatus::new(task.clone(), found, wait.reason)))
     }
 
+    /// Returns the name of a task's function, which is empty for an unnamed task. Returns `None` if
+    /// the task does not exist.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::status`].
+    #[doc(hidden)]
+    pub async fn name_of(&self, task: &TaskId) -> Result<Option<String>, Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        let found = retry_on_disconnect(client, || locate(client, layout, task)).await?;
+        Ok(found.map(|found| found.function_name().unwrap_or_default()))
+    }
+
     /// Cancels a waiting or assigned task.
     ///
     /// The task becomes a dead letter with the given reason. If a worker holds the task, it loses
@@ -315,22 +327,30 @@ impl TaskQueue {
 
     /// Returns the queue's counts, the age of its oldest task, its latencies and its storage use.
     ///
-    /// This reads up to 1,000 results, so avoid calling it as often as every second. The call
-    /// retries after a disconnect.
+    /// This reads up to 1,000 results and 10,000 waiting tasks, so avoid calling it as often as
+    /// every second. The call retries after a disconnect.
     ///
     /// # Errors
     /// Returns an error if the session ends or the server rejects a request.
     pub async fn metrics(&self) -> Result<QueueMetrics, Error> {
+        Ok(self.report().await?.metrics)
+    }
+
+    /// Returns the [metrics](TaskQueue::metrics) together with the number of delayed tasks.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::metrics`].
+    pub async fn report(&self) -> Result<QueueReport, Error> {
         let Inner { client, layout, .. } = &*self.inner();
         let counts = retry_on_disconnect(client, || self.counts()).await?;
         refresh_server_time(client, layout).await;
         let is_paused = self.is_paused().await?;
-        let oldest_waiting_ms =
-            retry_on_disconnect(client, || oldest_waiting(client, layout)).await?;
+        let Backlog { oldest_ms: oldest_waiting_ms, delayed } =
+            retry_on_disconnect(client, || Backlog::read(client, layout)).await?;
         let (waited, worked, done_bytes) =
             retry_on_disconnect(client, || latencies(client, layout)).await?;
         let dead_bytes = retry_on_disconnect(client, || dead_bytes(client, layout)).await?;
-        Ok(QueueMetrics {
+        let metrics = QueueMetrics {
             counts,
             is_paused,
             oldest_waiting_ms,
@@ -338,7 +358,8 @@ impl TaskQueue {
             worked,
             done_bytes,
             dead_bytes,
-        })
+        };
+        Ok(QueueReport { metrics, delayed })
     }
 
     /// Returns a stream of a task's progress reports, starting with the latest existing report.

@@ -91,6 +91,9 @@ pub(crate) struct TaskHead {
     /// The time of submission, in milliseconds since the Unix epoch.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) submitted: i64,
+    /// The latest `not_before` of an assigned task, from which its waiting time counts.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) due: i64,
     /// The time of the latest assignment, in milliseconds since the Unix epoch.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) started: i64,
@@ -104,6 +107,10 @@ pub(crate) struct TaskHead {
     /// its deadline or vanished while running it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) failed_on: Vec<String>,
+    /// The live workers whose function does not fit the payload, each with the fencing token of the
+    /// assignment that it declined.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) declined_by: BTreeMap<String, i64>,
     /// The value of `attempt` at the latest assignment, or 0 if no earlier attempt had failed. If
     /// the two are equal in a waiting task, the worker in `from` declined the task.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -175,7 +182,8 @@ pub(crate) fn assigned_head(client: &Client, head: &TaskHead) -> TaskHead {
     let turn = head.turn.wrapping_add(1);
     let (started, from) = (now(client), String::new());
     let assigned_attempt = if head.last.is_some() { head.attempt } else { 0 };
-    let head = TaskHead { turn, started, from, assigned_attempt, ..head.clone() };
+    let due = head.due.max(head.not_before.min(started));
+    let head = TaskHead { turn, started, due, from, assigned_attempt, ..head.clone() };
     TaskHead { not_before: 0, delay: 0, offer: false, ended: false, unstarted: false, ..head }
 }
 
@@ -299,6 +307,9 @@ pub(crate) struct ResultHead {
     pub(crate) key: String,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) submitted: i64,
+    /// The time at which the task's last delay ended, or 0 if it had none.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) due: i64,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) started: i64,
     #[serde(default, skip_serializing_if = "is_default")]

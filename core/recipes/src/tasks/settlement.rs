@@ -38,6 +38,7 @@ use crate::tasks::record::{
 };
 use crate::tasks::retention::expiry::result_ops;
 use crate::tasks::worker::needs::function_name;
+use crate::tasks::worker::worker::declining::Misfit;
 
 /// The log target for failed attempts. Bindings that log handler exceptions themselves use it to
 /// filter out these records.
@@ -102,6 +103,9 @@ pub(crate) enum Settlement {
     /// We store the worker's ID in the task record, so that the master does not immediately choose
     /// the same worker again.
     Declined,
+    /// The payload does not fit the worker's function. The task returns to the queue for the other
+    /// workers, and the attempt is not counted.
+    Unfit(Box<Misfit>),
 }
 
 /// The reason why an attempt failed, and whether the task may be retried.
@@ -211,6 +215,7 @@ impl HeldTask {
                     token: self.czxid,
                     key: head.key.clone(),
                     submitted: head.submitted,
+                    due: head.due,
                     started: head.started,
                     ended: now_ms,
                     keep: head.keep,
@@ -229,6 +234,7 @@ impl HeldTask {
                 let next = TaskHead { from: self.worker.clone(), ..head.clone() };
                 create_task_ops(self.layout.task(&self.task), &next, &self.payload)
             }
+            Settlement::Unfit(misfit) => misfit.ops(self, head, now_ms),
             Settlement::Failed(failure) => self.retry_or_dead_letter_ops(failure, head, now_ms),
         }
     }

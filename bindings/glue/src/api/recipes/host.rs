@@ -16,19 +16,32 @@ pub(in crate::api) fn operations(recipe: &str) -> &'static [Operation] {
     }
 }
 
-static TASK_QUEUE: &[Operation] = &[Operation {
-    name: "task_queue_submit_each",
-    doc: "Submits tasks like `task_queue_submit_many_keyed`, each with its own metadata and limit.",
-    args: &with_options::<5, { 5 + SUBMIT_OPTIONS.len() }>([
-        ROOT,
-        arg("payloads", Kind::BytesList, "The payloads of the tasks."),
-        arg("keys", Kind::TextList, "One idempotency key for each payload, or none at all."),
-        arg("each_metadata", Kind::TextList, "One JSON object for each payload, or none at all."),
-        arg("limit_keys", Kind::TextList, "One limit key for each payload, or none at all."),
-    ]),
-    result: "paths",
-    errors: &["INVALID_ARGUMENT"],
-}];
+static TASK_QUEUE: &[Operation] = &[
+    Operation {
+        name: "task_queue_name_of",
+        doc: "Returns the name of a task's handler, or null if the task does not exist.",
+        args: &[ROOT, TASK],
+        result: "task",
+        errors: &["INVALID_ARGUMENT"],
+    },
+    Operation {
+        name: "task_queue_submit_each",
+        doc: "Submits tasks like `task_queue_submit_many_keyed`, each with its own metadata and limit.",
+        args: &with_options::<5, { 5 + SUBMIT_OPTIONS.len() }>([
+            ROOT,
+            arg("payloads", Kind::BytesList, "The payloads of the tasks."),
+            arg("keys", Kind::TextList, "One idempotency key for each payload, or none at all."),
+            arg(
+                "each_metadata",
+                Kind::TextList,
+                "One JSON object for each payload, or none at all.",
+            ),
+            arg("limit_keys", Kind::TextList, "One limit key for each payload, or none at all."),
+        ]),
+        result: "paths",
+        errors: &["INVALID_ARGUMENT"],
+    },
+];
 
 static WORKER: &[Operation] = &[
     Operation {
@@ -65,6 +78,8 @@ static WORKER: &[Operation] = &[
                 Default::Number(-1),
                 "The delay before the next attempt, in milliseconds, or -1 for the task's backoff.",
             ),
+            opt("declined", Kind::Bool, Default::Bool(false), "Whether the payload did not fit."),
+            opt("fallback", Kind::Text, Default::Empty, "A payload to use if all workers decline."),
         ],
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE", "INVALID_ARGUMENT"],

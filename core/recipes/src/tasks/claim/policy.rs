@@ -43,7 +43,7 @@ impl ClaimTicket {
             claim.succeeded = match settlement {
                 Settlement::Done(_) => Some(true),
                 Settlement::Failed(_) => Some(false),
-                Settlement::Returned | Settlement::Declined => None,
+                Settlement::Returned | Settlement::Declined | Settlement::Unfit(_) => None,
             };
         }
     }

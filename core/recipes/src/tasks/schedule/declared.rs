@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 
 use futures::stream::{self, StreamExt, TryStreamExt};
-use pinfold_client::Error;
-use pinfold_client::ErrorCode::BadVersion;
+use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
+use pinfold_client::{Error, MultiOp};
 use serde::Deserialize;
 
 use crate::base::retry::retry_on_disconnect;
@@ -50,7 +50,7 @@ impl From<DeclaredSchedule> for ScheduleDefinition {
 /// Keeps the options that the struct can express.
 impl From<ScheduleDefinition> for DeclaredSchedule {
     fn from(definition: ScheduleDefinition) -> DeclaredSchedule {
-        let ScheduleDefinition { name, timing, missed, overlap, payload, options } = definition;
+        let ScheduleDefinition { name, timing, missed, overlap, payload, options, .. } = definition;
         let schedule = Schedule { timing, missed, payload, options: options.into_submit_options() };
         DeclaredSchedule { name, schedule, overlap }
     }
@@ -99,6 +99,11 @@ impl Schedules {
                 return Err(invalid("the name is declared twice"));
             }
         }
+        for ScheduleDefinition { name, former_names, .. } in schedules {
+            for former in former_names.iter().filter(|it| !wanted.contains_key(it.as_str())) {
+                self.rename(former, name, tasks).await?;
+            }
+        }
         let stores: Vec<_> = wanted.iter().map(|(name, record)| self.store(name, record)).collect();
         stream::iter(stores).buffer_unordered(MAX_IN_FLIGHT).try_collect::<()>().await?;
 
@@ -143,19 +148,50 @@ impl Schedules {
         .await
     }
 
+    /// Moves a schedule that was declared for one of `tasks` to the name `to`, unless that name is
+    /// taken. The move is atomic and keeps the state, so no due time is lost or repeated.
+    async fn rename(&self, from: &str, to: &str, tasks: &[String]) -> Result<(), Error> {
+        // No schedule can have an invalid name.
+        let Ok(path) = self.path(from) else { return Ok(()) };
+        let rename = || async {
+            let Some((record, version)) = self.read_declared(&path, tasks).await? else {
+                return Ok(());
+            };
+            let mut ops = vec![MultiOp::Delete { path: path.clone(), version }];
+            ops.extend(self.create_ops(&self.layout.schedule(to), record.data()));
+            self.client.multi(ops).await.map(drop)
+        };
+        loop {
+            match retry_on_disconnect(&self.client, rename).await {
+                Err(error) if error.is(BadVersion) => {}
+                // Another worker has moved the schedule.
+                Err(error) if error.is(NoNode) || error.is(NodeExists) => return Ok(()),
+                outcome => return outcome,
+            }
+        }
+    }
+
+    /// Returns the schedule at `path` and its version, if it was declared for one of `tasks`.
+    async fn read_declared(
+        &self,
+        path: &str,
+        tasks: &[String],
+    ) -> Result<Option<(ScheduleRecord, i32)>, Error> {
+        let found = none_if_unreadable(self.read(path).await)?.flatten();
+        let Some((Ok(record), version)) = found else { return Ok(None) };
+        let task = function_name(&record.head.task.needs);
+        let is_own = record.is_declared() && tasks.iter().any(|own| own == task);
+        Ok(is_own.then_some((record, version)))
+    }
+
     /// Removes a schedule if it was declared for one of `tasks`.
     async fn remove_stale(&self, name: &str, tasks: &[String]) -> Result<(), Error> {
         let path = self.layout.schedule(name);
         let remove = || async {
-            let Some((Ok(record), version)) = none_if_unreadable(self.read(&path).await)?.flatten()
-            else {
-                return Ok(());
-            };
-            let task = function_name(&record.head.task.needs);
-            if record.is_declared()
-                && tasks.iter().any(|own| own == task)
+            if let Some((record, version)) = self.read_declared(&path, tasks).await?
                 && none_if_missing(self.client.delete(&path, version).await)?.is_some()
             {
+                let task = function_name(&record.head.task.needs);
                 tracing::info!(name, task, "removed a schedule that the worker does not declare");
             }
             Ok(())

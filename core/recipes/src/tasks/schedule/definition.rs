@@ -49,6 +49,8 @@ pub struct ScheduleDefinition {
     pub(super) overlap: Overlap,
     pub(super) payload: Bytes,
     pub(super) options: TaskOptions,
+    /// The names of declared schedules whose state this one takes over.
+    pub(super) former_names: Vec<String>,
 }
 
 impl ScheduleDefinition {
@@ -98,7 +100,7 @@ impl From<(String, Schedule)> for ScheduleDefinition {
     fn from((name, schedule): (String, Schedule)) -> ScheduleDefinition {
         let Schedule { timing, missed, payload, options } = schedule;
         let (overlap, options) = (Overlap::Allow, options.into());
-        ScheduleDefinition { name, timing, missed, overlap, payload, options }
+        ScheduleDefinition { name, timing, missed, overlap, payload, options, former_names: vec![] }
     }
 }
 
@@ -132,6 +134,7 @@ struct DefinitionJson {
     missed: Option<MissedTimes>,
     skip_overlap: Option<bool>,
     options: Option<Map<String, Value>>,
+    former_names: Option<Vec<String>>,
 }
 
 impl TryFrom<DefinitionJson> for ScheduleDefinition {
@@ -153,6 +156,7 @@ impl TryFrom<DefinitionJson> for ScheduleDefinition {
             overlap: if json.skip_overlap == Some(true) { Overlap::Skip } else { Overlap::Allow },
             payload: json.payload.into(),
             options: options.name(json.task),
+            former_names: json.former_names.unwrap_or_default(),
         })
     }
 }

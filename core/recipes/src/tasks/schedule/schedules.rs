@@ -4,7 +4,7 @@ use bytes::Bytes;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
 use pinfold_client::ErrorKind::Protocol;
-use pinfold_client::{Client, CreateMode, Error, Outcome};
+use pinfold_client::{Client, CreateMode, Error, MultiOp, Outcome};
 
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::invalid_argument;
@@ -199,21 +199,23 @@ impl Schedules {
         }
     }
 
-    /// Creates a schedule's znode with a random initial version from 0 to 7.
-    ///
-    /// The name may have belonged to a schedule that was deleted, and a master may still remember
-    /// that schedule's version. If the new znode had the same version, the master would mistake the
-    /// new schedule for the old one.
     async fn create(&self, path: &str, data: Bytes) -> Result<(), Error> {
-        let mut random = [0];
-        let version = if self.client.fill_random(&mut random) { random[0] % 8 } else { 0 };
-        let ops =
-            create_at_version_ops(path.to_owned(), CreateMode::Persistent, data, version.into());
-        let created = self.client.multi(ops).await;
+        let created = self.client.multi(self.create_ops(path, data)).await;
         if created.as_ref().is_err_and(|error| error.is(NoNode)) {
             create_path(&self.client, &self.layout.schedules()).await?;
         }
         created.map(drop)
+    }
+
+    /// Returns the operations that create a schedule's znode with a random version from 0 to 7.
+    ///
+    /// The name may have belonged to a schedule that was deleted, and a master may still remember
+    /// that schedule's version. If the new znode had the same version, the master would mistake the
+    /// new schedule for the old one.
+    pub(super) fn create_ops(&self, path: &str, data: Bytes) -> Vec<MultiOp> {
+        let mut random = [0];
+        let version = if self.client.fill_random(&mut random) { random[0] % 8 } else { 0 };
+        create_at_version_ops(path.to_owned(), CreateMode::Persistent, data, version.into())
     }
 
     /// Syncs, then returns the schedule at `path` and the version of its znode.

@@ -26,6 +26,13 @@ pub enum HandlerOutcome {
     },
     /// The handler gave the task back, so the attempt does not count.
     GivenBack,
+    /// The handler did not run, because the payload does not fit it. See [`Worker::decline`].
+    Declined {
+        /// The reason, which is stored if no other worker can run the task.
+        reason: String,
+        /// A payload that does fit, for the case that no worker accepts the original one.
+        fallback: Option<Bytes>,
+    },
 }
 
 impl Worker {
@@ -44,6 +51,9 @@ impl Worker {
                 self.fail_traced(&held, failure, trace).await
             }
             HandlerOutcome::GivenBack => self.release(&held).await,
+            HandlerOutcome::Declined { reason, fallback } => {
+                self.decline(&held, reason, fallback).await.map(drop)
+            }
         }
     }
 }

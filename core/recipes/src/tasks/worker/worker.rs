@@ -1,6 +1,7 @@
 //! The worker's public handle. It receives tasks and commits their results. A commit only succeeds
 //! while the worker holds the task.
 
+pub(crate) mod declining;
 pub(crate) mod details;
 pub(crate) mod supervision;
 

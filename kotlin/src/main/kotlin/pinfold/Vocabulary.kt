@@ -1318,7 +1318,7 @@ internal fun queueCountsOf(value: Value): QueueCounts {
  * up to 1,000 tasks.
  */
 public data class QueueMetrics(
-    /** The number of tasks that are waiting for a worker. */
+    /** The number of waiting tasks, including delayed ones. */
     public val waiting: Long,
     /** The number of tasks that are assigned to a worker. */
     public val assigned: Long,
@@ -1330,11 +1330,14 @@ public data class QueueMetrics(
     public val workers: Long,
     /** Whether the queue is paused. */
     public val isPaused: Boolean,
-    /** The age of the oldest waiting task, in milliseconds, or -1 if no task is waiting. */
+    /**
+     * The longest time for which a waiting task has been due, in milliseconds, or -1 if no task is
+     * due.
+     */
     public val oldestWaiting: Duration,
     /**
-     * The number of tasks in the wait time statistics. Wait time runs from submission to the start
-     * of the successful attempt.
+     * The number of tasks in the wait time statistics. Wait time runs from submission, or from the
+     * end of the last delay, to the start of the successful attempt.
      */
     public val waitedCount: Long,
     /** The mean wait time, in milliseconds. */
@@ -1362,6 +1365,11 @@ public data class QueueMetrics(
     public val doneBytes: Long,
     /** The estimated total size of the dead letters, in bytes. */
     public val deadBytes: Long,
+    /**
+     * The number of waiting tasks that are not due yet. It is an estimate if more than 10,000 tasks
+     * or 16 MiB are waiting.
+     */
+    public val delayed: Long = 0,
 )
 
 internal fun queueMetricsOf(value: Value): QueueMetrics {
@@ -1386,6 +1394,7 @@ internal fun queueMetricsOf(value: Value): QueueMetrics {
         fields[16].long.milliseconds,
         fields[17].long,
         fields[18].long,
+        fields[19].long,
     )
 }
 

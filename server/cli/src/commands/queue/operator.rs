@@ -7,7 +7,7 @@ use bytes::Bytes;
 use clap::Args;
 use futures::stream::{self, StreamExt};
 use pinfold_client::{ErrorCode, Outcome};
-use pinfold_recipes::{Cause, DeadLetter, Latency, QueueMetrics, TaskId, TaskQueue};
+use pinfold_recipes::{Cause, DeadLetter, Latency, QueueReport, TaskId, TaskQueue};
 
 use super::{QueueSession, format_counts, id_line, parse_task_id, print, with_queue};
 use crate::commands::Failure;
@@ -177,10 +177,10 @@ pub(crate) async fn drain(arguments: &Drain) -> Result<u8, Failure> {
 
 pub(crate) async fn metrics(arguments: &ReportArgs) -> Result<u8, Failure> {
     let work = async |queue: TaskQueue| {
-        let metrics = queue.metrics().await?;
+        let report = queue.report().await?;
         let text = match arguments.json {
-            true => json(&metrics),
-            false => table(&metrics),
+            true => json(&report),
+            false => table(&report),
         };
         print(&text)?;
         Ok(0)
@@ -188,7 +188,7 @@ pub(crate) async fn metrics(arguments: &ReportArgs) -> Result<u8, Failure> {
     arguments.queue.run(work).await
 }
 
-fn json(metrics: &QueueMetrics) -> String {
+fn json(QueueReport { metrics, delayed, .. }: &QueueReport) -> String {
     let latency = |latency: &Latency| {
         serde_json::json!({
             "count": latency.count,
@@ -200,6 +200,7 @@ fn json(metrics: &QueueMetrics) -> String {
     };
     let line = serde_json::json!({
         "waiting": metrics.counts.waiting,
+        "delayed": delayed,
         "assigned": metrics.counts.assigned,
         "done": metrics.counts.done,
         "dead": metrics.counts.dead,
@@ -214,7 +215,7 @@ fn json(metrics: &QueueMetrics) -> String {
     format!("{line}\n")
 }
 
-fn table(metrics: &QueueMetrics) -> String {
+fn table(QueueReport { metrics, delayed, .. }: &QueueReport) -> String {
     let latency = |latency: &Latency| match latency.count {
         0 => "nothing known".to_owned(),
         count => format!(
@@ -224,7 +225,7 @@ fn table(metrics: &QueueMetrics) -> String {
     };
     let oldest = metrics.oldest_waiting_ms.map_or("none".to_owned(), |age| format!("{age} ms"));
     format!(
-        "{}paused    {}\noldest    {oldest}\nwaited    {}\nworked    {}\n\
+        "{}paused    {}\ndelayed   {delayed}\noldest    {oldest}\nwaited    {}\nworked    {}\n\
          size      {} bytes of results, {} of dead letters\n",
         format_counts(&metrics.counts, false),
         if metrics.is_paused { "yes" } else { "no" },

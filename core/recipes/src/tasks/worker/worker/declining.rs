@@ -1,0 +1,125 @@
+//! Declines a task that the worker's function cannot decode, as happens during a deployment.
+//!
+//! The task's header lists the workers that have declined it, and the master chooses one of them
+//! only if no other worker can run the task. The declining worker decides whether the task fails,
+//! so declining also works under a master that does not know the list.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use pinfold_client::ErrorCode::NoAuth;
+use pinfold_client::{Client, Error, MultiOp};
+
+use super::Worker;
+use crate::base::bulk::window;
+use crate::base::retry::retry_on_disconnect;
+use crate::base::znode::{none_if_missing, none_if_unreadable};
+use crate::tasks::key_limit::KeyLimit;
+use crate::tasks::master::requests::worker_head;
+use crate::tasks::record::{TaskHead, create_task_ops};
+use crate::tasks::settlement::{HeldTask, Settlement};
+use crate::tasks::worker::assignment::{Failure, TaskRef};
+use crate::tasks::worker::needs::can_run;
+
+/// The delay of a task that returns to a worker that has declined it before. That happens while the
+/// other workers are paused, or under a master of an earlier release.
+const REPEAT_DELAY_MS: u64 = 1_000;
+
+/// The maximum size of the list in a task's header, in bytes of JSON. The header must fit into a
+/// znode beside the largest payload, so no further worker is tried beyond this limit.
+const MAX_LIST_BYTES: usize = 12 << 10;
+
+/// The maximum number of registrations that are read concurrently.
+const MAX_IN_FLIGHT: usize = 16;
+
+impl Worker {
+    /// Leaves a task to the other workers that have its function, without using an attempt.
+    ///
+    /// If all of them have declined the task, it continues with the payload `fallback`. Without a
+    /// fallback, it becomes a dead letter with `reason`, and this method returns `false`.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Worker::fail`].
+    #[doc(hidden)]
+    pub async fn decline(
+        &self,
+        held: &impl TaskRef,
+        reason: String,
+        fallback: Option<Bytes>,
+    ) -> Result<bool, Error> {
+        let found = self.inspect(held, |task, client| (task.clone(), client.clone()));
+        let Some((task, client)) = found else {
+            self.free_slot(held);
+            return Err(self.not_held_error(held.task()));
+        };
+        let search = retry_on_disconnect(&client, || find_untried_worker(&client, &task)).await;
+        let (declined_by, payload, is_delayed) = match (search, fallback) {
+            (Ok(Some(all)), _) => (all, None, task.head.declined_by.contains_key(&self.id)),
+            (Err(error), _) if !error.is(NoAuth) => (task.head.declined_by.clone(), None, true),
+            (_, Some(fallback)) => (BTreeMap::new(), Some(fallback), false),
+            (_, None) => return self.fail(held, Failure::fatal(reason)).await.map(|()| false),
+        };
+        let misfit = Misfit { declined_by, payload, is_delayed };
+        self.settle(held, Settlement::Unfit(Box::new(misfit))).await.map(|()| true)
+    }
+}
+
+/// The changes to a task that returns to the queue because it does not fit a worker's function.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Misfit {
+    declined_by: BTreeMap<String, i64>,
+    /// The payload that replaces the task's own.
+    payload: Option<Bytes>,
+    is_delayed: bool,
+}
+
+impl Misfit {
+    /// Returns the operations that put `task`, whose header is `head`, back into the queue.
+    pub(crate) fn ops(&self, task: &HeldTask, head: &TaskHead, now_ms: i64) -> Vec<MultiOp> {
+        let (from, declined_by) = (task.worker.clone(), self.declined_by.clone());
+        let mut next = TaskHead { from, declined_by, unstarted: true, ..head.clone() };
+        if self.is_delayed {
+            next.delay = REPEAT_DELAY_MS;
+            next.not_before = now_ms.saturating_add_unsigned(REPEAT_DELAY_MS);
+        }
+        let payload = self.payload.as_ref().unwrap_or(&task.payload);
+        create_task_ops(task.layout.task(&task.task), &next, payload)
+    }
+}
+
+/// Looks for a live worker that can run `task` and has not declined it. If there is one, returns
+/// the new value of the header's `declined_by`.
+async fn find_untried_worker(
+    client: &Client,
+    task: &HeldTask,
+) -> Result<Option<BTreeMap<String, i64>>, Error> {
+    let parent = task.layout.workers();
+    let (synced, listed) = (client.sync(&parent), client.get_children(&parent));
+    synced.await?;
+    let mut workers = none_if_missing(listed.await)?.unwrap_or_default().0;
+    workers.sort_unstable();
+    let mut declined_by = task.head.declined_by.clone();
+    declined_by.retain(|worker, _| workers.binary_search(worker).is_ok());
+    declined_by.insert(task.worker.clone(), task.czxid);
+    if serde_json::to_vec(&declined_by).is_ok_and(|json| json.len() > MAX_LIST_BYTES) {
+        return Ok(None);
+    }
+    let mut needs = task.head.needs.clone();
+    KeyLimit::take_from(&mut needs);
+    // The workers that have not declined come first, so the first batch usually ends the search.
+    workers.sort_by_key(|worker| declined_by.contains_key(worker));
+    for batch in workers.chunks(window(client, MAX_IN_FLIGHT)) {
+        let reads: Vec<_> = batch.iter().map(|id| client.get(&task.layout.worker(id))).collect();
+        for (id, read) in batch.iter().zip(join_all(reads).await) {
+            let Some((data, stat)) = none_if_unreadable(read)? else { continue };
+            // A worker that has registered again under the same ID may run other code.
+            let is_untried = declined_by.get(id).is_none_or(|token| *token < stat.czxid);
+            if is_untried && worker_head(&data).is_some_and(|it| can_run(&it.abilities, &needs)) {
+                declined_by.remove(id);
+                return Ok(Some(declined_by));
+            }
+        }
+    }
+    Ok(None)
+}
