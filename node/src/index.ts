@@ -16,6 +16,7 @@ export type { Lifespan, Middleware, SubmitHook } from "./app/hooks";
 export { Job, type ResultOptions, TaskFailedError } from "./app/job";
 export type { CallOptions, JobOptions, TaskKey } from "./app/options";
 export type { ScheduleTiming, TaskSchedule } from "./app/schedule";
+export type { Serializer, TypeConversion } from "./app/serializer";
 export type { JobResult, RemoteTask, Task } from "./app/task";
 export type { DataLike } from "./argument";
 export { Client, type ClientEvents, type CreateOptions } from "./client";

@@ -9,10 +9,12 @@ import { Definition, type Handler } from "./definition";
 import { Hooks, type Lifespan, type Middleware, type SubmitHook } from "./hooks";
 import { Job } from "./job";
 import { onAppCreated, refuseWhileLoading } from "./loading";
-import { checkJobOptions, type JobOptions } from "./options";
+import { checkJobOptions, checkSubmitTimeout, type JobOptions } from "./options";
+import type { IfUntyped, Open } from "./parameters";
 import { checkRetention, type Retention, type RetentionOptions } from "./retention";
 import { type Declaration, declare, type TaskSchedule } from "./schedule";
-import { type JobResult, type RemoteTask, submitter, type Task } from "./task";
+import { type Conversions, type Serializer, toConversions } from "./serializer";
+import { type JobResult, type RemoteTask, type Route, submitter, type Task } from "./task";
 import { type Manifest, startWorker } from "./worker";
 
 /** Options for `new App`. The inherited options configure the App's client. */
@@ -21,6 +23,10 @@ export interface AppOptions extends Omit<ClientOptions, "renewSession">, Retenti
   readonly hosts?: string | undefined;
   /** The abilities of the App's workers, which are matched against each task's `needs`. */
   readonly abilities?: readonly string[] | undefined;
+  /** The default of the job option `submitTimeoutMs`. Default: no limit. */
+  readonly submitTimeoutMs?: number | undefined;
+  /** Adds types, such as `Date`, for arguments and results. Callers and workers both need it. */
+  readonly serializer?: Serializer | undefined;
   /** The number of waiting jobs at which `submit` rejects with QUEUE_FULL. Default: no limit. */
   readonly maxWaiting?: number | undefined;
 }
@@ -34,6 +40,11 @@ export interface TaskOptions<Args extends unknown[] = unknown[]> extends JobOpti
    * handler that blocks the event loop. Default: `false`.
    */
   readonly exclusive?: boolean | undefined;
+  /**
+   * Former names of the task. Workers also run the jobs that have these names, and a schedule that
+   * is named after the task continues where its predecessor stopped.
+   */
+  readonly aliases?: readonly string[] | undefined;
 }
 
 /** Options for `App.work` and `App.worker`. */
@@ -64,7 +75,15 @@ const CONCURRENCY = 8;
 const MAX_NAME_BYTES = 255;
 const { renewSession: _renewSession, ...CLIENT_NAMES } = CLIENT_DEFAULTS;
 const RETENTION_NAMES = { keepResultsMs: 1, keepFailedMs: 1, maxResults: 1 };
-const APP_NAMES = { ...CLIENT_NAMES, ...RETENTION_NAMES, hosts: 1, abilities: 1, maxWaiting: 1 };
+const APP_NAMES = {
+  ...CLIENT_NAMES,
+  ...RETENTION_NAMES,
+  hosts: 1,
+  abilities: 1,
+  maxWaiting: 1,
+  submitTimeoutMs: 1,
+  serializer: 1,
+};
 
 /**
  * A set of named tasks that share one queue.
@@ -85,8 +104,9 @@ export class App {
   readonly #retention: Retention;
   readonly #abilities: readonly string[];
   /** The options that apply to each job unless its task overrides them. */
-  readonly #jobDefaults: Pick<JobOptions, "maxWaiting">;
+  readonly #jobDefaults: Pick<JobOptions, "maxWaiting" | "submitTimeoutMs">;
   readonly #definitions = new Map<string, Definition>();
+  readonly #conversions: Conversions;
   readonly #hooks = new Hooks();
   readonly #workers = new Set<Promise<AppWorker>>();
 
@@ -97,7 +117,7 @@ export class App {
     }
     const given = argument.options("options", options, APP_NAMES);
     const { keepResultsMs, keepFailedMs, maxResults, ...others } = given;
-    const { hosts, abilities, maxWaiting = 0, ...client } = others;
+    const { hosts, abilities, maxWaiting = 0, submitTimeoutMs, serializer, ...client } = others;
     if (hosts !== undefined) argument.text("options.hosts", hosts);
     // A child of `pinfold work` passes these options on without opening a client.
     optionFields("", client);
@@ -105,38 +125,61 @@ export class App {
     this.root = root;
     this.connection = new Connection(root, { hosts, client });
     this.#abilities = argument.texts("options.abilities", abilities);
-    this.#jobDefaults = { maxWaiting: argument.uint32("options.maxWaiting", maxWaiting) };
+    this.#jobDefaults = {
+      maxWaiting: argument.uint32("options.maxWaiting", maxWaiting),
+      submitTimeoutMs: checkSubmitTimeout("options.submitTimeoutMs", submitTimeoutMs),
+    };
+    this.#conversions = toConversions("options.serializer", serializer);
     onAppCreated(this);
   }
 
   /**
-   * Defines a task. The handler's arguments and result must be JSON values.
+   * Defines a task. The handler's arguments and result must be JSON values, or have a type from
+   * the App's `serializer`.
    *
    * If the handler throws, the attempt fails and the job is retried. `FatalError`, `RetryError` and
    * `GiveBackError` change that. Throws if the App already has a task with this name.
    */
+  task<Args extends unknown[] = never[], Returned = unknown>(
+    name: string,
+    handler: (...args: Args) => Returned,
+    options?: NoInfer<TaskOptions<Args> | IfUntyped<Args, TaskOptions<Open<Args>>, never>>,
+  ): IfUntyped<Args, Task<Open<Args>, Returned> & Task<Args, Returned>, Task<Args, Returned>>;
   task<Args extends unknown[], Returned>(
     name: string,
     handler: (...args: Args) => Returned,
-    options?: NoInfer<TaskOptions<Args>>,
+    options?: TaskOptions<Args>,
   ): Task<Args, Returned> {
     const subject = checkName(name);
-    if (this.#definitions.has(name)) {
-      throw argument.invalid(`${subject} is defined twice in ${this.root}; rename one of them`);
-    }
     argument.listener(`${subject}: handler`, handler ?? null);
-    const given = checkJobOptions(`${subject}: options`, options, { schedule: 1, exclusive: 1 });
-    const { schedule = [], exclusive = false, ...defaults } = given;
+    const given = checkJobOptions(`${subject}: options`, options, {
+      schedule: 1,
+      exclusive: 1,
+      aliases: 1,
+    });
+    const { schedule = [], exclusive = false, aliases, ...defaults } = given;
+    const names = [name, ...argument.texts(`${subject}: options.aliases`, aliases)] as const;
+    for (const one of names) {
+      const task = checkName(one);
+      if (this.#definitions.has(one)) {
+        throw argument.invalid(`${task} is defined twice in ${this.root}; rename one of them`);
+      }
+    }
     const schedules = ([schedule].flat() as TaskSchedule<Args>[]).map((one) =>
-      declare<Args>(name, one, defaults),
+      declare<Args>(names, one, defaults, this.#conversions),
     );
     this.#checkScheduleNames(schedules);
     const isExclusive = argument.bool(`${subject}: options.exclusive`, exclusive);
-    const definition = new Definition(name, handler as Handler, schedules, isExclusive);
-    this.#definitions.set(name, definition);
+    for (const one of names) {
+      const own = one === name ? schedules : [];
+      this.#definitions.set(
+        one,
+        new Definition(one, handler as Handler, own, isExclusive, this.#conversions),
+      );
+    }
     const call = (...args: Args): Returned => runDirectly(name, () => handler(...args));
     const jobOptions = { ...this.#jobDefaults, ...defaults };
-    const methods = submitter(this.connection, this.#hooks, name, jobOptions, definition);
+    const methods = submitter(this.#route(names), jobOptions, this.#definitions.get(name));
     const task = Object.defineProperties(call, Object.getOwnPropertyDescriptors(methods));
     return task as Task<Args, Returned>;
   }
@@ -152,7 +195,7 @@ export class App {
     options?: JobOptions<Parameters<Signature>>,
   ): RemoteTask<Parameters<Signature>, JobResult<ReturnType<Signature>>> {
     const defaults = checkJobOptions(`${checkName(name)}: options`, options);
-    return submitter(this.connection, this.#hooks, name, { ...this.#jobDefaults, ...defaults });
+    return submitter(this.#route([name]), { ...this.#jobDefaults, ...defaults });
   }
 
   /**
@@ -181,7 +224,7 @@ export class App {
 
   /** Returns the job with this ID, without contacting the servers. Throws if `id` is malformed. */
   job<Result = unknown>(id: string): Job<Result> {
-    return new Job(this.connection, id);
+    return new Job(this.connection, id, this.#conversions);
   }
 
   /**
@@ -249,6 +292,15 @@ export class App {
     }
     const settings = { retention: this.#retention, abilities: this.#abilities };
     return { root: this.root, ...settings, definitions, hooks: this.#hooks };
+  }
+
+  #route(names: Route["names"]): Route {
+    return {
+      connection: this.connection,
+      hooks: this.#hooks,
+      conversions: this.#conversions,
+      names,
+    };
   }
 
   #checkScheduleNames(added: readonly Declaration[]): void {

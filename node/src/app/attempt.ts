@@ -22,10 +22,12 @@ export async function runAttempt(
 ): Promise<AttemptOutcome> {
   let args: unknown[];
   try {
-    args = decodeCall(definition.name, payload);
+    args = decodeCall(definition.name, payload, definition.conversions);
     definition.checkCount(args);
   } catch (error) {
-    return fatal(error);
+    // Another worker may run a version of the task that fits, unless the payload is not JSON.
+    const isJson = !(error instanceof Error && error.cause instanceof SyntaxError);
+    return isJson ? { ...fatal(error), declined: true } : fatal(error);
   }
   const { handler } = definition;
   let encoded = "";
@@ -35,7 +37,11 @@ export async function runAttempt(
     const result = await handler(...args);
     // Middleware must see an invalid result as a failure, for example to roll a transaction back.
     try {
-      encoded = encodeValue(`the result of task ${JSON.stringify(definition.name)}`, result);
+      encoded = encodeValue(
+        `the result of task ${JSON.stringify(definition.name)}`,
+        result,
+        definition.conversions,
+      );
     } catch (error) {
       invalid = { error };
       throw error;

@@ -1,12 +1,11 @@
 // A task that has a handler in this program.
 
 import * as argument from "../argument";
+import { maxArguments } from "./parameters";
 import type { Declaration } from "./schedule";
+import type { Conversions } from "./serializer";
 
 export type Handler = (...args: unknown[]) => unknown;
-
-/** Matches the start of a function whose parameters are all plain names. */
-const PLAIN_PARAMETERS = /^(?:async\s*)?(?:[\w$]+\s*=>|(?:function\s*)?[\w$]*\s*\([\w$\s,]*\))/;
 
 export class Definition {
   readonly name: string;
@@ -14,13 +13,21 @@ export class Definition {
   readonly schedules: readonly Declaration[];
   /** Whether a child of `pinfold work` runs no other task at the same time. */
   readonly isExclusive: boolean;
+  readonly conversions: Conversions;
   readonly #maxArguments: number;
 
-  constructor(name: string, handler: Handler, schedules: Declaration[], isExclusive: boolean) {
+  constructor(
+    name: string,
+    handler: Handler,
+    schedules: Declaration[],
+    isExclusive: boolean,
+    conversions: Conversions,
+  ) {
     this.name = name;
     this.handler = handler;
     this.schedules = schedules;
     this.isExclusive = isExclusive;
+    this.conversions = conversions;
     this.#maxArguments = maxArguments(handler);
   }
 
@@ -36,11 +43,4 @@ export class Definition {
         `but got ${args.length}`,
     );
   }
-}
-
-/** Returns the number of arguments that `handler` can read, or Infinity if that is not certain. */
-function maxArguments(handler: Handler): number {
-  const source = Function.prototype.toString.call(handler);
-  const isCertain = PLAIN_PARAMETERS.test(source) && !/\barguments\b|\[native code\]/.test(source);
-  return isCertain ? handler.length : Infinity;
 }

@@ -1,8 +1,6 @@
-import { LONGEST_MS } from "../anchor";
 import * as argument from "../argument";
 import type { Client } from "../client";
 import { PinfoldError } from "../error";
-import { clearTimeout, setTimeout } from "../host/timers";
 import { SIGNAL } from "../inbox";
 import type { WaitOptions } from "../recipes/hold";
 import { TaskQueue } from "../recipes/tasks/queue";
@@ -10,6 +8,9 @@ import * as record from "../record";
 import type { DeadLetter, RecipeEvent, TaskStatus } from "../vocabulary";
 import type { Connection } from "./connection";
 import { refuseWhileLoading } from "./loading";
+import { roundUp } from "./options";
+import type { Conversions } from "./serializer";
+import { within } from "./timeout";
 import { decodeValue } from "./values";
 
 /** Options for `Job.result`. */
@@ -19,7 +20,7 @@ export interface ResultOptions extends WaitOptions {
 }
 
 /** How long a call that has timed out may take to find out why, in milliseconds. */
-const DIAGNOSIS_MS = 2_000;
+const DIAGNOSIS_MS = 500;
 
 /** The error for a job that failed permanently. Its `stack` ends with the handler's stack. */
 export class TaskFailedError extends PinfoldError {
@@ -45,17 +46,30 @@ export class TaskFailedError extends PinfoldError {
 
 /** A submitted call of a task. Any process can find it again with `app.job(id)`. */
 export class Job<Result = unknown> {
-  /** The ID of the job, such as `t-0000000042`. */
+  /**
+   * The ID of the job, such as `t-0000000042`. IDs are consecutive, so an ID does not prove that a
+   * user may see or cancel the job.
+   */
   readonly id: string;
   readonly #connection: Connection;
+  readonly #conversions: Conversions;
+  /** The name and aliases of the task that the job must belong to, until that is verified. */
+  #uncheckedNames: readonly string[];
 
   /** @internal */
-  constructor(connection: Connection, id: string) {
+  constructor(
+    connection: Connection,
+    id: string,
+    conversions: Conversions,
+    names: readonly string[] = [],
+  ) {
     if (!/^t-\d+$/.test(argument.text("the job ID", id))) {
       throw argument.invalid(`invalid job ID ${JSON.stringify(id)}: it must be "t-" and digits`);
     }
     this.id = id;
     this.#connection = connection;
+    this.#conversions = conversions;
+    this.#uncheckedNames = names;
   }
 
   /**
@@ -69,7 +83,7 @@ export class Job<Result = unknown> {
     const given = argument.options("options", options, { timeoutMs: 1, signal: 1 });
     const signal = argument.signal("options.signal", given.signal);
     if (given.timeoutMs === undefined) return this.#read(signal);
-    const timeoutMs = argument.uint32("options.timeoutMs", given.timeoutMs);
+    const timeoutMs = argument.uint32("options.timeoutMs", roundUp(given.timeoutMs));
     const finished = await within(timeoutMs, signal, (limited) => this.#read(limited));
     if (finished) return finished.value;
     let state = "the servers do not respond";
@@ -88,6 +102,7 @@ export class Job<Result = unknown> {
    * with NO_NODE if the job does not exist or has expired.
    */
   async status(options?: WaitOptions): Promise<TaskStatus> {
+    await this.#checkTask(options);
     const status = await this.#call((queue) => queue.status(this.id, options));
     if (status) return status;
     throw this.#missing();
@@ -98,6 +113,7 @@ export class Job<Result = unknown> {
    * Rejects with NO_NODE if the job does not exist or has expired.
    */
   async progress<Progress = unknown>(options?: WaitOptions): Promise<Progress | null> {
+    await this.#checkTask(options);
     const args = (): unknown[] => [this.#connection.root, this.id];
     const decode = (value: unknown[]): RecipeEvent | null =>
       value[1] === null ? null : record.recipeEvent(value);
@@ -115,15 +131,38 @@ export class Job<Result = unknown> {
    * `false` if the job had already finished, and rejects with NO_NODE if it does not exist.
    */
   async cancel(reason = "", options?: WaitOptions): Promise<boolean> {
+    await this.#checkTask(options);
     if (await this.#call((queue) => queue.cancel(this.id, reason, options))) return true;
     await this.status(options);
     return false;
   }
 
+  /** Rejects with NO_NODE if the job belongs to another task than the caller named. */
+  async #checkTask(options: WaitOptions | undefined): Promise<void> {
+    const [names, { root }] = [this.#uncheckedNames, this.#connection];
+    if (names.length === 0) return;
+    const decode = (value: unknown[]): string | null => value[1] as string | null;
+    const name = await this.#call((_, { inbox }) =>
+      inbox.recipe("task_queue_name_of", () => [root, this.id], decode, options, SIGNAL),
+    );
+    if (name === null) throw this.#missing();
+    if (!names.includes(name)) {
+      // The message does not name the other task, because a web application may pass it on.
+      const task = JSON.stringify(names[0]);
+      throw new PinfoldError("NO_NODE", `job ${this.id} in ${root} is not a job of task ${task}`);
+    }
+    this.#uncheckedNames = [];
+  }
+
   async #read(signal: AbortSignal | undefined): Promise<Result> {
+    await this.#checkTask({ signal });
     try {
       const { result } = await this.#call((queue) => queue.result(this.id, { signal }));
-      return decodeValue(`the result of job ${this.id}`, result.toString()) as Result;
+      return decodeValue(
+        `the result of job ${this.id}`,
+        result.toString(),
+        this.#conversions,
+      ) as Result;
     } catch (error) {
       if (hasCode(error, "NO_NODE")) throw this.#missing();
       if (!hasCode(error, "TASK_FAILED")) throw error;
@@ -166,26 +205,4 @@ function describe({ state, attempt, worker, reason, waitsFor }: TaskStatus): str
   if (waitsFor) return `it is waiting because ${waitsFor}${previous}`;
   if (state === "waiting") return `it is waiting for a free worker${previous}`;
   return `attempt ${attempt} is running on worker ${worker}${previous}`;
-}
-
-/** Runs `operation` with a signal that also aborts after `ms`, and resolves to undefined then. */
-async function within<Value>(
-  ms: number,
-  signal: AbortSignal | undefined,
-  operation: (signal: AbortSignal) => Promise<Value>,
-): Promise<{ readonly value: Value } | undefined> {
-  const limit = new AbortController();
-  const forward = (): void => limit.abort(signal?.reason);
-  const timer = setTimeout(() => limit.abort(), Math.min(ms, LONGEST_MS));
-  if (signal?.aborted) forward();
-  signal?.addEventListener("abort", forward);
-  try {
-    return { value: await operation(limit.signal) };
-  } catch (error) {
-    if (hasCode(error, "CANCELLED") && !signal?.aborted) return undefined;
-    throw error;
-  } finally {
-    clearTimeout(timer);
-    signal?.removeEventListener("abort", forward);
-  }
 }

@@ -1,5 +1,6 @@
 // The options of an App's tasks, and their translation into the options of a `TaskQueue`.
 
+import { types } from "node:util";
 import * as argument from "../argument";
 import { SUBMIT_OPTIONS, type SubmitOptions } from "../vocabulary";
 import { toKeepResultMs } from "./retention";
@@ -9,7 +10,17 @@ export type TaskKey<Args extends unknown[]> = string | ((...args: Args) => strin
 
 /** The options of a job. A task defines their defaults, and `Task.options` overrides them. */
 export interface JobOptions<Args extends unknown[] = unknown[]>
-  extends Omit<SubmitOptions, "name" | "startToCloseMs" | "key" | "limitKey" | "keepResultMs"> {
+  extends Omit<
+    SubmitOptions,
+    "name" | "startToCloseMs" | "key" | "limitKey" | "notBeforeMs" | "keepResultMs"
+  > {
+  /** The earliest start, as a `Date` or in milliseconds since the Unix epoch. Default: none. */
+  readonly notBeforeMs?: SubmitOptions["notBeforeMs"] | Date;
+  /**
+   * How long `submit` waits for the servers, in milliseconds. It then rejects with TIMEOUT, and the
+   * job may exist or not. Default: the App's `submitTimeoutMs`.
+   */
+  readonly submitTimeoutMs?: number | undefined;
   /**
    * The time limit for one attempt, in milliseconds. When it passes, the attempt fails and the
    * task's signal aborts. `pinfold work` also kills the process. Default: no limit.
@@ -36,7 +47,26 @@ export interface CallOptions<Args extends unknown[] = unknown[]> extends JobOpti
 }
 
 const { name: _name, startToCloseMs: TIME_LIMIT, ...SHARED_OPTIONS } = SUBMIT_OPTIONS;
-const JOB_OPTIONS = { ...SHARED_OPTIONS, timeLimitMs: TIME_LIMIT };
+const JOB_OPTIONS = { ...SHARED_OPTIONS, timeLimitMs: TIME_LIMIT, submitTimeoutMs: TIME_LIMIT };
+
+/** @internal Rounds milliseconds up to an integer. Leaves an invalid value to the caller's check. */
+export function roundUp(value: unknown): unknown {
+  return typeof value === "number" && value > 0 ? Math.ceil(value) : value;
+}
+
+/** @internal Validates a `submitTimeoutMs`. */
+export function checkSubmitTimeout(subject: string, value: unknown): number | undefined {
+  if (value === undefined) return undefined;
+  const ms = argument.int64(subject, roundUp(value));
+  if (ms > 0n) return Number(ms);
+  throw argument.invalid(`${subject} must be positive, not ${ms}`);
+}
+
+/** Converts a time or a duration to whole milliseconds, and returns other options unchanged. */
+function toWhole([name, value]: [string, unknown]): [string, unknown] {
+  if (name === "notBeforeMs" && types.isDate(value)) return [name, value.getTime()];
+  return [name, name.endsWith("Ms") ? roundUp(value) : value];
+}
 
 /**
  * @internal Checks the names and types of job options, and returns those that are defined.
@@ -49,7 +79,7 @@ export function checkJobOptions<Options extends object>(
 ): Partial<Options> {
   const names = { ...JOB_OPTIONS, ...otherNames };
   const given = Object.entries(argument.options<object>(subject, options, names));
-  const defined = given.filter(([, value]) => value !== undefined);
+  const defined = given.filter(([, value]) => value !== undefined).map(toWhole);
   const isComputedKey = ([name, value]: [string, unknown]): boolean =>
     (name === "key" || name === "limitKey") && typeof value === "function";
   const plain: JobOptions = Object.fromEntries(defined.filter((entry) => !isComputedKey(entry)));
@@ -58,13 +88,21 @@ export function checkJobOptions<Options extends object>(
   if ((plain.timeLimitMs ?? 0) < 0) {
     throw argument.invalid(`${subject}.timeLimitMs must not be negative`);
   }
+  checkSubmitTimeout(`${subject}.submitTimeoutMs`, plain.submitTimeoutMs);
   return Object.fromEntries(defined) as Partial<Options>;
 }
 
 /** @internal Returns the submit options for one call of the task `name`. */
 export function toSubmitOptions<Args extends unknown[]>(
   name: string,
-  { timeLimitMs, key, limitKey, keepResultMs: keep, ...shared }: CallOptions<Args>,
+  {
+    timeLimitMs,
+    key,
+    limitKey,
+    keepResultMs: keep,
+    submitTimeoutMs: _forCaller,
+    ...shared
+  }: CallOptions<Args>,
   args: Args,
 ): SubmitOptions {
   const compute = (option: string, given: TaskKey<Args> | undefined): string | undefined => {
@@ -79,5 +117,6 @@ export function toSubmitOptions<Args extends unknown[]>(
   // All tasks of a queue share its keys, so two tasks could otherwise return each other's jobs.
   const keys = { key: ownKey && `${name}:${ownKey}`, limitKey: compute("limitKey", limitKey) };
   const keepResultMs = toKeepResultMs("keepResultMs", keep);
-  return { ...shared, ...keys, keepResultMs, name, startToCloseMs: timeLimitMs };
+  // `checkJobOptions` has converted a `Date`.
+  return { ...(shared as SubmitOptions), ...keys, keepResultMs, name, startToCloseMs: timeLimitMs };
 }

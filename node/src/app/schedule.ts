@@ -2,7 +2,8 @@
 
 import * as argument from "../argument";
 import { MISSED_TIMES_VALUES, type MissedTimes } from "../vocabulary";
-import { type JobOptions, toSubmitOptions } from "./options";
+import { type JobOptions, roundUp, toSubmitOptions } from "./options";
+import type { Conversions } from "./serializer";
 import { encodeCall } from "./values";
 
 /** When a schedule is due. Set either `cron` or `everyMs`. */
@@ -35,13 +36,15 @@ const NAMES = { name: 1, cron: 1, zone: 1, everyMs: 1, missed: 1, skipOverlap: 1
 
 /** @internal Validates a schedule of `task`. The core checks its timing when a worker starts. */
 export function declare<Args extends unknown[]>(
-  task: string,
+  [task, ...aliases]: readonly [string, ...string[]],
   schedule: ScheduleTiming & { readonly args?: Args | undefined },
   options: JobOptions<Args>,
+  conversions: Conversions,
 ): Declaration {
   const subject = `task ${JSON.stringify(task)}: schedule`;
   const given = argument.options(subject, schedule, NAMES);
-  const { name = task, cron, zone, everyMs, missed = "once", skipOverlap = false } = given;
+  const { name = task, cron, zone, missed = "once", skipOverlap = false } = given;
+  const everyMs = roundUp(given.everyMs);
   const isCron = cron !== undefined;
   if (isCron === (everyMs !== undefined) || (!isCron && zone !== undefined)) {
     throw argument.invalid(`${subject} needs either cron (with an optional zone) or everyMs`);
@@ -60,7 +63,8 @@ export function declare<Args extends unknown[]>(
     zone: argument.text(`${subject}.zone`, zone ?? ""),
     skip_overlap: argument.bool(`${subject}.skipOverlap`, skipOverlap),
     task,
-    payload: encodeCall(task, args),
+    former_names: name === task ? aliases : [],
+    payload: encodeCall(task, args, conversions),
     options: toTableNames(toSubmitOptions(task, recurring, args)),
   };
 }

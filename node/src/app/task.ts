@@ -10,6 +10,8 @@ import type { Definition } from "./definition";
 import type { Hooks } from "./hooks";
 import { Job } from "./job";
 import { type CallOptions, checkJobOptions, toSubmitOptions } from "./options";
+import type { Conversions } from "./serializer";
+import { within } from "./timeout";
 import { encodeCall } from "./values";
 
 /** The result of a job whose handler returns `Returned`. JSON has null in place of undefined. */
@@ -31,7 +33,11 @@ export interface RemoteTask<Args extends unknown[] = unknown[], Result = unknown
    * cannot represent an argument. After any other error, some of the jobs may exist.
    */
   submitMany(calls: readonly Readonly<Args>[]): Promise<Job<Result>[]>;
-  /** Returns the job with this ID like `App.job`, with the task's result type. */
+  /**
+   * Returns the job with this ID like `App.job`, with the task's result type. If the job belongs to
+   * another task, its methods reject with NO_NODE. IDs can be guessed, so check who owns a job
+   * before you show or cancel it on a user's behalf.
+   */
   job(id: string): Job<Result>;
   /** Returns a copy of the task whose jobs use these options in place of the task's defaults. */
   options(options: CallOptions<Args>): RemoteTask<Args, Result>;
@@ -46,35 +52,57 @@ export interface Task<Args extends unknown[] = unknown[], Returned = unknown>
 /** A call of a task that is ready to be sent. */
 interface Call {
   readonly payload: string;
-  readonly options: SubmitOptions;
+  readonly options: SubmitOptions & Pick<CallOptions, "signal">;
+}
+
+/** @internal What a task needs to submit and find its jobs, apart from their options. */
+export interface Route {
+  readonly connection: Connection;
+  readonly hooks: Hooks;
+  readonly conversions: Conversions;
+  /** The name of the task, followed by its aliases. */
+  readonly names: readonly [string, ...string[]];
 }
 
 /** @internal Returns a task that submits jobs. Its methods do not depend on `this`. */
 export function submitter<Args extends unknown[], Result>(
-  connection: Connection,
-  hooks: Hooks,
-  name: string,
+  route: Route,
   defaults: CallOptions<Args>,
   definition?: Definition,
 ): RemoteTask<Args, Result> {
+  const { connection, hooks, conversions, names } = route;
+  const [name] = names;
+  const timeoutMs = defaults.submitTimeoutMs;
   const subject = `task ${JSON.stringify(name)}`;
   const prepare = (args: Args): Call => {
     definition?.checkCount(args);
-    const [payload, options] = [encodeCall(name, args), toSubmitOptions(name, defaults, args)];
+    const [payload, options] = [
+      encodeCall(name, args, conversions),
+      toSubmitOptions(name, defaults, args),
+    ];
     if (hooks.onSubmit.length === 0) return { payload, options };
     return { payload, options: { ...options, metadata: hooks.metadataOf(name, options.metadata) } };
   };
-  const send = async ({ payload, options }: Call): Promise<Job<Result>> => {
+  const store = async ({ payload, options }: Call): Promise<Job<Result>> => {
     try {
       const id = await connection.use((client) =>
         new TaskQueue(client, connection.root).submit(payload, options),
       );
-      return new Job(connection, id);
+      return new Job(connection, id, conversions);
     } catch (error) {
       // The queue does not say which task has the invalid option or the oversized payload.
       if (!(error instanceof PinfoldError) || error.codeName !== "INVALID_ARGUMENT") throw error;
       throw argument.invalid(`cannot submit ${subject}: ${error.message}`);
     }
+  };
+  const send = async (call: Call): Promise<Job<Result>> => {
+    if (timeoutMs === undefined) return store(call);
+    const stored = await within(Number(timeoutMs), defaults.signal, (signal) =>
+      store({ ...call, options: { ...call.options, signal } }),
+    );
+    if (stored) return stored.value;
+    const message = `cannot submit ${subject}: the servers did not respond within ${timeoutMs} ms`;
+    throw new PinfoldError("TIMEOUT", message, { outcome: "maybe_applied" });
   };
   return {
     name,
@@ -85,11 +113,11 @@ export function submitter<Args extends unknown[], Result>(
       );
       return Promise.all(prepared.map(send));
     },
-    job: (id) => new Job(connection, id),
+    job: (id) => new Job(connection, id, conversions, names),
     options(options) {
       const overrides = checkJobOptions(`${subject}: options`, options, SIGNAL);
       argument.signal(`${subject}: options.signal`, overrides.signal);
-      return submitter(connection, hooks, name, { ...defaults, ...overrides }, definition);
+      return submitter(route, { ...defaults, ...overrides }, definition);
     },
   };
 }

@@ -4,12 +4,16 @@
 // and a Map into `{}`, and the inferred types would then describe a value that never arrives.
 
 import * as argument from "../argument";
+import type { Conversions } from "./serializer";
 
 /** A value that JSON cannot represent, and the keys that lead to it. */
 interface Mismatch {
   readonly path: string;
   readonly problem: string;
 }
+
+const TYPE_MARK = "$pinfold.type";
+const NO_CONVERSIONS: Conversions = new Map();
 
 const REMEDIES: Readonly<Record<string, string>> = {
   Date: "use toISOString() or getTime()",
@@ -23,13 +27,14 @@ const REMEDIES: Readonly<Record<string, string>> = {
 const LITERAL = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
 /** Returns `value` as JSON text. `undefined` becomes null. `subject` names the value in errors. */
-export function encodeValue(subject: string, value: unknown): string {
-  let mismatch: Mismatch | undefined;
+export function encodeValue(subject: string, value: unknown, conversions = NO_CONVERSIONS): string {
+  let mismatch: Mismatch;
   try {
-    mismatch = findMismatch(value ?? null, new Set());
-    if (!mismatch) return JSON.stringify(value ?? null);
+    const text = write(value ?? null, new Set(), conversions);
+    if (typeof text === "string") return text;
+    mismatch = text;
   } catch (cause) {
-    // A getter has thrown, or the value is nested too deeply.
+    // A getter or a conversion has thrown, or the value is nested too deeply.
     throw argument.invalid(`${subject} is not JSON: ${argument.reason(cause)}`, { cause });
   }
   const place = mismatch.path && ` at ${mismatch.path}`;
@@ -37,18 +42,32 @@ export function encodeValue(subject: string, value: unknown): string {
 }
 
 /** Returns the payload for a call of a task. Trailing `undefined` arguments are left out. */
-export function encodeCall(task: string, args: readonly unknown[]): string {
+export function encodeCall(
+  task: string,
+  args: readonly unknown[],
+  conversions: Conversions,
+): string {
   const count = args.findLastIndex((value) => value !== undefined) + 1;
   const encoded = Array.from(args.slice(0, count), (value, index) => {
     const subject = `argument ${index + 1} of task ${JSON.stringify(task)}`;
-    if (value !== undefined) return encodeValue(subject, value);
+    if (value !== undefined) return encodeValue(subject, value, conversions);
     throw argument.invalid(`${subject} is undefined, but a later one is not; pass null instead`);
   });
   return `{"args":[${encoded.join(",")}]}`;
 }
 
+/** Returns the value that `text` stands for. */
+export function decodeValue(subject: string, text: string, conversions = NO_CONVERSIONS): unknown {
+  const data = parse(subject, text);
+  try {
+    return text.includes(TYPE_MARK) ? revive(data, conversions) : data;
+  } catch (cause) {
+    throw argument.invalid(`${subject} cannot be decoded: ${argument.reason(cause)}`, { cause });
+  }
+}
+
 /** Parses JSON text, and rejects an integer that a JavaScript number would round. */
-export function decodeValue(subject: string, text: string): unknown {
+function parse(subject: string, text: string): unknown {
   let value: unknown;
   try {
     value = JSON.parse(text);
@@ -67,11 +86,11 @@ export function decodeValue(subject: string, text: string): unknown {
 }
 
 /** Returns the arguments in the payload of a task. */
-export function decodeCall(task: string, payload: string): unknown[] {
+export function decodeCall(task: string, payload: string, conversions: Conversions): unknown[] {
   const subject = `the payload of task ${JSON.stringify(task)}`;
-  const call = decodeValue(subject, payload);
+  const call = decodeValue(subject, payload, conversions);
   if (isPlainObject(call)) {
-    const { args = [], kwargs = {}, ...unknown } = call;
+    const { args = [], kwargs = {}, ignore_unknown_fields: _forPython, ...unknown } = call;
     if (Array.isArray(args) && isPlainObject(kwargs) && Object.keys(unknown).length === 0) {
       const names = Object.keys(kwargs);
       if (names.length === 0) return args;
@@ -91,22 +110,75 @@ function isPlainObject(value: unknown): value is Record<string, unknown> {
   return prototype === null || Object.getPrototypeOf(prototype) === null;
 }
 
-function findMismatch(value: unknown, ancestors: Set<object>): Mismatch | undefined {
-  const problem = describeProblem(value, ancestors);
-  if (problem) return { path: "", problem };
-  if (typeof value !== "object" || value === null) return undefined;
-  ancestors.add(value);
-  const isArray = Array.isArray(value);
-  for (const [key, item] of isArray ? value.entries() : Object.entries(value)) {
-    // A missing property also reads as `undefined`, so leaving it out changes nothing.
-    const inner = item === undefined && !isArray ? undefined : findMismatch(item, ancestors);
-    if (inner) return { ...inner, path: `${isArray ? `[${key}]` : `.${key}`}${inner.path}` };
+/** Returns `value` as JSON text, or the first part of it that cannot be represented. */
+function write(
+  value: unknown,
+  ancestors: Set<unknown>,
+  conversions: Conversions,
+): string | Mismatch {
+  if (ancestors.has(value)) return { path: "", problem: "a circular reference" };
+  const problem = describeProblem(value);
+  if (!problem && (typeof value !== "object" || value === null)) {
+    return Object.is(value, -0) ? "-0.0" : JSON.stringify(value);
   }
+  ancestors.add(value);
+  const text = problem
+    ? writeAdded(value, problem, ancestors, conversions)
+    : writeParts(value as object, ancestors, conversions);
   ancestors.delete(value);
-  return undefined;
+  return text;
 }
 
-function describeProblem(value: unknown, ancestors: Set<object>): string | undefined {
+function writeAdded(
+  value: unknown,
+  problem: string,
+  ancestors: Set<unknown>,
+  conversions: Conversions,
+): string | Mismatch {
+  const [name, conversion] = [...conversions].find(([, one]) => one.matches(value)) ?? [];
+  if (!conversion) return { path: "", problem };
+  const text = write(conversion.encode(value) ?? null, ancestors, conversions);
+  if (typeof text !== "string") return text;
+  return `{"${TYPE_MARK}":${JSON.stringify(name)},"value":${text}}`;
+}
+
+function writeParts(
+  value: object,
+  ancestors: Set<unknown>,
+  conversions: Conversions,
+): string | Mismatch {
+  const isArray = Array.isArray(value);
+  const parts: string[] = [];
+  for (const [key, item] of isArray ? value.entries() : Object.entries(value)) {
+    // A missing property also reads as `undefined`, so leaving it out changes nothing.
+    if (item === undefined && !isArray) continue;
+    if (key === TYPE_MARK) {
+      return { path: "", problem: `an object with the reserved key ${key}` };
+    }
+    const text = write(item, ancestors, conversions);
+    if (typeof text !== "string") {
+      return { ...text, path: `${isArray ? `[${key}]` : `.${key}`}${text.path}` };
+    }
+    parts.push(isArray ? text : `${JSON.stringify(key)}:${text}`);
+  }
+  return isArray ? `[${parts.join(",")}]` : `{${parts.join(",")}}`;
+}
+
+/** Rebuilds the values of added types. */
+function revive(data: unknown, conversions: Conversions): unknown {
+  if (Array.isArray(data)) return data.map((item) => revive(item, conversions));
+  if (!isPlainObject(data)) return data;
+  const name = data[TYPE_MARK];
+  if (name === undefined) {
+    const entries = Object.entries(data);
+    return Object.fromEntries(entries.map(([key, item]) => [key, revive(item, conversions)]));
+  }
+  const conversion = conversions.get(String(name));
+  if (!conversion) throw new Error(`the App's serializer does not define the type ${name}`);
+  return conversion.decode(revive(data.value, conversions));
+}
+
+function describeProblem(value: unknown): string | undefined {
   switch (typeof value) {
     case "string":
     case "boolean":
@@ -122,7 +194,6 @@ function describeProblem(value: unknown, ancestors: Set<object>): string | undef
       return `a ${typeof value}`;
   }
   if (value === null) return undefined;
-  if (ancestors.has(value as object)) return "a circular reference";
   if (Array.isArray(value) || isPlainObject(value)) return undefined;
   const name = (value as object).constructor?.name || "a class";
   return `an instance of ${name}; ${REMEDIES[name] ?? "use a plain object"}`;

@@ -1,6 +1,6 @@
 // This file is compiled but never run. It checks the types that App infers, and each marked line is
 // a mistake that the types must reject.
-import { App, currentTask, type Job, RetryError, TaskFailedError } from "pinfold";
+import { App, currentTask, type Job, RetryError, type Task, TaskFailedError } from "pinfold";
 import { withApp } from "pinfold/testing";
 
 export const app = new App("/shop", { hosts: "localhost:2181", sessionTimeoutMs: 5_000 });
@@ -18,6 +18,22 @@ export const poll = app.task(
   },
   { schedule: { everyMs: 1_000 } },
 );
+export const scale = app.task("scale", (x: number, factor = 2) => x * factor, {
+  key: (x, factor = 2) => (x * factor).toFixed(),
+});
+export const log = app.task("log", (line) => String(line), { schedule: { everyMs: 1, args: [1] } });
+export function define<Args extends unknown[]>(handler: (...args: Args) => void): Task<Args, void> {
+  return app.task("generic", handler);
+}
+export const dated = new App("/dated", {
+  serializer: {
+    Date: {
+      matches: (value) => value instanceof Date,
+      encode: (date: Date) => date.toISOString(),
+      decode: (text: string) => new Date(text),
+    },
+  },
+});
 export const resize = app.remote<(path: string) => Promise<{ width: number }>>("resize");
 export const adds = withApp(app, ({ worker }) => worker.stop());
 
@@ -27,6 +43,8 @@ export async function accepted(error: unknown): Promise<unknown[]> {
   const found: Job<string | null> = await find.options({ priority: 5 }).submit("ann");
   const { width } = await (await resize.submit("cat.png")).result({ timeoutMs: 1_000 });
   await add.submitMany([[1, 2]]);
+  await scale.options({ notBeforeMs: new Date() }).submit(1);
+  await log.submit({ any: "value" });
   await app.remote("untyped").submit(1, "two");
   const again: number = await app.job<number>(found.id).result();
   const isLate = error instanceof TaskFailedError && error.cause === "deadline";
@@ -36,6 +54,8 @@ export async function accepted(error: unknown): Promise<unknown[]> {
 export async function refused(): Promise<unknown> {
   // @ts-expect-error an argument has the wrong type
   await add.submit("1", 2);
+  // @ts-expect-error an argument does not have the type of its default value
+  await scale.submit(1, "2");
   // @ts-expect-error an argument is missing
   await add.options({ priority: 5 }).submit(1);
   // @ts-expect-error each call is a list of the task's arguments

@@ -17,13 +17,20 @@ pub const PYTEST: &str = "pytest==9.2.0";
 /// The pip requirement for the plugin that limits the duration of each test.
 pub const PYTEST_TIMEOUT: &str = "pytest-timeout==2.4.0";
 
+/// The pip requirement for Pydantic.
+pub const PYDANTIC: &str = "pydantic==2.14.4";
+/// The pip requirement for the OpenTelemetry SDK and its API.
+pub const OPENTELEMETRY: &str = "opentelemetry-sdk==1.46.2";
+
 /// The pip requirements of the tests. The package itself has no dependencies.
 const TEST_REQUIREMENTS: &[&str] = &[
     MYPY,
     "anyio==4.16.0",
     "gevent==26.9.0",
     "gunicorn==27.0.1",
-    "pydantic==2.14.4",
+    "hypothesis==6.179.0",
+    OPENTELEMETRY,
+    PYDANTIC,
     PYTEST,
     PYTEST_TIMEOUT,
 ];

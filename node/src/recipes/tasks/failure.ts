@@ -46,6 +46,8 @@ export interface Ending {
   readonly retryable?: boolean;
   /** The delay before the next attempt, or null for the task's backoff. */
   readonly delay_ms?: number | null;
+  /** Whether the payload does not fit the handler, so that other workers should try the task. */
+  readonly declined?: boolean;
 }
 
 /** @internal Thrown by a handler that has already described its ending. */

@@ -310,7 +310,7 @@ export class Worker extends Recipe {
       const result = once(() => written("the result", answer ?? ""));
       report = this.#tell("worker_complete", task, () => [result, token]);
     } catch (error) {
-      const { type, reason, trace, retryable, delay_ms } = endingOf(error, failureReason);
+      const { type, reason, trace, retryable, delay_ms, declined } = endingOf(error, failureReason);
       report = this.#tell("worker_settle", task, () => [
         token,
         type,
@@ -318,6 +318,7 @@ export class Worker extends Recipe {
         trace,
         retryable,
         delay_ms,
+        declined,
       ]);
     }
     try {

@@ -17,9 +17,10 @@ from .connection import Connection
 from .hooks import Hooks
 from .importing import refuse_during_import
 from .job import Job, JsonData
+from .json_form.serializer import Conversions, Serializer
 from .json_form.signature import Signature, any_call
 from .local_worker import LocalWorker
-from .options import TaskOptions
+from .options import TaskOptions, timeout_seconds
 from .retention import Retention
 from .task import AsyncTask, DefinedTask, RemoteTask, Task
 
@@ -72,6 +73,9 @@ class App:
     :param abilities: The abilities of the application's workers, which tasks can list in ``needs``.
     :param max_waiting: The number of waiting jobs at which ``submit`` raises
         :class:`QueueFullError`. By default there is no limit.
+    :param submit_timeout: The default of the task option ``submit_timeout``. ``None`` is no limit.
+    :param serializer: Adds types for arguments and results. It maps each class to two functions,
+        which convert an instance to JSON data and back: ``{Fraction: (str, Fraction)}``.
     :param client_options: Options of :class:`Client`, such as ``auth`` and ``tls_ca_file``.
     """
 
@@ -85,6 +89,8 @@ class App:
         max_results: int | None = None,
         abilities: Sequence[str] = (),
         max_waiting: int | None = None,
+        submit_timeout: Duration | None = None,
+        serializer: Conversions | None = None,
         **client_options: Unpack[ClientOptions],
     ) -> None:
         if not isinstance(root, str) or not root.startswith("/"):
@@ -99,6 +105,8 @@ class App:
         self._max_waiting = max_waiting
         if max_waiting is not None and not (isinstance(max_waiting, int) and max_waiting > 0):
             raise ValueError(f"max_waiting is {max_waiting!r}, but must be a positive int or None")
+        self._submit_timeout = timeout_seconds("submit_timeout", submit_timeout)
+        self._serializer = Serializer(serializer)
         self._connection = Connection(hosts, client_options)
         self._tasks: dict[str, DefinedTask[..., Any]] = {}
         self._schedules: dict[str, dict[str, Any]] = {}
@@ -111,6 +119,7 @@ class App:
         /,
         *,
         name: str | None = None,
+        aliases: Sequence[str] = (),
         **options: Unpack[TaskOptions],
     ) -> AsyncTask[P, R]: ...
     @overload
@@ -120,34 +129,51 @@ class App:
         /,
         *,
         name: str | None = None,
+        aliases: Sequence[str] = (),
         **options: Unpack[TaskOptions],
     ) -> Task[P, R]: ...
     @overload
     def task(
-        self, function: None = None, /, *, name: str | None = None, **options: Unpack[TaskOptions]
+        self,
+        function: None = None,
+        /,
+        *,
+        name: str | None = None,
+        aliases: Sequence[str] = (),
+        **options: Unpack[TaskOptions],
     ) -> TaskDecorator: ...
 
     def task(
-        self, function: Any = None, /, *, name: str | None = None, **options: Unpack[TaskOptions]
+        self,
+        function: Any = None,
+        /,
+        *,
+        name: str | None = None,
+        aliases: Sequence[str] = (),
+        **options: Unpack[TaskOptions],
     ) -> Any:
         """A decorator that defines a task. Use it as ``@app.task`` or ``@app.task(...)``.
 
         :param name: The name of the task, which must be unique in the application. The default is
             the name of the function.
+        :param aliases: Former names of the task. Workers also run the jobs that have these names,
+            and a schedule that is named after the task continues where its predecessor stopped.
         :param options: The options of each job, such as ``max_attempts`` and ``time_limit``.
         """
         if function is None:
-            return partial(self.task, name=name, **options)
+            return partial(self.task, name=name, aliases=aliases, **options)
         if not callable(function):
             raise TypeError(f"{function!r} is not callable; to set a name, pass name={function!r}")
         name = _name_of(function) if name is None else name
-        if name in self._tasks:
+        kind = AsyncTask if inspect.iscoroutinefunction(function) else Task
+        aliases = to.words(f"task {name}: aliases", aliases)
+        task: DefinedTask[..., Any] = kind(self, name, function, options, aliases)
+        for taken in self._tasks.keys() & task._names:
             raise ValueError(
-                f"task {name} is already defined{_location(self._tasks[name]._function)}; "
+                f"task {taken} is already defined{_location(self._tasks[taken]._function)}; "
                 "rename one function, or use @app.task(name=...)"
             )
-        kind = AsyncTask if inspect.iscoroutinefunction(function) else Task
-        task = self._tasks[name] = kind(self, name, function, options)
+        self._tasks |= dict.fromkeys(task._names, task)
         return task
 
     @overload
@@ -207,7 +233,9 @@ class App:
 
         The job's result is plain JSON data. ``task.job(id)`` converts it to the task's return type.
         """
-        return Job(self._connection, self.root, id, Signature(f"of job {id}", any_call))
+        return Job(
+            self._connection, self.root, id, Signature(f"of job {id}", any_call, self._serializer)
+        )
 
     def work(self, concurrency: int = CONCURRENCY, grace: float = SHUTDOWN_GRACE_SECONDS) -> None:
         """Runs the tasks in this process until SIGTERM or SIGINT arrives.

@@ -6,6 +6,7 @@ import asyncio
 import json
 import os
 import threading
+import time
 import weakref
 from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
@@ -28,6 +29,9 @@ Logic that has a blocking and an asyncio form is written once, as a coroutine th
 The blocking form passes :meth:`Connection.call_blocking` and runs the coroutine with
 :func:`complete`.
 """
+
+TimedCall = Callable[[Op], Awaitable[Any]]
+"""Runs an operation like a ``Call``, with the time that is left until a deadline."""
 
 _Reply = asyncio.Future[tuple[bool, Any]]
 
@@ -91,7 +95,8 @@ class Connection:
 def _checked(options: Mapping[str, Any]) -> dict[str, Any]:
     """Returns the options that are set. Raises :class:`TypeError` if one has the wrong type."""
     if unknown := options.keys() - ClientOptions.__optional_keys__:
-        valid = ", ".join(["hosts", "keep_results", "abilities", *ClientOptions.__annotations__])
+        own = "hosts, keep_results, keep_failed, max_results, abilities, max_waiting"
+        valid = ", ".join([own, "submit_timeout", "serializer", *ClientOptions.__annotations__])
         raise TypeError(f"App has no option {min(unknown)!r}; valid options are {valid}")
     given = {name: value for name, value in options.items() if value is not None}
     # Every process opens a client, so an iterator would be empty for the second one.
@@ -160,6 +165,14 @@ async def call_async(client: Any, op: Op, timeout: float | None) -> Any:
     if timer is not None and isinstance(value, CancelledError):
         raise CallTimeoutError(LATE, outcome=value.outcome)
     raise value
+
+
+def within(call: Call, timeout: float | None) -> TimedCall:
+    """Returns a form of ``call`` whose operations must all end within ``timeout`` seconds."""
+    if (limit := seconds(timeout)) is None:
+        return lambda op: call(op, None)
+    deadline = time.monotonic() + limit
+    return lambda op: call(op, max(0.0, deadline - time.monotonic()))
 
 
 def complete(coroutine: Coroutine[Any, Any, T]) -> T:

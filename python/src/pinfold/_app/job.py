@@ -6,11 +6,12 @@ import re
 from contextlib import suppress
 from typing import Any, Generic, TypeAlias, TypeVar
 
-from .._client.limit import SERVED
+from .._client.limit import seconds
 from .._native import Op
 from .._router import recipe_event
 from .._vocabulary import (
     CallTimeoutError,
+    ConnectionLossError,
     DeadLetter,
     InvalidArgumentError,
     NoNodeError,
@@ -20,7 +21,7 @@ from .._vocabulary import (
     TaskStatus,
 )
 from ..errors import Error
-from .connection import Call, Connection, complete
+from .connection import Call, Connection, TimedCall, complete, within
 from .importing import refuse_during_import
 from .json_form.signature import Signature
 from .json_form.values import MismatchError, load
@@ -31,9 +32,8 @@ JsonData: TypeAlias = Any
 """Decoded JSON whose shape no annotation declares, as ``json.loads`` returns it."""
 
 _ID = re.compile("t-[0-9]+")
-# How long `result` may exceed its timeout to find out why the job has not finished, in seconds.
-_EXPLAIN_CONNECTED = 5.0
-_EXPLAIN_DISCONNECTED = 0.5
+_OVERTIME = 0.5
+"""How long ``result`` may exceed its timeout to find out why the job is unfinished, in seconds."""
 
 
 class JobFailedError(TaskFailedError):
@@ -57,12 +57,24 @@ class Job(Generic[R_co]):
     :class:`CallTimeoutError` after ``timeout`` seconds.
     """
 
-    def __init__(self, connection: Connection, root: str, id: str, signature: Signature) -> None:
+    def __init__(
+        self,
+        connection: Connection,
+        root: str,
+        id: str,
+        signature: Signature,
+        names: tuple[str, ...] = (),
+    ) -> None:
         if not isinstance(id, str) or not _ID.fullmatch(id):
             raise InvalidArgumentError(f"invalid job ID {id!r}: IDs have the form t-0000000001")
         self._connection, self._root, self._signature = connection, root, signature
+        # The name and aliases of the task that the job must belong to, until that is verified.
+        self._unchecked_names = names
         self.id = id
-        """The ID of the job. :meth:`App.job` finds the job by this ID, in any process."""
+        """The ID of the job. :meth:`App.job` finds the job by this ID, in any process.
+
+        IDs are consecutive, so an ID does not prove that a user may see or cancel the job.
+        """
 
     def result(self, timeout: float | None = None) -> R_co:
         """Waits for the job to finish, and returns the task's return value.
@@ -78,75 +90,74 @@ class Job(Generic[R_co]):
 
     def status(self, timeout: float | None = None) -> TaskStatus:
         """Returns the state of the job, its attempt and the reason for its last failure."""
-        return complete(self._status(self._connection.call_blocking, timeout))
+        return complete(self._status(within(self._connection.call_blocking, timeout)))
 
     async def status_async(self, timeout: float | None = None) -> TaskStatus:
         """Returns the state of the job. See :meth:`status`."""
-        return await self._status(self._connection.call_async, timeout)
+        return await self._status(within(self._connection.call_async, timeout))
 
     def progress(self, timeout: float | None = None) -> JsonData:
         """Returns the latest progress report, or ``None`` if there is none or the job finished."""
-        return complete(self._progress(self._connection.call_blocking, timeout))
+        return complete(self._progress(within(self._connection.call_blocking, timeout)))
 
     async def progress_async(self, timeout: float | None = None) -> JsonData:
         """Returns the latest progress report. See :meth:`progress`."""
-        return await self._progress(self._connection.call_async, timeout)
+        return await self._progress(within(self._connection.call_async, timeout))
 
     def cancel(self, reason: str = "", timeout: float | None = None) -> bool:
         """Cancels the job and notifies its handler. Returns ``False`` if it had finished."""
-        return complete(self._cancel(self._connection.call_blocking, reason, timeout))
+        return complete(self._cancel(within(self._connection.call_blocking, timeout), reason))
 
     async def cancel_async(self, reason: str = "", timeout: float | None = None) -> bool:
         """Cancels the job. See :meth:`cancel`."""
-        return await self._cancel(self._connection.call_async, reason, timeout)
+        return await self._cancel(within(self._connection.call_async, timeout), reason)
 
     def _op(self, verb: str, *arguments: Any) -> Op:
         return Op.recipe(verb, self._root, self.id, *arguments)
 
+    async def _check_task(self, call: TimedCall) -> None:
+        """Raises :class:`NoNodeError` if the job belongs to another task than the caller named."""
+        if not (names := self._unchecked_names):
+            return
+        name = await _in_any_session(call, self._op("task_queue_name_of"))
+        if name is None:
+            raise self._missing()
+        # The message does not name the other task, because a web application may pass it on.
+        if name not in names:
+            raise NoNodeError(f"job {self.id} in {self._root} is not a job of task {names[0]}")
+        self._unchecked_names = ()
+
     async def _result(self, call: Call, timeout: float | None) -> R_co:
-        if timeout is None:
+        if (limit := seconds(timeout)) is None:
             refuse_during_import("job.result()")
+        wait, read = within(call, limit), within(call, None if limit is None else limit + _OVERTIME)
+        state: str | None = "its state is unknown, because no server responds"
+        with suppress(CallTimeoutError):
+            await self._check_task(read)
+            with suppress(CallTimeoutError):
+                return await self._read_result(wait, read)
+            with suppress(ConnectionLossError, SessionExpiredError):
+                if (state := _describe_unfinished(await self._status(read))) is None:
+                    state = "it has finished now, but the result did not arrive in time"
+                    return await self._read_result(read, read)
+        raise CallTimeoutError(f"job {self.id} did not finish within {timeout} s: {state}")
+
+    async def _read_result(self, wait: TimedCall, read: TimedCall) -> R_co:
         try:
-            reply = await call(self._op("task_queue_result"), timeout)
-        except (CallTimeoutError, NoNodeError, TaskFailedError) as error:
+            reply = await wait(self._op("task_queue_result"))
+        except (NoNodeError, TaskFailedError) as error:
             failure = error
         else:
             result: R_co = self._signature.decode_result(TaskResult(*reply).result)
             return result
         if isinstance(failure, NoNodeError):
             raise self._missing()
-        if isinstance(failure, TaskFailedError):
-            raise await self._failed(call, failure)
-        state = await self._describe_unfinished(call)
-        if state is None:
-            return await self._result(call, _EXPLAIN_CONNECTED)
-        raise CallTimeoutError(f"job {self.id} did not finish within {timeout} s: {state}")
+        raise await self._failed(read, failure)
 
-    async def _describe_unfinished(self, call: Call) -> str | None:
-        """Returns what the job is doing or waiting for, or ``None`` if it has finished."""
-        is_connected = self._connection.client().state in SERVED
-        limit = _EXPLAIN_CONNECTED if is_connected else _EXPLAIN_DISCONNECTED
-        try:
-            status = await self._status(call, limit)
-        except NoNodeError:
-            raise
-        except Error:
-            return "its state is unknown, because no server responds"
-        if status.state in ("done", "dead"):
-            return None
-        if status.waits_for:
-            state = status.waits_for
-        elif status.state == "assigned":
-            state = f"attempt {status.attempt} is running on worker {status.worker}"
-        else:
-            state = "it is waiting for a free worker"
-        return f"{state}; the previous attempt failed: {status.reason}" if status.reason else state
-
-    async def _failed(self, call: Call, cause: TaskFailedError) -> JobFailedError:
+    async def _failed(self, call: TimedCall, cause: TaskFailedError) -> JobFailedError:
         """Returns the error for a dead letter, with its traceback if that can still be read."""
         try:
-            op = Op.recipe("task_queue_dead_letters_of", self._root, [self.id])
-            letters = await call(op, _EXPLAIN_CONNECTED)
+            letters = await call(Op.recipe("task_queue_dead_letters_of", self._root, [self.id]))
         except Error:
             letters = []
         letter = DeadLetter.of(letters[0]) if letters else None
@@ -160,26 +171,29 @@ class Job(Generic[R_co]):
             error.__cause__ = WorkerTraceback(f"\n{letter.trace.rstrip()}")
         return error
 
-    async def _status(self, call: Call, timeout: float | None) -> TaskStatus:
-        reply = await _in_any_session(call, self._op("task_queue_status"), timeout)
+    async def _status(self, call: TimedCall) -> TaskStatus:
+        await self._check_task(call)
+        reply = await _in_any_session(call, self._op("task_queue_status"))
         if reply is None:
             raise self._missing()
         return TaskStatus.of(reply)
 
-    async def _progress(self, call: Call, timeout: float | None) -> JsonData:
-        report = await _in_any_session(call, self._op("task_queue_last_progress"), timeout)
+    async def _progress(self, call: TimedCall) -> JsonData:
+        await self._check_task(call)
+        report = await _in_any_session(call, self._op("task_queue_last_progress"))
         if report is None:
-            await self._status(call, timeout)
+            await self._status(call)
             return None
         try:
             return load(recipe_event(report).data or b"null")
         except MismatchError as error:
             raise TypeError(error.describe(f"the progress of job {self.id}")) from None
 
-    async def _cancel(self, call: Call, reason: str, timeout: float | None) -> bool:
-        if await _in_any_session(call, self._op("task_queue_cancel", reason), timeout):
+    async def _cancel(self, call: TimedCall, reason: str) -> bool:
+        await self._check_task(call)
+        if await _in_any_session(call, self._op("task_queue_cancel", reason)):
             return True
-        await self._status(call, timeout)
+        await self._status(call)
         return False
 
     def _missing(self) -> NoNodeError:
@@ -190,8 +204,21 @@ class Job(Generic[R_co]):
         return f"<Job {self.id} in {self._root}>"
 
 
-async def _in_any_session(call: Call, op: Op, timeout: float | None) -> Any:
+def _describe_unfinished(status: TaskStatus) -> str | None:
+    """Returns what a job is doing or waiting for, or ``None`` if it has finished."""
+    if status.state in ("done", "dead"):
+        return None
+    if status.waits_for:
+        state = status.waits_for
+    elif status.state == "assigned":
+        state = f"attempt {status.attempt} is running on worker {status.worker}"
+    else:
+        state = "it is waiting for a free worker"
+    return f"{state}; the previous attempt failed: {status.reason}" if status.reason else state
+
+
+async def _in_any_session(call: TimedCall, op: Op) -> Any:
     """Runs an idempotent operation, and repeats it in the new session if the session expires."""
     with suppress(SessionExpiredError):
-        return await call(op, timeout)
-    return await call(op, timeout)
+        return await call(op)
+    return await call(op)

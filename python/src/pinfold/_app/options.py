@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Mapping
-from datetime import datetime
+from datetime import datetime, timedelta, timezone, tzinfo
 from functools import partial
-from typing import Any, Literal
+from typing import Any, Literal, SupportsIndex
 
 from .. import _conversion as to
 from .._client.duration import Duration, to_milliseconds
@@ -35,17 +35,22 @@ class TaskOptions(PlainTaskOptions, total=False):
     keep_result: Duration | Literal[False] | None
     """How long the job's result is kept, instead of the application's ``keep_results``. With
     ``False``, the result is deleted within a second. ``math.inf`` keeps it forever."""
+    submit_timeout: Duration | None
+    """How long ``submit`` waits for the servers before it raises :class:`CallTimeoutError`. The
+    job may then exist or not. The default is the App's ``submit_timeout``."""
 
 
 def queue_options(task: str, options: Mapping[str, Any]) -> dict[str, Any]:
     """Checks a task's options and converts them to those of :meth:`TaskQueue.submit`.
 
-    The values of ``key`` and ``limit_key`` can still be functions.
+    The values of ``key`` and ``limit_key`` can still be functions. ``submit_timeout`` is left out.
     """
     converted: dict[str, Any] = {"name": task}
     for name, value in options.items():
+        if name == "submit_timeout":
+            continue
         if name not in _OPTIONS:
-            valid = ", ".join(_OPTIONS)
+            valid = ", ".join([*_OPTIONS, "submit_timeout"])
             raise TypeError(f"task {task} has no option {name!r}; valid options are {valid}")
         if value is not None:
             queue_name, convert = _OPTIONS[name]
@@ -57,12 +62,34 @@ def queue_options(task: str, options: Mapping[str, Any]) -> dict[str, Any]:
     return converted
 
 
+def timeout_seconds(name: str, timeout: Duration | None) -> float | None:
+    """Checks a ``submit_timeout``, and converts it to seconds."""
+    if timeout is None:
+        return None
+    if (milliseconds := to_milliseconds(name, timeout)) == 0:
+        raise ValueError(f"{name} must be positive, or None for no limit")
+    return milliseconds / 1000
+
+
+def zone_name(name: str, zone: str | tzinfo | None) -> str | None:
+    """Returns the IANA name of a time zone."""
+    if zone is None or isinstance(zone, str):
+        return zone
+    if isinstance(zone, timezone) and zone.utcoffset(None) == timedelta(0):
+        return "UTC"
+    # A `ZoneInfo` has a `key`, and a zone of pytz has a `zone`.
+    key = getattr(zone, "key", None) or getattr(zone, "zone", None)
+    if not isinstance(zone, tzinfo) or not isinstance(key, str):
+        raise TypeError(f"{name} must be a ZoneInfo or a str such as 'Europe/Berlin', not {zone!r}")
+    return key
+
+
 def _integer(minimum: int, name: str, value: object) -> int:
-    if not isinstance(value, int) or isinstance(value, bool):
+    if not isinstance(value, SupportsIndex) or isinstance(value, bool):
         raise TypeError(f"{name} must be an int, not {type(value).__name__}")
-    if not minimum <= value < 2**31:
-        raise ValueError(f"{name} is {value}, but must be between {minimum} and {2**31 - 1}")
-    return value
+    if not minimum <= (number := value.__index__()) < 2**31:
+        raise ValueError(f"{name} is {number}, but must be between {minimum} and {2**31 - 1}")
+    return number
 
 
 def _factor(name: str, value: object) -> float:

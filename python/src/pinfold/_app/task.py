@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from datetime import tzinfo
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar
 
 from .._client.duration import Duration, to_milliseconds
@@ -14,7 +15,7 @@ from .connection import Call, complete
 from .job import Job
 from .json_form.signature import Signature
 from .json_form.values import dump
-from .options import TaskOptions, queue_options
+from .options import TaskOptions, queue_options, timeout_seconds, zone_name
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -29,14 +30,22 @@ class RemoteTask(Generic[P, R]):
     """A task that this program can submit. :meth:`App.remote` returns one."""
 
     def __init__(
-        self, app: App, name: str, function: Callable[..., Any], options: Mapping[str, Any]
+        self,
+        app: App,
+        name: str,
+        function: Callable[..., Any],
+        options: Mapping[str, Any],
+        aliases: Sequence[str] = (),
     ) -> None:
         if not isinstance(name, str) or not name:
             raise ValueError(f"invalid task name {name!r}: pass a non-empty string as name=")
+        if "" in aliases:
+            raise ValueError(f"task {name}: an alias must not be empty")
+        self._names = (name, *aliases)
         self.name = name
         """The name by which workers find the task's function."""
         self._app, self._function = app, function
-        self._signature = Signature(name, function)
+        self._signature = Signature(name, function, app._serializer, isinstance(self, DefinedTask))
         self._set_options(options)
 
     def _set_options(self, options: Mapping[str, Any]) -> None:
@@ -44,6 +53,8 @@ class RemoteTask(Generic[P, R]):
         self._queue_options = queue_options(
             self.name, {"max_waiting": self._app._max_waiting, **options}
         )
+        own = timeout_seconds(f"task {self.name}: submit_timeout", options.get("submit_timeout"))
+        self._submit_timeout = own or self._app._submit_timeout
 
     def options(self, **options: Unpack[TaskOptions]) -> Self:
         """Returns a copy of the task in which ``options`` override those of the definition.
@@ -81,7 +92,14 @@ class RemoteTask(Generic[P, R]):
         return await self._submit_many(self._app._connection.call_async, calls)
 
     def job(self, id: str) -> Job[R]:
-        """Returns the job with this ID. Its result is converted to this task's return type."""
+        """Returns the job with this ID. Its result is converted to this task's return type.
+
+        If the job belongs to another task, its methods raise :class:`NoNodeError`. IDs can be
+        guessed, so check who owns a job before you show or cancel it on a user's behalf.
+        """
+        return Job(self._app._connection, self._app.root, id, self._signature, self._names)
+
+    def _own_job(self, id: str) -> Job[R]:
         return Job(self._app._connection, self._app.root, id, self._signature)
 
     def _prepare(
@@ -113,9 +131,12 @@ class RemoteTask(Generic[P, R]):
         return payload, options
 
     async def _submit(self, call: Call, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Job[R]:
-        payload, options = self._prepare_job(args, kwargs)
+        return await self._send(call, *self._prepare_job(args, kwargs))
+
+    async def _send(self, call: Call, payload: bytes, options: dict[str, Any]) -> Job[R]:
+        """Stores a job that :meth:`_prepare_job` has prepared."""
         op = Op.recipe("task_queue_submit", self._app.root, payload, *submit_options(options))
-        return self.job(await call(op, None))
+        return self._own_job(await call(op, self._submit_timeout))
 
     async def _submit_many(self, call: Call, calls: Iterable[tuple[Any, ...]]) -> list[Job[R]]:
         if isinstance(self._queue_options.get("key"), str):
@@ -136,7 +157,7 @@ class RemoteTask(Generic[P, R]):
         metadata = [dump(options["metadata"]).decode() for options in each if has_hooks]
         arguments = (payloads, keys, metadata, limit_keys, *submit_options(each[0]))
         op = Op.recipe("task_queue_submit_each", self._app.root, *arguments)
-        return [self.job(id) for id in await call(op, None)]
+        return [self._own_job(id) for id in await call(op, self._submit_timeout)]
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.name} in {self._app.root}>"
@@ -146,9 +167,14 @@ class DefinedTask(RemoteTask[P, R]):
     """A task whose function is defined in this program."""
 
     def __init__(
-        self, app: App, name: str, function: Callable[..., Any], options: Mapping[str, Any]
+        self,
+        app: App,
+        name: str,
+        function: Callable[..., Any],
+        options: Mapping[str, Any],
+        aliases: Sequence[str] = (),
     ) -> None:
-        super().__init__(app, name, function, options)
+        super().__init__(app, name, function, options, aliases)
         functools.update_wrapper(self, function, updated=())  # type: ignore[arg-type]
 
     def __reduce__(self) -> str:
@@ -160,7 +186,7 @@ class DefinedTask(RemoteTask[P, R]):
         name: str | None = None,
         *,
         cron: str | None = None,
-        zone: str | None = None,
+        zone: str | tzinfo | None = None,
         every: Duration | None = None,
         args: tuple[Any, ...] = (),
         kwargs: Mapping[str, Any] | None = None,
@@ -174,7 +200,7 @@ class DefinedTask(RemoteTask[P, R]):
 
         :param name: The name of the schedule. The default is the task's name.
         :param cron: A cron expression with five fields, or a shortcut such as ``@daily``.
-        :param zone: The time zone of ``cron``, such as ``Europe/Berlin``. The default is UTC.
+        :param zone: The time zone of ``cron``, as a name or a ``ZoneInfo``. The default is UTC.
         :param every: The interval between jobs, at least 0.1 seconds.
         :param args: The positional arguments of each job.
         :param kwargs: The keyword arguments of each job.
@@ -184,6 +210,16 @@ class DefinedTask(RemoteTask[P, R]):
         name = name or self.name
         if (cron is None) == (every is None):
             raise TypeError(f"schedule {name} needs exactly one of cron= and every=")
+        for option, value, kind in (
+            ("name", name, str),
+            ("cron", cron or "", str),
+            ("kwargs", kwargs or {}, Mapping),
+            ("skip_overlap", skip_overlap, bool),
+        ):
+            if not isinstance(value, kind):
+                raise TypeError(f"schedule {name}: {option} must be {kind.__name__}, not {value!r}")
+        if isinstance(args, str | bytes | Mapping) or not isinstance(args, Iterable):
+            raise TypeError(f"schedule {name}: args must be a tuple, not {args!r}")
         if name in self._app._schedules:
             raise ValueError(f"schedule {name} is already declared; give this one another name")
         payload, options = self._prepare(tuple(args), kwargs or {})
@@ -192,9 +228,10 @@ class DefinedTask(RemoteTask[P, R]):
         self._app._schedules[name] = {
             "name": name,
             "task": self.name,
+            "former_names": self._names[1:] if name == self.name else (),
             "payload": payload.decode(),
             "cron": cron,
-            "zone": zone,
+            "zone": zone_name(f"schedule {name}: zone", zone),
             "every_ms": None
             if every is None
             else to_milliseconds(f"schedule {name}: every", every),

@@ -1,19 +1,26 @@
-//! Compares the Python package with griffe.
+//! Compares the Python package with griffe, and exchanges the values of jobs with each release.
 
 use super::Comparison;
 use anyhow::Result;
 use std::process::Command;
+use xtask::build::python::PYDANTIC;
 use xtask::build::{cache, workspace};
 use xtask::step;
 
 const GRIFFE: &str = "griffelib==2.4.1";
 
 pub(super) fn prepare() -> Result<Comparison> {
-    let python = cache::venv("griffe", &[GRIFFE])?;
+    let python = cache::venv("griffe", &[GRIFFE, PYDANTIC])?;
     Ok(Box::new(move |release| {
-        let mut command = Command::new(&python);
-        command.args(["-c", include_str!("breaking_changes.py")]);
-        command.args([release.path("python/src"), workspace::root().join("python/src")]);
-        Ok(step::output(&mut command)?.lines().map(str::to_owned).collect())
+        let has_app = release.path("python/src/pinfold/_app").exists();
+        let values = has_app.then_some(include_str!("job_values.py"));
+        let mut found = Vec::new();
+        for script in [include_str!("breaking_changes.py")].into_iter().chain(values) {
+            let mut command = Command::new(&python);
+            command.args(["-B", "-c", script]);
+            command.args([release.path("python/src"), workspace::root().join("python/src")]);
+            found.extend(step::output(&mut command)?.lines().map(str::to_owned));
+        }
+        Ok(found)
     }))
 }

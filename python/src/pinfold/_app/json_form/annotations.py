@@ -12,14 +12,13 @@ from collections import abc
 from enum import Enum
 from typing import Any, get_args, get_origin
 
-from .codec import Codec, Deferred, Unsupported, Untyped
+from .codec import Added, Codec, Deferred, Form, Unsupported, Untyped
 from .containers import Dictionary, Items, Row
-from .records import Dataclass, Field, Model, Record
+from .models import Model
+from .records import Dataclass, Field, Record
 from .reflection import read_annotations
-from .scalars import SCALARS, Enumeration, Literals
+from .scalars import SCALARS, Convertible, Enumeration, Literals
 from .unions import Alternatives
-
-UNTYPED = Untyped("Any")
 
 # For each annotation, the class to decode to and the classes to accept.
 _COLLECTIONS: dict[Any, tuple[type, tuple[type, ...]]] = {
@@ -52,17 +51,22 @@ class Scope:
 
     module: dict[str, Any]
     local: dict[str, Any]
+    form: Form
     variables: dict[Any, Codec] = dataclasses.field(default_factory=dict)
+
+    @property
+    def _untyped(self) -> Codec:
+        return Untyped("Any", self.form.serializer)
 
     def codec(self, annotation: Any) -> Codec:
         """Returns the codec for an annotation, which may be a string or contain strings."""
         if annotation is inspect.Parameter.empty:
-            return UNTYPED
+            return self._untyped
         try:
             resolved = self._resolve(annotation)
         except (NameError, AttributeError, TypeError, SyntaxError) as error:
             problem = f"cannot be resolved ({error}); import its types outside `if TYPE_CHECKING`"
-            return Unsupported(str(annotation), problem)
+            return Unsupported(str(annotation), self.form.serializer, problem)
         return self._choose(resolved)
 
     def _resolve(self, annotation: Any) -> Any:
@@ -75,9 +79,9 @@ class Scope:
             return SCALARS[type(None)]
         if annotation in (Any, object) or isinstance(annotation, typing.ForwardRef):
             # A reference remains where a recursive alias refers to itself.
-            return UNTYPED
+            return self._untyped
         if isinstance(annotation, typing.TypeVar):
-            return self.variables.get(annotation, UNTYPED)
+            return self.variables.get(annotation, self._untyped)
         if _is_qualified(annotation):
             return self._choose(arguments[0])
         if hasattr(annotation, "__supertype__"):
@@ -91,14 +95,14 @@ class Scope:
             return Deferred(origin.__name__, lambda: scope.codec(origin.__value__))
         if isinstance(origin, type):
             return self._for_container(origin, arguments) or self._for_class(origin, arguments)
-        return UNTYPED
+        return self._untyped
 
     def _for_container(self, cls: type, arguments: tuple[Any, ...]) -> Codec | None:
         if cls not in _COLLECTIONS and cls not in _MAPPINGS:
             return None
         items = [self._choose(item) for item in arguments if item not in (..., ())]
         name = cls.__name__ + (f"[{', '.join(item.name for item in items)}]" if items else "")
-        first, second, *_ = [*items, UNTYPED, UNTYPED]
+        first, second, *_ = [*items, self._untyped, self._untyped]
         if cls in _MAPPINGS:
             return Dictionary(name, _MAPPINGS[cls], first, second)
         if cls is tuple and arguments and ... not in arguments:
@@ -106,23 +110,26 @@ class Scope:
         return Items(name, *_COLLECTIONS[cls], first)
 
     def _for_class(self, cls: Any, arguments: tuple[Any, ...]) -> Codec:
-        name = cls.__name__
+        name, serializer = cls.__name__, self.form.serializer
+        if conversion := serializer.find(cls):
+            return Added(cls, serializer, conversion)
         if cls in SCALARS:
-            return SCALARS[cls]
+            return Convertible(SCALARS[cls], serializer) if serializer else SCALARS[cls]
         if issubclass(cls, Enum):
             return Enumeration(name, cls)
         if hasattr(cls, "__get_pydantic_core_schema__") and "pydantic" in sys.modules:
-            return Model(name, cls[arguments] if arguments else cls, sys.modules["pydantic"])
+            annotation = cls[arguments] if arguments else cls
+            return Model(name, annotation, sys.modules["pydantic"], self.form)
         scope = self._inside(cls, getattr(cls, "__parameters__", ()), arguments)
         if dataclasses.is_dataclass(cls) and isinstance(cls, type):
-            return Dataclass(name, cls, lambda: scope._dataclass_fields(cls))
+            return Dataclass(name, cls, lambda: scope._dataclass_fields(cls), self.form)
         if issubclass(cls, dict) and hasattr(cls, "__required_keys__"):
-            return Record(name, dict, lambda: scope._dictionary_fields(cls))
+            return Record(name, dict, lambda: scope._dictionary_fields(cls), self.form)
         if issubclass(cls, tuple) and hasattr(cls, "_fields"):
             names = cls._fields
             return Row(name, cls, lambda: [scope._field(cls, field) for field in names])
-        problem = "cannot be rebuilt from JSON; use a dataclass or a Pydantic model"
-        return Unsupported(name, problem)
+        problem = "cannot be rebuilt from JSON; use a dataclass, a model or the App's serializer"
+        return Unsupported(name, serializer, problem)
 
     def _inside(self, owner: Any, parameters: tuple[Any, ...], arguments: tuple[Any, ...]) -> Scope:
         """Returns the scope of the body of a class or type alias."""
@@ -133,9 +140,8 @@ class Scope:
         local[owner.__name__] = owner
         if "<locals>" in getattr(owner, "__qualname__", ""):
             local = self.local | local
-        return Scope(
-            module, local, dict(zip(parameters, map(self._choose, arguments), strict=False))
-        )
+        variables = dict(zip(parameters, map(self._choose, arguments), strict=False))
+        return Scope(module, local, self.form, variables)
 
     def _field(self, cls: type, name: str) -> Codec:
         """Returns the codec of a field, resolved in the scope of the class that declares it."""
@@ -144,7 +150,7 @@ class Scope:
             if name in annotations:
                 scope = self if base is cls else self._inside_base(cls, base)
                 return scope.codec(annotations[name])
-        return UNTYPED
+        return self._untyped
 
     def _inside_base(self, cls: type, base: type) -> Scope:
         written = (it for it in getattr(cls, "__orig_bases__", ()) if get_origin(it) is base)

@@ -5,9 +5,23 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from functools import cached_property
-from typing import Any
+from typing import Any, NamedTuple
 
-from .values import MismatchError, to_plain
+from .serializer import Conversion, Serializer
+from .values import TYPE_MARK, MismatchError, WrongTypeError
+
+
+class Form(NamedTuple):
+    """The settings that all codecs of a value share."""
+
+    serializer: Serializer
+    is_tolerant: bool = False
+    """Whether decoding skips unknown fields."""
+
+
+def without_type_mark(data: Any) -> Any:
+    """Returns the data that a sender's serializer has produced, or other data unchanged."""
+    return data.get("value") if isinstance(data, dict) and TYPE_MARK in data else data
 
 
 class Codec(ABC):
@@ -27,27 +41,54 @@ class Codec(ABC):
     def decode(self, data: Any) -> Any:
         """Checks plain JSON data and converts it to a value."""
 
+    def count_skipped(self, data: Any) -> int:
+        """Returns the number of unknown fields in ``data`` that :meth:`decode` would skip."""
+        return 0
+
 
 class Untyped(Codec):
     """Accepts every value that JSON can represent, and decodes it as plain data."""
 
+    def __init__(self, name: str, serializer: Serializer) -> None:
+        super().__init__(name)
+        self._serializer = serializer
+
     def encode(self, value: Any) -> Any:
-        return to_plain(value)
+        return self._serializer.encode(value)
 
     def decode(self, data: Any) -> Any:
-        return data
+        return self._serializer.decode(data)
+
+
+class Added(Codec):
+    """A class that the application's serializer converts."""
+
+    cls: type
+
+    def __init__(self, cls: type, serializer: Serializer, conversion: Conversion) -> None:
+        super().__init__(cls.__name__, cls)
+        self._serializer, self._conversion = serializer, conversion
+
+    def encode(self, value: Any) -> Any:
+        if not isinstance(value, self.cls):
+            raise WrongTypeError(value, self.name)
+        return self._serializer.encode_as(self._conversion, value)
+
+    def decode(self, data: Any) -> Any:
+        return self._serializer.decode_as(self._conversion, without_type_mark(data))
 
 
 class Unsupported(Untyped):
     """Stands for an unusable annotation, and accepts only values that need no conversion."""
 
-    def __init__(self, name: str, problem: str) -> None:
-        super().__init__(name)
+    def __init__(self, name: str, serializer: Serializer, problem: str) -> None:
+        super().__init__(name, serializer)
         self._problem = problem
 
     def encode(self, value: Any) -> Any:
-        data = to_plain(value)
-        if data != (list(value) if isinstance(value, tuple) else value):
+        data = super().encode(value)
+        is_added = self._serializer.find(type(value)) is not None
+        if not is_added and data != (list(value) if isinstance(value, tuple) else value):
             raise MismatchError(f"has the annotation {self.name}, which {self._problem}")
         return data
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from .codec import Codec
 from .unions import Alternatives
-from .values import MismatchError, WrongTypeError, at, load, to_key
+from .values import MismatchError, WrongTypeError, at, load, to_key, with_all_keys
 
 
 class Items(Codec):
@@ -68,17 +68,18 @@ class Dictionary(Codec):
     def encode(self, value: Any) -> Any:
         if not isinstance(value, Mapping):
             raise WrongTypeError(value, self.name)
-        return {
+        entries = {
             at(" key", key, self._encode_key, key): at("[{!r}]", key, self._item.encode, item)
             for key, item in value.items()
         }
+        return with_all_keys(entries, value)
 
     def decode(self, data: Any) -> Any:
         if not isinstance(data, dict):
             raise WrongTypeError(data, self.name)
         entries = {
-            at(" key", key, self._decode_key, key): at("[{!r}]", key, self._item.decode, item)
-            for key, item in data.items()
+            at(" key", key, self._decode_key, key): at("[{!r}]", key, self._item.decode, data[key])
+            for key in map(str, data)
         }
         return self._build(entries)
 

@@ -13,8 +13,9 @@ from pathlib import Path, PurePath, PurePosixPath
 from typing import Any
 from uuid import UUID
 
-from .codec import Codec
-from .values import WrongTypeError, finite, to_plain
+from .codec import Codec, without_type_mark
+from .serializer import Serializer
+from .values import MismatchError, WrongTypeError, finite, to_plain
 
 
 class Scalar(Codec):
@@ -39,12 +40,50 @@ class Scalar(Codec):
         return self._write(value)
 
     def decode(self, data: Any) -> Any:
-        if type(data) in self._stored:
+        if type(data := without_type_mark(data)) in self._stored:
             try:
                 return self._parse(data)
             except (ValueError, ArithmeticError):
                 pass
         raise WrongTypeError(data, self.name)
+
+
+class Convertible(Codec):
+    """A scalar type that also accepts the values that the application's serializer converts to it.
+
+    For example, a ``numpy.int64`` can then be passed as an ``int``.
+    """
+
+    def __init__(self, scalar: Codec, serializer: Serializer) -> None:
+        super().__init__(scalar.name, scalar.cls)
+        self._scalar, self._serializer = scalar, serializer
+
+    def encode(self, value: Any) -> Any:
+        try:
+            return self._scalar.encode(value)
+        except WrongTypeError:
+            if (conversion := self._serializer.find(type(value))) is None:
+                raise
+        return self._scalar.encode(self._serializer.encode_as(conversion, value))
+
+    def decode(self, data: Any) -> Any:
+        return self._scalar.decode(data)
+
+
+def _write_float(number: float) -> float:
+    if isinstance(number, float):
+        return finite(number)
+    with suppress(OverflowError):
+        if float(number) == number:
+            return int(number)
+    raise MismatchError("is an int that a float would round")
+
+
+def _write_timedelta(span: timedelta) -> float:
+    with suppress(OverflowError):
+        if timedelta(seconds=span.total_seconds()) == span:
+            return span.total_seconds()
+    raise MismatchError(f"is {span}, which a number of seconds would round")
 
 
 def _parse_int(number: float) -> int:
@@ -64,7 +103,7 @@ SCALARS: dict[Any, Codec] = {
         Scalar(type(None), (type(None),), lambda _: None),
         Scalar(bool, (bool,), bool),
         Scalar(int, (int, float), _parse_int, int),
-        Scalar(float, (int, float), float, lambda x: finite(x) if isinstance(x, float) else int(x)),
+        Scalar(float, (int, float), float, _write_float),
         Scalar(str, (str,), str),
         Scalar(
             bytes,
@@ -75,7 +114,7 @@ SCALARS: dict[Any, Codec] = {
         Scalar(datetime, (str,), lambda text: datetime.fromisoformat(_with_offset(text))),
         Scalar(date, (str,), date.fromisoformat),
         Scalar(time, (str,), lambda text: time.fromisoformat(_with_offset(text))),
-        Scalar(timedelta, (int, float), lambda seconds: timedelta(seconds=seconds)),
+        Scalar(timedelta, (int, float), lambda it: timedelta(seconds=it), _write_timedelta),
         Scalar(Decimal, (str, int, float), lambda data: Decimal(str(data))),
         Scalar(UUID, (str,), UUID),
         *(Scalar(cls, (str,), cls) for cls in (Path, PurePath, PurePosixPath)),

@@ -5,20 +5,26 @@ from __future__ import annotations
 import inspect
 import sys
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from functools import cached_property
 from inspect import Parameter
 from types import FrameType
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
-from ..._recipes.tasks.failure import Fatal
+from ..._recipes.tasks.failure import Declined, Fatal
+from .codec import Codec, Form, Unsupported, Untyped
+from .fidelity import find_ignored_field
+from .parameters import POSITIONAL, Layout, accepts_keywords, find_layouts
 from .reflection import read_signature
-from .values import MismatchError, at, checked, dump, load
-
-if TYPE_CHECKING:
-    from .codec import Codec
+from .serializer import NO_CONVERSIONS, Serializer
+from .unset import dump_marked, load_marked
+from .values import MismatchError, at, checked
 
 MAX_PAYLOAD_BYTES = 1_000_000
 """The size limit of the queue for a payload or a result."""
+
+_LAST_RESORT = "ignore_unknown_fields"
+"""The key of a payload that every worker has declined because a model lacks one of its fields."""
 
 
 class Arguments(NamedTuple):
@@ -28,49 +34,81 @@ class Arguments(NamedTuple):
     kwargs: dict[str, Any]
 
 
+class _Call(NamedTuple):
+    """The converted arguments of a call, and the layout that they fit."""
+
+    layout: Layout
+    bound: inspect.BoundArguments
+
+
 class Signature:
     """The parameters and the return type of a task.
 
     Annotations are resolved on first use, so they can refer to classes that are defined later.
+
+    :param is_defined: Whether this program defines the task, so that its workers run Python.
     """
 
-    def __init__(self, task: str, function: Callable[..., Any]) -> None:
+    def __init__(
+        self,
+        task: str,
+        function: Callable[..., Any],
+        serializer: Serializer = NO_CONVERSIONS,
+        is_defined: bool = False,
+    ) -> None:
         self._task, self._function = task, function
+        self._serializer, self._is_defined = serializer, is_defined
         original = inspect.unwrap(getattr(function, "func", function))
         self._names = getattr(original, "__globals__", {}), _enclosing_names(original)
 
-    def _codec(self, annotation: Any) -> Codec:
+    def _codec(self, annotation: Any, is_tolerant: bool = False) -> Codec:
         # The codecs are imported on first use, which keeps `import pinfold` fast.
         from .annotations import Scope
 
-        return Scope(*self._names).codec(annotation)
+        return Scope(*self._names, Form(self._serializer, is_tolerant)).codec(annotation)
 
     @cached_property
-    def _signature(self) -> inspect.Signature:
-        return read_signature(self._function)
+    def _layouts(self) -> list[Layout]:
+        def rank(parameter: Parameter) -> int:
+            codec = self._codec(parameter.annotation)
+            return isinstance(codec, Untyped) + isinstance(codec, Unsupported)
+
+        return find_layouts(self._function, rank)
 
     @cached_property
     def _parameters(self) -> dict[str, Codec]:
-        parameters = self._signature.parameters.items()
-        return {name: self._codec(it.annotation) for name, it in parameters}
+        listed = (it for layout in self._layouts for it in layout.signature.parameters.values())
+        annotations = {it.name: it.annotation for it in listed}
+        return {name: self._codec(annotation) for name, annotation in annotations.items()}
 
     @cached_property
-    def _positional(self) -> list[str] | None:
-        """The names of the parameters, if each of them takes one positional argument."""
-        parameters = self._signature.parameters
-        kinds = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
-        return list(parameters) if all(it.kind in kinds for it in parameters.values()) else None
+    def _positional(self) -> list[Parameter] | None:
+        """The parameters, if each of them takes one positional argument."""
+        [layout, *others] = self._layouts
+        parameters = list(layout.signature.parameters.values())
+        is_simple = not others and all(it.kind in POSITIONAL for it in parameters)
+        return parameters if is_simple else None
+
+    @cached_property
+    def _keeps_keywords(self) -> bool:
+        return accepts_keywords(self._function)
 
     @cached_property
     def _result(self) -> Codec:
-        return self._codec(self._signature.return_annotation)
+        return self._codec(read_signature(self._function).return_annotation)
+
+    @cached_property
+    def _newer_result(self) -> Codec:
+        """The codec for a result to which a later version of the task has added fields."""
+        annotation = read_signature(self._function).return_annotation
+        return self._codec(annotation, is_tolerant=True)
 
     def bind(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> inspect.BoundArguments:
         """Binds arguments to the parameters. Raises :class:`TypeError` if they do not fit."""
-        try:
-            return self._signature.bind(*args, **kwargs)
-        except TypeError as error:
-            raise TypeError(f"task {self._task}({self._parameter_list()}): {error}") from None
+        layout, *others = self._layouts
+        if others:
+            layout = self._fit(args, kwargs, "encode").layout
+        return self._bind(layout, args, kwargs)
 
     def encode_call(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> bytes:
         """Returns the payload for a call.
@@ -79,24 +117,41 @@ class Signature:
         payload is too large.
         """
         args, kwargs = self._convert(args, kwargs, "encode")
-        payload = dump({"args": args, "kwargs": kwargs} if kwargs else {"args": args})
+        payload = dump_marked({"args": args, "kwargs": kwargs} if kwargs else {"args": args})
         if len(payload) > MAX_PAYLOAD_BYTES:
             raise ValueError(self._too_large("the arguments take", payload))
         return payload
 
     def decode_call(self, payload: str | bytes) -> Arguments:
-        """Returns the arguments in a payload. Raises :class:`Fatal` if they do not fit."""
+        """Returns the arguments in a payload. Raises :class:`Declined` if they do not fit."""
         try:
-            return self._convert(*_split_call(load(payload)), "decode")
+            call = checked(load_marked, payload)
         except MismatchError as error:
             raise Fatal(self._describe(error, "the payload")) from None
+        try:
+            stored = _split_call(call)
+            arguments = self._convert(*stored, "decode")
+        except MismatchError as error:
+            raise Declined(self._describe(error, "the payload")) from None
         except TypeError as error:
-            raise Fatal(str(error)) from None
+            raise Declined(str(error)) from None
+        if "pydantic" in sys.modules and not call.get(_LAST_RESORT):
+            self._check_all_fields_known(arguments, stored, call)
+        return arguments
+
+    def _check_all_fields_known(self, values: Arguments, stored: Arguments, call: Any) -> None:
+        """Leaves the job to a worker that knows a field which this worker's model would ignore."""
+        pairs = [*zip(values.args, stored.args, strict=False)]
+        pairs += [(value, stored.kwargs[name]) for name, value in values.kwargs.items()]
+        for value, data in pairs:
+            if isinstance(data, dict | list) and (field := find_ignored_field(value, data)):
+                reason = f"task {self._task}: the model would ignore the field {field.lstrip('.')}"
+                raise Declined(reason, dump_marked({**call, _LAST_RESORT: True}).decode())
 
     def encode_result(self, value: Any) -> bytes:
         """Returns a result as JSON. Raises :class:`Fatal` if it does not fit."""
         try:
-            result = dump(checked(self._result.encode, value))
+            result = dump_marked(checked(self._result.encode, value))
         except MismatchError as error:
             raise Fatal(self._describe(error, "result")) from None
         if len(result) > MAX_PAYLOAD_BYTES:
@@ -104,10 +159,16 @@ class Signature:
         return result
 
     def decode_result(self, result: bytes) -> Any:
-        """Decodes a result. Raises :class:`TypeError` if it does not fit the return type."""
+        """Decodes a result, and skips its unknown fields.
+
+        Raises :class:`TypeError` if the result does not fit the return type.
+        """
         try:
             # A handler of the lower layer commits an empty result if it returns nothing.
-            return checked(self._result.decode, load(result or b"null"))
+            data = checked(load_marked, result or b"null")
+            with suppress(MismatchError):
+                return checked(self._result.decode, data)
+            return checked(self._newer_result.decode, data)
         except MismatchError as error:
             raise TypeError(self._describe(error, "result")) from None
 
@@ -116,29 +177,60 @@ class Signature:
     ) -> Arguments:
         """Replaces each argument with the result of its codec's method ``direction``."""
         # Binding takes longer than a short task, and is not needed if the call is this simple.
-        if not kwargs and (names := self._positional) is not None and len(names) == len(args):
-            pairs = zip(names, args, strict=True)
-            converted = [self._convert_one(name, value, direction) for name, value in pairs]
-            return Arguments(tuple(converted), {})
-        bound = self.bind(args, kwargs)
-        for name, value in bound.arguments.items():
-            bound.arguments[name] = self._convert_one(name, value, direction)
-        return Arguments(bound.args, bound.kwargs)
+        if not kwargs and (simple := self._positional) is not None and len(simple) == len(args):
+            pairs = zip(simple, args, strict=True)
+            return Arguments(tuple(self._convert_one(*pair, direction) for pair in pairs), {})
+        layout, bound = self._fit(args, kwargs, direction)
+        is_encoding = direction == "encode"
+        if not kwargs or not (self._is_defined if is_encoding else self._keeps_keywords):
+            converted = Arguments(bound.args, bound.kwargs)
+        else:
+            # The keywords of `**kwargs` come last, because one may match a positional-only name.
+            named = {**bound.arguments, **bound.kwargs}
+            converted = Arguments(bound.args[: len(args)], {name: named[name] for name in kwargs})
+        is_ambiguous = is_encoding and layout is not self._layouts[0] and bool(args)
+        if is_ambiguous and self._fit(*converted, "decode").layout is not layout:
+            problem = "a decorator hides which parameters the arguments are for; use keywords"
+            raise TypeError(f"task {self._task}: {problem}")
+        return converted
 
-    def _convert_one(self, name: str, value: Any, direction: str) -> Any:
-        parameter = self._signature.parameters[name]
+    def _fit(self, args: tuple[Any, ...], kwargs: Mapping[str, Any], direction: str) -> _Call:
+        """Converts the arguments with the first layout that accepts them."""
+        errors: list[tuple[tuple[bool, bool], TypeError]] = []
+        for layout in self._layouts:
+            bound = None
+            try:
+                bound = self._bind(layout, args, kwargs)
+                for name, value in bound.arguments.items():
+                    parameter = layout.signature.parameters[name]
+                    bound.arguments[name] = self._convert_one(parameter, value, direction)
+            except TypeError as error:
+                errors.append(((bound is None, not layout.is_partial), error))
+            else:
+                return _Call(layout, bound)
+        # An error about a value says more than one about the number of arguments, and a
+        # parameter that a decorator may supply is not reported as missing.
+        raise min(errors, key=lambda it: it[0])[1]
+
+    def _bind(
+        self, layout: Layout, args: tuple[Any, ...], kwargs: Mapping[str, Any]
+    ) -> inspect.BoundArguments:
+        try:
+            return layout.bind(args, kwargs)
+        except TypeError as error:
+            parameters = layout.signature.parameters.values()
+            listed = ", ".join(str(it.replace(annotation=Parameter.empty)) for it in parameters)
+            raise TypeError(f"task {self._task}({listed}): {error}") from None
+
+    def _convert_one(self, parameter: Parameter, value: Any, direction: str) -> Any:
         if value is None and parameter.default is None:
             # A default of None makes a parameter optional, whatever its annotation says.
             return None
-        convert = getattr(self._parameters[name], direction)
+        convert = getattr(self._parameters[parameter.name], direction)
         try:
             return checked(_for_kind(parameter, convert), value)
         except MismatchError as error:
-            raise TypeError(self._describe(error, f"argument {name}")) from None
-
-    def _parameter_list(self) -> str:
-        parameters = self._signature.parameters.values()
-        return ", ".join(str(it.replace(annotation=Parameter.empty)) for it in parameters)
+            raise TypeError(self._describe(error, f"argument {parameter.name}")) from None
 
     def _describe(self, error: MismatchError, subject: str) -> str:
         return f"task {self._task}: {error.describe(subject)}"
@@ -163,11 +255,11 @@ def _for_kind(parameter: Parameter, convert: Callable[[Any], Any]) -> Callable[[
     return convert
 
 
-def _split_call(call: Any) -> tuple[tuple[Any, ...], dict[str, Any]]:
-    if isinstance(call, dict) and call.keys() <= {"args", "kwargs"}:
+def _split_call(call: Any) -> Arguments:
+    if isinstance(call, dict) and call.keys() <= {"args", "kwargs", _LAST_RESORT}:
         args, kwargs = call.get("args", []), call.get("kwargs", {})
         if isinstance(args, list) and isinstance(kwargs, dict):
-            return tuple(args), kwargs
+            return Arguments(tuple(args), kwargs)
     raise MismatchError('must have the form {"args": [...], "kwargs": {...}}')
 
 

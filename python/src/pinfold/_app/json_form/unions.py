@@ -28,21 +28,28 @@ class Alternatives(Codec):
         members = sorted(self._members, key=lambda member: member.cls is not type(value))
         member, data = self._first(members, value, lambda member: member.encode(value))
         is_optional = len(members) == 2 and type(None) in self._primitives
-        if (is_optional and data is not None) or self._decode_plain(data)[0] is member:
+        if not _is_tagged(data) and (
+            (is_optional and data is not None) or self._chooses(member, data)
+        ):
             return data
         return {"$type": member.name, "value": data}
 
     def decode(self, data: Any) -> Any:
-        if isinstance(data, dict) and data.keys() == {"$type", "value"}:
+        if _is_tagged(data):
             for member in self._members:
                 if member.name == data["$type"]:
                     return member.decode(data["value"])
         return self._decode_plain(data)[1]
 
+    def _chooses(self, member: Codec, data: Any) -> bool:
+        chosen = self._decode_plain(data)[0]
+        return chosen is member or (chosen.cls in self._primitives and chosen.cls is member.cls)
+
     def _decode_plain(self, data: Any) -> tuple[Codec, Any]:
         if type(data) in self._primitives:
             return SCALARS[type(data)], data
-        return self._first(self._members, data, lambda member: member.decode(data))
+        members = sorted(self._members, key=lambda member: member.count_skipped(data))
+        return self._first(members, data, lambda member: member.decode(data))
 
     def _first(
         self, members: list[Codec], value: Any, convert: Callable[[Codec], Any]
@@ -59,3 +66,7 @@ class Alternatives(Codec):
         if len(specific) == 1:
             raise specific[0]
         raise WrongTypeError(value, self.name)
+
+
+def _is_tagged(data: Any) -> bool:
+    return isinstance(data, dict) and data.keys() == {"$type", "value"}

@@ -15,6 +15,10 @@ from pathlib import PurePath
 from typing import Any, NoReturn
 from uuid import UUID
 
+MARK_PREFIX = "$pinfold."
+TYPE_MARK = f"{MARK_PREFIX}type"
+"""The key that names the type of a value which the application's serializer has converted."""
+
 
 class MismatchError(Exception):
     """A value does not match its annotation, or JSON cannot represent it."""
@@ -34,10 +38,11 @@ class WrongTypeError(MismatchError):
     """A value is not of the ``expected`` type."""
 
     def __init__(self, value: object, expected: str) -> None:
-        super().__init__(f"must be {expected}, not {_describe(value)}")
+        super().__init__(f"must be {expected}, not {show(value)}")
 
 
-def _describe(value: object) -> str:
+def show(value: object) -> str:
+    """Describes a value briefly, for a message."""
     return "None" if value is None else f"{type(value).__name__} {reprlib.repr(value)}"
 
 
@@ -65,8 +70,18 @@ def finite(number: float) -> float:
     return number
 
 
-def to_plain(value: Any) -> Any:
-    """Converts a value to plain JSON data, without the help of an annotation."""
+def is_model(value: object) -> bool:
+    """Returns ``True`` for an instance of a Pydantic model."""
+    # A model can only exist if the program has imported Pydantic.
+    return isinstance(value, getattr(sys.modules.get("pydantic"), "BaseModel", ()))
+
+
+def to_plain(value: Any, each: Callable[[Any], Any] | None = None) -> Any:
+    """Converts a value to plain JSON data, without the help of an annotation.
+
+    ``each`` converts the parts of the value. The default is this function.
+    """
+    each = each or to_plain
     if isinstance(value, Enum):
         return to_plain(value.value)
     if value is None or isinstance(value, (str, int)):
@@ -74,29 +89,44 @@ def to_plain(value: Any) -> Any:
     if isinstance(value, float):
         return finite(value)
     if isinstance(value, (list, tuple)):
-        return [at("[{}]", index, to_plain, item) for index, item in enumerate(value)]
+        return [at("[{}]", index, each, item) for index, item in enumerate(value)]
     if isinstance(value, Mapping):
-        return {to_key(to_plain(key)): at("[{!r}]", key, to_plain, value[key]) for key in value}
-    return _object_to_plain(value)
+        entries = {to_key(to_plain(key)): at("[{!r}]", key, each, value[key]) for key in value}
+        return with_all_keys(entries, value)
+    return _object_to_plain(value, each)
 
 
-def _object_to_plain(value: Any) -> Any:
+def with_all_keys(entries: dict[str, Any], original: Mapping[Any, Any]) -> dict[str, Any]:
+    """Returns the JSON form of a mapping, unless a key would be lost or mistaken for a mark."""
+    if len(entries) < len(original):
+        raise MismatchError("has two keys that are the same string in JSON")
+    if TYPE_MARK in entries:
+        raise MismatchError(f"has the key {TYPE_MARK!r}, which is reserved")
+    return entries
+
+
+def _object_to_plain(value: Any, each: Callable[[Any], Any]) -> Any:
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
         names = (field.name for field in dataclasses.fields(value))
-        return {name: at(".{}", name, to_plain, getattr(value, name)) for name in names}
+        return {name: at(".{}", name, each, getattr(value, name)) for name in names}
     if isinstance(value, (date, time)):
         return value.isoformat()
     if isinstance(value, timedelta):
         return value.total_seconds()
     if isinstance(value, (Decimal, UUID, PurePath)):
         return str(value)
-    # A model can only exist if the program has imported Pydantic.
-    if (pydantic := sys.modules.get("pydantic")) and isinstance(value, pydantic.BaseModel):
+    if is_model(value):
+        # That module imports this one.
+        from .fidelity import check_complete, mark_unset
+
         try:
-            return to_plain(value.model_dump(mode="json"))
+            data = to_plain(value.model_dump(mode="json"))
         except ValueError as error:
             raise MismatchError(f"cannot be serialized: {error}") from None
-    raise MismatchError(f"is {_describe(value)}, which JSON cannot represent")
+        check_complete(value, data)
+        mark_unset(value, data)
+        return data
+    raise MismatchError(f"is {show(value)}, which JSON cannot represent")
 
 
 def to_key(data: Any) -> str:

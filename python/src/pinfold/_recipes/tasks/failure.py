@@ -24,6 +24,18 @@ class Fatal(Exception):  # noqa: N818 - the name is an instruction to the worker
     """
 
 
+class Declined(Fatal):
+    """Raised before a handler runs, if the payload does not fit its function.
+
+    The task is left to the other workers. If none is left, it continues with the payload
+    ``fallback``, or fails if there is none.
+    """
+
+    def __init__(self, reason: str, fallback: str | None = None) -> None:
+        super().__init__(reason)
+        self.fallback = fallback
+
+
 class GiveBack(Exception):  # noqa: N818 - the name is an instruction to the worker
     """Raised by a handler to return its task to the queue for another worker.
 
@@ -55,6 +67,10 @@ def ending_of(error: BaseException) -> dict[str, object]:
     decisive = _decisive(error)
     if isinstance(decisive, GiveBack):
         return {"type": "give_back"}
+    if isinstance(decisive, Declined):
+        reason = failure_reason(Fatal(decisive))
+        ending = {"type": "failed", "reason": reason, "trace": "", "retryable": False}
+        return {**ending, "delay_ms": None, "declined": True, "fallback": decisive.fallback}
     return {
         "type": "failed",
         "reason": failure_reason(decisive),
@@ -71,6 +87,8 @@ def log_failure(
     decisive = _decisive(error)
     if isinstance(decisive, Retry):
         logger.info("attempt %d of task %s asked for a retry %s", attempt, task, where)
+    elif isinstance(decisive, Declined):
+        logger.warning("task %s was declined %s: %s", task, where, decisive)
     elif not isinstance(decisive, GiveBack):
         logger.error("attempt %d of task %s failed %s", attempt, task, where, exc_info=error)
 

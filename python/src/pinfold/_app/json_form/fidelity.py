@@ -1,0 +1,221 @@
+"""Detects what a class's own conversion would change, drop or ignore.
+
+Pydantic models and dataclasses run their own code when they are serialized and rebuilt. This module
+never imports Pydantic, because a model can only exist if the program has imported it.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from collections import deque
+from collections.abc import Iterator, Mapping
+from datetime import datetime
+from typing import Any, TypeVar, get_args, get_origin
+
+from .unset import UnsetKey
+from .values import MismatchError, at, is_model, show
+
+_SCALARS = (type(None), bool, int, float, str)
+_SEQUENCES = (list, tuple, deque)
+_UNTYPED = (Any, object, dict, list, tuple, set, frozenset)
+
+
+def _is_record(value: Any) -> bool:
+    return is_model(value) or (dataclasses.is_dataclass(value) and not isinstance(value, type))
+
+
+def fields_of(value: Any) -> dict[str, Any]:
+    """Returns the ``FieldInfo`` of each field, if ``value`` is a Pydantic model or dataclass."""
+    cls = type(value)
+    return cls.model_fields if is_model(value) else getattr(cls, "__pydantic_fields__", {})
+
+
+def parts_of(value: Any) -> dict[Any, Any]:
+    """Returns the fields of a record by name, or the items of a container by key or index."""
+    if type(value) in _SCALARS:
+        return {}
+    if isinstance(value, _SEQUENCES):
+        return dict(enumerate(value))
+    if isinstance(value, Mapping):
+        return dict(value)
+    if is_model(value):
+        stored = vars(value)
+        named = {name: stored[name] for name in fields_of(value) if name in stored}
+        return named | (value.model_extra or {})
+    if _is_record(value):
+        return {it.name: getattr(value, it.name, None) for it in dataclasses.fields(value)}
+    return {}
+
+
+def has_constant_default(field: Any, value: Any) -> bool:
+    """Returns ``True`` if the receiver would fill in ``value`` for a missing Pydantic field."""
+    if field.default_factory is not None:
+        return field.default_factory in (list, dict, set) and _is_equal(
+            value, field.default_factory()
+        )
+    return type(value) is type(field.default) and _is_equal(value, field.default)
+
+
+def check_complete(value: Any, data: Any) -> None:
+    """Raises :class:`MismatchError` if Pydantic has left a part of ``value`` out of ``data``."""
+    for location, part, stored in _aligned("", value, data):
+        if stored == "**********" and hasattr(part, "get_secret_value"):
+            place = f" in {location.lstrip('.')}" if location else ""
+            raise MismatchError(
+                f"contains a secret{place}, which Pydantic replaces with asterisks; "
+                "pass get_secret_value(), or a reference to the secret"
+            )
+        if not _is_record(part) or not isinstance(stored, dict) or _has_own_form(part):
+            continue
+        fields = fields_of(part)
+        for name, item in parts_of(part).items():
+            is_default = name in fields and has_constant_default(fields[name], item)
+            if not is_default and not stored.keys() & _keys(fields.get(name), name):
+                error = MismatchError(
+                    f"would be lost: {type(part).__name__} excludes the field, or the annotation "
+                    "names a base class that lacks it"
+                )
+                error.location = f"{location}.{name}"
+                raise error
+
+
+def mark_unset(value: Any, data: Any) -> None:
+    """Replaces the key of each field in ``data`` that a model in ``value`` has not set."""
+    for model, stored in _aligned_models(value, data):
+        fields = fields_of(model)
+        names = fields.keys() - model.model_fields_set
+        if unset := {key for name in names for key in _keys(fields[name], name)}:
+            marked = {UnsetKey(key) if key in unset else key: stored[key] for key in stored}
+            stored.clear()
+            stored.update(marked)
+
+
+def restore_unset(value: Any, data: Any) -> None:
+    """Makes the models in ``value`` treat the marked fields of ``data`` as not set."""
+    for model, stored in _aligned_models(value, data):
+        unset = {key for key in stored if type(key) is UnsetKey}
+        names = [name for name, it in fields_of(model).items() if unset & {*_keys(it, name)}]
+        model.model_fields_set.difference_update(names)
+
+
+def _aligned_models(value: Any, data: Any) -> list[tuple[Any, dict[str, Any]]]:
+    pairs = (found[1:] for found in _aligned("", value, data))
+    return [(part, stored) for part, stored in pairs if is_model(part) and type(stored) is dict]
+
+
+def find_ignored_field(value: Any, data: Any) -> str | None:
+    """Returns the location of a field in ``data`` that Pydantic ignored when it built ``value``.
+
+    A model that sets ``extra`` has chosen what happens to unknown fields, so it is not examined.
+    """
+    for location, part, stored in _aligned("", value, data):
+        if not _is_record(part) or not isinstance(stored, dict):
+            continue
+        if "extra" in getattr(
+            part, "model_config" if is_model(part) else "__pydantic_config__", {}
+        ):
+            continue
+        fields, computed = fields_of(part), getattr(type(part), "model_computed_fields", ())
+        known = {key for name in parts_of(part) for key in _keys(fields.get(name), name)}
+        if unknown := stored.keys() - known - {*computed}:
+            return f"{location}.{min(unknown)!s}"
+    return None
+
+
+def check_unchanged(sent: Any, received: Any, is_untyped: bool = False) -> None:
+    """Raises :class:`MismatchError` if ``received`` differs from ``sent``.
+
+    If ``is_untyped`` is true, a value may arrive as plain JSON data.
+    """
+    is_plain = type(received) in (*_SCALARS, list, dict)
+    if sent is received or (is_untyped and is_plain and type(sent) is not type(received)):
+        return
+    before, after = parts_of(sent), parts_of(received)
+    if is_untyped and isinstance(sent, Mapping) and before.keys() != after.keys():
+        # The keys have become strings.
+        before, after = dict(enumerate(before.values())), dict(enumerate(after.values()))
+    is_record = _is_record(sent)
+    if is_record:
+        is_alike = (
+            isinstance(sent, generic_origin(type(received))) and before.keys() == after.keys()
+        )
+    else:
+        is_alike = before.keys() == after.keys() if before else _is_equal(sent, received)
+    if not is_alike:
+        raise MismatchError(f"is {show(sent)}, but would arrive as {show(received)}")
+    fields = fields_of(sent)
+    for key, item in before.items():
+        field = fields.get(key)
+        # Pydantic does not validate a default, so it may have another type than its field.
+        if field is None or not has_constant_default(field, item):
+            is_any = _has_any(field.annotation) if field else is_untyped or is_record
+            step = ".{}" if is_record else "[{!r}]"
+            at(step, key, _check_pair, (item, after[key], is_any))
+
+
+def generic_origin(cls: type) -> type:
+    """Returns the model ``Page`` for ``Page[Item]``, and any other class unchanged."""
+    return getattr(cls, "__pydantic_generic_metadata__", {}).get("origin") or cls
+
+
+def _check_pair(arguments: tuple[Any, Any, bool]) -> None:
+    check_unchanged(*arguments)
+
+
+def _is_equal(first: Any, second: Any) -> bool:
+    """Compares two values. Values of one class that cannot be compared count as equal."""
+    if isinstance(first, datetime) and isinstance(second, datetime):
+        # A time that occurs twice in its zone never equals a time in another zone.
+        return first == second or first.isoformat() == second.isoformat()
+    is_same_class = type(first) is type(second)
+    has_equality = any("__eq__" in vars(cls) for cls in type(first).__mro__[:-1])
+    try:
+        return bool(first == second) or (is_same_class and not has_equality)
+    except (TypeError, ValueError):
+        return is_same_class
+
+
+def _has_any(annotation: Any) -> bool:
+    """Returns ``True`` if an annotation leaves the type of some part of its values open."""
+    if arguments := get_args(annotation):
+        return any(map(_has_any, arguments))
+    cls = get_origin(annotation) or annotation
+    is_mapping = isinstance(cls, type) and issubclass(cls, Mapping)
+    return cls in _UNTYPED or is_mapping or isinstance(cls, TypeVar)
+
+
+def _has_own_form(record: Any) -> bool:
+    decorators = getattr(record, "__pydantic_decorators__", None)
+    return decorators is not None and bool(decorators.model_serializers)
+
+
+def _keys(field: Any, name: str) -> list[Any]:
+    """Returns the keys under which a field can be stored."""
+    if field is None:
+        return [name]
+    choices = getattr(field.validation_alias, "choices", [field.validation_alias])
+    return [name, field.serialization_alias, *(getattr(it, "path", [it])[0] for it in choices)]
+
+
+def _aligned(location: str, value: Any, data: Any) -> Iterator[tuple[str, Any, Any]]:
+    """Yields ``value`` and its parts, each with its location and its JSON data."""
+    if value is data:
+        return
+    if getattr(type(value), "__pydantic_root_model__", False):
+        yield from _aligned(location, value.root, data)
+        return
+    if isinstance(data, dict) and data.keys() == {"$type", "value"}:
+        data = data["value"]
+    yield location, value, data
+    if isinstance(data, list) and isinstance(value, (*_SEQUENCES, set, frozenset)):
+        for index, pair in enumerate(zip(value, data, strict=False)):
+            yield from _aligned(f"{location}[{index}]", *pair)
+    elif isinstance(data, dict) and isinstance(value, Mapping):
+        # A key that is not a string is found by its position.
+        for (key, item), stored in zip(value.items(), data.values(), strict=False):
+            yield from _aligned(f"{location}[{key!r}]", item, data.get(key, stored))
+    elif isinstance(data, dict):
+        fields = fields_of(value)
+        for name, item in parts_of(value).items():
+            if keys := [key for key in _keys(fields.get(name), name) if key in data]:
+                yield from _aligned(f"{location}.{name}", item, data[keys[0]])

@@ -1,0 +1,71 @@
+"""The codec for Pydantic models."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Any
+
+from .codec import Codec, Form
+from .fidelity import check_complete, check_unchanged, generic_origin, mark_unset, restore_unset
+from .records import check_class
+from .unset import has_marks, without_unset
+from .values import MismatchError, dump, to_plain
+
+
+class Model(Codec):
+    """A Pydantic model, or another type that Pydantic 2 validates."""
+
+    def __init__(self, name: str, annotation: Any, pydantic: Any, form: Form) -> None:
+        is_class = isinstance(annotation, type) and issubclass(annotation, pydantic.BaseModel)
+        super().__init__(name, annotation if is_class else None)
+        self._adapter = pydantic.TypeAdapter(annotation)
+        self._validation_error = pydantic.ValidationError
+        version = tuple(map(int, pydantic.VERSION.split(".")[:2]))
+        # A field can have different aliases for reading and writing, so only its name is certain
+        # to work in both directions. Pydantic accepts names for aliased fields since 2.11.
+        self._reading: dict[str, Any] = {"by_name": True} if version >= (2, 11) else {}
+        self._writing = {"by_alias": not self._reading, "round_trip": True, "warnings": False}
+        self._can_ignore_fields = form.is_tolerant and version >= (2, 12)
+
+    def encode(self, value: Any) -> Any:
+        if self.cls is not None:
+            # An instance of `Page` is also a valid `Page[Item]`, if its fields are.
+            check_class(value, generic_origin(self.cls), lambda cls: cls.model_fields)
+        data = self._serialize(value)
+        check_complete(value, data)
+        mark_unset(value, data)
+        # Fail in the sender, if the receiver could not rebuild the value.
+        received = self.decode(data)
+        if self.cls is not None:
+            check_unchanged(value, received)
+        return data
+
+    def decode(self, data: Any) -> Any:
+        if not has_marks(data):
+            return self._validate(data, self._reading)
+        # Validators must not see unset fields, unless the defaults here would give other values.
+        with suppress(MismatchError):
+            value = self._validate(without_unset(data), self._reading)
+            if self._serialize(value) == data:
+                return value
+        value = self._validate(data, self._reading)
+        restore_unset(value, data)
+        return value
+
+    def _serialize(self, value: Any) -> Any:
+        try:
+            return to_plain(self._adapter.dump_python(value, mode="json", **self._writing))
+        except (ValueError, TypeError) as error:
+            raise MismatchError(f"cannot be serialized as {self.name}: {error}") from None
+
+    def _validate(self, data: Any, options: dict[str, Any]) -> Any:
+        try:
+            return self._adapter.validate_json(dump(data), **options)
+        except self._validation_error as error:
+            problems = error.errors()
+        has_unknown = any(it["type"] == "extra_forbidden" for it in problems)
+        if has_unknown and self._can_ignore_fields and "extra" not in options:
+            return self._validate(data, {**options, "extra": "ignore"})
+        mismatch = MismatchError(f"is not valid for {self.name}: {problems[0]['msg']}")
+        mismatch.location = "".join(f".{step}" for step in problems[0]["loc"])
+        raise mismatch

@@ -1,0 +1,90 @@
+"""Converts the types that an application adds with its ``serializer`` option."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any, NamedTuple
+
+from .unset import has_marks
+from .values import TYPE_MARK, MismatchError, at, to_plain
+
+Conversions = Mapping[type, tuple[Callable[[Any], Any], Callable[[Any], Any]]]
+"""For each class, a function that converts an instance to JSON data, and its inverse."""
+
+
+class Conversion(NamedTuple):
+    """The functions that convert the instances of one class."""
+
+    name: str
+    encode: Callable[[Any], Any]
+    decode: Callable[[Any], Any]
+
+
+class Serializer:
+    """Converts values whose type no annotation gives.
+
+    An instance of an added class is stored as ``{"$pinfold.type": class name, "value": data}``.
+    """
+
+    def __init__(self, conversions: Conversions | None = None) -> None:
+        if not isinstance(conversions, Mapping | None):
+            raise TypeError(f"serializer must be a mapping, not {type(conversions).__name__}")
+        self._by_class: dict[type, Conversion] = {}
+        self._by_name: dict[str, Conversion] = {}
+        for cls, pair in (conversions or {}).items():
+            is_pair = isinstance(pair, tuple | list) and len(pair) == 2 and all(map(callable, pair))
+            if not isinstance(cls, type) or not is_pair:
+                raise TypeError(f"serializer[{cls!r}] must map a class to (encode, decode)")
+            if cls.__name__ in self._by_name:
+                raise ValueError(f"serializer has two classes with the name {cls.__name__}")
+            self._by_class[cls] = self._by_name[cls.__name__] = Conversion(cls.__name__, *pair)
+
+    def __bool__(self) -> bool:
+        return bool(self._by_class)
+
+    def find(self, cls: type) -> Conversion | None:
+        """Returns the conversion of a class or of its nearest base."""
+        return next((self._by_class[it] for it in cls.__mro__ if it in self._by_class), None)
+
+    def encode(self, value: Any) -> Any:
+        """Converts any value to plain JSON data."""
+        if not self._by_class:
+            return to_plain(value)
+        if (conversion := self.find(type(value))) is None:
+            return to_plain(value, self.encode)
+        return {TYPE_MARK: conversion.name, "value": self.encode_as(conversion, value)}
+
+    def encode_as(self, conversion: Conversion, value: Any) -> Any:
+        """Converts an instance of an added class, without naming the class."""
+        problem = f"cannot be encoded as {conversion.name}"
+        return self.encode(_apply(conversion.encode, value, problem))
+
+    def decode(self, data: Any) -> Any:
+        """Rebuilds the instances of added classes in plain JSON data, and removes all marks."""
+        return self._rebuild(data) if has_marks(data) else data
+
+    def decode_as(self, conversion: Conversion, data: Any) -> Any:
+        """Rebuilds an instance of an added class."""
+        return _apply(conversion.decode, self.decode(data), f"is not a valid {conversion.name}")
+
+    def _rebuild(self, data: Any) -> Any:
+        if isinstance(data, list):
+            return [at("[{}]", index, self._rebuild, item) for index, item in enumerate(data)]
+        if not isinstance(data, dict):
+            return data
+        if TYPE_MARK not in data:
+            return {key: at("[{!r}]", key, self._rebuild, data[key]) for key in map(str, data)}
+        name = str(data[TYPE_MARK])
+        if name not in self._by_name:
+            raise MismatchError(f"has the type {name}, which the App's serializer does not define")
+        return self.decode_as(self._by_name[name], data.get("value"))
+
+
+def _apply(function: Callable[[Any], Any], value: Any, problem: str) -> Any:
+    try:
+        return function(value)
+    except Exception as error:
+        raise MismatchError(f"{problem}: {type(error).__name__}: {error}") from error
+
+
+NO_CONVERSIONS = Serializer()

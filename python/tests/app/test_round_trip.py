@@ -1,0 +1,265 @@
+"""Tests that a handler receives the value that was submitted, unless the caller gets an error."""
+
+import dataclasses
+import functools
+import inspect
+import json
+from collections.abc import Callable
+from datetime import date, timedelta
+from decimal import Decimal
+from fractions import Fraction
+from pathlib import Path
+from typing import Any, Literal
+from uuid import UUID, uuid4
+
+import pydantic
+import pytest
+from hypothesis import HealthCheck, given, settings
+from hypothesis import strategies as st
+from hypothesis.configuration import set_hypothesis_home_dir
+from pydantic import BaseModel, ConfigDict, Field, SecretStr
+
+from pinfold._app.json_form.serializer import Serializer
+from pinfold._app.json_form.signature import Signature, any_call
+
+# Hypothesis keeps caches, by default in the working directory.
+set_hypothesis_home_dir(Path(__file__).parents[3] / "target/hypothesis")
+
+
+class Patch(BaseModel):
+    name: str | None = None
+    email: str | None = Field(None, alias="eMail")
+    tags: list[str] = []
+    request: UUID = Field(default_factory=uuid4)
+
+
+class StrictPatch(BaseModel):
+    model_config = ConfigDict(extra="forbid")
+    kind: Literal["strict"] = "strict"
+    # Pydantic does not validate a default, and partial updates often rely on that.
+    count: int = None  # type: ignore[assignment]
+
+
+class AuditedPatch(Patch):
+    author: str = "nobody"
+
+
+class Batch(BaseModel):
+    first: Patch | StrictPatch | None = None
+    others: dict[int, list[Patch]] = {}
+    discount: int = Field(0, exclude=True)
+    password: SecretStr | None = None
+
+
+@pydantic.dataclasses.dataclass
+class Shipment:
+    patch: Patch
+    weight: float = Field(1.0, alias="kg")
+
+
+@dataclasses.dataclass
+class Parcel:
+    due: date
+    patches: tuple[Patch, ...]
+
+
+def signature_for(annotation: Any, serializer: Serializer | None = None) -> Signature:
+    def echo(value: Any) -> Any: ...
+
+    echo.__annotations__ = {"value": annotation, "return": annotation}
+    return Signature("echo", echo, serializer or Serializer(), is_defined=True)
+
+
+def deliver(signature: Signature, *args: Any, **kwargs: Any) -> Any:
+    return signature.decode_call(signature.encode_call(args, kwargs))
+
+
+def contents(value: Any) -> Any:
+    """Returns what a handler can observe of a value, including which fields were set."""
+    if isinstance(value, BaseModel):
+        return type(value), value.model_fields_set, contents(dict(value))
+    if dataclasses.is_dataclass(value):
+        return type(value), contents(vars(value))
+    if isinstance(value, dict):
+        return {(type(key), key): contents(item) for key, item in value.items()}
+    if isinstance(value, list | tuple):
+        return type(value), [contents(item) for item in value]
+    return type(value), value
+
+
+def models(cls: type[BaseModel], **fields: Any) -> st.SearchStrategy[Any]:
+    return st.fixed_dictionaries({}, optional=fields).map(lambda given: cls(**given))
+
+
+texts = st.text(max_size=4) | st.sampled_from(['"\t:', "$pinfold.type", "$type", "1", "null"])
+patches = models(
+    Patch, name=st.none() | texts, eMail=texts, tags=st.lists(texts), request=st.uuids()
+)
+strict_patches = models(StrictPatch, kind=st.just("strict"), count=st.integers())
+others = st.dictionaries(st.integers(), st.lists(patches, max_size=2), max_size=2)
+numbers = st.floats(allow_nan=False, allow_infinity=False)
+
+# Each element is an annotation and a strategy for values that must arrive.
+leaves = st.sampled_from(
+    [
+        (int, st.integers()),
+        (float, numbers),
+        (str, texts),
+        (bool | None, st.none() | st.booleans()),
+        (bytes, st.binary(max_size=4)),
+        (date, st.dates()),
+        (timedelta, st.timedeltas(timedelta(days=-999), timedelta(days=999))),
+        (Decimal, st.decimals(allow_nan=False)),
+        (Patch, patches),
+        (StrictPatch, strict_patches),
+        (
+            Batch,
+            models(
+                Batch, first=patches | st.builds(StrictPatch, count=st.integers()), others=others
+            ),
+        ),
+        (Shipment, st.builds(Shipment, patches, kg=numbers)),
+        (Parcel, st.builds(Parcel, st.dates(), st.tuples(patches))),
+    ]
+)
+
+
+def combine(first: Any, second: Any) -> st.SearchStrategy[Any]:
+    (one, ones), (two, twos) = first, second
+    return st.sampled_from(
+        [
+            (list[one], st.lists(ones, max_size=2)),  # type: ignore[valid-type]
+            (dict[int, one], st.dictionaries(st.integers(), ones, max_size=2)),  # type: ignore[valid-type]
+            (tuple[one, two], st.tuples(ones, twos)),  # type: ignore[valid-type]
+            (one | two, ones | twos),
+        ]
+    )
+
+
+annotated = st.recursive(
+    leaves, lambda inner: st.tuples(inner, inner).flatmap(lambda it: combine(*it)), max_leaves=4
+)
+
+
+@settings(
+    max_examples=150,
+    derandomize=True,
+    database=None,
+    deadline=None,
+    suppress_health_check=list(HealthCheck),
+)
+@given(annotated, st.data())
+def test_arguments_and_results_arrive_unchanged(pair: Any, data: st.DataObject) -> None:
+    signature, value = signature_for(pair[0]), data.draw(pair[1])
+    assert contents(deliver(signature, value=value).kwargs["value"]) == contents(value)
+    assert contents(signature.decode_result(signature.encode_result(value))) == contents(value)
+
+
+@pytest.mark.parametrize("is_annotated", [True, False])
+@pytest.mark.parametrize(
+    ("value", "problem"),
+    [
+        (Batch(discount=30), r"value\.discount would be lost"),
+        (Batch(password=SecretStr("x")), "contains a secret in password"),
+        (
+            Batch(others={1: [AuditedPatch(author="Ann")]}),
+            r"others\[1\]\[0\]\.author would be lost",
+        ),
+    ],
+)
+def test_model_that_would_change_is_rejected(value: Any, problem: str, is_annotated: bool) -> None:
+    with pytest.raises(TypeError, match=problem):
+        signature_for(Batch if is_annotated else Any).encode_call((value,), {})
+
+
+def test_validator_that_would_change_a_value_again_is_detected() -> None:
+    class Price(BaseModel):
+        cents: int
+
+        @pydantic.field_validator("cents")
+        @classmethod
+        def from_euros(cls, euros: int) -> int:
+            return euros * 100
+
+    with pytest.raises(TypeError, match=r"value\.cents is int 100, but would arrive as int 10000"):
+        signature_for(Price).encode_call((Price(cents=1),), {})
+
+
+def test_unset_fields_are_invisible_to_other_receivers() -> None:
+    patch = Patch(name="Ann")
+    payload = Signature("echo", any_call).encode_call((patch,), {})
+    plain = {"name": "Ann", "email": None, "tags": [], "request": str(patch.request)}
+    assert json.loads(payload) == {"args": [plain]}
+    for annotation in (Any, dict[str, Any]):
+        assert contents(signature_for(annotation).decode_call(payload).args) == contents((plain,))
+    assert contents(signature_for(Patch).decode_call(payload).args) == contents((patch,))
+
+
+def test_unset_field_keeps_the_default_of_the_caller() -> None:
+    before = pydantic.create_model("Order", currency=(str, "EUR"))
+    after = pydantic.create_model("Order", currency=(str, "USD"))
+    [order] = (
+        signature_for(after).decode_call(signature_for(before).encode_call((before(),), {})).args
+    )
+    assert (order.currency, order.model_fields_set) == ("EUR", set())
+
+
+def test_keywords_stay_keywords_only_for_a_defined_task() -> None:
+    def transfer(source: str, target: str) -> None: ...
+
+    def stored(is_defined: bool) -> Any:
+        signature = Signature("transfer", transfer, is_defined=is_defined)
+        return json.loads(signature.encode_call(("ann",), {"target": "bob"}))
+
+    assert stored(True) == {"args": ["ann"], "kwargs": {"target": "bob"}}
+    assert stored(False) == {"args": ["ann", "bob"]}
+
+
+@pytest.mark.parametrize("annotation", [Fraction, Any, dict[str, Fraction] | Fraction])
+def test_serializer_adds_a_type(annotation: Any) -> None:
+    signature = signature_for(annotation, Serializer({Fraction: (str, Fraction)}))
+    assert contents(deliver(signature, Fraction(1, 3)).args) == contents((Fraction(1, 3),))
+    with pytest.raises(TypeError, match="Fraction"):
+        signature_for(annotation).encode_call((Fraction(1, 3),), {})
+
+
+class Session:
+    pass
+
+
+def by_keyword(function: Callable[..., Any]) -> Callable[..., Any]:
+    return functools.wraps(function)(lambda *args, **kw: function(*args, session=Session(), **kw))
+
+
+def by_position(function: Callable[..., Any]) -> Callable[..., Any]:
+    return functools.wraps(function)(lambda *args, **kw: function(Session(), *args, **kw))
+
+
+def test_decorator_may_supply_a_parameter() -> None:
+    @by_keyword
+    def last(day: date, session: Session) -> date:
+        return day
+
+    @by_position
+    def first(session: Session, day: date) -> date:
+        return day
+
+    for function in (last, first):
+        signature, today = Signature("ship", function, is_defined=True), date(2030, 1, 2)
+        for args, kwargs in (deliver(signature, today), deliver(signature, day=today)):
+            assert function(*args, **kwargs) == today
+        with pytest.raises(TypeError, match="unexpected keyword argument 'night'"):
+            signature.encode_call((), {"night": today})
+
+
+def test_declared_signature_replaces_that_of_the_wrapped_function() -> None:
+    @by_position
+    def ship(session: Session, day: date) -> None: ...
+
+    def declared(day: date) -> None: ...
+
+    ship.__signature__ = inspect.signature(declared)  # type: ignore[attr-defined]
+    signature = Signature("ship", ship, is_defined=True)
+    assert deliver(signature, date(2030, 1, 2)).args == (date(2030, 1, 2),)
+    with pytest.raises(TypeError, match="missing a required argument: 'day'"):
+        signature.encode_call((), {})
