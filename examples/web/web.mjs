@@ -1,6 +1,11 @@
 // A web front end that starts reports in the background and shows their progress.
 //
 // Run it with `node web.mjs`.
+//
+// Job IDs are consecutive, so anyone can guess one. The browser that starts a report receives a
+// signed cookie, which it needs to see or cancel that report. Set REPORTS_SECRET to keep the cookies
+// valid across restarts and machines. An application with accounts would store each job's owner.
+import { createHmac, randomUUID, timingSafeEqual } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { json } from "node:stream/consumers";
@@ -9,13 +14,26 @@ import { buildReport } from "./reports.mjs";
 
 const PAGE = readFileSync(new URL("index.html", import.meta.url));
 const MAX_ROWS = 10_000;
+const SECRET = process.env.REPORTS_SECRET || randomUUID();
+
+function ownerCookie(id) {
+  return `owner=${createHmac("sha256", SECRET).update(id).digest("hex")}`;
+}
+
+function isOwner(request, id) {
+  const expected = Buffer.from(ownerCookie(id));
+  const cookies = (request.headers.cookie ?? "").split("; ").map((cookie) => Buffer.from(cookie));
+  return cookies.some((one) => one.length === expected.length && timingSafeEqual(one, expected));
+}
 
 async function start(request) {
   const rows = (await json(request).catch(() => null))?.rows;
   if (!Number.isInteger(rows) || rows < 1 || rows > MAX_ROWS) {
     return [400, { error: `rows must be an integer from 1 to ${MAX_ROWS}` }];
   }
-  return [202, { id: (await buildReport.submit(rows)).id }];
+  const { id } = await buildReport.options({ submitTimeoutMs: 5_000 }).submit(rows);
+  const cookie = `${ownerCookie(id)}; Path=/reports/${id}; HttpOnly; SameSite=Strict`;
+  return [202, { id }, { "Set-Cookie": cookie }];
 }
 
 async function show(job) {
@@ -34,8 +52,8 @@ async function route(request) {
   const id = /^\/reports\/([^/]+)$/.exec(url)?.[1];
   if (method === "GET" && url === "/") return [200, PAGE];
   if (method === "POST" && url === "/reports") return start(request);
-  if (method === "GET" && id) return show(buildReport.job(id));
-  if (method === "DELETE" && id) return cancel(buildReport.job(id));
+  if (method === "GET" && id && isOwner(request, id)) return show(buildReport.job(id));
+  if (method === "DELETE" && id && isOwner(request, id)) return cancel(buildReport.job(id));
   return [404, { error: "no such page" }];
 }
 
@@ -46,9 +64,9 @@ function describe(error) {
 }
 
 const server = createServer(async (request, response) => {
-  const [status, content] = await route(request).catch(describe);
+  const [status, content, headers] = await route(request).catch(describe);
   const type = content === PAGE ? "text/html; charset=utf-8" : "application/json";
-  response.writeHead(status, { "Content-Type": type });
+  response.writeHead(status, { "Content-Type": type, ...headers });
   response.end(content === PAGE ? PAGE : JSON.stringify(content));
 });
 server.listen(Number(process.env.PORT ?? 8000), "127.0.0.1", () => {

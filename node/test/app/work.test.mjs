@@ -59,8 +59,12 @@ test("the web example shows the progress and the result of a report", async (t) 
   const web = start(t, dir, process.execPath, ["web.mjs"]);
   const [line] = await once(createInterface({ input: web.stdout }), "line");
   const url = line.replace("serving on ", "");
-  const call = async (method, path, body) => {
-    const response = await fetch(url + path, { method, body: JSON.stringify(body) });
+  const cookies = new Map();
+  const call = async (method, path, body, cookie = cookies.get(path) ?? "") => {
+    const options = { method, headers: { cookie }, body: JSON.stringify(body) };
+    const response = await fetch(url + path, options);
+    const [value, scope] = response.headers.get("set-cookie")?.split("; ") ?? [];
+    if (value) cookies.set(scope.replace("Path=", ""), value);
     return { status: response.status, ...(await response.json()) };
   };
   const poll = async (id, isReached) => {
@@ -79,6 +83,15 @@ test("the web example shows the progress and the result of a report", async (t) 
   assert.equal((await call("GET", `/reports/${long.id}`)).error, "cancelled by the user");
 
   const short = await call("POST", "/reports", { rows: 3 });
+  for (const method of ["GET", "DELETE"]) {
+    const stolen = await call(
+      method,
+      `/reports/${short.id}`,
+      undefined,
+      cookies.get(`/reports/${long.id}`),
+    );
+    assert.equal(stolen.status, 404);
+  }
   const { result } = await poll(short.id, ({ state }) => state === "done");
   assert.deepEqual(result, { rows: 3, total: 14 });
 });

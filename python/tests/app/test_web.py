@@ -16,6 +16,8 @@ from typing import Any
 
 import pytest
 
+import pinfold
+
 EXAMPLE = Path(__file__).parents[3] / "examples/web"
 
 # Makes the parent process connect and submit before it forks.
@@ -40,10 +42,16 @@ def running(hosts: str, *arguments: str, pass_fds: tuple[int, ...] = ()) -> Iter
 
 @pytest.fixture
 def request_json(hosts: str, tmp_path: Path) -> Iterator[Callable[..., tuple[int, Any]]]:
-    def send(method: str, path: str, body: object = None) -> tuple[int, Any]:
+    cookies: dict[str, str] = {}
+
+    def send(method: str, path: str, body: object = None, cookie_of: str = "") -> tuple[int, Any]:
         with closing(HTTPConnection(*listener.getsockname())) as connection:
-            connection.request(method, path, None if body is None else json.dumps(body))
+            headers = {"Cookie": cookies.get(cookie_of or path, "")}
+            connection.request(method, path, None if body is None else json.dumps(body), headers)
             response = connection.getresponse()
+            if cookie := response.getheader("Set-Cookie"):
+                value, scope, *_ = cookie.split("; ")
+                cookies[scope.removeprefix("Path=")] = value
             return response.status, json.load(response)
 
     (tmp_path / "hooks.py").write_text(CONFIGURATION)
@@ -67,11 +75,16 @@ def test_reports_are_built_followed_and_cancelled(
     assert (status, small) == (202, {"id": "t-0000000001"})
     assert request_json("GET", f"/reports/{small['id']}")[1]["state"] == "waiting"
     assert request_json("POST", "/reports", {"rows": "3"})[0] == 400
-    assert request_json("GET", "/reports/t-0000000099")[0] == 404
+    for method in ("GET", "DELETE"):
+        assert request_json(method, "/reports/t-0000000000")[0] == 404
+        assert (
+            request_json(method, "/reports/t-0000000000", None, "/reports/t-0000000001")[0] == 404
+        )
     assert request_json("GET", "/reports/nonsense")[0] == 404
 
     with running(hosts, "pinfold", "work", "reports:app", "--processes=1"):
-        assert poll("t-0000000000", "result") == {"rows": 2, "total": 5}
+        with closing(pinfold.App("/reports", hosts)) as app:
+            assert app.job("t-0000000000").result() == {"rows": 2, "total": 5}
         assert poll(small["id"], "result") == {"rows": 3, "total": 14}
         _, large = request_json("POST", "/reports", {"rows": 10_000})
         assert 0 < poll(large["id"], "progress") < 1
