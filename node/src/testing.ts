@@ -1,10 +1,13 @@
 /// <reference types="node" preserve="true" />
 
 import { App, type AppWorker } from "./app/app";
+import { type SubmittedJob, TestQueue } from "./app/test-queue";
 import * as argument from "./argument";
 import { Client } from "./client";
 import { Server } from "./server";
 import type { ClientOptions, ServerOptions } from "./vocabulary";
+
+export type { SubmittedJob };
 
 /** The server and clients for one test. All of them are shut down when the test ends. */
 export interface Fixture {
@@ -33,6 +36,12 @@ export interface AppFixture extends Fixture {
 export interface AppFixtureOptions extends FixtureOptions {
   /** The maximum number of jobs that run at the same time. Default: 8. */
   readonly concurrency?: number | undefined;
+}
+
+/** The fixture of `withEager` and `withRecording`. */
+export interface JobsFixture {
+  /** The jobs that the App has submitted so far, in order. */
+  readonly jobs: SubmittedJob[];
 }
 
 /** A test function in the form that test runners accept. */
@@ -92,9 +101,7 @@ export function withApp(
   const given = argument.options("options", options, { server: 1, client: 1, concurrency: 1 });
   const { connection } = app;
   return wrap(async (fixture, defer) => {
-    if (connection.override) {
-      throw argument.invalid(`another test is using the App ${app.root}; run them one at a time`);
-    }
+    checkUnused(app);
     const closed = app.close();
     connection.override = { hosts: fixture.server.address, client: given.client ?? {} };
     defer(async () => {
@@ -106,32 +113,95 @@ export function withApp(
   }, given);
 }
 
+/**
+ * Wraps a test function, during which each job of `app` runs inside its `submit`, without a server:
+ *
+ *     test("adds", withEager(app, async () => {
+ *       assert.equal(await (await add.submit(1, 2)).result(), 3);
+ *     }));
+ *
+ * The job runs in the caller's asynchronous context, with the usual conversion of values and all
+ * hooks. A failed attempt is repeated at once, and `job.result()` rejects with the last failure.
+ * Delays and limits have no effect, and a task that `app` does not define is only recorded.
+ */
+export function withEager(app: App, test: (fixture: JobsFixture) => unknown): WrappedTest {
+  return withTestQueue("withEager", app, test);
+}
+
+/**
+ * Wraps a test function, during which `app` lists its submitted jobs and runs none of them. The
+ * arguments are checked and the `onSubmit` hooks run as usual.
+ */
+export function withRecording(app: App, test: (fixture: JobsFixture) => unknown): WrappedTest {
+  return withTestQueue("withRecording", app, test);
+}
+
+function withTestQueue(
+  caller: "withEager" | "withRecording",
+  app: App,
+  test: (fixture: JobsFixture) => unknown,
+): WrappedTest {
+  if (!(app instanceof App)) throw argument.invalid(`call ${caller}(app, test) with an App`);
+  argument.listener("test", test ?? null);
+  const isEager = caller === "withEager";
+  return withCleanUp(async (defer) => {
+    checkUnused(app);
+    const queue = new TestQueue(app, isEager);
+    let leaveLifespans = (): Promise<void> => Promise.resolve();
+    app.connection.testQueue = queue;
+    defer(async () => {
+      await leaveLifespans();
+      app.connection.testQueue = undefined;
+    });
+    if (isEager) leaveLifespans = await app.manifest().hooks.enterLifespans();
+    await test({ jobs: queue.submitted });
+  });
+}
+
+function checkUnused({ connection, root }: App): void {
+  if (!connection.override && !connection.testQueue) return;
+  throw argument.invalid(`another test is using the App ${root}; run them one at a time`);
+}
+
 function wrap(
   test: (fixture: Fixture, defer: Defer) => unknown,
   given: FixtureOptions,
 ): WrappedTest {
-  let cleanUp = (): Promise<void> => Promise.resolve();
-  // If a test times out, the test runner abandons it and the `finally` block below might never run.
-  // We also register a cleanup hook, because an open server or client would keep the process alive.
-  (globalThis as Hooks).afterEach?.(() => cleanUp());
-  return async (...context) => {
+  return withCleanUp(async (defer) => {
     const server = await Server.start(given.server);
     const clients: Promise<Client>[] = [];
-    let closed: Promise<void> | undefined;
     let deferred = (): Promise<void> => Promise.resolve();
-    cleanUp = () => (closed ??= deferred().finally(() => close(server, clients)));
-    const [runner] = context as [Context?];
-    runner?.after?.(cleanUp);
-    runner?.onTestFinished?.(cleanUp);
+    defer(() => deferred().finally(() => close(server, clients)));
     const connect = (overrides?: ClientOptions): Promise<Client> => {
       const client = Client.connect(server.address, { ...given.client, ...overrides });
       clients.push(client);
       return client;
     };
+    await test({ server, client: await connect(), connect }, (step) => (deferred = step));
+  });
+}
+
+/** Returns a test that runs `body`, and then the function that `body` has deferred. */
+function withCleanUp(body: (defer: Defer) => Promise<void>): WrappedTest {
+  let cleanUp = (): Promise<void> => Promise.resolve();
+  // If a test times out, the test runner abandons it and the `finally` block below might never run.
+  // We also register a cleanup hook, because an open server or client would keep the process alive.
+  (globalThis as Hooks).afterEach?.(() => cleanUp());
+  return async (...context) => {
+    let closed: Promise<void> | undefined;
+    let deferred: (() => Promise<void>) | undefined;
+    const finish = async (): Promise<void> => {
+      closed ??= deferred?.();
+      await closed;
+    };
+    cleanUp = finish;
+    const [runner] = context as [Context?];
+    runner?.after?.(finish);
+    runner?.onTestFinished?.(finish);
     try {
-      await test({ server, client: await connect(), connect }, (step) => (deferred = step));
+      await body((step) => (deferred = step));
     } finally {
-      await cleanUp();
+      await finish();
     }
   };
 }

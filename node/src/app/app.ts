@@ -224,7 +224,8 @@ export class App {
 
   /** Returns the job with this ID, without contacting the servers. Throws if `id` is malformed. */
   job<Result = unknown>(id: string): Job<Result> {
-    return new Job(this.connection, id, this.#conversions);
+    const [connection, conversions] = [this.connection, this.#conversions];
+    return connection.testQueue?.job(id, conversions) ?? new Job(connection, id, conversions);
   }
 
   /**

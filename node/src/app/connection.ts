@@ -4,6 +4,7 @@ import { Client, optionFields } from "../client";
 import { PinfoldError } from "../error";
 import { native } from "../native";
 import type { ClientOptions } from "../vocabulary";
+import type { TestQueue } from "./test-queue";
 
 /** The servers to connect to, and the options of the client. */
 export interface Target {
@@ -24,6 +25,8 @@ export class Connection {
   readonly configured: Target;
   /** The server of a test. It replaces both the App's settings and the environment. */
   override: Target | undefined;
+  /** The queue of a test that uses no server. It receives every job. */
+  testQueue: TestQueue | undefined;
   #session: Session | undefined;
 
   constructor(root: string, configured: Target) {

@@ -96,6 +96,8 @@ export function submitter<Args extends unknown[], Result>(
     }
   };
   const send = async (call: Call): Promise<Job<Result>> => {
+    const { testQueue } = connection;
+    if (testQueue) return testQueue.submit(call.payload, call.options, defaults, conversions);
     if (timeoutMs === undefined) return store(call);
     const stored = await within(Number(timeoutMs), defaults.signal, (signal) =>
       store({ ...call, options: { ...call.options, signal } }),
@@ -111,9 +113,15 @@ export function submitter<Args extends unknown[], Result>(
       const prepared = Array.from(argument.list(`${subject}: calls`, calls), (args, index) =>
         prepare(argument.list(`${subject}: calls[${index}]`, args) as Args),
       );
-      return Promise.all(prepared.map(send));
+      if (!connection.testQueue) return Promise.all(prepared.map(send));
+      // Eager jobs may share the caller's transaction, so they must not overlap.
+      const jobs: Job<Result>[] = [];
+      for (const call of prepared) jobs.push(await send(call));
+      return jobs;
     },
-    job: (id) => new Job(connection, id, conversions, names),
+    job: (id) =>
+      connection.testQueue?.job(id, conversions, names) ??
+      new Job(connection, id, conversions, names),
     options(options) {
       const overrides = checkJobOptions(`${subject}: options`, options, SIGNAL);
       argument.signal(`${subject}: options.signal`, overrides.signal);

@@ -7,6 +7,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from . import testing
 from ._app.app import App
 from .client import Client
 from .server import Server
@@ -46,3 +47,17 @@ def pinfold_worker(pinfold_server: Server) -> Iterator[Callable[[App], None]]:
 
     with ExitStack() as cleanup:
         yield start
+
+
+@pytest.fixture
+def pinfold_eager() -> Iterator[Callable[[App], list[testing.SubmittedJob]]]:
+    """Provides a function that applies :func:`pinfold.testing.eager` until the test ends."""
+    with ExitStack() as cleanup:
+        yield lambda app: cleanup.enter_context(testing.eager(app))
+
+
+@pytest.fixture
+def pinfold_recording() -> Iterator[Callable[[App], list[testing.SubmittedJob]]]:
+    """Provides a function that applies :func:`pinfold.testing.recording` until the test ends."""
+    with ExitStack() as cleanup:
+        yield lambda app: cleanup.enter_context(testing.recording(app))

@@ -9,7 +9,7 @@ use std::process::Command;
 
 /// The pip requirements of the recipes.
 pub(crate) const REQUIREMENTS: &[&str] = &[
-    "opentelemetry-sdk==1.46.2",
+    python::OPENTELEMETRY,
     "opentelemetry-exporter-otlp-proto-http==1.46.1",
     "sentry-sdk==3.1.0",
     "structlog==26.1.0",

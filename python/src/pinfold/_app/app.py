@@ -27,6 +27,8 @@ from .task import AsyncTask, DefinedTask, RemoteTask, Task
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
+    from ..testing._queue import RecordingQueue
+
 P = ParamSpec("P")
 R = TypeVar("R")
 Lifespan = TypeVar("Lifespan", bound=Callable[[], object])
@@ -111,6 +113,7 @@ class App:
         self._tasks: dict[str, DefinedTask[..., Any]] = {}
         self._schedules: dict[str, dict[str, Any]] = {}
         self._hooks = Hooks()
+        self._test_queue: RecordingQueue | None = None
 
     @overload
     def task(  # type: ignore[overload-overlap]
@@ -233,9 +236,10 @@ class App:
 
         The job's result is plain JSON data. ``task.job(id)`` converts it to the task's return type.
         """
-        return Job(
-            self._connection, self.root, id, Signature(f"of job {id}", any_call, self._serializer)
-        )
+        signature = Signature(f"of job {id}", any_call, self._serializer)
+        if self._test_queue is not None:
+            return self._test_queue.job(id, signature)
+        return Job(self._connection, self.root, id, signature)
 
     def work(self, concurrency: int = CONCURRENCY, grace: float = SHUTDOWN_GRACE_SECONDS) -> None:
         """Runs the tasks in this process until SIGTERM or SIGINT arrives.

@@ -192,7 +192,9 @@ async def _cancellable(running: RunningTask, start: Callable[[], Any]) -> Any:
     try:
         if running._is_cancelled:
             raise GiveBack
-        return await start()
+        started = start()
+        # Eager mode also passes `def` handlers.
+        return await started if inspect.isawaitable(started) else started
     finally:
         running._coroutine = None
 

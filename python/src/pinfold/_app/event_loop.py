@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import queue
+import threading
 import warnings
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
@@ -78,3 +79,30 @@ async def captured(coroutine: Coroutine[Any, Any, T]) -> Callable[[], T]:
 
         return fail
     return lambda: result
+
+
+class LoopThread:
+    """An event loop on a daemon thread."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop | None) -> None:
+        """Borrows ``loop``, or else creates a loop whose tasks are cancelled after the block."""
+        self._is_own, self._loop = loop is None, loop or asyncio.new_event_loop()
+
+    def __enter__(self) -> asyncio.AbstractEventLoop:
+        self._stopped = self._loop.create_future()
+        threading.Thread(target=self._run, name="pinfold-tasks", daemon=True).start()
+        return self._loop
+
+    def __exit__(self, *_: object) -> None:
+        self._loop.call_soon_threadsafe(self._stopped.set_result, None)
+
+    def _run(self) -> None:
+        run_loop_until(self._loop, self._stopped)
+        if not self._is_own:
+            return
+        tasks = asyncio.all_tasks(self._loop)
+        for task in tasks:
+            task.cancel()
+        if tasks:
+            run_loop_until(self._loop, asyncio.gather(*tasks, return_exceptions=True))
+        self._loop.close()

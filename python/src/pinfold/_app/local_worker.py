@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import threading
 from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from contextvars import copy_context
@@ -20,7 +19,12 @@ from ..errors import Error
 from ..recipes import Assignment, Master, Worker
 from . import attempt
 from .attempt import RunningTask
-from .event_loop import RunCoroutine, loop_of_thread, run_in_other_thread, run_loop_until
+from .event_loop import (
+    LoopThread,
+    RunCoroutine,
+    loop_of_thread,
+    run_in_other_thread,
+)
 from .json_form.values import dump
 from .task import AsyncTask, DefinedTask
 
@@ -53,7 +57,7 @@ class LocalWorker:
         with ExitStack() as resources:
             loop = self._loop
             if loop is None and app._needs_event_loop:
-                loop = resources.enter_context(_LoopThread(idle_loop))
+                loop = resources.enter_context(LoopThread(idle_loop))
             run: RunCoroutine = asyncio.run if loop is None else partial(run_in_other_thread, loop)
             # The handlers inherit the context of the lifespans, and any thread may stop the worker.
             context, lifespans = copy_context(), ExitStack()
@@ -168,30 +172,3 @@ class _Runner(Worker):
     def _revoked(self, assignment: Any) -> None:
         if (running := self._running.get(assignment)) is not None:
             running._cancel(assignment.reason or "")
-
-
-class _LoopThread:
-    """An event loop on a daemon thread."""
-
-    def __init__(self, loop: asyncio.AbstractEventLoop | None) -> None:
-        """Borrows ``loop``, or else creates a loop whose tasks are cancelled after the block."""
-        self._is_own, self._loop = loop is None, loop or asyncio.new_event_loop()
-
-    def __enter__(self) -> asyncio.AbstractEventLoop:
-        self._stopped = self._loop.create_future()
-        threading.Thread(target=self._run, name="pinfold-tasks", daemon=True).start()
-        return self._loop
-
-    def __exit__(self, *_: object) -> None:
-        self._loop.call_soon_threadsafe(self._stopped.set_result, None)
-
-    def _run(self) -> None:
-        run_loop_until(self._loop, self._stopped)
-        if not self._is_own:
-            return
-        tasks = asyncio.all_tasks(self._loop)
-        for task in tasks:
-            task.cancel()
-        if tasks:
-            run_loop_until(self._loop, asyncio.gather(*tasks, return_exceptions=True))
-        self._loop.close()

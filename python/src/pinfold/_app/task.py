@@ -97,6 +97,8 @@ class RemoteTask(Generic[P, R]):
         If the job belongs to another task, its methods raise :class:`NoNodeError`. IDs can be
         guessed, so check who owns a job before you show or cancel it on a user's behalf.
         """
+        if (queue := self._app._test_queue) is not None:
+            return queue.job(id, self._signature, self._names)
         return Job(self._app._connection, self._app.root, id, self._signature, self._names)
 
     def _own_job(self, id: str) -> Job[R]:
@@ -135,6 +137,8 @@ class RemoteTask(Generic[P, R]):
 
     async def _send(self, call: Call, payload: bytes, options: dict[str, Any]) -> Job[R]:
         """Stores a job that :meth:`_prepare_job` has prepared."""
+        if (queue := self._app._test_queue) is not None:
+            return await queue.submit(call, self, payload, options)
         op = Op.recipe("task_queue_submit", self._app.root, payload, *submit_options(options))
         return self._own_job(await call(op, self._submit_timeout))
 
@@ -149,8 +153,8 @@ class RemoteTask(Generic[P, R]):
             payload, options = self._prepare_job(args, {})
             payloads.append(payload)
             each.append(options)
-        if not each:
-            return []
+        if not each or self._app._test_queue is not None:
+            return [await self._send(call, *job) for job in zip(payloads, each, strict=True)]
         keys = [options.pop("key") for options in each if "key" in options]
         limit_keys = [options["limit_key"] for options in each if "limit_key" in options]
         has_hooks = bool(self._app._hooks.on_submit)

@@ -1,0 +1,187 @@
+"""Tests the eager and recording modes, which need no server."""
+
+from __future__ import annotations
+
+import asyncio
+import sqlite3
+import threading
+from collections.abc import AsyncIterator, Iterator
+from contextlib import closing
+from contextvars import ContextVar
+from datetime import date
+from typing import Any
+
+import pytest
+
+import pinfold
+from pinfold.testing import eager, recording
+
+pool: ContextVar[str] = ContextVar("pool", default="")
+
+
+@pytest.fixture
+def app() -> Iterator[pinfold.App]:
+    app = pinfold.App("/offline", "127.0.0.1:1")
+    yield app
+    assert not app._connection._clients
+
+
+def test_eager_job_runs_in_the_callers_transaction(app: pinfold.App, pinfold_eager: Any) -> None:
+    events = []
+
+    @app.lifespan
+    def open_pool() -> Iterator[None]:
+        pool.set("open")
+        yield
+
+    @app.on_submit
+    def tag(name: str, metadata: dict[str, str]) -> None:
+        metadata["request"] = "r-17"
+
+    @app.middleware
+    def around(task: pinfold.RunningTask) -> Iterator[None]:
+        events.append((task.id, task.metadata["request"], pool.get()))
+        yield
+
+    @app.task
+    def count(days: list[date]) -> tuple[date, int]:
+        return days.pop(), database.execute("select count(*) from orders").fetchone()[0]
+
+    jobs, days = pinfold_eager(app), [date(2030, 1, 2)]
+    with closing(sqlite3.connect(":memory:")) as database:
+        database.execute("create table orders (id)")
+        database.execute("insert into orders values (1)")
+        job = count.options(delay=3600).submit(days)
+        assert database.in_transaction
+    assert count.job(job.id).result() == (days[0], 1)
+    assert app.job(jobs[0].id).result() == ["2030-01-02", 1]
+    assert (events, pool.get(), job.cancel()) == ([(job.id, "r-17", "open")], "", False)
+    with pytest.raises(TypeError, match="must be date"):
+        count.submit([object()])
+
+
+def test_eager_job_retries_at_once_and_keeps_its_failure(
+    app: pinfold.App, caplog: pytest.LogCaptureFixture
+) -> None:
+    errors = {"plain": ValueError("declined"), "fatal": pinfold.Fatal(), "back": pinfold.GiveBack()}
+
+    @app.task(initial_backoff=3600)
+    def charge(error: str, succeeds_in: int) -> int:
+        if pinfold.current_task().attempt < succeeds_in:
+            raise errors[error]
+        return pinfold.current_task().attempt
+
+    with eager(app):
+        jobs = charge.submit_many([("plain", 3), ("plain", 4), ("fatal", 2), ("back", 2)])
+        endless = charge.options(max_attempts=10**6).submit("plain", 10**6)
+        remote = app.remote("other").submit()
+    states = [(job.status().state, job.status().attempt) for job in jobs]
+    assert states == [("done", 3), ("dead", 3), ("dead", 1), ("waiting", 1)]
+    with pytest.raises(pinfold.JobFailedError, match="failed: ValueError: declined") as failed:
+        jobs[1].result()
+    assert failed.value.__cause__ is errors["plain"]
+    assert "ValueError: declined" in caplog.text
+    for job, reason in ((endless, "at most 100 attempts"), (remote, "no task named other")):
+        with pytest.raises(pinfold.CallTimeoutError, match=reason):
+            job.result()
+
+
+def test_eager_jobs_of_both_kinds_nest_in_the_callers_thread(app: pinfold.App) -> None:
+    @app.middleware
+    async def around(task: pinfold.RunningTask) -> AsyncIterator[None]:
+        await asyncio.sleep(0)
+        yield
+
+    @app.task
+    def blocking() -> int:
+        return threading.get_ident()
+
+    @app.task
+    async def asynchronous() -> list[int]:
+        inner = await blocking.submit_async()
+        return [threading.get_ident(), await inner.result_async(), blocking.submit().result()]
+
+    async def from_a_loop() -> list[int]:
+        return await (await asynchronous.submit_async()).result_async()
+
+    here = threading.get_ident()
+    with eager(app) as jobs:
+        assert blocking.submit().result() == here
+        assert asynchronous.submit().result() == asyncio.run(from_a_loop()) == [here] * 3
+    assert len(jobs) == 7
+
+
+def test_eager_coroutines_use_the_loop_of_the_lifespans(app: pinfold.App) -> None:
+    loops = []
+
+    @app.lifespan
+    async def connect() -> AsyncIterator[None]:
+        loops.append(asyncio.get_running_loop())
+        yield
+        loops.clear()
+
+    @app.task
+    async def query() -> bool:
+        return loops == [asyncio.get_running_loop()]
+
+    async def submit() -> bool:
+        return await (await query.submit_async()).result_async()
+
+    async def on_the_callers_loop() -> bool:
+        async with eager(app):
+            return await submit() and await query()
+
+    with eager(app):
+        assert query.submit().result()
+        assert asyncio.run(submit())
+    assert asyncio.run(on_the_callers_loop())
+    assert loops == []
+
+
+def test_recording_lists_jobs_and_runs_nothing(app: pinfold.App, pinfold_recording: Any) -> None:
+    app.lifespan(lambda: pytest.fail("a lifespan has run"))
+    app.on_submit(lambda name, metadata: metadata.update(task=name))
+
+    @app.task(key=lambda day, *, urgent=False: day)
+    def remind(day: date, *, urgent: bool = False) -> None:
+        pytest.fail("the handler has run")
+
+    jobs, day = pinfold_recording(app), date(2030, 1, 2)
+    job = remind.options(delay=60).submit(day, urgent=True)
+    assert remind.submit(day).id == job.id
+    with pytest.raises(pinfold.InvalidArgumentError, match="limit is 4096"):
+        remind.options(metadata={"a": "x" * 4096}).submit(day)
+    with recording(app) as inner:
+        app.remote("other").submit(1)
+    [listed] = jobs
+    assert (listed.name, listed.args, listed.kwargs) == ("remind", (day,), {"urgent": True})
+    assert (listed.metadata, listed.options["delay"]) == ({"task": "remind"}, 60)
+    assert [each.name for each in inner] == ["other"]
+    with pytest.raises(pinfold.CallTimeoutError, match="recording mode runs no jobs"):
+        job.result()
+    with pytest.raises(pinfold.NoNodeError, match="is not a job of task other"):
+        app.remote("other").job(job.id)
+    assert app.job(job.id).cancel("enough")
+    with pytest.raises(pinfold.JobFailedError, match="was cancelled: enough"):
+        job.result()
+
+
+shop = pinfold.App("/shop", "127.0.0.1:1")
+
+
+@shop.task
+def add(x: int, y: int) -> int:
+    return x + y
+
+
+# [readme
+def test_add(pinfold_eager):
+    pinfold_eager(shop)
+    assert add.submit(1, 2).result() == 3
+
+
+def test_addition_is_submitted(pinfold_recording):
+    jobs = pinfold_recording(shop)
+    add.submit(1, 2)
+    assert [(job.name, job.args) for job in jobs] == [("add", (1, 2))]
+    # readme]
