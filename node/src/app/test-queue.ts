@@ -26,7 +26,7 @@ export interface SubmittedJob {
   readonly options: Readonly<JobOptions<never>>;
 }
 
-/** What the servers would store for a job. */
+/** The state of a job, which the servers would otherwise store. */
 interface Stored {
   readonly id: string;
   readonly name: string;

@@ -8,11 +8,11 @@ from weakref import WeakSet
 
 try:
     from opentelemetry import context, propagate, trace
-except ModuleNotFoundError as error:
+except ModuleNotFoundError as _error:
     raise ModuleNotFoundError(
         "pinfold.opentelemetry needs the OpenTelemetry API; run: pip install opentelemetry-api",
-        name=error.name,
-    ) from error
+        name=_error.name,
+    ) from _error
 
 from .. import App, GiveBack, RunningTask, __version__
 

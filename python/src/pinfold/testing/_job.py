@@ -14,7 +14,7 @@ from .._vocabulary import CallTimeoutError, TaskStatus
 
 @dataclass
 class JobState:
-    """What the servers would store for a job."""
+    """The state of a job, which the servers would otherwise store."""
 
     id: str
     name: str
