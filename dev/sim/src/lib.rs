@@ -71,6 +71,9 @@
 //! In [`Scenario::Limits`], tasks wait for limits by key while the masters keep resigning.
 //! `checks/recipes/limits` checks that no key exceeds its `max_running` or `max_starts`.
 //!
+//! In [`Scenario::Capacity`], submitters fill a znode quota, a byte quota or the servers. Every
+//! accepted task must finish, and in a run without faults no handler may run twice.
+//!
 //! To show that the checks are able to fail, a run can enable a deliberate [`Bug`]. These bugs are
 //! off by default and are only compiled in for the simulation. The tests verify that each one is
 //! caught.

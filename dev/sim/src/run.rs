@@ -37,6 +37,8 @@ pub enum Scenario {
     Workers,
     /// Tasks wait for limits by key while masters keep changing
     Limits,
+    /// Tasks arrive faster than a quota or the servers have room for them
+    Capacity,
 }
 
 impl Scenario {
@@ -47,7 +49,7 @@ impl Scenario {
             Scenario::Requests | Scenario::Storage => 15_000,
             Scenario::Recipes | Scenario::Lifecycle | Scenario::Recovery => 25_000,
             // Each crash delays a task by a session timeout. Most runs end much sooner.
-            Scenario::Workers | Scenario::Limits => 90_000,
+            Scenario::Workers | Scenario::Limits | Scenario::Capacity => 90_000,
         }
     }
 
@@ -56,7 +58,7 @@ impl Scenario {
             // A low-priority task needs extra time, since urgent tasks keep overtaking it.
             Scenario::Recipes => 40_000,
             Scenario::Workers => 2 * MIN_FAULT_PERIOD_MS + self.recovery_ms(),
-            Scenario::Limits => 4 * MIN_FAULT_PERIOD_MS + self.recovery_ms(),
+            Scenario::Limits | Scenario::Capacity => 4 * MIN_FAULT_PERIOD_MS + self.recovery_ms(),
             _ => MIN_FAULT_PERIOD_MS + self.recovery_ms(),
         }
     }
@@ -115,6 +117,8 @@ pub struct Report {
     pub acquired: u64,
     /// The number of finished tasks.
     pub tasks: u64,
+    /// The number of submissions that were refused for lack of room.
+    pub refusals: u64,
     /// The number of tasks submitted by schedules.
     pub scheduled: u64,
     /// The number of items consumed from plain, priority and locking queues.
@@ -138,6 +142,7 @@ impl Report {
         self.crashes += other.crashes;
         self.acquired += other.acquired;
         self.tasks += other.tasks;
+        self.refusals += other.refusals;
         self.scheduled += other.scheduled;
         self.items += other.items;
         self.additions += other.additions;
@@ -198,6 +203,7 @@ pub fn run_with(config: &RunConfig, schedule: &[ScheduledFault]) -> Result<Repor
         crashes: simulation.crashes(),
         acquired: checks.recipes.exclusion.acquired,
         tasks: checks.recipes.tasks.finished(),
+        refusals: checks.recipes.tasks.refusals,
         scheduled: checks.recipes.schedules.submitted,
         items: checks.recipes.items.consumed(),
         additions: checks.recipes.additions.len(),

@@ -13,8 +13,8 @@ use crate::checks::recorder::Recorder;
 use crate::faults::schedule::{ScheduledFault, is_calm};
 use crate::run::{CLIENTS, CLOSING_MS, RunConfig, SPARES, Scenario};
 use crate::workload::operator::{self, Reconfiguration};
-use crate::workload::recipes::limits;
 use crate::workload::recipes::unreliable::{self, Script};
+use crate::workload::recipes::{capacity, limits};
 use crate::workload::{recipes, requests};
 use crate::world::actor::{Actor, STEP_MS};
 use crate::world::network::{Host, HostId, Network};
@@ -143,6 +143,10 @@ impl Simulation {
                 let (is_calm, bug) = (is_calm(self.config.seed), self.config.bug);
                 actor.spawn(limits::run(servers, host, (seed, number), (phase, is_calm), bug))
             }
+            Scenario::Capacity => {
+                let (run_seed, bug) = (self.config.seed, self.config.bug);
+                actor.spawn(capacity::run(servers, host, (seed, number), (phase, run_seed), bug))
+            }
         };
         (actor, id)
     }
@@ -177,10 +181,10 @@ impl Simulation {
         self.check_end(progress)
     }
 
-    /// Returns `true` if all tasks of [`Scenario::Workers`] or [`Scenario::Limits`] have finished,
-    /// so that the run can end early. This is checked once per second.
+    /// Returns `true` if the scenario only runs tasks and all of them have finished, so that the
+    /// run can end early. This is checked once per second.
     fn are_workers_idle(&self) -> bool {
-        matches!(self.config.scenario, Scenario::Workers | Scenario::Limits)
+        matches!(self.config.scenario, Scenario::Workers | Scenario::Limits | Scenario::Capacity)
             && self.now_ms.is_multiple_of(1000)
             && self.recorder.with(|checks| {
                 checks.recipes.waiting.values().all(|count| *count == 0)
@@ -226,7 +230,9 @@ impl Simulation {
                     )
                 }
                 Scenario::Recipes => checks.recipes.check_end(self.config.closing_ms()),
-                Scenario::Workers | Scenario::Limits => checks.recipes.tasks.check_end(),
+                Scenario::Workers | Scenario::Limits | Scenario::Capacity => {
+                    checks.recipes.tasks.check_end()
+                }
             }
         })?;
         match self.recorder.remaining_watch().filter(|_| self.config.scenario == Scenario::Recipes)

@@ -12,6 +12,7 @@ const LIFECYCLE: RunConfig = RunConfig { scenario: Scenario::Lifecycle, seconds:
 const RECOVERY: RunConfig = RunConfig { scenario: Scenario::Recovery, seconds: 50, ..REQUESTS };
 const WORKERS: RunConfig = RunConfig { scenario: Scenario::Workers, ..REQUESTS };
 const LIMITS: RunConfig = RunConfig { scenario: Scenario::Limits, ..REQUESTS };
+const CAPACITY: RunConfig = RunConfig { scenario: Scenario::Capacity, ..REQUESTS };
 const STORAGE: RunConfig = RunConfig { scenario: Scenario::Storage, servers: 1, ..REQUESTS };
 
 /// Asserts that the first `seeds` seeds pass, and returns their combined report.
@@ -102,6 +103,20 @@ fn planted_limit_bugs_are_caught() {
     assert_caught(LIMITS, 200, "forget-running-tasks", "but max_running is");
     assert_caught(LIMITS, 200, "forget-recent-starts", "but max_starts is");
     assert_caught(LIMITS, 200, "hide-revoked-handlers", "handlers, but max_running is");
+}
+
+#[test]
+fn accepted_tasks_finish_at_a_quota_and_on_full_servers() {
+    for seed in 0..2 {
+        let report = run(&RunConfig { seed, ..CAPACITY }).unwrap_or_else(|it| panic!("{it}"));
+        assert!(report.tasks > 30 && report.refusals > 10, "{report:?}");
+    }
+}
+
+#[test]
+fn planted_capacity_bugs_are_caught() {
+    assert_caught(CAPACITY, 200, "fill-quota", "never finished");
+    assert_caught(CAPACITY, 200, "hide-ended-attempt", "ran again");
 }
 
 #[test]

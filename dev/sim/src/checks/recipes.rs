@@ -11,7 +11,7 @@ pub(crate) mod exclusion;
 pub(crate) mod limits;
 mod queue_items;
 pub(crate) mod schedules;
-mod tasks;
+pub(crate) mod tasks;
 pub(crate) mod workers;
 
 use std::collections::BTreeMap;

@@ -96,6 +96,10 @@ impl ReferenceModel {
         let path = event.path.to_string();
         self.events.push(WatchEvent { zxid, path: path.clone(), kind: event_type(event.kind) });
         self.record_version(&path, zxid);
+        // The usage of a quota changes without an event.
+        for owner in Vec::from_iter(self.state.quotas().map(|quota| quota.path)) {
+            self.record_version(&format!("/zookeeper/quota{owner}/zookeeper_stats"), zxid);
+        }
         self.changes.entry((path.clone(), is_child)).or_default().push(zxid);
         if event.kind == TreeEventKind::Deleted {
             self.changes.entry((path, true)).or_default().push(zxid);

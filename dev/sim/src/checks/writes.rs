@@ -63,8 +63,10 @@ impl Writes {
         }
         match self.by_zxid.get(&zxid) {
             Some(write) if write.session == session && write.cxid == xid => {
+                // A server that is full logs a refused write as one that is certain to fail.
+                let is_refused = err == ErrorCode::QuotaExceeded.code() && write.error != 0;
                 verify!(
-                    is_multi || write.error == err,
+                    is_multi || is_refused || write.error == err,
                     "write {zxid:#x} returned code {err}, expected {}",
                     write.error
                 )

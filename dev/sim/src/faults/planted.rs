@@ -19,11 +19,13 @@ enum Planted {
     Workers(&'static str),
     /// A failpoint in `core/recipes` that only affects tasks with a limit.
     Limits(&'static str),
+    /// A failpoint in `core/recipes` that only affects a full queue.
+    Capacity(&'static str),
 }
 
 impl Bug {
     /// All available bugs, each with its command-line name and a description.
-    pub const ALL: [(&'static str, Bug, &'static str); 26] = [
+    pub const ALL: [(&'static str, Bug, &'static str); 28] = [
         (
             "ack-before-fsync",
             server(Fault::AckBeforeFsync),
@@ -154,6 +156,16 @@ impl Bug {
             limits("hide-revoked-handlers"),
             "a worker does not report that the handler of a revoked task is still running",
         ),
+        (
+            "fill-quota",
+            Bug(Planted::Capacity("fill-quota")),
+            "submitters use the part of a quota that accepted tasks need",
+        ),
+        (
+            "hide-ended-attempt",
+            Bug(Planted::Capacity("hide-ended-attempt")),
+            "a worker does not tell the master that an outcome is waiting for room",
+        ),
     ];
 
     /// Returns the bug called `name`, or `None` if there is no such bug.
@@ -173,6 +185,7 @@ impl Bug {
             Planted::Recipes(_) => Scenario::Recipes,
             Planted::Workers(_) => Scenario::Workers,
             Planted::Limits(_) => Scenario::Limits,
+            Planted::Capacity(_) => Scenario::Capacity,
         }
     }
 
@@ -192,7 +205,10 @@ impl Bug {
 
     pub(crate) fn is_failpoint(self, name: &str) -> bool {
         match self.0 {
-            Planted::Recipes(own) | Planted::Workers(own) | Planted::Limits(own) => own == name,
+            Planted::Recipes(own)
+            | Planted::Workers(own)
+            | Planted::Limits(own)
+            | Planted::Capacity(own) => own == name,
             Planted::Server(_) | Planted::Disk(_) => false,
         }
     }

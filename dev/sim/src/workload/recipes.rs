@@ -3,6 +3,7 @@
 //! The process runs many tasks, called users, which share one session until that session ends.
 
 mod barriers;
+pub(crate) mod capacity;
 mod counter;
 pub(crate) mod limits;
 mod locks;

@@ -19,6 +19,7 @@ use crate::checks::Checks;
 use crate::checks::recorder::Recorder;
 use crate::run::{RunConfig, Scenario};
 use crate::workload::operator::SUPER_DIGEST;
+use crate::workload::recipes::capacity::Shortage;
 use crate::world::EPOCH_MS;
 use crate::world::actor::Actor;
 use crate::world::network::Host;
@@ -177,6 +178,9 @@ impl Server {
         if is_recovery {
             // After a restore, the empty servers are a majority and may not reach the restored one.
             zoo_cfg += "pinfold.bootstrapNeedsAllVoters=true\n";
+        }
+        if config.scenario == Scenario::Capacity {
+            zoo_cfg += Shortage::of(seed).setting();
         }
         Server {
             id,

@@ -12,6 +12,9 @@ use crate::checks::payload::{Serial, last_u64};
 use crate::checks::recipes::exactly_once::ExactlyOnce;
 use crate::checks::recipes::schedules::SCHEDULED;
 
+/// The root of the task queue that runs out of room. Retention deletes its finished tasks.
+pub(crate) const FULL: &str = "/full";
+
 /// The stage of a task, as determined by the parent of its znode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
@@ -56,6 +59,10 @@ pub(crate) struct Tasks {
     names: BTreeMap<Serial, String>,
     /// The committed results and the assignments that produced them.
     pub(crate) commits: ExactlyOnce,
+    /// The number of submissions that were refused for lack of room.
+    pub(crate) refusals: u64,
+    /// The tasks whose handlers have started, in a run in which none may start twice.
+    started: BTreeSet<Serial>,
 }
 
 impl Tasks {
@@ -64,6 +71,11 @@ impl Tasks {
         let is_finished =
             |task: &&Task| task.znodes.iter().all(|(stage, _)| *stage >= Stage::Results);
         self.by_name.values().filter(is_finished).count() as u64
+    }
+
+    /// Checks that a handler starts only once. Call this only in a run without faults.
+    pub(crate) fn on_handler_start(&mut self, serial: Serial) -> Result<(), String> {
+        verify!(self.started.insert(serial), "the handler of task {serial:#x} ran again")
     }
 
     /// Processes the tree events produced by a single log entry.
@@ -85,6 +97,9 @@ impl Tasks {
                 }
                 TreeEventKind::Deleted => {
                     self.by_name.entry(name.clone()).or_default().znodes.remove(&(stage, path));
+                    if stage >= Stage::Results && name.starts_with(FULL) {
+                        continue;
+                    }
                 }
                 _ => continue,
             }
