@@ -7,13 +7,18 @@ use std::any::Any;
 use std::ops::Deref;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use pinfold_client as core;
 use tokio::sync::{OwnedRwLockReadGuard, RwLock, watch};
 use tokio::task::JoinHandle;
+use tokio::time::sleep;
 
 use super::Recipes;
 use crate::{Error, RecipeEvent};
+
+/// How long a pending write may delay the stop of its recipe.
+const WRITE_GRACE_PERIOD: Duration = Duration::from_secs(1);
 
 type Boxed<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
@@ -129,6 +134,26 @@ impl<T: Recipe> Running<T> {
                 Err(Error::invalid_handle(recipe, T::DESCRIPTION))
             }
             outcome = wait(&borrowed) => Ok(outcome),
+        }
+    }
+
+    /// Borrows the recipe for a write that can wait indefinitely. If the recipe is stopped in the
+    /// meantime, the write has [`WRITE_GRACE_PERIOD`] to finish, and then fails with a timeout.
+    pub(super) async fn write<R>(
+        self,
+        recipe: u64,
+        write: impl AsyncFnOnce(&T) -> R,
+    ) -> Result<R, Error> {
+        let mut stopping = self.stopping.subscribe();
+        let borrowed = self.borrow(recipe).await?;
+        let overdue = async {
+            drop(stopping.wait_for(|stopping| *stopping).await);
+            sleep(WRITE_GRACE_PERIOD).await;
+        };
+        tokio::select! {
+            biased;
+            outcome = write(&borrowed) => Ok(outcome),
+            () = overdue => Err(Error::timeout()),
         }
     }
 

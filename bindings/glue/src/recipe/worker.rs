@@ -137,8 +137,9 @@ impl Recipes {
                 .await??;
             return Ok(Value::Done);
         }
-        let worker = &running.borrow(recipe).await?.worker;
-        worker.finish(task, outcome(verb, &mut call)?).await?;
+        // The worker repeats a rejected outcome until it stops.
+        let outcome = outcome(verb, &mut call)?;
+        running.write(recipe, async |hosted| hosted.worker.finish(task, outcome).await).await??;
         Ok(Value::Done)
     }
 }

@@ -7,11 +7,11 @@
 use std::collections::BTreeMap;
 
 use futures::stream::{self, StreamExt, TryStreamExt};
-use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
+use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists, QuotaExceeded};
 use pinfold_client::{Error, MultiOp};
 use serde::Deserialize;
 
-use crate::base::retry::retry_on_disconnect;
+use crate::base::retry::{retry_on_disconnect, retry_until_room};
 use crate::base::session::invalid_argument;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::schedule::definition::{Schedule, ScheduleDefinition};
@@ -80,6 +80,9 @@ impl Schedules {
     /// Many workers can call this method at once. If their declarations differ, as they can during
     /// a deployment, the worker that starts last decides.
     ///
+    /// If a quota or the servers are full, the call succeeds so that the worker can start. The
+    /// remaining schedules are then stored in the background, for as long as the session lasts.
+    ///
     /// # Errors
     /// Returns `INVALID_ARGUMENT` before anything is written if a schedule is invalid, shares its
     /// name with another one, or is for a function that is not in `tasks`. Also fails if the
@@ -104,7 +107,8 @@ impl Schedules {
                 self.rename(former, name, tasks).await?;
             }
         }
-        let stores: Vec<_> = wanted.iter().map(|(name, record)| self.store(name, record)).collect();
+        let stores: Vec<_> =
+            wanted.iter().map(|(name, record)| self.store_now_or_later(name, record)).collect();
         stream::iter(stores).buffer_unordered(MAX_IN_FLIGHT).try_collect::<()>().await?;
 
         let mut others = retry_on_disconnect(&self.client, || self.names()).await?;
@@ -127,6 +131,21 @@ impl Schedules {
         let mut record = ScheduleRecord::new(&self.client, declared)?;
         record.mark_declared();
         Ok(record)
+    }
+
+    async fn store_now_or_later(&self, name: &str, wanted: &ScheduleRecord) -> Result<(), Error> {
+        match self.store(name, wanted).await {
+            Err(error) if error.is(QuotaExceeded) => {}
+            outcome => return outcome,
+        }
+        let (schedules, name, wanted) = (self.clone(), name.to_owned(), wanted.clone());
+        tokio::spawn(async move {
+            let store = || schedules.store(&name, &wanted);
+            if let Err(error) = retry_until_room("store a declared schedule", store).await {
+                tracing::warn!(%error, name, "a declared schedule was never stored");
+            }
+        });
+        Ok(())
     }
 
     async fn store(&self, name: &str, wanted: &ScheduleRecord) -> Result<(), Error> {

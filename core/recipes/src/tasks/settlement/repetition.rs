@@ -64,7 +64,7 @@ impl HeldTask {
             };
             if backoff.attempts() == 0 {
                 let (task, worker) = (&self.task, &self.worker);
-                tracing::warn!(%error, %task, worker, "cannot store an outcome; repeating the write");
+                tracing::warn!(%error, %task, worker, "cannot store an outcome; retrying");
             }
             is_marked = is_marked || self.mark_ended(client).await;
             tokio::select! {

@@ -22,7 +22,7 @@ const READING_LIFETIME: Duration = Duration::from_secs(1);
 /// A submitter fills one part in this many of the free places before it counts the backlog again.
 const BACKLOG_SHARES: u64 = 8;
 
-/// What one submitter knows about the room in a queue.
+/// One submitter's readings of the room in a queue.
 ///
 /// A session's reads follow its earlier writes, so each reading includes the tasks that the
 /// submitter has sent.

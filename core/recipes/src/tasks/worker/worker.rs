@@ -251,9 +251,9 @@ impl Worker {
     /// Commits the result of a task. The commit continues in the background if the future is
     /// dropped.
     ///
-    /// If a quota, the servers' limit or an ACL rejects a result, a failure or a release, the worker
-    /// repeats the write until it succeeds or the worker stops. The task's time limits do not apply
-    /// meanwhile. The exception is the result of an unnamed task, for which `NO_AUTH` is returned.
+    /// If a quota, the servers' limit or an ACL rejects a result, a failure or a release, the
+    /// worker repeats the write until it succeeds or the worker stops. The task's time limits do
+    /// not apply meanwhile. Only the denied result of an unnamed task fails with `NO_AUTH`.
     ///
     /// # Errors
     /// Returns `CLAIM_LOST` if the task has been reassigned or this worker does not hold it. The

@@ -48,7 +48,7 @@ impl Team {
         ensure_path(&self.client, &stats).await.unwrap();
     }
 
-    /// Sets a hard limit that leaves no room at all. `field` is the index of its usage in the stats.
+    /// Sets a hard limit that leaves no room. `field` is the index of its usage in the stats.
     async fn leave_no_room(&self, name: &str, field: usize) {
         self.set_limit(name, i64::MAX).await;
         let (stats, _) = self.client.get(&format!("{QUOTA}/zookeeper_stats")).await.unwrap();
@@ -104,6 +104,29 @@ async fn queue_that_producers_have_filled_can_be_operated_and_drained() {
         let runs = runs.load(Ordering::Relaxed) as usize;
         assert_eq!((runs, counts.done as usize, counts.dead), (accepted - 1, accepted - 1, 1));
     }
+}
+
+#[tokio::test]
+async fn queue_on_a_full_server_can_be_operated_and_reports_progress() {
+    let team = Team::with_setting("pinfold.dataBytes", "100000").await;
+    let first = team.submit(TaskOptions::new()).await;
+    let refused = team.queue.submit_many(vec![Bytes::new(); 1_000]).await.unwrap_err();
+    assert!(refused.is(QuotaExceeded), "{refused}");
+    team.queue.pause().await.unwrap();
+    assert!(team.queue.cancel(&first, "not needed").await.unwrap());
+    team.queue.resume().await.unwrap();
+    let _master = start_master(&team.client, ROOT, "m").await;
+    let worker = start_worker(&team.client, ROOT, "w", 2).await;
+    // The larger report does not fit, and leaves an empty znode as a heartbeat.
+    for (size, is_stored) in [(100, true), (16_000, false)] {
+        let held = next_assignment(&worker).await;
+        worker.progress(&held, &vec![0; size]).await.unwrap();
+        let (data, _) = team.client.get(&format!("{ROOT}/progress/{}", held.task)).await.unwrap();
+        assert_eq!(data.len() > size, is_stored);
+        worker.complete(&held, Bytes::new()).await.unwrap();
+    }
+    assert!(team.queue.purge(&PurgeOptions::new()).await.unwrap() > 100);
+    team.submit(TaskOptions::new()).await;
 }
 
 #[tokio::test]
@@ -237,6 +260,31 @@ async fn master_and_workers_wait_for_room_and_purge_makes_it() {
     let abilities = ["gpu".to_owned()];
     let (claim, ()) = tokio::join!(team.queue.claim_able("c", &abilities), raise);
     assert_eq!(claim.unwrap().task, claimed);
+}
+
+#[tokio::test]
+async fn task_whose_read_was_rejected_is_read_again() {
+    let read_again = async |has_master: bool| {
+        let team = Team::start().await;
+        let task = team.submit(TaskOptions::new()).await;
+        let (path, admin) = (format!("{ROOT}/tasks/{task}"), Acl::new(16, "world", "anyone"));
+        team.client.set_acl(&path, &[admin], -1).await.unwrap();
+        team.submit(TaskOptions::new()).await;
+        let allow = async || team.client.set_acl(&path, &Acl::open_unsafe(), -1).await.unwrap();
+        // The second task arrives after the first one has been skipped.
+        if has_master {
+            let _master = start_master(&team.client, ROOT, "m").await;
+            let worker = start_worker(&team.client, ROOT, "w", 2).await;
+            next_assignment(&worker).await;
+            allow().await;
+            assert_eq!(next_assignment(&worker).await.task, task);
+        } else {
+            let _second = team.queue.claim("c").await.unwrap();
+            allow().await;
+            assert_eq!(team.queue.claim("c").await.unwrap().task, task);
+        }
+    };
+    tokio::join!(read_again(true), read_again(false));
 }
 
 #[tokio::test]

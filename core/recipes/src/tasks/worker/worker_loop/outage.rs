@@ -6,17 +6,16 @@
 //! attempt. Otherwise, a master has reclaimed them.
 
 use std::convert::Infallible;
+use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use pinfold_client::ErrorKind::ClaimLost;
 use tokio::time::sleep;
 
 use super::WorkerLoop;
 use crate::base::guard::{is_alive, wait_for_session_lapse};
-use crate::base::retry::Backoff;
-use crate::base::session::{ErrorClass, classify, has_ended};
+use crate::base::session::has_ended;
 use crate::tasks::key_limit::KeyLimit;
 use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, TaskHead};
 use crate::tasks::settlement::{AttemptFailure, Settlement};
@@ -82,14 +81,10 @@ impl WorkerLoop {
             let Some((held_task, client, settlement)) = stopped.await else { continue };
             let held_tasks = Arc::clone(&self.held_tasks);
             tokio::spawn(async move {
-                let mut backoff = Backoff::new();
                 // No master withdraws a started task from a live worker, so we must not give up.
-                while let Err(error) = held_task.settle(&client, &settlement).await
-                    && classify(&error) == ErrorClass::Rejected
-                    && error.kind() != ClaimLost
-                {
+                let settled = held_task.settle_persistently(&client, &settlement, pending());
+                if let Err(error) = settled.await {
                     tracing::debug!(%error, task = %held_task.task, "cannot return a stopped task");
-                    backoff.wait().await;
                 }
                 held_tasks.update(|table| table.finish_settlement(&held_task, false));
             });
