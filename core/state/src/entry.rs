@@ -114,6 +114,9 @@ pub enum Body {
     /// Replaces all data with the contents of a snapshot in Apache ZooKeeper's format (see
     /// [`prepare_restore`](crate::prepare_restore)). The ensemble's membership is preserved.
     Restore(Bytes),
+    /// Lets the sequence counter of the znode at this path continue past 2^31 - 1. Releases up to
+    /// 55977a68 cannot decode this entry.
+    WidenCounter(String),
 }
 
 /// The create operation that a client used. It must be consistent with the mode flags in the
@@ -279,6 +282,10 @@ impl Entry {
                 out.put_u8(11);
                 codec::put_buffer(&mut out, Some(snapshot));
             }
+            Body::WidenCounter(path) => {
+                out.put_u8(12);
+                codec::put_text(&mut out, path);
+            }
         }
         out
     }
@@ -330,6 +337,7 @@ impl Entry {
             9 => Body::Activate { asked: input.i64()? },
             10 => Body::Abandon { asked: input.i64()?, error: error_code(&mut input)? },
             11 => Body::Restore(input.buffer()?.unwrap_or_default()),
+            12 => Body::WidenCounter(input.text()?),
             _ => return Err(input.invalid("entry type")),
         };
         if !input.is_empty() {

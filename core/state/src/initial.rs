@@ -39,6 +39,7 @@ pub(crate) fn create_builtin_nodes(machine: &mut StateMachine) {
         mtime_ms: 0,
         version: 0,
         creations: 0,
+        skipped: 0,
         aversion,
         owner: 0,
         children: None,

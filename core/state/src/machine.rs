@@ -13,7 +13,7 @@ use crate::acl::{AclList, AclPool};
 use crate::entry::{Body, Entry, Op};
 use crate::initial;
 use crate::quota::Exceeded;
-use crate::restore::RestoreChanges;
+use crate::restore::{RestoreChanges, RestoreRecord};
 use crate::session::{Session, SessionTable};
 use crate::tree::Tree;
 
@@ -135,6 +135,8 @@ pub struct StateMachine {
     pub(crate) lost_zxids: Range<i64>,
     /// The changes of the last `Restore` entry that this instance applied.
     pub(crate) last_restore: Option<RestoreChanges>,
+    /// The zxids and sequence numbers that restores have skipped.
+    pub(crate) restores: RestoreRecord,
 }
 
 impl Default for StateMachine {
@@ -161,6 +163,7 @@ impl StateMachine {
             pending: None,
             lost_zxids: 0..0,
             last_restore: None,
+            restores: RestoreRecord::default(),
         }
     }
 
@@ -233,6 +236,7 @@ impl StateMachine {
             Body::Activate { asked } => self.activate(&mut write, *asked),
             Body::Abandon { asked, error } => self.abandon(*asked, *error),
             Body::Restore(snapshot) => self.restore_snapshot(&mut write, snapshot),
+            Body::WidenCounter(path) => self.widen_counter(path),
         };
         Applied { zxid: write.zxid, outcome, events: write.events, exceeded: write.exceeded }
     }

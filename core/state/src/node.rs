@@ -1,5 +1,7 @@
 //! The in-memory representation of a znode: its data, its ACL and the counters behind its `Stat`.
 
+mod counter;
+
 use std::sync::Arc;
 
 use arcstr::ArcStr;
@@ -81,6 +83,9 @@ pub struct Node {
     /// The total number of children ever created under this znode. Note that this is not the
     /// `cversion` that clients see. [`Node::stat`] computes `cversion` from this counter.
     pub creations: i32,
+    /// The part of `creations` that restores have added since the children last changed. It is
+    /// derived from the record of restores, and is not part of the digest.
+    pub(crate) skipped: i32,
     /// The number of changes to the ACL.
     pub aversion: i32,
     /// The encoded [`Owner`] of the znode.
@@ -124,6 +129,12 @@ impl Node {
         self.data.as_ref().map_or(0, |d| d.len())
     }
 
+    /// Returns the creation counter as clients see it. The sequence numbers that a restore has
+    /// skipped count only once a child has been created or deleted.
+    pub fn creations_shown(&self) -> i32 {
+        self.creations.wrapping_sub(self.skipped)
+    }
+
     /// Returns the `Stat` that clients see.
     ///
     /// Both creating and deleting a child increment `cversion`. The `ephemeral_owner` field is only
@@ -136,7 +147,7 @@ impl Node {
             ctime: self.ctime_ms,
             mtime: self.mtime_ms,
             version: self.version,
-            cversion: self.creations.wrapping_mul(2).wrapping_sub(children),
+            cversion: self.creations_shown().wrapping_mul(2).wrapping_sub(children),
             aversion: self.aversion,
             ephemeral_owner: match self.owner() {
                 Owner::Session(id) => id,

@@ -1,13 +1,16 @@
 //! Replaces the data of a running ensemble with a snapshot in ZooKeeper's format.
 //!
-//! Every release must compute the same state from a [`Body::Restore`](crate::Body::Restore) entry,
+//! Every release must compute the same state from a [`Body::Restore`] entry,
 //! so the effect of that entry is fixed. The server that receives a snapshot therefore rewrites it
 //! with [`prepare_restore`] before it proposes the entry.
 //!
 //! A restored znode keeps the zxids that it has in the snapshot. These cannot show a reconnecting
 //! client what has changed, so each server also remembers the changes of the last restore.
 
-use std::collections::BTreeMap;
+mod record;
+mod sequences;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Range};
 use std::sync::Arc;
 
@@ -15,13 +18,20 @@ use arcstr::ArcStr;
 use pinfold_proto::error::ErrorCode;
 
 use crate::acl::AclList;
+use crate::entry::{Body, Entry};
 use crate::initial::CONFIG;
 use crate::machine::{Outcome, StateMachine, Write};
-use crate::node::Node;
+use crate::node::{Node, Owner};
 use crate::reconfiguration::new_history::zxid_after_restore;
 use crate::session::Session;
 use crate::snapshot::Snapshot;
 use crate::zookeeper::{Adopted, History, write_snapshot};
+pub(crate) use record::RestoreRecord;
+use record::Skip;
+
+/// The bytes that end a prepared snapshot. They follow the count of skipped sequence numbers, which
+/// follows the last section of ZooKeeper's format. Earlier releases ignore both.
+const SKIP_MARK: &[u8] = b"skipped";
 
 /// The timeout that [`prepare_restore`] writes for every session, in milliseconds.
 ///
@@ -58,6 +68,8 @@ pub struct RestoreChanges {
     /// The zxids that were already lost before this restore.
     lost_earlier: Range<i64>,
     nodes: BTreeMap<ArcStr, NodeChange>,
+    /// The sessions whose ephemeral znodes the restore changed.
+    misled: BTreeSet<i64>,
 }
 
 impl RestoreChanges {
@@ -92,6 +104,9 @@ pub enum RestoreImpact<'a> {
 /// - Sessions that are not open in `live` are removed, because the format stores no passwords.
 /// - Ephemeral znodes that their session does not own in `live` are removed. Such a znode would
 ///   hold a lock that its client has released.
+/// - Sessions are removed if they own an ephemeral znode in `live` that the snapshot lacks or has
+///   in another version. Their clients assume that the znode lasts as long as the session.
+/// - The sequence counters move past the numbers that may have been issued since the snapshot.
 ///
 /// # Errors
 /// Returns a description of the problem if the snapshot is damaged or incomplete.
@@ -104,8 +119,9 @@ pub fn prepare_restore(image: &[u8], live: &Snapshot, wall_ms: i64) -> Result<Ve
     }
     let zxid = moved.max(live.last_zxid() + 1);
     state.last_zxid = zxid;
+    let misled = misled_sessions(live, &state.snapshot());
     for (id, session) in std::mem::take(&mut state.sessions).iter() {
-        if live.sessions().get(id).is_some() {
+        if live.sessions().get(id).is_some() && !misled.contains(&id) {
             state.sessions.open(id, Session { timeout_ms: REOPENED_TIMEOUT_MS, ..session.clone() });
         }
     }
@@ -119,15 +135,43 @@ pub fn prepare_restore(image: &[u8], live: &Snapshot, wall_ms: i64) -> Result<Ve
         exceeded: Vec::new(),
     };
     for (owner, paths) in state.tree.ephemerals().clone() {
-        let is_released = |path: &&ArcStr| live.node(path).is_none_or(|node| node.owner != owner);
+        let is_released = |path: &&ArcStr| {
+            misled.contains(&owner) || live.node(path).is_none_or(|node| node.owner != owner)
+        };
         paths.iter().filter(is_released).for_each(|path| state.remove(&mut write, path));
     }
+    let skipped = state.skip_sequences_of(live, wall_ms);
     let mut prepared = Vec::with_capacity(image.len());
     write_snapshot(&state.snapshot(), &mut prepared).map_err(|error| error.to_string())?;
+    prepared.extend([&skipped.to_be_bytes(), SKIP_MARK].concat());
     Ok(prepared)
 }
 
+/// Returns the sessions that own an ephemeral znode in `one` that `other` does not have unchanged.
+fn misled_sessions(one: &Snapshot, other: &Snapshot) -> BTreeSet<i64> {
+    let identity = |node: &Node| (node.owner, node.czxid, node.mzxid);
+    let owners = one.nodes().filter_map(|(path, node)| match node.owner() {
+        Owner::Session(id) if other.node(path).map(identity) != Some(identity(node)) => Some(id),
+        _ => None,
+    });
+    owners.collect()
+}
+
 impl StateMachine {
+    /// Returns the open sessions whose ephemeral znodes the last `Restore` entry changed. These
+    /// sessions created or deleted one after [`prepare_restore`], and the server must close them.
+    pub fn sessions_misled_by_restore(&self) -> Vec<i64> {
+        let misled = self.last_restore.iter().flat_map(|changes| &changes.misled).copied();
+        misled.filter(|id| self.sessions.get(*id).is_some()).collect()
+    }
+
+    /// Closes all sessions and deletes their ephemeral znodes.
+    pub fn close_all_sessions(&mut self) {
+        for (id, _) in self.sessions.clone().iter() {
+            self.apply(&Entry::internal(0, id, Body::CloseSession));
+        }
+    }
+
     /// Returns what restores have changed for a client whose last seen zxid is `zxid`.
     pub fn restored_since(&self, zxid: i64) -> RestoreImpact<'_> {
         match &self.last_restore {
@@ -159,9 +203,15 @@ impl StateMachine {
         write.zxid = state.last_zxid;
         // The snapshot may come from anywhere, so no earlier zxid identifies a part of this state.
         state.lost_zxids = 1..write.zxid;
+        state.restores.discarded = std::mem::take(&mut self.restores.discarded);
+        if let Some(count) = snapshot.strip_suffix(SKIP_MARK).and_then(|rest| rest.last_chunk()) {
+            state.hide_skip(Skip { zxid: write.zxid, count: i32::from_be_bytes(*count) });
+        }
+        let (before, after) = (self.snapshot(), state.snapshot());
         state.last_restore = Some(RestoreChanges {
             lost_earlier: self.lost_zxids.clone(),
-            nodes: changed_nodes(&self.snapshot(), &state.snapshot()),
+            nodes: changed_nodes(&before, &after),
+            misled: &misled_sessions(&before, &after) | &misled_sessions(&after, &before),
         });
         *self = state;
         Outcome::Restored
@@ -197,7 +247,7 @@ mod tests {
 
     use super::*;
     use crate::zookeeper::password;
-    use crate::{Body, CreateKind, Entry, Op};
+    use crate::{CreateKind, Op};
 
     const WALL_MS: i64 = 1_800_000_000_000;
 
@@ -239,6 +289,51 @@ mod tests {
     }
 
     #[test]
+    fn restore_ends_the_sessions_whose_ephemerals_it_changes() {
+        let (mut state, image) = with_sessions(4);
+        let lock = |path: &str| {
+            let (path, acl, kind) = (path.to_owned(), Acl::open_unsafe(), CreateKind::Plain);
+            Body::Request(Op::Create { path, data: None, acl, flags: 1, kind })
+        };
+        apply(&mut state, 2, lock("/before"));
+        let prepared = prepare_restore(&image, &state.snapshot(), WALL_MS).unwrap();
+        apply(&mut state, 3, lock("/during"));
+        apply(&mut state, 4, Body::Request(Op::Delete { path: "/4".into(), version: -1 }));
+        apply(&mut state, 0, Body::Restore(prepared.into()));
+        assert!(state.sessions().get(2).is_none() && state.node_at("/2").is_none());
+        assert_eq!(state.sessions_misled_by_restore(), [3, 4]);
+    }
+
+    #[test]
+    fn skipped_sequence_numbers_have_the_same_effect_on_an_earlier_release() {
+        let [(mut current, image), (mut earlier, _)] = [1, 1].map(with_sessions);
+        let stat = current.node_at("/").unwrap().stat();
+        let prepared = prepare_restore(&image, &current.snapshot(), WALL_MS).unwrap();
+        let known = prepared[..prepared.len() - SKIP_MARK.len() - 4].to_vec();
+        apply(&mut earlier, 0, Body::Restore(known.into()));
+        apply(&mut current, 0, Body::Restore(prepared.into()));
+        assert_eq!(current.digest(), earlier.digest());
+        let loaded = StateMachine::restore(current.snapshot().blocks()).unwrap();
+        for root in [&current, &loaded].map(|state| state.node_at("/").unwrap()) {
+            assert_eq!(root.stat(), stat);
+            assert!(root.creations > 1_000_000);
+        }
+    }
+
+    #[test]
+    fn older_data_skips_more_sequence_numbers_but_never_all() {
+        let (mut state, _) = with_sessions(1);
+        let skip = |age_ms: i64| state.sequences_to_skip(Some(WALL_MS - age_ms), WALL_MS);
+        let counts = [-5, 3_600_000, 86_400_000, 7 * 86_400_000].map(skip);
+        assert_eq!(counts.map(|count| count / 1_000_000), [1, 43, 536, 938]);
+        for _ in 0..8 {
+            state.skip_sequences(state.sequences_to_skip(Some(0), WALL_MS));
+        }
+        assert!(state.node_at("/").unwrap().creations < i32::MAX - 1_000_000);
+        assert_eq!(state.digest(), state.computed_digest());
+    }
+
+    #[test]
     fn entry_of_an_earlier_release_keeps_its_effect() {
         let (mut state, image) = with_sessions(1);
         apply(&mut state, 1, Body::CloseSession);
@@ -266,5 +361,10 @@ mod tests {
         let loaded = StateMachine::restore(state.snapshot().blocks()).unwrap();
         let is_affected = |zxid| matches!(loaded.restored_since(zxid), RestoreImpact::Unknown);
         assert_eq!([kept, kept + 1, loaded.last_zxid()].map(is_affected), [false, true, false]);
+        let mut again = loaded;
+        let first = again.last_zxid();
+        again.begin_history(WALL_MS + 1000);
+        let discarded = [kept, kept + 1, first, first + 1].map(|zxid| again.is_discarded(zxid));
+        assert_eq!(discarded, [false, true, false, true]);
     }
 }

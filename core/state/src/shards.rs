@@ -188,6 +188,7 @@ mod tests {
             mtime_ms: 0,
             version,
             creations: 0,
+            skipped: 0,
             aversion: 0,
             owner: 0,
             children: None,

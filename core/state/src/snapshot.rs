@@ -15,6 +15,7 @@ use crate::fingerprint;
 use crate::initial::ROOT;
 use crate::machine::StateMachine;
 use crate::node::Node;
+use crate::restore::RestoreRecord;
 use crate::session::SessionTable;
 use crate::shards::Shards;
 use restoration::Restoration;
@@ -46,6 +47,7 @@ pub struct Snapshot {
     last_zxid: i64,
     pending: Option<Configuration>,
     lost_zxids: Range<i64>,
+    restores: RestoreRecord,
 }
 
 impl StateMachine {
@@ -58,6 +60,7 @@ impl StateMachine {
             last_zxid: self.last_zxid,
             pending: self.pending.clone(),
             lost_zxids: self.lost_zxids.clone(),
+            restores: self.restores.clone(),
         }
     }
 
@@ -143,9 +146,10 @@ impl Snapshot {
         header.put_i64_le(self.sessions.len() as i64);
         header.put_i64_le(self.tree.len() as i64);
         // These fields are optional. Releases that don't know them ignore the rest of the header.
-        if !self.lost_zxids.is_empty() {
+        if !self.lost_zxids.is_empty() || !self.restores.is_empty() {
             header.put_i64_le(self.lost_zxids.start);
             header.put_i64_le(self.lost_zxids.end);
+            self.restores.encode(&mut header);
         }
         let nodes = NodeBlocks { walk: Walk::new(self.tree), acl_indexes: HashMap::new() };
         let pending = self.pending.map(|next| {

@@ -65,9 +65,8 @@ impl StateMachine {
         let acl = self.acls.resolve(params.acl, write.auth)?;
         let parent = self.node(parent_path)?;
         check_permission(parent, Perms::CREATE, write)?;
-        let counter = parent.creations;
         let full_path = match sequential {
-            true => format!("{}{counter:010}", params.path),
+            true => parent.sequential_path(params.path),
             false => params.path.to_owned(),
         };
         paths::validate(&full_path).map_err(|_| ErrorCode::BadArguments)?;
@@ -89,6 +88,7 @@ impl StateMachine {
             mtime_ms: write.time_ms,
             version: 0,
             creations: 0,
+            skipped: 0,
             aversion: 0,
             owner: owner.encode(),
             children: None,
@@ -97,12 +97,11 @@ impl StateMachine {
         let path: ArcStr = full_path.into();
         let zxid = write.zxid;
         let parent = self.tree.insert(&path, parent_path, node, |parent| {
-            // Once the parent's creation counter reaches `i32::MAX`, we stop updating both the
+            // Once a counter that is not wide reaches `i32::MAX`, we stop updating both the
             // counter and `pzxid`. ZooKeeper behaves the same way, because it ignores an update
             // that would wrap the counter to a smaller value.
-            if let Some(next) = counter.checked_add(1) {
-                parent.creations = next;
-                parent.pzxid = zxid;
+            if parent.advance_counter(1) {
+                (parent.pzxid, parent.skipped) = (zxid, 0);
             }
         });
         write.event(TreeEventKind::Created, &path, &own_acl);
@@ -140,7 +139,9 @@ impl StateMachine {
     pub(crate) fn remove(&mut self, write: &mut Write<'_>, path: &str) {
         let Ok(parent_path) = parent_of(path) else { return };
         let zxid = write.zxid;
-        let change = |parent: &mut Node| parent.pzxid = parent.pzxid.max(zxid);
+        let change = |parent: &mut Node| {
+            (parent.pzxid, parent.skipped) = (parent.pzxid.max(zxid), 0);
+        };
         let Some(removed) = self.tree.remove(path, parent_path, change) else { return };
         write.event(TreeEventKind::Deleted, &removed.path, &removed.node.acl);
         if let Some((parent_path, parent)) = removed.parent {
@@ -164,6 +165,10 @@ impl StateMachine {
         // This znode defines the ensemble's membership, so only a reconfiguration may change it.
         if path == CONFIG {
             return Err(ErrorCode::NoAuth);
+        }
+        // The version of this znode is part of its counter.
+        if node.has_wide_counter() {
+            return Err(ErrorCode::BadArguments);
         }
         let added = (0, data.map_or(0, <[u8]>::len) as i64 - node.data_length() as i64);
         self.check_quota(write, path, added)?;
@@ -242,7 +247,7 @@ impl StateMachine {
 pub(crate) fn is_collectable(node: &Node, now_ms: i64, unused_after_ms: i64) -> bool {
     node.child_count() == 0
         && match node.owner() {
-            Owner::Container if node.creations > 0 => true,
+            Owner::Container if node.counter() > 0 => true,
             Owner::Container => {
                 unused_after_ms > 0 && now_ms.saturating_sub(node.mtime_ms) > unused_after_ms
             }

@@ -5,6 +5,7 @@
 //! server may append records while we read the last segment. Those records may be omitted or
 //! reported as a torn write.
 
+mod lost_identity;
 mod records;
 mod survey;
 

@@ -1,6 +1,7 @@
 //! Handles the first message on a connection, which is a four-letter word or a session handshake.
 
 use std::sync::Arc;
+use std::sync::mpsc::sync_channel;
 
 use pinfold_proto::records::ConnectRequest;
 use tokio::io::AsyncRead;
@@ -109,6 +110,10 @@ async fn open(input: &mut Input<'_, impl AsyncRead + Unpin>, request: ConnectReq
         );
         return false;
     }
+    if request.session_id != 0 && shared.state().is_discarded(request.last_zxid_seen) {
+        expire_after_restore(input, &request);
+        return false;
+    }
     if shared.is_read_only() {
         return open_read_only(shared, &input.connection, &request);
     }
@@ -135,14 +140,32 @@ async fn open(input: &mut Input<'_, impl AsyncRead + Unpin>, request: ConnectReq
     match opened.await {
         Ok(true) => true,
         Ok(false) => {
-            let mirror = request.read_only.is_some();
-            input.connection.count_sent(&shared.statistics, 1);
-            let mirrored = mirror.then_some(false);
-            input.connection.append_last(|out| reply::connected(out, None, mirrored));
+            report_expiry(input, &request);
             false
         }
         Err(_) => false,
     }
+}
+
+/// Expires the session of a client that has seen a write that a restore discarded. The client may
+/// have acquired or released a lock in the discarded history.
+fn expire_after_restore(input: &Input<'_, impl AsyncRead + Unpin>, request: &ConnectRequest) {
+    let (id, zxid) = (request.session_id, request.last_zxid_seen);
+    let password = input.shared.state().sessions().get(id).map(|session| session.password);
+    if password.is_some_and(|password| request.password.as_deref() == Some(&password[..])) {
+        tracing::info!(
+            "expiring session {id:#x}: a restore discarded the zxid {zxid:#x} that it saw"
+        );
+        // If this request is lost, the session times out, because its client abandons it.
+        let _ = input.pipeline.send(Message::Expire(id, sync_channel(1).0));
+    }
+    report_expiry(input, request);
+}
+
+fn report_expiry(input: &Input<'_, impl AsyncRead + Unpin>, request: &ConnectRequest) {
+    input.connection.count_sent(&input.shared.statistics, 1);
+    let read_only = request.read_only.map(|_| false);
+    input.connection.append_last(|out| reply::connected(out, None, read_only));
 }
 
 /// Accepts a client in read-only mode, provided that the client allows it.

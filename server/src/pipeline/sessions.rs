@@ -1,5 +1,7 @@
 //! Creates, resumes and expires sessions through the log.
 
+mod queue_counters;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
@@ -19,6 +21,7 @@ use crate::pipeline::propose::Route;
 use crate::pipeline::queue::Owner;
 use crate::shared::{Shared, max_leaderless_time};
 use crate::statistics::ResponseInfo;
+use queue_counters::{QueueCounters, SUPPORT_MARK};
 
 /// This server's view of all sessions in the ensemble.
 pub(super) struct Sessions {
@@ -28,6 +31,7 @@ pub(super) struct Sessions {
     next_id: i64,
     /// The time of the last activity report to the leader, in milliseconds on the monotonic clock.
     last_report_ms: i64,
+    counters: QueueCounters,
 }
 
 impl Sessions {
@@ -44,7 +48,8 @@ impl Sessions {
         // Session IDs use ZooKeeper's layout, which is the server ID, a timestamp and a counter.
         let time_bits = ((shared.environment.wall_ms() as u64) << 24) >> 8;
         let next_id = (time_bits & 0x00ff_ffff_ffff_0000 | shared.id << 56) as i64;
-        Sessions { clock, attached: BTreeMap::new(), next_id, last_report_ms: 0 }
+        let counters = QueueCounters::default();
+        Sessions { clock, attached: BTreeMap::new(), next_id, last_report_ms: 0, counters }
     }
 
     /// Returns the ID and expiry time of each open session. The expiry time assumes that the
@@ -55,11 +60,13 @@ impl Sessions {
 
     /// Records a follower's report of the sessions that were active since its previous report.
     pub(super) fn record_report(&mut self, follower: NodeId, active: &[i64], now_ms: i64) {
+        self.counters.record_support(follower, active.last() == Some(&SUPPORT_MARK));
         self.clock.record_report(follower, active, now_ms);
     }
 
     /// Handles a new link to a follower, which may have restarted and lost any unreported activity.
     pub(super) fn follower_reconnected(&mut self, follower: NodeId, now_ms: i64) {
+        self.counters.record_support(follower, false);
         self.clock.follower_reconnected(follower, now_ms);
     }
 
@@ -225,12 +232,21 @@ impl Pipeline {
             let is_alone = self.is_alone();
             let Sessions { clock, attached, .. } = &mut self.sessions;
             clock.become_leader(|id| attached.contains_key(&id), is_alone, now_ms);
+            // A standalone server has no reports to wait for.
+            if !self.shared.config.is_distributed() {
+                self.widen_queue_counters();
+            }
         }
     }
 
-    /// Resynchronizes session tracking with the state after a restore.
+    /// Resynchronizes session tracking with the state after a restore, and closes the sessions
+    /// whose ephemeral znodes it changed. Every server does so, in case the leader fails first.
     pub(super) fn restore_sessions(&mut self) {
         self.review_sessions(false);
+        let misled = self.shared.state().sessions_misled_by_restore();
+        for id in misled {
+            self.propose(Entry::internal(self.time_ms(), id, Body::CloseSession), Owner::Discard);
+        }
         let state = self.shared.state();
         self.sessions.clock.retain(|id| state.sessions().get(id).is_some());
     }
@@ -242,7 +258,10 @@ impl Pipeline {
             return self.expire();
         }
         match self.proposals.route() {
-            Route::Own { .. } => self.expire(),
+            Route::Own { .. } => {
+                self.expire();
+                self.widen_queue_counters();
+            }
             Route::Leader { id, .. } => self.report_activity(id),
             Route::Closed => {}
         }
@@ -317,7 +336,8 @@ impl Pipeline {
     fn report_activity(&mut self, leader: NodeId) {
         let now_ms = self.shared.clock.now_ms();
         let since_ms = std::mem::replace(&mut self.sessions.last_report_ms, now_ms);
-        let active = self.sessions.clock.active_since(since_ms, now_ms);
+        let mut active = self.sessions.clock.active_since(since_ms, now_ms);
+        active.push(SUPPORT_MARK);
         self.transport.send(leader, Frame::ActiveSessions(active));
     }
 }

@@ -8,11 +8,11 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use pinfold_proto::records::SyncRequest;
-use pinfold_proto::{ErrorCode, OpCode};
+use pinfold_proto::{Acl, ErrorCode, OpCode};
 use pinfold_replication::{HardState, LogStore, Membership, SnapshotMeta};
 use pinfold_server::Server;
 use pinfold_server::log_store::{DiskLog, adopt, write_snapshot};
-use pinfold_state::{Body, Entry, StateMachine};
+use pinfold_state::{Body, CreateKind, Entry, Op, StateMachine};
 use pinfold_storage::{Claim, DataDir, Identity, LogOptions, OsFileSystem};
 use pinfold_testkit::ensemble::Ensemble;
 use pinfold_testkit::free_port;
@@ -242,4 +242,36 @@ fn empty_majority_waits_for_the_last_voter_if_all_are_needed() {
 fn cluster_of(directory: &Path) -> String {
     let text = fs::read_to_string(directory.join("pinfold.id")).unwrap();
     text.lines().find(|line| line.contains("cluster")).unwrap().to_owned()
+}
+
+/// Returns a state with the task queue `/q`, whose counters are about to run out.
+fn state_with_old_queue() -> StateMachine {
+    let mut state = old_state(free_port(), 4000);
+    for path in ["/q", "/q/tasks", "/q/assign", "/q/results", "/q/dead"] {
+        let (path, acl, kind) = (path.to_owned(), Acl::open_unsafe(), CreateKind::Plain);
+        let create = Op::Create { path, data: None, acl, flags: 0, kind };
+        state.apply(&Entry::internal(1, SESSION, Body::Request(create)));
+    }
+    // Each call uses half of the remaining numbers.
+    (0..20).for_each(|_| state.skip_sequences(i32::MAX));
+    state
+}
+
+#[test]
+fn queue_counter_is_widened_once_every_member_has_reported() {
+    let mut ensemble = Ensemble::prepared(3, 0, "tickTime=100\n");
+    adopt(claim(ensemble.folders[0].path()), 1, &state_with_old_queue()).unwrap();
+    (0..2).for_each(|index| ensemble.start(index));
+    let mut client = ensemble.connect(0);
+    // No event marks the absence of an entry, so outlast several checks.
+    sleep(Duration::from_millis(500));
+    let mut last = client.create_mode("/q/tasks/t-", 2);
+    assert_eq!(last.len(), "/q/tasks/t-".len() + 10, "the third server's release is unknown");
+    ensemble.start(2);
+    wait_until("the counter is wide", || ensemble.connect(0).stat("/q/tasks").version == 1);
+    for index in 0..3 {
+        let next = ensemble.connect(index).create_mode("/q/tasks/t-", 2);
+        assert!(next > last && next.len() == "/q/tasks/t-".len() + 19, "{next} after {last}");
+        last = next;
+    }
 }

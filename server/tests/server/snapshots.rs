@@ -243,3 +243,27 @@ fn rejected_snapshot_and_restore_requests_change_nothing() {
     assert_eq!(snapshot(address).status, 503);
     assert_eq!(restore(address, &saved.body).status, 503);
 }
+
+#[test]
+fn restore_expires_lock_holders_and_issues_no_sequence_number_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = serve(dir.path(), &[(RATE_LIMIT, "0")]);
+    let (address, admin) = (server.address(), server.admin_address().unwrap());
+    let [mut releases, mut acquires] = [(); 2].map(|()| RawClient::connect(&address));
+    releases.create("/jobs", "");
+    releases.create_mode("/released", 1);
+    let (saved, stat) = (snapshot(admin), releases.stat("/jobs"));
+    releases.delete("/released");
+    acquires.create_mode("/acquired", 1);
+    let mut last = acquires.create_mode("/jobs/n-", 2);
+    for _ in 0..2 {
+        assert_eq!(restore(admin, &saved.body).status, 200);
+        assert!(!acquires.attach(&address).unwrap().session.is_granted());
+        let mut client = releases.attach(&address).unwrap();
+        assert_eq!(client.exists("/released", false), ErrorCode::NoNode);
+        assert_eq!(client.stat("/jobs"), stat);
+        let next = client.create_mode("/jobs/n-", 2);
+        assert!(next > last, "{next} after {last}");
+        last = next;
+    }
+}

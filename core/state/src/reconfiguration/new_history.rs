@@ -51,6 +51,14 @@ impl StateMachine {
         let first_lost = self.last_zxid.saturating_add(1);
         self.last_zxid = zxid_after_restore(self.last_zxid, wall_ms);
         (self.lost_zxids, self.last_restore) = (first_lost..self.last_zxid, None);
+        self.restores.discarded.push(self.lost_zxids.clone());
+    }
+
+    /// Returns `true` if the write `zxid` belongs to a history that
+    /// [`begin_history`](Self::begin_history) has discarded. A client that has seen such a write
+    /// may hold a lock that this state does not know, so its session must end.
+    pub fn is_discarded(&self, zxid: i64) -> bool {
+        self.restores.discarded.iter().any(|zxids| zxids.contains(&zxid))
     }
 
     /// Returns `true` if [`begin_history`](Self::begin_history) can derive the zxid from the time

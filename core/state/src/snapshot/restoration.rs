@@ -17,6 +17,7 @@ use crate::codec::{CodecError, Reader};
 use crate::initial::ROOT;
 use crate::machine::StateMachine;
 use crate::node::Node;
+use crate::restore::RestoreRecord;
 use crate::session::Session;
 use crate::tree::Tree;
 
@@ -42,6 +43,7 @@ enum Content {
         sessions: i64,
         nodes: i64,
         lost_zxids: Range<i64>,
+        restores: RestoreRecord,
     },
     Sessions(Vec<(i64, Session)>),
     Pending(Configuration),
@@ -92,7 +94,11 @@ impl BlockReader {
         self.has_header = true;
         let (last_zxid, sessions, nodes) = (input.i64()?, input.i64()?, input.i64()?);
         let lost_zxids = if input.is_empty() { 0..0 } else { input.i64()?..input.i64()? };
-        Ok(Content::Header { last_zxid, sessions, nodes, lost_zxids })
+        let restores = match input.is_empty() {
+            true => RestoreRecord::default(),
+            false => RestoreRecord::decode(input)?,
+        };
+        Ok(Content::Header { last_zxid, sessions, nodes, lost_zxids, restores })
     }
 
     fn session(&self, input: &mut Reader<'_>) -> Result<(i64, Session), CodecError> {
@@ -126,6 +132,7 @@ impl BlockReader {
             mtime_ms: input.i64()?,
             version: input.i32()?,
             creations: input.i32()?,
+            skipped: 0,
             aversion: input.i32()?,
             owner: input.i64()?,
             children: None,
@@ -157,7 +164,8 @@ impl Restoration {
     pub(super) fn add_part(&mut self, Part(content): Part) -> Result<(), CodecError> {
         let machine = &mut self.machine;
         match content {
-            Content::Header { last_zxid, sessions, nodes, lost_zxids } => {
+            Content::Header { last_zxid, sessions, nodes, lost_zxids, restores } => {
+                machine.restores = restores;
                 machine.lost_zxids = lost_zxids;
                 machine.last_zxid = last_zxid;
                 machine.tree = Tree::with_capacity(usize::try_from(nodes).unwrap_or(0));
@@ -169,7 +177,8 @@ impl Restoration {
             Content::Pending(next) => machine.pending = Some(next),
             Content::Nodes(nodes, acls) => {
                 acls.into_iter().for_each(|list| machine.acls.register(list));
-                for (path, node) in nodes {
+                for (path, mut node) in nodes {
+                    node.skipped = self.machine.restores.skipped(&node);
                     if !self.link(&path) {
                         return Err(CodecError::Invalid { what: "znode order", offset: 0 });
                     }

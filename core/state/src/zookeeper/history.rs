@@ -421,6 +421,7 @@ impl History {
                 mtime_ms: stat.mtime,
                 version: stat.version,
                 creations: stat.cversion,
+                skipped: 0,
                 aversion: stat.aversion,
                 owner: stat.ephemeral_owner,
                 children: None,

@@ -125,6 +125,10 @@ fn entry_view(entry: &Entry) -> EntryView {
         Body::Reconfigure(_) => "reconfigure",
         Body::Activate { .. } => "activate",
         Body::Restore(_) => "restore",
+        Body::WidenCounter(path) => {
+            view.ops.push(OpView { op: "widen_counter", path: path.clone(), ..OpView::default() });
+            "request"
+        }
         Body::Abandon { error, .. } => {
             view.error = Some(error.name());
             "abandon"

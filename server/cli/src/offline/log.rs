@@ -8,10 +8,11 @@ use std::sync::Arc;
 use pinfold_storage::{Error, Inspection, OsFileSystem, Rest, SegmentContents};
 use serde::Serialize;
 
-use super::completeness::check_log;
+use super::completeness::{check_log, is_data_directory};
 use super::entries::Line;
 use super::output::{OfflineError, Output, retry_read, warn};
 use super::ranges::views;
+use super::target::IDENTITY_FILE;
 
 /// Opens a data directory or a backup for reading without locking it.
 pub(crate) fn inspect(directory: &Path) -> Result<Inspection, OfflineError> {
@@ -36,6 +37,19 @@ pub(crate) fn inspect(directory: &Path) -> Result<Inspection, OfflineError> {
         return Err(OfflineError::Damaged(format!("no backup into {path} has completed yet")));
     }
     Ok(opened)
+}
+
+/// Opens a directory like [`inspect`], but only warns if its identity file is damaged, or is
+/// missing from a data directory.
+pub(super) fn inspect_despite_identity(directory: &Path) -> Result<Inspection, OfflineError> {
+    inspect(directory).or_else(|error| {
+        let file = directory.join(IDENTITY_FILE);
+        let opened = Inspection::open_without_identity(Arc::new(OsFileSystem), directory);
+        let opened =
+            opened.filter(|opened| file.exists() || is_data_directory(opened)).ok_or(error)?;
+        warn(format!("{} is damaged or missing; continuing without it", file.display()));
+        Ok(opened)
+    })
 }
 
 /// Calls `visit` for each log segment in order. The ranges of a backup are read one after another.
@@ -101,7 +115,7 @@ pub(crate) fn dump(out: &mut Output, dir: &Path, from: u64, to: u64) -> Result<b
     if from > to {
         return Err(OfflineError::Other(format!("--from {from} is greater than --to {to}")));
     }
-    let directory = inspect(dir)?;
+    let directory = inspect_despite_identity(dir)?;
     for_each_segment(&directory, |contents| {
         let file = contents.path.display().to_string();
         for (offset, record) in &contents.records {

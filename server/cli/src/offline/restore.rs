@@ -16,7 +16,7 @@ use serde::Serialize;
 
 use super::completeness::{Expectation, is_data_directory};
 use super::image::Image;
-use super::log::inspect;
+use super::log::inspect_despite_identity;
 use super::output::{OfflineError, Output, error_at, warn};
 use super::ranges::select;
 use super::target::{LOCK_FILE, NewDataDir};
@@ -62,6 +62,14 @@ pub(crate) struct Restore {
     /// Names the dataLogDir of the new directory [default: the log is stored in DIR].
     #[arg(long, value_name = "DIR")]
     data_log_dir: Option<PathBuf>,
+    /// Ends all sessions and deletes their ephemeral znodes, which frees every lock [default: a
+    /// session ends if its client has seen a discarded write or does not return].
+    #[arg(long)]
+    expire_sessions: bool,
+    /// Advances every sequence counter by this much, so that no number or task ID is issued twice
+    /// [default: 1 million to 1 billion, depending on the age of the data].
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(i32).range(0..))]
+    skip_sequences: Option<i32>,
     /// Prints the summary as a JSON object.
     #[arg(long)]
     pub(super) json: bool,
@@ -87,17 +95,19 @@ struct RestoreSummary {
     znodes: usize,
     sessions: usize,
     zxid: String,
+    skipped_sequences: i32,
     #[serde(flatten)]
     point: RestorePoint,
 }
 
 impl fmt::Display for RestoreSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let RestoreSummary { directory, znodes, sessions, zxid, point } = self;
+        let RestoreSummary { directory, znodes, sessions, zxid, skipped_sequences, point } = self;
         let (from, time) = (&point.from, point.time.as_deref().unwrap_or("unknown"));
         write!(f, "{directory}: {from}, {znodes} znodes, {sessions} sessions, ")?;
         writeln!(f, "zxid {zxid}, time {time}")?;
         writeln!(f, "Any write after zxid {zxid} is lost, even if it was acknowledged.")?;
+        writeln!(f, "Sequence numbers and task IDs skip {skipped_sequences} values.")?;
         if let (Some(committed), Some(index)) = (point.committed, point.index) {
             writeln!(
                 f,
@@ -136,17 +146,28 @@ pub(super) fn restore(out: &mut Output, args: &Restore) -> Result<bool, OfflineE
     // Claim the target before the slow replay, to fail early and to keep servers from starting on
     // the empty directory.
     let target = NewDataDir::claim(directory, args.data_log_dir.as_deref())?;
-    let (state, point) = match &opened {
+    let (mut state, point) = match &opened {
         Some(opened) => load_directory(opened, args)?,
         None => load_snapshot_file(source)?,
     };
     point.warnings.iter().for_each(warn);
+    let zxid = format!("{:#x}", state.last_zxid());
+    if args.expire_sessions {
+        state.close_all_sessions();
+    }
+    let skipped_sequences = args.skip_sequences.unwrap_or_else(|| {
+        let written = point.time.as_ref().and_then(|time| time.parse().ok());
+        let now_ms = Timestamp::now().as_millisecond();
+        state.sequences_to_skip(written.map(Timestamp::as_millisecond), now_ms)
+    });
+    state.skip_sequences(skipped_sequences);
     target.fill(source, &state)?;
     out.print(&RestoreSummary {
         directory: directory.display().to_string(),
         znodes: state.node_count(),
         sessions: state.sessions().len(),
-        zxid: format!("{:#x}", state.last_zxid()),
+        zxid,
+        skipped_sequences,
         point,
     })?;
     Ok(true)
@@ -155,7 +176,7 @@ pub(super) fn restore(out: &mut Output, args: &Restore) -> Result<bool, OfflineE
 /// Opens the source directory. The directory of a running server is rejected, because that server
 /// can still acknowledge writes that the restored directory would lack.
 fn open_source(source: &Path) -> Result<Inspection, OfflineError> {
-    let opened = inspect(source)?;
+    let opened = inspect_despite_identity(source)?;
     let is_locked = |file| flock(file, FlockOperation::NonBlockingLockShared) == Err(Errno::AGAIN);
     if is_data_directory(&opened) && fs::File::open(source.join(LOCK_FILE)).is_ok_and(is_locked) {
         let problem = "a server is running on this data directory; stop it first, or copy its \

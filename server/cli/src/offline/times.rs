@@ -1,6 +1,6 @@
 //! Converts between log indexes and the times that the leader stamped into the entries.
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use pinfold_storage::{Error, Inspection, SnapshotId, StoredRecord};
 
 use super::image;
@@ -9,6 +9,8 @@ use super::ranges::{SelectedRange, select};
 
 /// The number of adjacent records to search for a timestamp. Raft's own records have none.
 const NEARBY_RECORDS: u64 = 8;
+/// How far the times of entries may be out of order, for example after a change of leader.
+const CLOCK_SKEW: SignedDuration = SignedDuration::from_secs(1);
 
 fn time_of(stored: &StoredRecord) -> Result<Option<Timestamp>, OfflineError> {
     Ok(image::entry(stored)?.and_then(|entry| Timestamp::from_millisecond(entry.time_ms).ok()))
@@ -52,6 +54,7 @@ pub(super) fn find_point(
     let mut earliest = None;
     for candidate in &candidates {
         let selection = select(directory, None, *candidate)?;
+        check_clock(&selection.view, time)?;
         match search(&selection.view, time)? {
             Neighbors { before: None, after } => earliest = after.or(earliest),
             Neighbors { before, after: Some(_) } => return Ok((selection, before)),
@@ -68,6 +71,42 @@ pub(super) fn find_point(
     }
     let suffix = earliest.map_or(" with a time; use --at".into(), |time| format!(" before {time}"));
     Err(error_at(directory.path(), format!("the log has no records{suffix}")))
+}
+
+/// Fails if the clock went back after the first entry that is later than `time`.
+///
+/// The log does not show whether the clock was wrong before or after that step, so the entries in
+/// between may belong on either side of `time`. Damaged parts of the log are skipped, because
+/// [`search`] reports those that matter.
+fn check_clock(view: &Inspection, time: Timestamp) -> Result<(), OfflineError> {
+    let (mut first_later, mut step_back, mut last_earlier, mut reached) = (None, None, 0, 0);
+    for base in [SnapshotId::ORIGIN].into_iter().chain(view.snapshots()?) {
+        let Some(Ok(records)) = (base.index >= reached).then(|| view.records_after(base)) else {
+            continue;
+        };
+        for stored in records.map_while(Result::ok) {
+            reached = stored.record.index;
+            let Ok(Some(written)) = time_of(&stored) else { continue };
+            if written <= time {
+                last_earlier = reached;
+            }
+            match first_later {
+                None if written > time => first_later = Some((reached, written)),
+                Some((_, later)) if later.duration_since(written) > CLOCK_SKEW => {
+                    step_back.get_or_insert((reached, written));
+                }
+                _ => {}
+            }
+        }
+    }
+    let Some(((first, later), (back, earlier))) = first_later.zip(step_back) else { return Ok(()) };
+    let (if_ahead, if_behind) = (last_earlier.max(back - 1), first - 1);
+    let problem = format!(
+        "the servers' clock went back: record {first} has the time {later}, but record {back} has \
+         {earlier}; use --at {if_ahead} if the clock was ahead before that step, or --at \
+         {if_behind} if it was behind after it"
+    );
+    Err(error_at(view.path(), problem))
 }
 
 /// Searches the log after each snapshot, newest first, so that older damage is never read.

@@ -98,7 +98,7 @@ impl Znode {
             ctime_ms: node.ctime_ms,
             mtime_ms: node.mtime_ms,
             version: node.version,
-            creations: node.creations,
+            creations: node.creations_shown(),
             aversion: node.aversion,
             owner,
         }

@@ -1,0 +1,73 @@
+//! Widens the sequence counters of task queues before they run out.
+//!
+//! A server of an earlier release cannot apply the entry that does this. The leader therefore waits
+//! until every member has announced its support, which it does in its reports of active sessions.
+
+use std::collections::BTreeSet;
+
+use pinfold_replication::{Consensus, NodeId};
+use pinfold_state::{Body, Entry};
+
+use crate::pipeline::Pipeline;
+
+/// The ID that a server adds to its reports to announce its support. No session has this ID, so
+/// earlier releases ignore it.
+pub(super) const SUPPORT_MARK: i64 = 0;
+/// The maximum number of queues that one check visits.
+const QUEUES_PER_CHECK: usize = 256;
+/// The number of blocked checks between two warnings.
+const CHECKS_PER_WARNING: u64 = 60;
+
+/// The leader's progress through the queues.
+#[derive(Debug, Default)]
+pub(super) struct QueueCounters {
+    /// The servers whose latest report had the mark.
+    supporters: BTreeSet<NodeId>,
+    /// The root of the last queue that was visited, or empty to start with the first one.
+    position: String,
+    blocked_checks: u64,
+}
+
+impl QueueCounters {
+    pub(super) fn record_support(&mut self, server: NodeId, has_support: bool) {
+        match has_support {
+            true => self.supporters.insert(server),
+            false => self.supporters.remove(&server),
+        };
+    }
+}
+
+impl Pipeline {
+    /// Visits the next queues, and proposes to widen the counters that are near their end. Only the
+    /// leader may call this.
+    pub(super) fn widen_queue_counters(&mut self) {
+        let time_ms = self.time_ms();
+        let (state, counters) = (self.shared.state(), &mut self.sessions.counters);
+        let after = std::mem::take(&mut counters.position);
+        let roots: Vec<_> = state.queue_candidates_after(&after).take(QUEUES_PER_CHECK).collect();
+        if let Some(last) = roots.get(QUEUES_PER_CHECK - 1) {
+            counters.position = last.to_string();
+        }
+        let due: Vec<_> = roots.iter().flat_map(|root| state.counters_to_widen(root)).collect();
+        let Some(first) = due.first() else { return };
+        let members = self.consensus.membership();
+        let ids = members.voters.iter().chain(&members.voters_outgoing).chain(&members.learners);
+        let is_unknown = |id: &&NodeId| **id != self.shared.id && !counters.supporters.contains(id);
+        let servers: Vec<_> = ids.filter(is_unknown).collect();
+        if !servers.is_empty() {
+            counters.blocked_checks += 1;
+            if counters.blocked_checks.is_multiple_of(CHECKS_PER_WARNING) {
+                tracing::warn!(
+                    path = first,
+                    ?servers,
+                    "a task queue is running out of numbers; start or upgrade these servers"
+                );
+            }
+            return;
+        }
+        for path in due {
+            tracing::info!(path, "widening the sequence counter of a task queue");
+            self.proposals.push(&Entry::internal(time_ms, 0, Body::WidenCounter(path)));
+        }
+    }
+}
