@@ -7,6 +7,7 @@
 mod admission;
 mod checkpoint;
 mod key;
+mod numbering;
 mod search;
 mod sequencer;
 
@@ -29,22 +30,19 @@ use crate::base::znode::create_persistent_op;
 use crate::tasks::layout::Layout;
 use crate::tasks::record::{TaskHead, TaskId};
 pub(crate) use admission::Admission;
-use checkpoint::{Checkpoint, children_created};
+use checkpoint::Checkpoint;
 use key::task_of;
 pub(crate) use key::{Key, check_distinct_keys};
+use numbering::{LAST_SEQUENCE, numbers_exhausted};
 pub(crate) use search::find;
 use search::{Scan, scan};
 pub(crate) use sequencer::Sequencer;
+use sequencer::open_queue;
 
 /// The maximum number of creates in flight.
 const MAX_IN_FLIGHT: usize = 1_024;
 /// The limit on payload bytes in flight. The last task that is sent may exceed it.
 const MAX_BYTES_IN_FLIGHT: usize = 8 << 20;
-/// The highest allowed task number.
-///
-/// The servers' sequence counter stops at 2^31 - 1, and all later tasks would get the same name. We
-/// stay well below that limit, because even a rejected submission advances the counter.
-const MAX_TASK_NUMBER: u64 = i32::MAX as u64 - 1_000_000;
 
 /// A create in flight.
 type PendingCreate = Pin<Box<dyn Future<Output = (SentTask, Result<TaskId, Error>)> + Send>>;
@@ -122,7 +120,7 @@ impl<'a> Submission<'a> {
             checkpoint: Checkpoint::default(),
             refuted: None,
             sender: client.clone(),
-            last: MAX_TASK_NUMBER,
+            last: LAST_SEQUENCE,
             has_created: false,
         })
     }
@@ -173,8 +171,12 @@ impl<'a> Submission<'a> {
         if has_ended(self.client.state()) {
             return Err(session_ended_error(self.client.state()));
         }
-        if sequencer.floor(&checkpoint) > self.last {
-            return Err(numbers_exhausted(self.layout));
+        if checkpoint.numbering().is_exhausted(sequencer.floor(&checkpoint), self.last) {
+            // The server may have widened the counter since the checkpoint, so read it once more.
+            return match self.refuted.replace(checkpoint) {
+                None => Ok(()),
+                Some(_) => Err(numbers_exhausted(self.layout)),
+            };
         }
         if let Err(refusal) = self.admit(&mut turn.admission).await {
             turn.record_error(&refusal);
@@ -283,27 +285,30 @@ impl<'a> Submission<'a> {
     fn create(&self, index: usize) -> PendingCreate {
         let (head, payload) = &self.items[index];
         let (client, layout) = (self.client.clone(), self.layout.clone());
-        let last = self.last;
+        let (numbering, last) = (self.checkpoint.numbering(), self.last);
+        let is_exhausted = move |task: &TaskId| numbering.is_exhausted(task.sequence(), last);
+        let path = numbering.new_task_path(&layout);
         let sent = SentTask { index, floor: self.sequencer.floor(&self.checkpoint) };
         if head.key.is_empty() {
-            let (path, mode) = (new_task_path(&layout), CreateMode::PersistentSequential);
+            let mode = CreateMode::PersistentSequential;
             let pending = client.create(&path, encode(head, payload), mode, &Acl::client_default());
             return Box::pin(async move {
                 let created = async {
                     let task = task_id_from_path(&pending.await?.path)?;
-                    check_number(&client, &layout, task, last, None).await
+                    check_number(&client, &layout, task, is_exhausted, None).await
                 };
                 (sent, created.await)
             });
         }
         let key = Key { path: layout.key(&head.key), id: head.id.clone() };
-        let task = new_task_op(&layout, head, payload);
+        let task = new_task_op(path, head, payload);
         let pending =
             client.multi(vec![create_persistent_op(key.path.clone(), key.record("")), task]);
         Box::pin(async move {
             let created = async {
                 let task = created_task(pending.await?.get(1))?;
-                let task = check_number(&client, &layout, task, last, Some(&key.path)).await?;
+                let task =
+                    check_number(&client, &layout, task, is_exhausted, Some(&key.path)).await?;
                 key.complete(&client, &task, 0).await;
                 Ok(task)
             };
@@ -326,7 +331,7 @@ impl<'a> Submission<'a> {
         let parent = parent.await?.unwrap_or_default();
         let sent_floor = self.lost.iter().map(|sent| sent.floor).min().unwrap_or_default();
         let floor = match parent.czxid == self.checkpoint.tasks.czxid {
-            true => sent_floor.max(children_created(&self.checkpoint.tasks)),
+            true => sent_floor.max(self.checkpoint.next_number()),
             false => 0,
         };
         let ids = self.lost.iter().map(|sent| self.items[sent.index].0.id.clone()).collect();
@@ -354,7 +359,7 @@ impl<'a> Submission<'a> {
         }
         // The tasks were never created if every number that they could have received belongs to
         // another task, or if no task that finished since the checkpoint has been deleted.
-        let numbers = floor..children_created(&parent);
+        let numbers = floor..self.checkpoint.numbering().next_number(&parent);
         let taken = seen.iter().filter(|task| numbers.contains(&task.sequence())).count();
         let is_every_number_taken = taken as u64 == numbers.end.saturating_sub(numbers.start);
         if !is_every_number_taken
@@ -396,7 +401,7 @@ fn may_have_applied(error: &Error) -> bool {
         || (classify(error) == ErrorClass::Session && !error.is(SessionExpired))
 }
 
-/// Checks that the number of `task` is at most `last`, and returns the task.
+/// Checks the number of `task`, and returns the task.
 ///
 /// If the number is too high, this function deletes the task and its idempotence key, and returns
 /// an error. The exception is a task that has already been assigned, which is kept and returned.
@@ -404,10 +409,10 @@ async fn check_number(
     client: &Client,
     layout: &Layout,
     task: TaskId,
-    last: u64,
+    is_exhausted: impl Fn(&TaskId) -> bool,
     key: Option<&str>,
 ) -> Result<TaskId, Error> {
-    if task.sequence() <= last {
+    if !is_exhausted(&task) {
         return Ok(task);
     }
     let paths = std::iter::once(layout.task(&task)).chain(key.map(str::to_owned));
@@ -420,19 +425,19 @@ async fn check_number(
     }
 }
 
-fn numbers_exhausted(layout: &Layout) -> Error {
-    let message = "the queue has run out of task numbers; create another queue under a new root";
-    invalid_argument(message).with_path(layout.tasks())
+/// Returns the path for [`new_task_op`], after creating the queue's znodes if they are missing.
+/// Fails if the queue has run out of task numbers.
+pub(crate) async fn new_task_path(client: &Client, layout: &Layout) -> Result<String, Error> {
+    let checkpoint = open_queue(client, layout, false).await?;
+    match checkpoint.numbering().is_exhausted(checkpoint.next_number(), LAST_SEQUENCE) {
+        true => Err(numbers_exhausted(layout)),
+        false => Ok(checkpoint.numbering().new_task_path(layout)),
+    }
 }
 
-/// Returns the path to which the server appends the number of a new task.
-fn new_task_path(layout: &Layout) -> String {
-    format!("{}/t-", layout.tasks())
-}
-
-/// Returns the operation that creates a task with the next number.
-pub(crate) fn new_task_op(layout: &Layout, head: &TaskHead, payload: &[u8]) -> MultiOp {
-    let (path, mode) = (new_task_path(layout), CreateMode::PersistentSequential);
+/// Returns the operation that creates a task. The server appends the next number to `path`.
+pub(crate) fn new_task_op(path: String, head: &TaskHead, payload: &[u8]) -> MultiOp {
+    let mode = CreateMode::PersistentSequential;
     MultiOp::create(path, encode(head, payload), mode, &Acl::client_default())
 }
 

@@ -16,7 +16,7 @@ use crate::base::znode::none_if_missing;
 use crate::tasks::dead_letter::{DeadTask, read_dead};
 use crate::tasks::layout::Layout;
 use crate::tasks::record::{KeyHead, TaskHead, TaskId};
-use crate::tasks::submission::{Key, created_task, find, new_task_op};
+use crate::tasks::submission::{Key, created_task, find, new_task_op, new_task_path};
 
 /// The maximum number of dead letters that are replayed concurrently.
 const MAX_IN_FLIGHT: usize = 64;
@@ -54,6 +54,8 @@ struct ReplayPlan {
     key: Option<(Key, i32)>,
     /// The header of the new task.
     head: TaskHead,
+    /// The path of the new task, without its sequence number.
+    path: String,
 }
 
 /// The arguments of one call to `TaskQueue::replay`.
@@ -80,7 +82,9 @@ impl Replay<'_> {
     async fn plan_for(&self, dead: DeadTask) -> Result<ReplayPlan, Error> {
         let head = dead.replay_head(self.client);
         let (key, head) = retry_on_disconnect(self.client, || self.key_of(&dead, &head)).await?;
-        Ok(ReplayPlan { dead, key, head })
+        let path =
+            retry_on_disconnect(self.client, || new_task_path(self.client, self.layout)).await?;
+        Ok(ReplayPlan { dead, key, head, path })
     }
 
     /// Carries out a plan. The first multi is sent when the future is first polled.
@@ -107,8 +111,7 @@ impl Replay<'_> {
                 ErrorClass::Session => return Err(error),
                 ErrorClass::Connection => wait_for_connection(self.client).await?,
                 ErrorClass::Rejected => match (error.op_index(), error.kind()) {
-                    (Some(0) | Some(2), Protocol(NoNode | BadVersion)) => {}
-                    (Some(1), Protocol(NoNode)) => self.layout.prepare(self.client).await?,
+                    (Some(_), Protocol(NoNode | BadVersion)) => {}
                     _ => return Err(error),
                 },
             }
@@ -145,12 +148,13 @@ impl Replay<'_> {
         found.map(ReplayState::Created).ok_or_else(|| self.missing_error())
     }
 
-    async fn attempt(&self, ReplayPlan { dead, key, head }: &ReplayPlan) -> Result<TaskId, Error> {
+    async fn attempt(&self, plan: &ReplayPlan) -> Result<TaskId, Error> {
+        let ReplayPlan { dead, key, head, path } = plan;
         let delete = MultiOp::Delete {
             path: self.layout.dead_letter(self.task),
             version: dead.stat.version,
         };
-        let mut ops = vec![delete, new_task_op(self.layout, head, &dead.payload)];
+        let mut ops = vec![delete, new_task_op(path.clone(), head, &dead.payload)];
         if let Some((key, version)) = key {
             let (path, data) = (key.path.clone(), Some(key.record("")));
             ops.push(MultiOp::SetData { path, data, version: *version });

@@ -23,7 +23,7 @@ use crate::tasks::schedule::due::Plan;
 use crate::tasks::schedule::overlap::{LatestTasks, Overlap, submission_id};
 use crate::tasks::schedule::record::ScheduleRecord;
 use crate::tasks::schedule::set_back::{Continuation, SetBack};
-use crate::tasks::submission::{Admission, new_task_op};
+use crate::tasks::submission::{Admission, new_task_op, new_task_path};
 
 /// Submits the tasks of all schedules, using one multi for each due time.
 pub(crate) struct Submitter<'a> {
@@ -233,15 +233,11 @@ impl<'a> Submitter<'a> {
         let (id, submitted) = (submission_id(name, head.last), now(self.client));
         let task = [(TaskHead { id, submitted, ..head.task.clone() }, payload.clone())];
         self.admission.lock().await.admit_to_quota((self.client, self.layout), task.iter()).await?;
+        let path = new_task_path(self.client, self.layout).await?;
         let mut ops = self.update_ops(name, record, version);
-        ops.push(new_task_op(self.layout, &task[0].0, payload));
+        ops.push(new_task_op(path, &task[0].0, payload));
         let submitted = self.client.multi(ops).await;
         self.latest.on_submit_reply(name, &submitted);
-        let is_parent_missing = |error: &Error| error.is(NoNode) && error.op_index() == Some(2);
-        if submitted.as_ref().is_err_and(is_parent_missing) {
-            // The `tasks` znode was deleted manually. Recreate it for the next try.
-            self.layout.prepare(self.client).await?;
-        }
         submitted.map(drop)
     }
 }

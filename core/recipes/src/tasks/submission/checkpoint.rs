@@ -9,9 +9,9 @@ use pinfold_client::{Client, Error, Stat};
 
 use crate::base::bulk::read_each;
 use crate::base::session::{ErrorClass, classify};
-use crate::data::sequence::next_sequence;
 use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::Listing;
+use crate::tasks::submission::numbering::{Numbering, children_created};
 use crate::tasks::submission::search::PAGE_LEN;
 
 /// The number of records from before a checkpoint after which we stop looking for later ones. The
@@ -52,6 +52,15 @@ impl Checkpoint {
                 is_queue_missing: tasks.is_none(),
             })
         }
+    }
+
+    pub(super) fn numbering(&self) -> Numbering {
+        Numbering::of(&self.tasks, [&self.results, &self.dead])
+    }
+
+    /// Returns a lower bound on the numbers of the tasks that are created after this checkpoint.
+    pub(super) fn next_number(&self) -> u64 {
+        self.numbering().next_number(&self.tasks)
     }
 
     /// Returns `true` if every result and dead letter that was created after this checkpoint still
@@ -96,10 +105,4 @@ async fn are_later_children_kept(
         }
     }
     Ok(unconfirmed == 0)
-}
-
-/// Returns the number of children that have been created under `parent`, which is also the sequence
-/// number of its next child.
-pub(super) fn children_created(parent: &Stat) -> u64 {
-    next_sequence(parent).into()
 }

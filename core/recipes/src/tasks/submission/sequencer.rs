@@ -3,14 +3,17 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use pinfold_client::{Client, Error, ErrorKind};
+use futures::FutureExt;
+use pinfold_client::{Client, Error, ErrorKind, SessionState, Watch};
 use tokio::task::coop::unconstrained;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
+use crate::base::session::{ErrorClass, classify};
+use crate::tasks::clock::now;
 use crate::tasks::layout::Layout;
 use crate::tasks::record::TaskId;
 use crate::tasks::submission::admission::Admission;
-use crate::tasks::submission::checkpoint::{Checkpoint, children_created};
+use crate::tasks::submission::checkpoint::Checkpoint;
 
 /// The age at which the next submission replaces the checkpoint. With an older checkpoint, a lost
 /// reply is more likely to leave the outcome unknown.
@@ -41,10 +44,20 @@ struct ConnectFailure {
 #[derive(Debug, Default)]
 pub(super) struct TurnState {
     failure: Option<ConnectFailure>,
+    /// A watch on the `tasks` znode of the checkpoint, unless the client may not read it.
+    watch: Option<Watch>,
     pub(super) admission: Admission,
 }
 
 impl TurnState {
+    /// Returns `true` if the `tasks` znode may have been replaced by one with another numbering.
+    fn may_be_replaced(&mut self, client: &Client) -> bool {
+        self.watch.as_mut().is_some_and(|watch| {
+            client.state() != SessionState::Connected
+                || unconstrained(watch.next()).now_or_never().is_some()
+        })
+    }
+
     /// Records the error of a request that was made during the turn.
     pub(super) fn record_error(&mut self, error: &Error) {
         if error.kind() == ErrorKind::NotConnected {
@@ -90,11 +103,13 @@ impl Sequencer {
         }
         let recent = self.known().filter(|known| known.requested_at.elapsed() < MAX_CHECKPOINT_AGE);
         let latest = recent.map(|known| known.checkpoint);
-        if let Some(checkpoint) = latest.filter(|latest| Some(*latest) != refuted) {
+        let is_refuted = latest.is_some() && latest == refuted;
+        if let Some(checkpoint) = latest.filter(|_| !is_refuted && !turn.may_be_replaced(client)) {
             return Ok((turn, checkpoint));
         }
-        let opened = open_queue(client, layout, refuted.is_some()).await;
-        let checkpoint = opened.inspect_err(|error| turn.record_error(error))?;
+        let opened = open_watched(client, layout, is_refuted).await;
+        let (checkpoint, watch) = opened.inspect_err(|error| turn.record_error(error))?;
+        turn.watch = watch;
         self.store(checkpoint);
         Ok((turn, checkpoint))
     }
@@ -116,7 +131,7 @@ impl Sequencer {
     /// `checkpoint` describes. Numbers start over if a queue is deleted and recreated.
     pub(super) fn floor(&self, checkpoint: &Checkpoint) -> u64 {
         let known = self.known().filter(|known| known.is_same_queue(checkpoint));
-        known.map_or(0, |known| known.floor).max(children_created(&checkpoint.tasks))
+        known.map_or(0, |known| known.floor).max(checkpoint.next_number())
     }
 
     /// Records that `task` was created in the queue that `checkpoint` describes.
@@ -134,15 +149,41 @@ impl KnownState {
 }
 
 /// Reads a checkpoint, after creating the queue's znodes if the queue is new or `is_incomplete`.
-async fn open_queue(
+/// Returns once tasks may be sent with the checkpoint's numbering.
+pub(super) async fn open_queue(
     client: &Client,
     layout: &Layout,
     is_incomplete: bool,
 ) -> Result<Checkpoint, Error> {
-    let checkpoint = Checkpoint::read(client, layout).await?;
-    if !checkpoint.is_queue_missing && !is_incomplete {
-        return Ok(checkpoint);
+    let mut checkpoint = Checkpoint::read(client, layout).await?;
+    if checkpoint.is_queue_missing || is_incomplete {
+        layout.prepare(client).await?;
+        checkpoint = Checkpoint::read(client, layout).await?;
     }
-    layout.prepare(client).await?;
-    Checkpoint::read(client, layout).await
+    let delay = checkpoint.numbering().delay(now(client));
+    if !delay.is_zero() {
+        sleep(delay).await;
+    }
+    Ok(checkpoint)
+}
+
+/// Opens the queue like [`open_queue`], and also returns a watch on its `tasks` znode.
+async fn open_watched(
+    client: &Client,
+    layout: &Layout,
+    mut is_incomplete: bool,
+) -> Result<(Checkpoint, Option<Watch>), Error> {
+    loop {
+        let watched = client.exists_watch(&layout.tasks());
+        let checkpoint = open_queue(client, layout, std::mem::take(&mut is_incomplete)).await?;
+        match watched.await {
+            // The creation of the znode has used up the watch.
+            Ok((None, _)) if !checkpoint.is_queue_missing => {}
+            Ok((_, watch)) => return Ok((checkpoint, Some(watch))),
+            Err(error) if classify(&error) == ErrorClass::Rejected => {
+                return Ok((checkpoint, None));
+            }
+            Err(error) => return Err(error),
+        }
+    }
 }

@@ -204,3 +204,21 @@ async fn only_the_default_backoff_limit_yields_to_a_longer_initial_backoff() {
         assert_eq!(letter.options.max_backoff_ms, limit);
     }
 }
+
+#[tokio::test]
+async fn ids_do_not_repeat_after_the_tasks_znode_is_deleted() {
+    let fixture = Fixture::start();
+    let (client, root) = (connect_with_long_session(&fixture.hosts).await, fixture.root("queue"));
+    let [first, second] = [(); 2].map(|()| TaskQueue::new(client.clone(), &root));
+    let mut tasks = Vec::new();
+    for _ in 0..3 {
+        // From the second round on, `second` last saw a `tasks` znode that `first` has replaced.
+        let cancelled = submit(&first).await.expect("submit");
+        let other = submit(&second).await.expect("submit");
+        assert!(first.cancel(&cancelled, "unwanted").await.expect("cancel"));
+        let replayed = second.replay(&cancelled).await.expect("replay");
+        tasks.extend([cancelled, other, replayed]);
+        delete_tree(&client, &format!("{root}/tasks")).await.expect("delete the backlog");
+    }
+    assert!(tasks.is_sorted_by(|a, b| a < b), "{tasks:?}");
+}

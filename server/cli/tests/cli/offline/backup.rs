@@ -2,6 +2,8 @@
 //!
 //! The storage crate tests interrupted runs and sources that change during a run.
 
+mod live_clients;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::{MetadataExt, chown, symlink};
@@ -9,8 +11,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
+use pinfold_proto::ErrorCode;
+use pinfold_replication::EntryKind;
 use pinfold_server::Server;
-use pinfold_storage::{DataDir, LogOptions, OsFileSystem};
+use pinfold_state::{Body, Entry};
+use pinfold_storage::{DataDir, LogOptions, OsFileSystem, Record};
 use pinfold_testkit::RawClient;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -344,4 +349,49 @@ fn restored_files_belong_to_the_owner_of_the_directory() {
     for path in tree(&scratch.path("service")).keys() {
         assert_eq!(owner(path), owner(&scratch.path("service")), "{path:?}");
     }
+}
+
+#[test]
+fn restore_and_dump_need_no_identity_file() {
+    let scratch = Scratch::populated();
+    let (file, (_, znodes)) = (scratch.path("data/pinfold.id"), scratch.restore("data"));
+    let intact = fs::read(&file).unwrap();
+    for damaged in [Some(&intact[1..]), Some(&[0; 64][..]), Some(&[][..]), None] {
+        damaged.map_or_else(|| fs::remove_file(&file), |bytes| fs::write(&file, bytes)).unwrap();
+        assert_eq!(scratch.restore("data").1, znodes);
+        let dump = scratch.run("log dump data");
+        assert!(
+            dump.out.contains("/n99") && dump.err.contains("pinfold.id is damaged"),
+            "{dump:?}"
+        );
+        assert_ne!(scratch.run("log verify data").status, Some(0));
+    }
+}
+
+#[test]
+fn restore_by_time_refuses_a_clock_that_went_back() {
+    let scratch = Scratch::new();
+    scratch.create("data", "/first");
+    let start = time_of(&scratch.record("data", "/first")).as_millisecond();
+    let directory = DataDir::open(Arc::new(OsFileSystem), &scratch.path("data"), 0).unwrap();
+    let mut log = directory.log(LogOptions::default()).unwrap();
+    let last = scratch.lines("log dump data").pop().unwrap();
+    let [base, term] = ["index", "term"].map(|field| last[field].as_u64().unwrap());
+    // The clock jumps ahead once. The last two entries are only slightly out of order.
+    for (index, seconds) in (base + 1..).zip([100.0, 9000.0, 110.0, 120.0, 9500.5, 9500.0]) {
+        let time_ms = start + (seconds * 1000.0) as i64;
+        let data = Entry::internal(time_ms, 0, Body::Void(ErrorCode::NoNode)).encode();
+        log.append(&[Record { index, term, kind: EntryKind::Normal as u8, data }]).unwrap();
+    }
+    log.sync().unwrap();
+    drop((log, directory));
+    let before = |seconds: i64| {
+        format!("--before {}", jiff::Timestamp::from_millisecond(start + seconds * 1000).unwrap())
+    };
+    for (seconds, if_ahead) in [(105, base + 2), (115, base + 3), (200, base + 4)] {
+        let advice = format!("use --at {if_ahead} if the clock was ahead");
+        scratch.fails(&format!("restore data new {}", before(seconds)), 2, &advice);
+    }
+    assert_eq!(scratch.restore(&format!("data {}", before(99))).0["index"], base);
+    assert_eq!(scratch.restore(&format!("data {}", before(9500))).0["index"], base + 4);
 }
