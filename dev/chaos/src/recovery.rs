@@ -4,6 +4,7 @@
 //! `pinfold` program while clients write, and the whole site is checked after every step.
 
 mod backups;
+mod live_clients;
 mod operator;
 mod plan;
 
@@ -21,8 +22,9 @@ use xtask::build::server::ServerArgs;
 ///
 /// After every step, each command must have refused or kept its promise, and no acknowledged write
 /// may be missing unless it follows a stated restore point. The servers must be one ensemble that
-/// reports its real voters, and fencing tokens must grow. If a sequence fails, prints its steps,
-/// keeps the data and logs of its servers, and exits with status 1.
+/// reports its real voters, and fencing tokens must grow. No lock holder or waiting submitter may
+/// be misled by a restore. If a sequence fails, prints its steps, keeps the data and logs of its
+/// servers, and exits with status 1.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Run the seeds from A up to, but not including, B; odd seeds set reconfigEnabled

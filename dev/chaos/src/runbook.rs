@@ -5,6 +5,7 @@
 
 mod page;
 mod procedures;
+mod security;
 mod terminal;
 
 use crate::cluster::Cluster;
@@ -24,6 +25,7 @@ const PAGE: &str = "docs/runbook.md";
 /// Run the shell commands of docs/runbook.md against real servers
 ///
 /// Each procedure starts from its symptom while clients write, and must end with healthy servers.
+/// The servers use TLS and ACLs.
 /// If a procedure fails, exits with status 1 and keeps the data and logs of its servers.
 #[derive(Debug, clap::Args)]
 pub struct Args {
@@ -33,6 +35,9 @@ pub struct Args {
     /// Set reconfigEnabled on all servers
     #[arg(long)]
     reconfig: bool,
+    /// Run without TLS and ACLs
+    #[arg(long)]
+    plain: bool,
     /// Start the rolling upgrade from this executable [default: the server under test]
     #[arg(long, value_name = "PROGRAM")]
     upgrade_from: Option<PathBuf>,
@@ -50,15 +55,19 @@ pub fn run(args: &Args) -> Result<()> {
     tests.retain(|(procedure, _)| args.only.is_empty() || args.only.contains(procedure));
     let program = args.server.program()?;
     let older = args.upgrade_from.as_ref().map(std::path::absolute).transpose()?;
-    let settings = format!("reconfigEnabled={}\n", args.reconfig);
     site::run_in_parallel("runbook", tests.iter(), tests.len(), |(procedure, section), network| {
         let name = anchor(&section.title);
         let first = older.as_ref().filter(|_| *procedure == Procedure::ARollingUpgrade);
         let folder = args.folder.as_ref().map(|folder| folder.join(&name));
         let result = harness::run(folder.as_deref(), async |dir| {
             let cluster = Cluster::on_network(first.unwrap_or(&program), dir, network)?;
+            let tls = if args.plain { String::new() } else { security::prepare(dir) };
+            let settings = format!("reconfigEnabled={}\n{tls}", args.reconfig);
             let site = Site::bootstrap(cluster, dir, procedure.members(), &settings).await?;
-            let mut terminal = Terminal::new(site, section);
+            if !args.plain {
+                security::protect(&site)?;
+            }
+            let mut terminal = Terminal::new(site, section, !args.plain);
             procedure.test(&mut terminal, &program).await?;
             terminal.finish().await
         });

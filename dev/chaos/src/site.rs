@@ -59,7 +59,7 @@ pub(crate) struct Site {
 
 impl Site {
     /// Bootstraps an ensemble of `members` and starts the clients. `settings` are additional lines
-    /// for every zoo.cfg, each ending in a newline.
+    /// for every zoo.cfg, each ending in a newline. In them, `{host}` stands for the host number.
     pub(crate) async fn bootstrap(
         cluster: Cluster,
         dir: &Path,
@@ -115,7 +115,7 @@ impl Site {
         let mut text = format!(
             "{SETTINGS}clientPort={CLIENT_PORT}\n\
              DigestAuthenticationProvider.superDigest={SUPER_DIGEST}\n{}",
-            self.settings
+            self.settings.replace("{host}", &host.to_string())
         );
         if listed.len() > 1 {
             text.extend(listed.iter().map(|id| format!("server.{}\n", member_line(*id))));

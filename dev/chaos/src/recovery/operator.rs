@@ -1,6 +1,7 @@
 //! Carries out the steps of a sequence on a site.
 
 use super::backups::{Folder, Reached};
+use super::live_clients::{LiveClients, Restore};
 use super::plan::{Source, Step};
 use crate::site::ledger::Position;
 use crate::site::{Hosts, Site, member_line};
@@ -20,12 +21,13 @@ pub(super) struct Operator {
     copies: BTreeMap<usize, usize>,
     /// The last write of each host at the time when it was last killed.
     killed_at: BTreeMap<usize, Position>,
+    clients: LiveClients,
 }
 
 impl Operator {
     pub(super) fn new(site: Site, reconfig_enabled: bool) -> Operator {
-        let (folders, copies, killed_at) = Default::default();
-        Operator { site, reconfig_enabled, folders, copies, killed_at }
+        let (folders, copies, killed_at, clients) = Default::default();
+        Operator { site, reconfig_enabled, folders, copies, killed_at, clients }
     }
 
     /// Carries out `step`, and then checks the whole site.
@@ -70,7 +72,13 @@ impl Operator {
                 self.start_around(host, is_first).await?;
             }
         }
-        self.site.check().await
+        self.site.check().await?;
+        let restore = match step {
+            Step::Rebuild { source: Source::Import(_), .. } => Some(Restore::WithoutPasswords),
+            Step::Rebuild { .. } => Some(Restore::WithPasswords),
+            _ => None,
+        };
+        self.clients.advance(&mut self.site, restore).await
     }
 
     fn folder(&mut self, number: usize) -> (&Site, &mut Folder) {

@@ -3,6 +3,7 @@
 //! A test causes the symptom, runs the procedure's blocks in order, and carries out the steps that
 //! the page describes in words. Unless the test records a restore, no write may be lost.
 
+use super::security::PROTECTED;
 use super::terminal::Terminal;
 use crate::harness::connect;
 use crate::site::ledger::Position;
@@ -98,6 +99,9 @@ async fn all_disks_lost(terminal: &mut Terminal<'_>) -> Result<()> {
 }
 
 async fn damaged_file(terminal: &mut Terminal<'_>) -> Result<()> {
+    // The `lifecycle` scenario tests the automatic repair, which needs no procedure.
+    let config = terminal.site.cluster.dir(2).join("zoo.cfg");
+    fs::write(&config, fs::read_to_string(&config)? + "\npinfold.autoRepair=false\n")?;
     damage_log(terminal, 2).await?;
     terminal.site.wait_for_writes(&terminal.site.running()).await?;
     terminal.run("any server", &[2]).await?;
@@ -135,6 +139,7 @@ async fn out_of_memory(terminal: &mut Terminal<'_>) -> Result<()> {
     fs::write(&config, fs::read_to_string(&config)? + "pinfold.dataBytes=500000\n")?;
     site.start(2).await?;
     let client = connect(site.cluster.address(1), TIMEOUT).await?;
+    client.add_auth("digest", "super:admin").await?;
     client.create("/large", vec![0; 600_000], CreateMode::Persistent, &Acl::open_unsafe()).await?;
     terminal.expect_log(2, "the data has reached pinfold.dataBytes", "Out of memory").await?;
     let sizes = terminal.run("any server", &[2]).await?;
@@ -146,9 +151,11 @@ async fn out_of_memory(terminal: &mut Terminal<'_>) -> Result<()> {
 }
 
 async fn restore_drill(terminal: &mut Terminal<'_>) -> Result<()> {
+    terminal.site.wait_for_writes(&[2].into()).await?;
     let stored = terminal.site.ledger().last_write(2);
     terminal.run("any server", &[2]).await?;
     let output = terminal.run("any machine that can read the backup", &[2]).await?;
+    ensure!(output.contains(PROTECTED) == terminal.is_secure, "the drill printed: {output}");
     let words: Vec<String> = output.split_whitespace().map(str::to_owned).collect();
     let reached = Position { zxid: stated_zxid(&output, stored)?, ..stored };
     terminal.site.ledger().requirements(reached).check(&words).context("the printed tree")

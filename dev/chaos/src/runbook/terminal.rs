@@ -4,6 +4,7 @@
 //! and waits until the harness has started or stopped the server.
 
 use super::page::Section;
+use super::security;
 use crate::harness::{POLL_INTERVAL, wait_for};
 use crate::site::{Hosts, Site, TIMEOUT};
 use anyhow::{Context, Result, bail, ensure};
@@ -32,6 +33,8 @@ pub(super) struct Terminal<'a> {
     pub(super) site: Site,
     /// Variables that the procedure tells the operator to set.
     pub(super) variables: Vec<(&'static str, String)>,
+    /// Whether the site uses TLS and ACLs.
+    pub(super) is_secure: bool,
     section: &'a Section,
     next_block: usize,
     /// The hosts whose servers have exited with an error. systemd would have restarted them until
@@ -40,9 +43,9 @@ pub(super) struct Terminal<'a> {
 }
 
 impl<'a> Terminal<'a> {
-    pub(super) fn new(site: Site, section: &'a Section) -> Terminal<'a> {
+    pub(super) fn new(site: Site, section: &'a Section, is_secure: bool) -> Terminal<'a> {
         let (variables, failed) = Default::default();
-        Terminal { site, variables, section, next_block: 0, failed }
+        Terminal { site, variables, is_secure, section, next_block: 0, failed }
     }
 
     /// Runs the next block on each of `hosts` in turn, and returns the output of the last run.
@@ -162,6 +165,9 @@ impl<'a> Terminal<'a> {
             .env("BACKUP", site.path("backup"))
             .env("PINFOLD_HOSTS", cluster.hosts(site.members.iter().copied()))
             .envs(self.variables.iter().cloned());
+        if self.is_secure {
+            command.envs(security::variables(site, host));
+        }
         Ok(command)
     }
 
