@@ -253,7 +253,7 @@ export class App {
     if (given.graceMs !== undefined) argument.uint32("options.graceMs", given.graceMs);
     const manifest = this.manifest();
     const started = new Promise<AppWorker>((resolve, reject) => {
-      const running = this.connection.use(async (client) => {
+      const running = this.connection.useSeparate(async (client) => {
         const { worker, ended } = await startWorker(client, manifest, { id: given.id, capacity });
         const stop: AppWorker["stop"] = async (stopOptions) => {
           const { graceMs } = argument.options("options", stopOptions, { graceMs: 1 });

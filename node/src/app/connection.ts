@@ -46,6 +46,16 @@ export class Connection {
     }
   }
 
+  /** Calls `operation` with a new client, and closes that client afterwards. */
+  async useSeparate<Result>(operation: (client: Client) => Promise<Result>): Promise<Result> {
+    const client = this.#openClient();
+    try {
+      return await operation(client);
+    } finally {
+      await client.close();
+    }
+  }
+
   /** Closes the session. The next call opens another one. */
   async close(): Promise<void> {
     const session = this.#session;
@@ -64,10 +74,13 @@ export class Connection {
   #open(): Session {
     // A client does not recover from rejected credentials, but their file may have been corrected.
     if (this.#session?.client.state === "auth_failed") void this.close();
-    if (this.#session) return this.#session;
+    this.#session ??= { client: this.#openClient(), users: 0 };
+    return this.#session;
+  }
+
+  #openClient(): Client {
     const { hosts = "", client } = this.override ?? this.configured;
     const [options, env] = [{ ...client, renewSession: true }, this.override ? null : process.env];
-    this.#session = { client: Client.openWith(hosts, options, env), users: 0 };
-    return this.#session;
+    return Client.openWith(hosts, options, env);
   }
 }

@@ -57,6 +57,7 @@ async function register(
   const master = await Master.start(client, root, retention);
   try {
     const worker = await Worker.start(client, root, { ...options, abilities }, functions);
+    await worker.outlastOutages();
     return { worker, ended: stopTogether(worker, master) };
   } catch (error) {
     await master.stop();

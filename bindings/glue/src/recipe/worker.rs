@@ -12,6 +12,9 @@ use super::{Recipes, not_implemented};
 use crate::argument::RecipeCall;
 use crate::{Error, Value};
 
+/// How long the handlers of an App have for their clean-up after the grace period.
+const CLEANUP_TIME: Duration = Duration::from_secs(1);
+
 impl Recipes {
     pub(super) async fn run_worker(
         &self,
@@ -37,6 +40,11 @@ impl Recipes {
                 let (recipe, grace) = (call.handle(), call.milliseconds("grace_ms")?);
                 let stop = self.stop_worker(recipe, Duration::from_millis(grace));
                 self.services.stop::<HostedWorker>(recipe, stop).await
+            }
+            "outlast_outages" => {
+                let recipe = call.handle();
+                self.find::<HostedWorker>(recipe)?.borrow(recipe).await?.worker.outlast_outages();
+                Ok(Value::Done)
             }
             "drain" => {
                 let recipe = call.handle();
@@ -68,11 +76,18 @@ impl Recipes {
 
     /// Stops a worker, after giving it up to `grace` to finish its tasks.
     async fn stop_worker(&self, recipe: u64, grace: Duration) -> Result<Value, Error> {
-        if grace.is_zero() {
-            return self.stop::<HostedWorker>(recipe).await;
-        }
-        if let Ok(drained) = timeout(grace, self.drain_worker(recipe)).await {
+        if !grace.is_zero()
+            && let Ok(drained) = timeout(grace, self.drain_worker(recipe)).await
+        {
             return drained;
+        }
+        let interrupt = |it: &HostedWorker| it.worker.interrupt_handlers("the worker is stopping");
+        if self.inspect_worker(recipe, interrupt) == Some(true) {
+            if let Ok(drained) = timeout(CLEANUP_TIME, self.drain_worker(recipe)).await {
+                return drained;
+            }
+        } else if grace.is_zero() {
+            return self.stop::<HostedWorker>(recipe).await;
         }
         let stop = async |hosted: HostedWorker| hosted.worker.stop_within(Duration::ZERO).await;
         self.stop_with(recipe, stop).await

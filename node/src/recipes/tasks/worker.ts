@@ -197,6 +197,11 @@ export class Worker extends Recipe {
     await runUntilSignal(this.ended, stop);
   }
 
+  /** @internal Keeps the tasks while the servers are down. The worker needs a client of its own. */
+  outlastOutages(): Promise<void> {
+    return this.#inbox.recipe("worker_outlast_outages", () => [this.#recipe], record.done);
+  }
+
   /** Takes no new tasks until it is resumed, and goes on with those in hand. */
   pause(): Promise<void> {
     return this.#inbox.recipe("worker_pause", () => [this.#recipe], record.done);

@@ -76,6 +76,7 @@ class LocalWorker:
             resources.enter_context(master)
             worker = context.run(_Runner, client, app, self._concurrency, self._abilities, run)
             worker.start()
+            client._submit(Op.recipe("worker_outlast_outages", worker._recipe))
             self._worker, self._resources = worker, resources.pop_all()
         return self
 

@@ -26,7 +26,7 @@ static TASK_QUEUE: &[Operation] = &[
     },
     Operation {
         name: "task_queue_submit_each",
-        doc: "Submits tasks like `task_queue_submit_many_keyed`, each with its own metadata and limit.",
+        doc: "Submits tasks like `task_queue_submit_many_keyed`, with options for each task.",
         args: &with_options::<5, { 5 + SUBMIT_OPTIONS.len() }>([
             ROOT,
             arg("payloads", Kind::BytesList, "The payloads of the tasks."),
@@ -60,6 +60,13 @@ static WORKER: &[Operation] = &[
         ],
         result: "recipe",
         errors: &["INVALID_ARGUMENT"],
+    },
+    Operation {
+        name: "worker_outlast_outages",
+        doc: "Makes a worker with a client of its own keep its tasks while the servers are down.",
+        args: &[RECIPE],
+        result: "done",
+        errors: &["INVALID_HANDLE"],
     },
     Operation {
         name: "worker_settle",

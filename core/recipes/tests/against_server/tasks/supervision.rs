@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use pinfold_recipes::{Cause, SubmitOptions, TaskQueue};
+use pinfold_recipes::{Cause, SubmitOptions, TaskQueue, WorkerEvent};
 
-use crate::fixture::{Fixture, next_assignment, start_master, start_worker};
+use crate::fixture::{Fixture, connect, next_assignment, start_master, start_worker};
 
 #[tokio::test]
 async fn suspect_stays_one_on_another_worker() {
@@ -53,4 +53,54 @@ async fn reported_timeout_uses_an_attempt_without_draining_the_worker() {
     assert!(!String::from_utf8_lossy(&record).contains("apart"), "{record:?}");
     let status = queue.status(&id).await.expect("status").expect("task");
     assert_eq!(status.setback, Some((Cause::Deadline, "late".to_owned())));
+}
+
+#[tokio::test]
+async fn interrupted_task_stays_assigned_until_its_handler_has_returned() {
+    let fixture = Fixture::start();
+    let (client, root) = (fixture.client().await, fixture.root("interrupted"));
+    let _master = start_master(&client, &root, "m").await;
+    let worker = start_worker(&client, &root, "w", 2).await;
+    worker.outlast_outages();
+    let queue = TaskQueue::new(client.clone(), &root);
+    let id = queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
+    let first = next_assignment(&worker).await;
+    assert!(worker.interrupt_handlers("stopping"));
+    let event = worker.next_offer().await;
+    assert!(matches!(event, Some(WorkerEvent::Revoked { token, .. }) if token == first.token));
+
+    // The next task overtakes the interrupted one, whose slot is still taken.
+    let other = queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
+    let overtaking = next_assignment(&worker).await;
+    assert_eq!(overtaking.task, other);
+    let (_, stat) = client.get(&format!("{root}/assign/w/{id}")).await.expect("assignment");
+    assert_eq!(stat.czxid, first.token);
+    worker.free_slot(&first);
+    let again = next_assignment(&worker).await;
+    assert_eq!((again.task, again.attempt), (id, 1));
+}
+
+#[tokio::test]
+async fn last_attempt_is_revoked_only_when_a_server_reports_the_expiry() {
+    let fixture = Fixture::start();
+    let (client, root, proxy) = (fixture.client().await, fixture.root("cut-off"), fixture.proxy());
+    let _master = start_master(&client, &root, "m").await;
+    let worker = start_worker(&connect(proxy.address()).await, &root, "w", 2).await;
+    worker.outlast_outages();
+    let queue = TaskQueue::new(client.clone(), &root);
+    let once = SubmitOptions { max_attempts: Some(1), ..SubmitOptions::default() };
+    queue.submit(Bytes::new(), once).await.expect("submit");
+    let last = next_assignment(&worker).await;
+    queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
+    let first = next_assignment(&worker).await;
+
+    proxy.close();
+    let event = worker.next().await;
+    assert!(matches!(event, Some(WorkerEvent::Revoked { task, .. }) if task == first.task));
+    let (_, cause) = queue.result_with_cause(&last.task).await.expect("dead letter");
+    assert_eq!(cause, Some(Cause::Vanished));
+    assert!(worker.is_in_outage() && worker.terms(&last).is_some());
+    proxy.open();
+    let event = worker.next().await;
+    assert!(matches!(event, Some(WorkerEvent::Revoked { task, .. }) if task == last.task));
 }

@@ -1,0 +1,49 @@
+// Tests how `app.worker()` stops its handlers at shutdown and during an outage.
+import assert from "node:assert/strict";
+import { EventEmitter, once } from "node:events";
+import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { App, currentTask, Server } from "../../index.mjs";
+import { hosts } from "../fixtures.mjs";
+
+test("a handler cleans up before its job returns to the queue", async (t) => {
+  const [app, events] = [new App(`/stopping-${process.pid}`, { hosts }), new EventEmitter()];
+  t.after(() => app.close());
+  let place;
+  const wait = app.task("wait", async () => {
+    events.emit("started");
+    await once(currentTask().signal, "abort");
+    await sleep(100);
+    ({ place } = await job.status());
+  });
+  const job = await wait.submit();
+  const [worker] = await Promise.all([app.worker(), once(events, "started")]);
+  await worker.stop({ graceMs: 10 });
+  const status = await job.status();
+  assert.deepEqual([place, status.place, status.attempt], ["assigned", "waiting", 1]);
+});
+
+test("an outage uses no attempt, and does not stop a last attempt", async (t) => {
+  const server = await Server.start({ tickTimeMs: 100 });
+  const app = new App("/app", { hosts: server.address, sessionTimeoutMs: 1_500 });
+  t.after(() => app.close().then(() => server.stop()));
+  const [events, starts] = [new EventEmitter(), []];
+  const restarted = once(events, "restarted");
+  const task = app.task("export", async (name) => {
+    const { signal, attempt } = currentTask();
+    if (starts.push(name) === 2) events.emit("started");
+    await Promise.race([restarted, once(signal, "abort")]);
+    events.emit("returned", name);
+    return attempt;
+  });
+  const jobs = [await task.options({ maxAttempts: 1 }).submit("last"), await task.submit("first")];
+  await Promise.all([app.worker(), once(events, "started")]);
+  await server.crash();
+  assert.deepEqual(await once(events, "returned"), ["first"]);
+  // The client would normally give the session up meanwhile.
+  await sleep(1_000);
+  await server.restart();
+  events.emit("restarted");
+  assert.deepEqual(await Promise.all(jobs.map((job) => job.result())), [1, 1]);
+  assert.deepEqual(starts.sort(), ["first", "first", "last"]);
+});

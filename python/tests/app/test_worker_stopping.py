@@ -1,0 +1,64 @@
+"""Tests how `app.worker()` stops its handlers at shutdown and during an outage."""
+
+from __future__ import annotations
+
+import asyncio
+import queue
+import threading
+import time
+
+import pinfold
+
+PATIENCE = 60.0
+
+
+def test_handler_cleans_up_before_its_job_returns_to_the_queue(hosts: str) -> None:
+    app, started, places = pinfold.App("/app", hosts), threading.Event(), []
+
+    @app.task
+    async def wait() -> None:
+        started.set()
+        try:
+            await asyncio.sleep(1000)
+        finally:
+            await asyncio.sleep(0.1)
+            places.append((await job.status_async()).place)
+
+    job = wait.submit()
+    with app.worker() as worker:
+        assert started.wait(PATIENCE)
+        worker.stop(0.01)
+        assert places == ["assigned"]
+    assert (job.status().place, job.status().attempt) == ("waiting", 1)
+    app.close()
+
+
+def test_outage_uses_no_attempt_and_does_not_stop_a_last_attempt() -> None:
+    events: queue.SimpleQueue[str] = queue.SimpleQueue()
+    restarted = threading.Event()
+    with pinfold.Server(tick_time_ms=100) as server:
+        app = pinfold.App("/app", server.address, session_timeout_ms=1_500)
+
+        @app.task
+        def export(name: str) -> int:
+            task = pinfold.current_task()
+            events.put(f"start {name}")
+            while not restarted.is_set():
+                if task.wait_cancelled(0.01):
+                    events.put(f"cancel {name}")
+                    # The client would normally give the session up meanwhile.
+                    time.sleep(1)
+                    events.put(f"return {name}")
+                    break
+            return task.attempt
+
+        with app.worker(concurrency=3):
+            jobs = [export.options(max_attempts=1).submit("last"), export.submit("first")]
+            assert {events.get(timeout=PATIENCE) for _ in jobs} == {"start last", "start first"}
+            server.crash()
+            assert [events.get(timeout=PATIENCE) for _ in jobs] == ["cancel first", "return first"]
+            server.restart()
+            restarted.set()
+            assert [job.result(PATIENCE) for job in jobs] == [1, 1]
+        assert (events.get_nowait(), events.empty()) == ("start first", True)
+        app.close()
