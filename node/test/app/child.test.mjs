@@ -105,6 +105,9 @@ test("a task that misbehaves fails alone, and the child ends with its socket", a
     [4, "exit", "ExitError: the task called process.exit(3)"],
   ]) {
     start(run, name);
+    // The exception may have come from a callback on which the first task waits.
+    const fault = `had an uncaught error: ${reason}`;
+    if (name === "throw") assert.deepEqual(await next(), { type: "retire", fault });
     assert.deepEqual(await next(), { type: "retire" });
     const { trace, ...frame } = await next();
     const failure = { type: "failed", run, reason, retryable: true, delay_ms: null };

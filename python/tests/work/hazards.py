@@ -116,3 +116,33 @@ async def share(name: str, then: str = "return") -> int:
         announce("hanging")
         block_interpreter()
     return pinfold.current_task().attempt
+
+
+@app.task
+def sleep_with_cleanup() -> None:
+    try:
+        announce()
+        time.sleep(1000)
+    finally:
+        announce("cleaned up")
+
+
+@app.task
+async def await_with_cleanup() -> None:
+    try:
+        announce()
+        await asyncio.sleep(1000)
+    finally:
+        await asyncio.sleep(0.05)
+        announce("cleaned up")
+
+
+@app.task
+async def hang_after_return() -> None:
+    asyncio.get_running_loop().call_later(0.05, lambda: (announce("hanging"), block_interpreter()))
+
+
+@app.task
+async def wait_for_part() -> int:
+    part: int = await app.remote("pid", max_attempts=1).submit().result_async()
+    return part

@@ -120,7 +120,7 @@ function chargeUncaughtErrors(runner: Runner): void {
     const hasOwnListener = process.listenerCount("uncaughtException") > 1;
     // An exception, unlike a rejection, has cut a callback short on which a task may be waiting.
     if (hasOwnListener && (origin === "unhandledRejection" || !runner.isInTask)) return;
-    if (runner.isInTask) return runner.charge(error);
+    if (runner.isInTask) return runner.charge(error, origin === "uncaughtException");
     console.error("pinfold: uncaught error outside of any task:", error);
     exit(1);
   });

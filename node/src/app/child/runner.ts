@@ -64,21 +64,26 @@ export class Runner {
    * Fails the task that started the calling code, because `error` has escaped from it. The task may
    * have left work behind, so `pinfold work` replaces this process after the other tasks.
    *
-   * If that task has finished, the code may be a callback of another task, on a connection that the
-   * finished one opened. That task would wait for ever, so `pinfold work` then ends this process.
+   * The code may also be a callback of another task, on a connection that this one opened. That
+   * task would wait for ever, so `pinfold work` only gives the other tasks a limited time if this
+   * one has finished or if the error `isThrown` out of a callback.
    */
-  charge(error: unknown): void {
+  charge(error: unknown, isThrown = false): void {
     const run = this.#origin.getStore();
     if (!run) return;
     // Code that stops because its signal has aborted behaves as intended.
     const { signal } = run.abort;
     if (signal.aborted && [error, Object(error).cause].includes(signal.reason)) return;
     const [{ run: number, name, id }, reason] = [run.start, describeThrown(error)];
+    const fault = `had an uncaught error: ${reason}`;
+    if (isThrown && this.#open.has(number) && this.#open.size > 1) {
+      void this.#channel.send({ type: "retire", fault });
+    }
     if (!this.#open.has(number)) {
       console.error(`pinfold: uncaught error from the finished task ${name} (${id}):`, error);
       this.#isBroken = true;
       this.#reportFinished();
-      void this.#channel.send({ type: "retire", fault: `had an uncaught error: ${reason}` });
+      void this.#channel.send({ type: "retire", fault });
     } else if (run.hasFailed) {
       console.error(`pinfold: another uncaught error from the task ${name} (${id}):`, error);
     } else {

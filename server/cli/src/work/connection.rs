@@ -158,6 +158,7 @@ async fn register(
     options.abilities.extend(app.abilities.iter().chain(&arguments.abilities).cloned());
     let worker = Worker::start(client, &app.root, options).await?;
     worker.isolate_suspects();
+    worker.outlast_outages();
     let period = |ms: Option<u64>| ms.filter(|ms| *ms > 0).map(Duration::from_millis);
     let (retention, dead_retention) = (period(app.keep_results_ms), period(app.keep_failed_ms));
     let options = MasterOptions { retention, dead_retention, ..MasterOptions::new(worker.id()) };

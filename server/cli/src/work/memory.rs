@@ -1,7 +1,19 @@
 //! Parses memory sizes and measures the memory of processes.
 
-use pinfold_system::{children, memory_limit, private_memory};
-use rustix::process::Pid;
+use std::collections::HashMap;
+use std::time::Duration;
+
+use pinfold_system::{
+    children, container_memory, memory_limit, private_memory, proportional_memory,
+};
+use rustix::process::{Pid, getpid};
+use tokio::time::Instant;
+
+use super::pool::{ChildId, Pool};
+
+/// How often the memory of the children's descendants is measured, which is slower than measuring
+/// the children.
+const DESCENDANTS_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Parses a size such as `500M` or `1.5GiB` into bytes. The units are powers of 1,024, and every
 /// value except `0` requires one.
@@ -31,18 +43,71 @@ pub(super) fn default_limit() -> Option<u64> {
     Some(memory_limit()? / 5 * 4)
 }
 
-/// Returns the resident memory of the largest descendant of a process, in bytes.
-///
-/// A sum would count the pages that forked processes share once for each of them.
-pub(super) fn largest_descendant(process: Pid) -> Option<u64> {
-    let (mut parents, mut largest) = (vec![process], None);
-    while let Some(parent) = parents.pop() {
-        for child in children(parent) {
-            largest = largest.max(private_memory(child));
-            parents.push(child);
+/// A child and its guard.
+#[derive(Clone, Copy)]
+pub(super) struct ProcessIds {
+    pub(super) child: Pid,
+    pub(super) guard: Pid,
+}
+
+/// Measures the children of a pool, and reports those that use too much memory.
+pub(super) struct MemoryMonitor {
+    /// The memory limit of the container in bytes, if there is one.
+    container: Option<u64>,
+    /// The resident memory of each child's guard and descendants together, as of `measured_at`.
+    relatives: HashMap<ChildId, u64>,
+    measured_at: Instant,
+}
+
+impl MemoryMonitor {
+    pub(super) fn new(now: Instant) -> MemoryMonitor {
+        MemoryMonitor { container: container_memory(), relatives: HashMap::new(), measured_at: now }
+    }
+
+    pub(super) fn check(&mut self, pool: &mut Pool, all: &[(ChildId, ProcessIds)], now: Instant) {
+        let is_thorough = now >= self.measured_at + DESCENDANTS_INTERVAL;
+        if is_thorough {
+            self.measured_at = now;
+            self.relatives.clear();
+        }
+        let mut total = 0;
+        for &(id, ProcessIds { child, guard }) in all {
+            let mut largest = private_memory(child).unwrap_or(0);
+            total += largest;
+            if is_thorough {
+                let others = process_tree(guard).into_iter().filter(|process| *process != child);
+                let sizes: Vec<u64> = others.filter_map(private_memory).collect();
+                self.relatives.insert(id, sizes.iter().sum());
+                largest = sizes.into_iter().fold(largest, u64::max);
+            }
+            pool.on_memory(id, largest, now);
+        }
+        // Kubernetes kills every process of a container that reaches its limit.
+        let Some(limit) = self.container else { return };
+        let budget = (limit / 10 * 9).saturating_sub(private_memory(getpid()).unwrap_or(0));
+        if total + self.relatives.values().sum::<u64>() <= budget {
+            return;
+        }
+        // That sum counts the pages that forked processes share once for each of them.
+        let share = |guard| process_tree(guard).into_iter().filter_map(proportional_memory).sum();
+        let shares: Vec<(u64, ChildId)> =
+            all.iter().map(|(id, it)| (share(it.guard), *id)).collect();
+        if shares.iter().map(|(bytes, _)| bytes).sum::<u64>() > budget
+            && let Some((_, largest)) = shares.into_iter().max()
+        {
+            pool.on_container_full(largest, limit, now);
         }
     }
-    largest
+}
+
+/// Returns a process and its descendants.
+fn process_tree(root: Pid) -> Vec<Pid> {
+    let (mut tree, mut index) = (vec![root], 0);
+    while let Some(&parent) = tree.get(index) {
+        tree.extend(children(parent));
+        index += 1;
+    }
+    tree
 }
 
 /// Asks the kernel to kill this process, rather than the supervisor or a server, if the machine

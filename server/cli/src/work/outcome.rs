@@ -28,6 +28,11 @@ pub(super) async fn record(worker: &Worker, task: &Assignment, ending: Ending, d
             let failed = HandlerOutcome::Failed { failure, trace: trace.clone(), delay };
             ("failed", reason, trace, worker.finish(task.clone(), failed).await)
         }
+        Ending::Declined { reason, fallback } => {
+            let declined = worker.decline(task, reason.clone(), fallback.map(Into::into)).await;
+            let outcome = if matches!(declined, Ok(false)) { "failed" } else { "declined" };
+            (outcome, reason, String::new(), declined.map(drop))
+        }
         Ending::TimedOut(reason) => {
             let recorded = worker.time_out(task, reason.clone()).await;
             ("timed-out", reason, String::new(), recorded)
@@ -41,6 +46,7 @@ pub(super) async fn record(worker: &Worker, task: &Assignment, ending: Ending, d
             ("returned", reason, String::new(), worker.release(task).await)
         }
         Ending::Revoked(cause, reason) => {
+            worker.free_slot(task);
             let outcome = match cause {
                 Cause::Cancelled => "cancelled",
                 Cause::Deadline => "timed-out",

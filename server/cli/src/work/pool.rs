@@ -5,12 +5,12 @@
 //!
 //! ```text
 //! offer --a child has room--> Starting --start is durable--> Running --answer--> finished
-//!                                           Abandoned <--revoked or overdue--'
+//!                                            Stopping <--revoked or overdue--'
 //! ```
 //!
-//! `children` handles the life of the processes, `offers` the tasks that wait for a child, and
-//! `runs` the tasks in a child. While tasks are short, an offer's start can be recorded before a
-//! child has room. See `pace`.
+//! `children` handles the life of the processes, `sizing` their number, `offers` the tasks that
+//! wait for a child, and `runs` the tasks in a child. While tasks are short, an offer's start can
+//! be recorded before a child has room. See `pace`.
 
 mod child;
 mod children;
@@ -18,6 +18,7 @@ mod offers;
 mod pace;
 mod respawn;
 mod runs;
+mod sizing;
 #[cfg(test)]
 mod tests;
 
@@ -33,6 +34,7 @@ use self::child::{ChildPhase, PoolChild, Verdict};
 use self::offers::Offer;
 use self::pace::Pace;
 pub(super) use self::respawn::Respawn;
+use self::runs::CLEANUP_TIME;
 
 /// The interval between ticks while any child is loading or working. It bounds the time for which
 /// a child can exceed the memory limit.
@@ -75,6 +77,11 @@ pub(super) enum Ending {
         is_retryable: bool,
         delay: Option<Duration>,
     },
+    /// The task's arguments do not fit the function. See `Worker::decline`.
+    Declined {
+        reason: String,
+        fallback: Option<String>,
+    },
     TimedOut(String),
     /// The handler gave the task back.
     GivenBack,
@@ -82,6 +89,19 @@ pub(super) enum Ending {
     Interrupted(String),
     /// The worker has lost the task, so there is nothing to record.
     Revoked(Cause, String),
+}
+
+impl Ending {
+    fn reason(&self) -> &str {
+        match self {
+            Ending::Done(_) | Ending::GivenBack => "",
+            Ending::Failed { reason, .. }
+            | Ending::Declined { reason, .. }
+            | Ending::TimedOut(reason)
+            | Ending::Interrupted(reason)
+            | Ending::Revoked(_, reason) => reason,
+        }
+    }
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -98,9 +118,14 @@ pub(super) enum PoolCommand {
     ReportLoadError(String),
     RecordStart(Run),
     Start(ChildId, Run),
-    /// Asks the handler of a run to stop, for the given reason.
-    Cancel(ChildId, u64, String),
-    /// Returns an offer to the queue, or reports that the handler of a revoked task has stopped.
+    /// Asks the handler of a run to stop. The child is killed after `kill_in` unless it does.
+    Cancel {
+        child: ChildId,
+        run: u64,
+        reason: String,
+        kill_in: Duration,
+    },
+    /// Returns an offer to the queue.
     FreeSlot(Rc<Assignment>),
     /// Returns a task to the queue whose start may be recorded, but whose handler never ran.
     Release(Rc<Assignment>),
@@ -114,7 +139,7 @@ pub(super) enum PoolCommand {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PoolEnd {
     Stopped,
-    /// The application's tasks have changed on disk, so a new pool must take over.
+    /// The application has changed on disk, so a new pool must take over.
     Changed,
 }
 
@@ -125,10 +150,11 @@ enum PoolPhase {
     Working,
     /// Running tasks finish, without a deadline, so that a new pool can take over.
     Restarting,
-    /// Running tasks may finish until `deadline`.
+    /// Running tasks may finish until `deadline`. Their handlers then get [`CLEANUP_TIME`].
     Stopping {
         since: Instant,
         deadline: Instant,
+        then: PoolEnd,
     },
     /// The application could not be loaded, for this reason.
     Failed(String),
@@ -151,6 +177,8 @@ pub(super) struct Pool {
     children: BTreeMap<ChildId, PoolChild>,
     /// The offers that wait for a child, oldest first.
     offers: VecDeque<Offer>,
+    /// The time until which the free slots of shared children are not advertised, if any.
+    crowded_until: Option<Instant>,
     pace: Pace,
     respawn: Respawn,
     /// The last number that was given to a child or a run.
@@ -168,6 +196,7 @@ impl Pool {
             catalog: None,
             children: BTreeMap::new(),
             offers: VecDeque::new(),
+            crowded_until: None,
             respawn,
             last_id: 0,
             wake_at: now + BUSY_TICK,
@@ -208,40 +237,63 @@ impl Pool {
     pub(super) fn tick(&mut self, now: Instant) {
         self.expire_offers(now);
         let is_idle = self.offers.is_empty() && self.children.values().all(PoolChild::is_available);
-        let is_complete = self.children.len() == self.settings.processes;
+        let is_complete = self.children.len() >= self.settings.processes;
         let is_resting = is_idle && is_complete && self.pace.early_starts() == 0;
         self.wake_at = now + if is_resting { IDLE_TICK } else { BUSY_TICK };
         for id in self.children.keys().copied().collect::<Vec<_>>() {
             self.expire_runs(id, now);
             self.expire_child(id, now);
         }
-        if matches!(self.phase, PoolPhase::Stopping { deadline, .. } if deadline <= now) {
+        self.shrink(now);
+        self.expire_grace(now);
+    }
+
+    fn expire_grace(&mut self, now: Instant) {
+        let PoolPhase::Stopping { deadline, .. } = self.phase else { return };
+        if deadline + CLEANUP_TIME <= now {
             self.kill_all();
+        } else if deadline <= now {
+            for id in self.children.keys().copied().collect::<Vec<_>>() {
+                self.stop_runs(id, &Verdict::stopping(), now);
+            }
         }
     }
 
-    /// Handles SIGTERM or Ctrl-C. The first signal starts the grace period, and the second ends it.
+    /// Handles SIGTERM or Ctrl-C. The first signal starts the grace period, the second ends it, and
+    /// the third kills the children.
     pub(super) fn on_signal(&mut self, now: Instant) {
         match &mut self.phase {
-            PoolPhase::Stopping { since, .. } if now < *since + SIGNAL_ECHO => {}
-            PoolPhase::Stopping { deadline, .. } => {
+            PoolPhase::Stopping { since, deadline, then: PoolEnd::Stopped } => {
+                if now < *since + SIGNAL_ECHO {
+                    return;
+                }
+                if *deadline <= now {
+                    return self.kill_all();
+                }
                 tracing::info!("received another signal; returning the running tasks");
-                *deadline = now;
-                self.kill_all();
+                (*since, *deadline) = (now, now);
+                self.expire_grace(now);
             }
             _ => {
                 let running: usize = self.children.values().map(|child| child.slots.len()).sum();
                 let grace = self.settings.grace;
                 tracing::info!(running, ?grace, "received a signal; stopping");
-                self.stop(now);
+                self.stop(PoolEnd::Stopped, now);
             }
         }
     }
 
     /// Stops taking tasks, and gives the running tasks the grace period to finish.
-    pub(super) fn stop(&mut self, now: Instant) {
-        if !matches!(self.phase, PoolPhase::Stopping { .. } | PoolPhase::Failed(_)) {
-            self.end(PoolPhase::Stopping { since: now, deadline: after(now, self.settings.grace) });
+    pub(super) fn stop(&mut self, end: PoolEnd, now: Instant) {
+        match &mut self.phase {
+            PoolPhase::Stopping { since, then: then @ PoolEnd::Changed, .. } => {
+                (*since, *then) = (now, end);
+            }
+            PoolPhase::Stopping { .. } | PoolPhase::Failed(_) => {}
+            _ => {
+                let deadline = after(now, self.settings.grace);
+                self.end(PoolPhase::Stopping { since: now, deadline, then: end });
+            }
         }
     }
 
@@ -250,7 +302,7 @@ impl Pool {
         self.commands.push(PoolCommand::Resign);
         for (id, child) in &mut self.children {
             child.is_retiring = true;
-            if matches!(child.phase, ChildPhase::Loading { .. }) {
+            if child.is_loading() {
                 child.phase = ChildPhase::Killed(Verdict::stopping());
                 self.commands.push(PoolCommand::Kill(*id));
             }
@@ -284,7 +336,8 @@ impl Pool {
         match self.phase {
             PoolPhase::Failed(reason) => Err(reason),
             PoolPhase::Restarting => Ok(PoolEnd::Changed),
-            _ => Ok(PoolEnd::Stopped),
+            PoolPhase::Stopping { then, .. } => Ok(then),
+            PoolPhase::Loading | PoolPhase::Working => Ok(PoolEnd::Stopped),
         }
     }
 

@@ -9,12 +9,13 @@ use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
-use rustix::process::{Pid, Signal, kill_process_group};
+use pinfold_system::monotonic_time;
+use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process_group, setrlimit};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 use tokio::process::{Child, Command};
 use tokio::sync::mpsc::{Sender, UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::pool::{ChildExit, ChildId};
 use super::protocol::{ChildMessage, SupervisorMessage};
@@ -27,6 +28,19 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for a guard to kill the descendants. If a process is blocked on a device, the
 /// guard keeps trying in the background.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Raises the soft limit on open files if a pool of this size could exceed it.
+pub(super) fn reserve_descriptors(processes: usize) {
+    // A child needs three descriptors, and a pool can have three times its size while it replaces
+    // children. The children inherit the limit, so it is raised no further.
+    let wanted = 9 * processes as u64 + 128;
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    if current.is_some_and(|soft| soft < wanted) {
+        let current = Some(maximum.map_or(wanted, |hard| hard.min(wanted)));
+        // If this fails, a child that cannot be started is reported with the reason.
+        let _ = setrlimit(Resource::Nofile, Rlimit { current, maximum });
+    }
+}
 
 /// The command line and the environment of every child.
 pub(super) struct ChildSpec {
@@ -47,6 +61,8 @@ pub(super) type ProcessEvents = Sender<(ChildId, ProcessEvent)>;
 
 enum ProcessRequest {
     Send(Vec<u8>),
+    /// Sends the guard a deadline, in milliseconds on the monotonic clock.
+    KillAt(u64),
     Close,
     Kill,
 }
@@ -54,6 +70,8 @@ enum ProcessRequest {
 /// A handle to a child. Dropping it kills the child and its descendants.
 pub(super) struct ProcessHandle {
     requests: UnboundedSender<ProcessRequest>,
+    /// The time at which the guard kills the child, if any.
+    deadline: Option<Instant>,
 }
 
 impl ProcessHandle {
@@ -68,7 +86,29 @@ impl ProcessHandle {
             };
             let _ = events.send((id, ProcessEvent::Exited(exit))).await;
         });
-        ProcessHandle { requests }
+        ProcessHandle { requests, deadline: None }
+    }
+
+    /// Makes the guard kill the child at `deadline`, which also works if the supervisor is frozen.
+    pub(super) fn set_deadline(&mut self, deadline: Option<Instant>) {
+        // The guard's clock is read first, so that a pause here cannot make the deadline too late.
+        let (clock, now) = (monotonic_time(), Instant::now());
+        // Every response of a server extends the deadline, so small extensions are left for later.
+        let is_minor = |(old, new): (Instant, Instant)| {
+            old <= new && new - old < old.saturating_duration_since(now) / 4
+        };
+        if self.deadline == deadline || self.deadline.zip(deadline).is_some_and(is_minor) {
+            return;
+        }
+        self.deadline = deadline;
+        let at = deadline.map(|at| clock + at.saturating_duration_since(now));
+        let at_ms = at.and_then(|at| u64::try_from(at.as_millis() + 1).ok()).unwrap_or(u64::MAX);
+        let _ = self.requests.send(ProcessRequest::KillAt(at_ms));
+    }
+
+    /// Returns `true` if the time of [`ProcessHandle::set_deadline`] has passed.
+    pub(super) fn is_past_deadline(&self) -> bool {
+        self.deadline.is_some_and(|at| at <= Instant::now())
     }
 
     pub(super) fn send(&self, message: &SupervisorMessage<'_>) {
@@ -168,12 +208,13 @@ impl Process {
         &mut self,
         requests: &mut UnboundedReceiver<ProcessRequest>,
     ) -> Result<ChildExit, String> {
-        let (mut output, mut closed_at) = (BytesMut::new(), None);
+        let (mut output, mut closed_at, mut is_closing) = (BytesMut::new(), None, false);
         loop {
             self.input.reserve(8_192);
             let (mut reader, mut writer) = self.socket.split();
             let exit_deadline = async {
-                match closed_at {
+                // The pool limits the time of a child that it has asked to exit.
+                match closed_at.filter(|_| !is_closing) {
                     Some(at) => tokio::time::sleep_until(at + EXIT_TIMEOUT).await,
                     None => std::future::pending().await,
                 }
@@ -182,7 +223,14 @@ impl Process {
                 biased;
                 request = requests.recv() => match request {
                     Some(ProcessRequest::Send(line)) => output.extend_from_slice(&line),
-                    Some(ProcessRequest::Close) => drop(writer.shutdown().await),
+                    // The write only fails if the guard has died or is frozen itself.
+                    Some(ProcessRequest::KillAt(ms)) => {
+                        let _ = rustix::io::write(&self.control, &ms.to_ne_bytes());
+                    }
+                    Some(ProcessRequest::Close) => {
+                        is_closing = true;
+                        drop(writer.shutdown().await);
+                    }
                     Some(ProcessRequest::Kill) | None => {
                         return Ok(ChildExit::Signal(Signal::KILL.as_raw()));
                     }
@@ -203,7 +251,7 @@ impl Process {
                 }
                 read = reader.read_buf(&mut self.input), if closed_at.is_none() => match read {
                     Ok(1..) => self.deliver().await?,
-                    _ => closed_at = Some(tokio::time::Instant::now()),
+                    _ => closed_at = Some(Instant::now()),
                 },
                 () = exit_deadline => return Err("closed its socket, descriptor 3".to_owned()),
             }

@@ -13,6 +13,9 @@ const PROTOCOL_VERSION: u64 = 1;
 /// The description of an application, which a child sends once it has imported the application.
 #[derive(Clone, Deserialize)]
 pub(super) struct AppDefinition {
+    /// Whether the child sends [`ChildMessage::Started`] if a start asks for it.
+    #[serde(default)]
+    pub(super) confirms_starts: bool,
     pub(super) root: String,
     pub(super) hosts: Option<String>,
     #[serde(default)]
@@ -47,6 +50,10 @@ pub(super) enum ChildMessage {
         message: String,
         trace: Option<String>,
     },
+    /// The child is about to call the handler.
+    Started {
+        run: u64,
+    },
     Progress {
         run: u64,
         progress: String,
@@ -61,12 +68,24 @@ pub(super) enum ChildMessage {
         trace: Option<String>,
         retryable: bool,
         delay_ms: Option<u64>,
+        /// Whether the handler is still running. If so, `GiveBack` follows when it has returned.
+        #[serde(default)]
+        is_running: bool,
+        /// Whether the arguments do not fit the function, so that another worker should try.
+        #[serde(default)]
+        declined: bool,
+        /// The payload with which a declined task continues if no worker accepts its own.
+        fallback: Option<String>,
     },
     GiveBack {
         run: u64,
     },
     /// The child is in a doubtful state, and asks to be replaced after its running tasks.
-    Retire,
+    Retire {
+        /// An error that may have left a running task waiting for ever. It completes the sentence
+        /// "the process ...".
+        fault: Option<String>,
+    },
 }
 
 impl ChildMessage {
@@ -100,12 +119,16 @@ pub(super) enum SupervisorMessage<'a> {
         payload: &'a str,
         attempt: u32,
         token: i64,
+        /// Asks for [`ChildMessage::Started`], which supervisors of earlier releases reject.
+        confirm: bool,
         #[serde(flatten)]
         details: AttemptDetails,
     },
     Cancel {
         run: u64,
         reason: &'a str,
+        /// The time after which the child is killed unless the handler has returned.
+        kill_in_ms: u128,
     },
 }
 
@@ -119,7 +142,7 @@ impl SupervisorMessage<'_> {
         // A payload that is not UTF-8 is not JSON. The child rejects the replacement as such.
         let payload = std::str::from_utf8(payload).unwrap_or("\u{fffd}");
         let (id, attempt, token) = (task.as_str(), *attempt, *token);
-        SupervisorMessage::Start { run, id, name, payload, attempt, token, details }
+        SupervisorMessage::Start { run, id, name, payload, attempt, token, confirm: true, details }
     }
 
     pub(super) fn to_line(&self) -> Vec<u8> {

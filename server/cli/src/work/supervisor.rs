@@ -6,19 +6,19 @@ use std::time::Duration;
 
 use futures::future::{FutureExt, LocalBoxFuture, OptionFuture};
 use futures::stream::{FuturesUnordered, StreamExt};
-use pinfold_recipes::{Assignment, AttemptDetails, WorkerEvent};
+use pinfold_recipes::{Assignment, WorkerEvent};
 use pinfold_system::private_memory;
-use rustix::process::Pid;
 use tokio::sync::mpsc::{Receiver, channel};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::arguments::WorkArgs;
 use super::connection::QueueConnection;
+use super::memory::{MemoryMonitor, ProcessIds};
 use super::npm::NpmShell;
 use super::pool::{ChildId, Ending, Pool, PoolCommand, PoolEnd, Respawn, Run};
 use super::process::{ChildSpec, ProcessEvent, ProcessEvents, ProcessHandle};
 use super::protocol::{AppDefinition, ChildMessage, SupervisorMessage};
-use super::{memory, outcome};
+use super::{outcome, process};
 use crate::commands::{Failure, Signals};
 use crate::output::log_details;
 
@@ -26,14 +26,13 @@ use crate::output::log_details;
 const MAX_QUEUED_EVENTS: usize = 1_024;
 /// The shortest time to wait for outcomes to be recorded after the last child has exited.
 const MIN_COMMIT_TIMEOUT: Duration = Duration::from_secs(2);
-/// How often the memory of the children's descendants is measured, which is slower than measuring
-/// the children.
-const DESCENDANTS_INTERVAL: Duration = Duration::from_millis(200);
+/// How long a handler has for its clean-up if another worker may already have its task.
+const LOST_TASK_TIME: Duration = Duration::from_millis(100);
 
 struct Supervised {
     handle: ProcessHandle,
     /// The process IDs of the child and of its guard, once they are known.
-    ids: Option<(Pid, Pid)>,
+    ids: Option<ProcessIds>,
 }
 
 /// One pool of children, from their start until they have all exited.
@@ -55,7 +54,7 @@ pub(super) struct Supervisor<'a> {
     starts: FuturesUnordered<LocalBoxFuture<'static, (u64, bool)>>,
     /// The outcomes and progress reports that are being recorded.
     writes: FuturesUnordered<LocalBoxFuture<'static, ()>>,
-    descendants_measured_at: Instant,
+    memory: MemoryMonitor,
     failure: Option<Failure>,
 }
 
@@ -66,12 +65,13 @@ impl<'a> Supervisor<'a> {
         npm: Option<NpmShell>,
         respawn: Respawn,
     ) -> Self {
-        let now = Instant::now();
+        let (now, settings) = (Instant::now(), arguments.pool_settings());
+        process::reserve_descriptors(settings.processes);
         Supervisor {
             arguments,
             spec,
             npm,
-            pool: Pool::new(arguments.pool_settings(), respawn, now),
+            pool: Pool::new(settings, respawn, now),
             children: HashMap::new(),
             events: channel(MAX_QUEUED_EVENTS),
             app: None,
@@ -81,7 +81,7 @@ impl<'a> Supervisor<'a> {
             capacity: 0,
             starts: FuturesUnordered::new(),
             writes: FuturesUnordered::new(),
-            descendants_measured_at: now,
+            memory: MemoryMonitor::new(now),
             failure: None,
         }
     }
@@ -164,7 +164,7 @@ impl<'a> Supervisor<'a> {
             }
             Err(failure) => {
                 self.failure = Some(failure);
-                self.pool.stop(Instant::now());
+                self.pool.stop(PoolEnd::Stopped, Instant::now());
             }
         }
     }
@@ -177,7 +177,11 @@ impl<'a> Supervisor<'a> {
                 None => connection.worker.free_slot(&task),
             },
             Some(WorkerEvent::Revoked { task, token, cause, reason }) => {
-                if !self.pool.on_revoked(&task, token, cause, reason, now) {
+                let retry_at = match connection.worker.is_in_outage() {
+                    true => connection.worker.handler_deadline(),
+                    false => now + LOST_TASK_TIME,
+                };
+                if !self.pool.on_revoked((&task, token), (cause, reason), retry_at, now) {
                     connection.worker.free_slot(&(task, token));
                 }
             }
@@ -186,7 +190,7 @@ impl<'a> Supervisor<'a> {
             // `QueueConnection::leave` returns the error.
             None => {
                 self.has_worker_stopped = true;
-                self.pool.stop(now);
+                self.pool.stop(PoolEnd::Stopped, now);
             }
         }
     }
@@ -194,11 +198,13 @@ impl<'a> Supervisor<'a> {
     fn on_process_event(&mut self, id: ChildId, event: ProcessEvent) {
         match event {
             ProcessEvent::Spawned { child, guard } => {
-                self.children.entry(id).and_modify(|it| it.ids = Some((child, guard)));
+                self.children.entry(id).and_modify(|it| it.ids = Some(ProcessIds { child, guard }));
             }
             ProcessEvent::Message(message) => self.on_message(id, message),
             ProcessEvent::Exited(exit) => {
-                self.children.remove(&id);
+                if self.children.remove(&id).is_some_and(|it| it.handle.is_past_deadline()) {
+                    self.pool.on_fenced(id);
+                }
                 self.pool.on_exit(id, &exit, Instant::now());
             }
         }
@@ -209,33 +215,47 @@ impl<'a> Supervisor<'a> {
         let (run, ending) = match message {
             ChildMessage::Ready(app) => {
                 let tasks = app.tasks.iter().map(|task| (task.name.clone(), task.is_async));
-                self.pool.on_ready(child, &app.root, tasks.collect(), now);
+                self.pool.on_ready(child, (&app.root, tasks.collect()), app.confirms_starts, now);
                 return self.app = Some(app);
             }
             ChildMessage::LoadError { message, trace } => {
                 let report = format!("{message}\n{}", trace.unwrap_or_default());
                 return self.pool.on_load_error(child, report.trim_end().to_owned(), now);
             }
-            ChildMessage::Retire => return self.pool.retire(child),
+            ChildMessage::Retire { fault: None } => return self.pool.retire(child),
+            ChildMessage::Retire { fault: Some(it) } => return self.pool.on_fault(child, &it, now),
+            ChildMessage::Started { run } => return self.pool.on_started(child, run, now),
             ChildMessage::Progress { run, progress } => return self.report(child, run, progress),
             ChildMessage::Done { run, result } => (run, Ending::Done(result)),
-            ChildMessage::Failed { run, reason, trace, retryable, delay_ms } => {
+            ChildMessage::Failed {
+                run,
+                reason,
+                declined: true,
+                fallback,
+                is_running: false,
+                ..
+            } => (run, Ending::Declined { reason, fallback }),
+            ChildMessage::Failed {
+                run, reason, trace, retryable, delay_ms, is_running, ..
+            } => {
                 let (trace, delay) =
                     (trace.unwrap_or_default(), delay_ms.map(Duration::from_millis));
-                (run, Ending::Failed { reason, trace, is_retryable: retryable, delay })
+                let ending = Ending::Failed { reason, trace, is_retryable: retryable, delay };
+                if is_running {
+                    return self.pool.on_early_failure(child, run, ending, now);
+                }
+                (run, ending)
             }
             ChildMessage::GiveBack { run } => (run, Ending::GivenBack),
         };
         let ids = self.pool.settings().max_memory.and_then(|_| self.children.get(&child)?.ids);
-        let resident = ids.and_then(|(process, _)| private_memory(process));
+        let resident = ids.and_then(|ids| private_memory(ids.child));
         self.pool.on_answer(child, run, ending, resident, now);
     }
 
     fn report(&mut self, child: ChildId, run: u64, progress: String) {
-        let Some((task, connection)) = self.pool.running(child, run).zip(self.connection.as_ref())
-        else {
-            return;
-        };
+        let task = self.pool.on_progress(child, run, Instant::now());
+        let Some((task, connection)) = task.zip(self.connection.as_ref()) else { return };
         let worker = Rc::clone(&connection.worker);
         self.writes.push(Box::pin(async move {
             // If the task is lost, its revocation follows.
@@ -250,25 +270,21 @@ impl<'a> Supervisor<'a> {
     fn tick(&mut self) {
         let now = Instant::now();
         if self.pool.settings().memory_limit.is_some() {
-            let is_thorough = now >= self.descendants_measured_at + DESCENDANTS_INTERVAL;
-            if is_thorough {
-                self.descendants_measured_at = now;
-            }
-            for (id, (child, guard)) in
-                self.children.iter().filter_map(|(id, it)| Some((*id, it.ids?)))
-            {
-                let descendant = is_thorough.then(|| memory::largest_descendant(guard)).flatten();
-                if let Some(bytes) = private_memory(child).max(descendant) {
-                    self.pool.on_memory(id, bytes, now);
-                }
+            let spawned = self.children.iter().filter_map(|(id, it)| Some((*id, it.ids?)));
+            self.memory.check(&mut self.pool, &spawned.collect::<Vec<_>>(), now);
+        }
+        if let Some(connection) = &self.connection {
+            let deadline = connection.worker.handler_deadline();
+            for (id, child) in &mut self.children {
+                child.handle.set_deadline(self.pool.needs_session(*id).then_some(deadline));
             }
         }
         if self.connection.as_ref().is_some_and(QueueConnection::has_master_failed) {
-            self.pool.stop(now);
+            self.pool.stop(PoolEnd::Stopped, now);
         }
         if self.npm.take_if(|npm| npm.has_exited()).is_some() {
             tracing::info!("npm has exited; stopping");
-            self.pool.stop(now);
+            self.pool.stop(PoolEnd::Stopped, now);
         }
         self.pool.tick(now);
     }
@@ -294,16 +310,10 @@ impl<'a> Supervisor<'a> {
                 let handle = ProcessHandle::spawn(child, self.spec, self.events.0.clone());
                 self.children.insert(child, Supervised { handle, ids: None });
             }
-            PoolCommand::Start(child, Run { id, task }) => match self.details(&task) {
-                Some(details) => {
-                    handle(child)
-                        .inspect(|it| it.send(&SupervisorMessage::start(id, &task, details)));
-                }
-                // The worker has lost the task since its start was recorded. The revocation follows.
-                None => self.pool.on_start_recorded(id, false, Instant::now()),
-            },
-            PoolCommand::Cancel(child, run, reason) => {
-                let message = SupervisorMessage::Cancel { run, reason: &reason };
+            PoolCommand::Start(child, run) => self.start(child, &run),
+            PoolCommand::Cancel { child, run, reason, kill_in } => {
+                let (reason, kill_in_ms) = (reason.as_str(), kill_in.as_millis());
+                let message = SupervisorMessage::Cancel { run, reason, kill_in_ms };
                 handle(child).inspect(|it| it.send(&message));
             }
             PoolCommand::Close(child) => _ = handle(child).inspect(|it| it.close()),
@@ -342,10 +352,15 @@ impl<'a> Supervisor<'a> {
         self.starts.push(Box::pin(async move { (id, started.await.is_ok()) }));
     }
 
-    /// Returns the details of a task, or `None` if its handler may no longer run.
-    fn details(&self, task: &Assignment) -> Option<AttemptDetails> {
-        let worker = &self.connection.as_ref()?.worker;
-        worker.details(task).filter(|_| worker.holds(task))
+    fn start(&mut self, child: ChildId, Run { id, task }: &Run) {
+        let Some(QueueConnection { worker, .. }) = &self.connection else { return };
+        let Some(Supervised { handle, .. }) = self.children.get_mut(&child) else { return };
+        let Some(details) = worker.details(&**task).filter(|_| worker.holds(&**task)) else {
+            // The worker has lost the task since its start was recorded. The revocation follows.
+            return self.pool.on_start_recorded(*id, false, Instant::now());
+        };
+        handle.set_deadline(self.pool.needs_session(child).then(|| worker.handler_deadline()));
+        handle.send(&SupervisorMessage::start(*id, task, details));
     }
 
     /// Records the ending of a task, or returns the task to the queue if it never ran.

@@ -4,9 +4,14 @@ use std::fmt;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
+use pinfold_recipes::AttemptTerms;
 use tokio::time::Instant;
 
-use super::{Ending, Run};
+use super::{Ending, PoolCommand, Run, after};
+
+/// The longest delay of a handler's call that does not count towards its limits. This time and the
+/// handlers' clean-up must fit into the 4 s that the master waits beyond a limit.
+const MAX_START_DELAY: Duration = Duration::from_secs(1);
 
 /// The way in which a child ended. Its `Display` output completes the sentence "the process ...".
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,11 +53,38 @@ pub(super) enum Verdict {
     Suspect(String),
     /// One of the tasks is at fault. If there are several, they are suspects.
     Guilty(String),
+    /// The fault may lie outside the child's tasks, so each gets another run, alone. A task that is
+    /// already a suspect, or that must not start twice, fails.
+    Doubtful(String),
 }
 
 impl Verdict {
     pub(super) fn stopping() -> Verdict {
         Verdict::Innocent("the worker is stopping".to_owned())
+    }
+
+    /// Returns the ending of a running task, and whether the task becomes a suspect. `is_alone`
+    /// means that the child runs only one handler.
+    pub(super) fn apply(&self, slot: &Slot, is_alone: bool) -> (Ending, bool) {
+        let failed = |reason: &String| {
+            let (reason, trace) = (reason.clone(), String::new());
+            (Ending::Failed { reason, trace, is_retryable: true, delay: None }, true)
+        };
+        match self {
+            Verdict::Innocent(reason) => (Ending::Interrupted(reason.clone()), false),
+            Verdict::Guilty(reason) | Verdict::Suspect(reason) | Verdict::Doubtful(reason)
+                if !slot.is_confirmed =>
+            {
+                (Ending::Interrupted(reason.clone()), false)
+            }
+            Verdict::Guilty(reason) if is_alone => failed(reason),
+            Verdict::Doubtful(reason) if slot.terms.is_suspect || slot.terms.runs_once => {
+                failed(reason)
+            }
+            Verdict::Guilty(reason) | Verdict::Suspect(reason) | Verdict::Doubtful(reason) => {
+                (Ending::Interrupted(format!("{reason}; the task runs alone next")), true)
+            }
+        }
     }
 }
 
@@ -62,51 +94,120 @@ pub(super) enum ChildPhase {
         deadline: Instant,
     },
     Ready,
-    /// The child has been asked to exit, and is killed at `deadline`.
+    /// The child was asked to exit at this time.
     Closing {
-        deadline: Instant,
+        since: Instant,
     },
     Killed(Verdict),
+}
+
+/// The request that a handler returns.
+#[derive(Debug)]
+pub(super) struct Stop {
+    /// The ending to record once the handler has stopped, whatever it returns.
+    pub(super) ending: Ending,
+    pub(super) kill_at: Instant,
+}
+
+impl Stop {
+    pub(super) fn new(ending: Ending, kill_at: Instant) -> Stop {
+        Stop { ending, kill_at }
+    }
 }
 
 #[derive(Debug)]
 pub(super) enum SlotStage {
     /// The start is being recorded. The child does not know of the task yet.
     Starting,
-    Running {
-        since: Instant,
-    },
-    /// The attempt has ended, but the handler has not returned.
-    Abandoned {
-        kill_at: Instant,
-        is_overdue: bool,
-        /// The ending to record once the handler has stopped, and the duration of the attempt.
-        deferred: Option<(Ending, Duration)>,
-    },
+    /// The child has been sent the task. The time limit runs from `since`, and the heartbeat
+    /// timeout from `reported_at`.
+    Running { since: Instant, reported_at: Instant },
+    /// The attempt has ended after `duration`, but the handler has not returned.
+    Stopping { stop: Stop, duration: Duration },
+}
+
+/// A limit on the time of an attempt. Its `Display` output is the reason for exceeding it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Limit {
+    Total(Duration),
+    Heartbeat(Duration),
+}
+
+impl fmt::Display for Limit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Limit::Total(limit) => {
+                write!(f, "not done within the time limit of {} ms", limit.as_millis())
+            }
+            Limit::Heartbeat(limit) => {
+                write!(f, "no sign of progress for {} ms", limit.as_millis())
+            }
+        }
+    }
 }
 
 /// A task's place in a child.
 #[derive(Debug)]
 pub(super) struct Slot {
     pub(super) run: Run,
-    pub(super) time_limit: Option<Duration>,
+    pub(super) terms: AttemptTerms,
+    pub(super) is_async: bool,
     /// Whether the task needs the child to itself.
     pub(super) is_exclusive: bool,
-    pub(super) has_running_limit: bool,
+    /// Whether the child has reported that it calls the handler.
+    pub(super) is_confirmed: bool,
     pub(super) stage: SlotStage,
 }
 
 impl Slot {
-    pub(super) fn has_started(&self) -> bool {
+    /// Notes that the child has been sent the task.
+    pub(super) fn send(&mut self, now: Instant) {
+        let since = now + MAX_START_DELAY;
+        self.stage = SlotStage::Running { since, reported_at: since };
+    }
+
+    pub(super) fn confirm(&mut self, now: Instant) {
+        self.is_confirmed = true;
+        if let SlotStage::Running { since, reported_at } = &mut self.stage {
+            *since = now.min(*since);
+            *reported_at = *since;
+        }
+    }
+
+    /// Returns `true` if the child has been sent the task.
+    pub(super) fn is_sent(&self) -> bool {
         !matches!(self.stage, SlotStage::Starting)
     }
 
-    /// Returns the time at which a running task exceeds its time limit.
-    pub(super) fn deadline(&self) -> Option<Instant> {
-        match self.stage {
-            SlotStage::Running { since } => self.time_limit.map(|limit| super::after(since, limit)),
+    pub(super) fn stop(&self) -> Option<&Stop> {
+        match &self.stage {
+            SlotStage::Stopping { stop, .. } => Some(stop),
             _ => None,
         }
+    }
+
+    /// Returns the next limit that a running task exceeds, and the time at which it does.
+    pub(super) fn deadline(&self) -> Option<(Instant, Limit)> {
+        let SlotStage::Running { since, reported_at } = self.stage else { return None };
+        let total = self.terms.time_limit.map(|it| (after(since, it), Limit::Total(it)));
+        let beat = self.terms.heartbeat.map(|it| (after(reported_at, it), Limit::Heartbeat(it)));
+        total.into_iter().chain(beat).min()
+    }
+
+    /// Returns the command that settles the task once its handler has stopped. `ending` applies
+    /// unless the handler was asked to stop.
+    pub(super) fn end(self, ending: Ending, now: Instant) -> PoolCommand {
+        let (ending, duration) = match self.stage {
+            SlotStage::Starting => return PoolCommand::Release(self.run.task),
+            SlotStage::Running { since, .. } => (ending, now.saturating_duration_since(since)),
+            SlotStage::Stopping { stop: Stop { ending: Ending::TimedOut(_), .. }, duration }
+                if !self.is_confirmed =>
+            {
+                (Ending::Interrupted("the process did not call the handler".to_owned()), duration)
+            }
+            SlotStage::Stopping { stop, duration } => (stop.ending, duration),
+        };
+        PoolCommand::Finish(self.run.task, ending, duration)
     }
 }
 
@@ -118,19 +219,35 @@ pub(super) struct PoolChild {
     pub(super) tasks: u64,
     /// Whether the child takes no more tasks, and exits after its last one.
     pub(super) is_retiring: bool,
-    /// Whether the child takes no tasks until it is idle.
-    pub(super) is_draining: bool,
+    /// Whether the child reports each call of a handler. Children of earlier releases do not.
+    pub(super) confirms_starts: bool,
+    /// The time of the child's last confirmation or answer, or of the first start that was sent to
+    /// it after it had confirmed all others.
+    pub(super) responded_at: Instant,
+    /// The time at which the child's tasks are stopped because of an error in it, and the reason.
+    pub(super) fault: Option<(Instant, String)>,
 }
 
 impl PoolChild {
-    pub(super) fn new(deadline: Instant) -> PoolChild {
-        let phase = ChildPhase::Loading { deadline };
-        PoolChild { phase, slots: Vec::new(), tasks: 0, is_retiring: false, is_draining: false }
+    pub(super) fn new(deadline: Instant, now: Instant) -> PoolChild {
+        PoolChild {
+            phase: ChildPhase::Loading { deadline },
+            slots: Vec::new(),
+            tasks: 0,
+            is_retiring: false,
+            confirms_starts: false,
+            responded_at: now,
+            fault: None,
+        }
     }
 
     /// Returns `true` if the child counts towards `--processes`.
     pub(super) fn is_member(&self) -> bool {
         matches!(self.phase, ChildPhase::Loading { .. } | ChildPhase::Ready)
+    }
+
+    pub(super) fn is_loading(&self) -> bool {
+        matches!(self.phase, ChildPhase::Loading { .. })
     }
 
     pub(super) fn is_ready(&self) -> bool {
@@ -144,16 +261,23 @@ impl PoolChild {
 
     /// Returns `true` if the child runs tasks that other tasks may join.
     pub(super) fn is_shared(&self) -> bool {
-        self.is_ready() && self.has_shared_tasks() && !self.is_draining
+        self.is_ready() && self.has_shared_tasks()
     }
 
     pub(super) fn has_shared_tasks(&self) -> bool {
         self.slots.first().is_some_and(|slot| !slot.is_exclusive)
     }
 
+    /// Returns the number of handlers that the child is running.
+    pub(super) fn handlers(&self) -> usize {
+        self.slots.iter().filter(|slot| slot.is_confirmed).count()
+    }
+
+    pub(super) fn owes_confirmation(&self) -> bool {
+        self.slots.iter().any(|slot| slot.is_sent() && !slot.is_confirmed)
+    }
+
     pub(super) fn take_slot(&mut self, run: u64) -> Option<Slot> {
-        let slot = self.slots.remove(self.slots.iter().position(|slot| slot.run.id == run)?);
-        self.is_draining &= !self.slots.is_empty();
-        Some(slot)
+        Some(self.slots.remove(self.slots.iter().position(|slot| slot.run.id == run)?))
     }
 }

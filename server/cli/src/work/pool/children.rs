@@ -9,8 +9,15 @@ use super::child::{ChildExit, ChildPhase, PoolChild, Verdict};
 use super::{Catalog, ChildId, Pool, PoolCommand, PoolPhase, after};
 use crate::work::memory::format_size;
 
-/// How long an idle child may take to exit after its socket was closed.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a child may take to exit if `--grace` is shorter, or if many children are exiting.
+const MIN_CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a child may leave a start unconfirmed before it is replaced.
+pub(super) const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long the running handlers of such a child may continue. One of them may merely be blocking
+/// the event loop for a while.
+pub(super) const BLOCKED_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long running handlers may continue after an error of unknown origin in their child.
+pub(super) const FAULT_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Pool {
     /// Handles a child that has loaded the application. `tasks` holds the name of each task and
@@ -18,12 +25,11 @@ impl Pool {
     pub(in crate::work) fn on_ready(
         &mut self,
         id: ChildId,
-        root: &str,
-        tasks: Vec<(String, bool)>,
+        (root, tasks): (&str, Vec<(String, bool)>),
+        confirms_starts: bool,
         now: Instant,
     ) {
-        let is_loading = |child: &PoolChild| matches!(child.phase, ChildPhase::Loading { .. });
-        if !self.children.get(&id).is_some_and(is_loading) {
+        if !self.children.get(&id).is_some_and(PoolChild::is_loading) {
             return;
         }
         let catalog = match Catalog::new(root, tasks) {
@@ -34,7 +40,11 @@ impl Pool {
             return self.on_changed_catalog(id, now);
         }
         self.catalog = Some(catalog);
-        self.children.entry(id).and_modify(|child| child.phase = ChildPhase::Ready);
+        self.crowded_until = None;
+        self.children.entry(id).and_modify(|child| {
+            (child.phase, child.responded_at) = (ChildPhase::Ready, now);
+            child.confirms_starts = confirms_starts;
+        });
         let ready = self.children.values().filter(|child| child.is_ready()).count();
         if self.phase == PoolPhase::Loading && ready == self.settings.processes {
             self.phase = PoolPhase::Working;
@@ -72,7 +82,7 @@ impl Pool {
     /// Handles the exit of a child and all its descendants.
     pub(in crate::work) fn on_exit(&mut self, id: ChildId, exit: &ChildExit, now: Instant) {
         let Some(child) = self.children.remove(&id) else { return };
-        let reason = format!("the process {exit}");
+        let (reason, handlers) = (format!("the process {exit}"), child.handlers());
         let verdict = match child.phase {
             ChildPhase::Killed(verdict) => verdict,
             ChildPhase::Closing { .. } => return,
@@ -80,9 +90,7 @@ impl Pool {
             ChildPhase::Ready if self.is_ending() && exit.is_shutdown_signal() => {
                 Verdict::stopping()
             }
-            ChildPhase::Ready if child.slots.iter().any(|slot| slot.has_started()) => {
-                Verdict::Guilty(reason)
-            }
+            ChildPhase::Ready if handlers > 0 => Verdict::Guilty(reason),
             ChildPhase::Ready => {
                 self.on_idle_death(&reason, now);
                 Verdict::Innocent(reason)
@@ -101,15 +109,64 @@ impl Pool {
     /// Handles a measurement of the largest process among a child and its descendants.
     pub(in crate::work) fn on_memory(&mut self, id: ChildId, bytes: u64, now: Instant) {
         let Some(limit) = self.settings.memory_limit.filter(|limit| bytes > *limit) else { return };
-        let Some(child) = self.children.get(&id).filter(|child| child.is_member()) else { return };
         let reason = format!("the process exceeded the --memory-limit of {}", format_size(limit));
-        if child.tasks == 0 {
+        self.kill_for_memory(id, reason, Verdict::Guilty, now);
+    }
+
+    /// Handles processes that together use almost all of the container's `limit`. `largest` is the
+    /// child that uses the most, together with its descendants.
+    pub(in crate::work) fn on_container_full(
+        &mut self,
+        largest: ChildId,
+        limit: u64,
+        now: Instant,
+    ) {
+        // The memory of a killed child is about to become free.
+        if self.children.values().any(|child| matches!(child.phase, ChildPhase::Killed(_))) {
+            return;
+        }
+        let reason = format!(
+            "the process was the largest when all processes together neared the container's \
+             memory limit of {}",
+            format_size(limit)
+        );
+        self.kill_for_memory(largest, reason, Verdict::Doubtful, now);
+    }
+
+    fn kill_for_memory(
+        &mut self,
+        id: ChildId,
+        reason: String,
+        verdict: fn(String) -> Verdict,
+        now: Instant,
+    ) {
+        let Some(child) = self.children.get(&id) else { return };
+        if child.is_member() && child.tasks == 0 {
             return self.on_load_error(id, reason, now);
         }
-        if child.slots.is_empty() {
+        if child.is_member() && child.handlers() == 0 {
             self.on_idle_death(&reason, now);
         }
-        self.kill(id, Verdict::Guilty(reason));
+        self.kill(id, verdict(reason));
+    }
+
+    /// Handles an error that the child cannot attribute to a running task. One of those tasks may
+    /// wait for ever because of it, so they only get a limited time to finish.
+    pub(in crate::work) fn on_fault(&mut self, id: ChildId, fault: &str, now: Instant) {
+        let Some(child) = self.children.get_mut(&id) else { return };
+        child.is_retiring = true;
+        child.fault.get_or_insert_with(|| (now + FAULT_TIMEOUT, format!("the process {fault}")));
+    }
+
+    /// Handles a child that its guard has killed because the supervisor's session may have expired.
+    pub(in crate::work) fn on_fenced(&mut self, id: ChildId) {
+        self.kill(id, Verdict::Innocent("no server responded in time".to_owned()));
+    }
+
+    /// Returns `true` if a child has a task that must stop before the session can expire.
+    pub(in crate::work) fn needs_session(&self, id: ChildId) -> bool {
+        let mut slots = self.children.get(&id).into_iter().flat_map(|child| &child.slots);
+        slots.any(|slot| slot.is_sent() && !slot.terms.may_run_through_outage)
     }
 
     /// Replaces a child once its running tasks have finished.
@@ -129,7 +186,7 @@ impl Pool {
         }
     }
 
-    /// Kills a child that takes too long to load or to exit.
+    /// Ends a child that takes too long to load, to respond or to exit.
     pub(super) fn expire_child(&mut self, id: ChildId, now: Instant) {
         match self.children.get(&id).map(|child| &child.phase) {
             Some(ChildPhase::Loading { deadline }) if *deadline <= now => {
@@ -140,10 +197,41 @@ impl Pool {
                 );
                 self.on_load_error(id, reason, now);
             }
-            Some(ChildPhase::Closing { deadline }) if *deadline <= now => {
+            Some(ChildPhase::Closing { since }) if after(*since, self.close_timeout()) <= now => {
+                tracing::warn!("a process has not finished its clean-up in time; killing it");
                 self.kill(id, Verdict::stopping());
             }
+            Some(ChildPhase::Ready) => self.expire_ready_child(id, now),
             _ => {}
+        }
+    }
+
+    /// Returns how long a child may take to exit. Children whose clean-up hangs must not pile up.
+    fn close_timeout(&self) -> Duration {
+        let closing = self.children.values().filter(|child| !child.is_member()).count();
+        match closing > 2 * self.settings.processes && !self.is_ending() {
+            true => MIN_CLOSE_TIMEOUT,
+            false => self.settings.grace.max(MIN_CLOSE_TIMEOUT),
+        }
+    }
+
+    fn expire_ready_child(&mut self, id: ChildId, now: Instant) {
+        let Some(child) = self.children.get_mut(&id) else { return };
+        if let Some((_, reason)) = child.fault.take_if(|(at, _)| *at <= now) {
+            return self.stop_runs(id, &Verdict::Doubtful(reason), now);
+        }
+        let silence = now.saturating_duration_since(child.responded_at);
+        if silence < CONFIRMATION_TIMEOUT || !child.owes_confirmation() {
+            return;
+        }
+        if !std::mem::replace(&mut child.is_retiring, true) {
+            tracing::warn!("a process does not start its tasks; replacing it");
+        }
+        let verdict = Verdict::Suspect("the process did not respond".to_owned());
+        if child.handlers() == 0 {
+            self.kill(id, verdict);
+        } else if silence >= BLOCKED_TIMEOUT {
+            self.stop_runs(id, &verdict, now);
         }
     }
 
@@ -151,25 +239,8 @@ impl Pool {
     pub(super) fn close_retired(&mut self, now: Instant) {
         for (id, child) in &mut self.children {
             if child.is_retiring && child.slots.is_empty() && child.is_member() {
-                child.phase = ChildPhase::Closing { deadline: now + CLOSE_TIMEOUT };
+                child.phase = ChildPhase::Closing { since: now };
                 self.commands.push(PoolCommand::Close(*id));
-            }
-        }
-    }
-
-    /// Starts the missing children, unless a recent failure delays that.
-    ///
-    /// A retiring child with async tasks is replaced at once, because its last task can run for
-    /// hours. The number of children at most doubles for that reason.
-    pub(super) fn replenish(&mut self, now: Instant) {
-        let members = || self.children.values().filter(|child| child.is_member());
-        let winding_down = members().filter(|child| child.is_retiring && child.has_shared_tasks());
-        let wanted = self.settings.processes + winding_down.count().min(self.settings.processes);
-        if self.respawn.is_due(now) {
-            for _ in members().count()..wanted {
-                let id = self.next_id();
-                self.children.insert(id, PoolChild::new(after(now, self.settings.import_timeout)));
-                self.commands.push(PoolCommand::Spawn(id));
             }
         }
     }

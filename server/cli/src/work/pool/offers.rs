@@ -1,4 +1,4 @@
-//! Asks for tasks, records their starts and places them in children.
+//! Records the starts of tasks and places them in children.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -13,6 +13,8 @@ use super::{ChildId, Pool, PoolCommand, Run};
 /// How long an offer waits for a child before it returns to the queue, for other workers. With
 /// an early start, it waits for only one [`PERIOD`].
 pub(super) const OFFER_PATIENCE: Duration = Duration::from_millis(250);
+/// How long the pool asks for no shared tasks after it has returned many exclusive ones.
+const CROWDED_TIME: Duration = Duration::from_secs(1);
 
 /// A task that the master has offered, and that no child has taken yet.
 #[derive(Debug)]
@@ -46,28 +48,6 @@ impl Offer {
 }
 
 impl Pool {
-    /// Returns the number of tasks that the worker should hold.
-    pub(in crate::work) fn capacity(&self) -> u32 {
-        if self.is_ending() {
-            return 0;
-        }
-        let concurrency = self.settings.concurrency;
-        // If the next task may need a whole child, an idle child must not ask for more than one.
-        let is_all_async =
-            || self.catalog.iter().all(|catalog| catalog.tasks.values().all(|is_async| *is_async));
-        let idle_slots = if concurrency > 1 && is_all_async() { concurrency } else { 1 };
-        let capacity = |child: &PoolChild| {
-            let room = match () {
-                () if child.is_available() => idle_slots,
-                () if child.is_shared() => concurrency - child.slots.len(),
-                () => 0,
-            };
-            child.slots.len() + room
-        };
-        let slots: usize = self.children.values().map(capacity).sum();
-        u32::try_from(slots + self.pace.early_starts()).unwrap_or(u32::MAX)
-    }
-
     pub(in crate::work) fn on_offer(
         &mut self,
         task: Assignment,
@@ -75,16 +55,14 @@ impl Pool {
         now: Instant,
     ) {
         let is_async = self.catalog.as_ref().and_then(|catalog| catalog.tasks.get(&task.name));
+        let is_async = is_async == Some(&true);
         // A last attempt runs alone, so that a neighbour can neither make the task a dead letter
         // nor make it start again despite `max_attempts=1`.
-        let is_exclusive = self.settings.concurrency == 1
-            || is_async != Some(&true)
-            || terms.is_last
-            || terms.is_suspect;
+        let is_exclusive =
+            self.settings.concurrency == 1 || !is_async || terms.is_last || terms.is_suspect;
         let run = Run { id: self.next_id(), task: Rc::new(task) };
-        let AttemptTerms { time_limit, has_running_limit, .. } = terms;
         let stage = SlotStage::Starting;
-        let slot = Slot { run, time_limit, is_exclusive, has_running_limit, stage };
+        let slot = Slot { run, terms, is_async, is_exclusive, is_confirmed: false, stage };
         let start = if terms.may_start_early { EarlyStart::Allowed } else { EarlyStart::Forbidden };
         self.offers.push_back(Offer { slot, since: now, start });
     }
@@ -95,18 +73,16 @@ impl Pool {
         while let Some(Offer { slot, .. }) = self.offers.get(index) {
             let can_share =
                 |child: &PoolChild| child.is_shared() && child.slots.len() < concurrency;
+            let may_take_idle = slot.is_exclusive || self.may_share_another();
             let has_room = |child: &PoolChild| {
-                child.is_available() || (!slot.is_exclusive && can_share(child))
+                (may_take_idle && child.is_available()) || (!slot.is_exclusive && can_share(child))
             };
             let candidates = self.children.iter().filter(|(_, child)| has_room(child));
             if let Some((&id, _)) = candidates.min_by_key(|(_, child)| child.slots.len()) {
                 self.place(index, id, now);
                 continue;
             }
-            if slot.is_exclusive {
-                self.drain_a_child();
-            }
-            if !self.children.values().any(can_share) {
+            if !self.children.values().any(|child| child.is_available() || can_share(child)) {
                 return;
             }
             index += 1;
@@ -140,23 +116,20 @@ impl Pool {
         }
     }
 
-    /// Makes sure that a child becomes idle, so that async tasks cannot starve the other tasks.
-    fn drain_a_child(&mut self) {
-        if self.children.values().all(|child| !child.is_draining) {
-            let shared = self.children.values_mut().filter(|child| child.is_shared());
-            if let Some(child) = shared.min_by_key(|child| child.slots.len()) {
-                child.is_draining = true;
-            }
-        }
-    }
-
     /// Returns the offers to the queue if they wait too long, or if tasks are no longer short.
     pub(super) fn expire_offers(&mut self, now: Instant) {
         let has_slowed = self.pace.tick(now);
         let is_overdue = |offer: &Offer| {
             offer.since + if offer.has_early_start() { PERIOD } else { OFFER_PATIENCE } <= now
         };
+        self.crowded_until.take_if(|until| *until <= now);
         if has_slowed || self.offers.iter().any(is_overdue) {
+            // The master would otherwise fill the free slots with the same tasks again at once.
+            if self.offers.iter().filter(|it| it.slot.is_exclusive).count()
+                > self.settings.processes
+            {
+                self.crowded_until = Some(now + CROWDED_TIME);
+            }
             self.pace.reset(now);
             self.refuse_offers();
         }
@@ -179,11 +152,17 @@ impl Pool {
         let Some((&id, child)) = self.children.iter_mut().find(|(_, it)| has_run(it)) else {
             return;
         };
-        if !may_run || !matches!(child.phase, ChildPhase::Ready) {
+        if !child.owes_confirmation() {
+            child.responded_at = now;
+        }
+        if !may_run || !matches!(child.phase, ChildPhase::Ready) || child.fault.is_some() {
             self.commands.extend(child.take_slot(run).map(|it| PoolCommand::Release(it.run.task)));
         } else if let Some(slot) = child.slots.iter_mut().find(|slot| slot.run.id == run) {
-            slot.stage = SlotStage::Running { since: now };
-            self.wake_at = slot.deadline().map_or(self.wake_at, |at| at.min(self.wake_at));
+            slot.send(now);
+            if !child.confirms_starts {
+                slot.confirm(now);
+            }
+            self.wake_at = slot.deadline().map_or(self.wake_at, |(at, _)| at.min(self.wake_at));
             self.commands.push(PoolCommand::Start(id, slot.run.clone()));
         }
     }

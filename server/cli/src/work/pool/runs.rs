@@ -1,4 +1,8 @@
 //! Decides how each run ends.
+//!
+//! A run that must stop passes through two steps: its handler is cancelled, and its child is killed
+//! if the handler does not return in time. The ending is only recorded after that, so the task's
+//! next attempt and the next task of its limit key never overlap the handler.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -6,17 +10,38 @@ use std::time::Duration;
 use pinfold_recipes::{Assignment, Cause, TaskId};
 use tokio::time::Instant;
 
-use super::child::{Slot, SlotStage, Verdict};
-use super::{ChildId, Ending, Pool, PoolCommand, Run, after};
+use super::child::{ChildPhase, Slot, SlotStage, Stop, Verdict};
+use super::{ChildId, Ending, Pool, PoolCommand, after};
 
-/// How long an overdue handler that shares its child has to return before the child is killed.
-pub(super) const OVERDUE_GRACE: Duration = Duration::from_secs(1);
+/// How long a handler has for its clean-up before its child is killed, unless `--cancel-grace`
+/// applies.
+pub(super) const CLEANUP_TIME: Duration = Duration::from_secs(1);
 
 impl Pool {
-    /// Returns the task of a run, unless its attempt has ended.
-    pub(in crate::work) fn running(&self, id: ChildId, run: u64) -> Option<Rc<Assignment>> {
-        let slot = self.children.get(&id)?.slots.iter().find(|slot| slot.run.id == run)?;
-        matches!(slot.stage, SlotStage::Running { .. }).then(|| Rc::clone(&slot.run.task))
+    fn slot(&mut self, id: ChildId, run: u64) -> Option<&mut Slot> {
+        self.children.get_mut(&id)?.slots.iter_mut().find(|slot| slot.run.id == run)
+    }
+
+    /// Handles a child's report that it is calling the handler of a run.
+    pub(in crate::work) fn on_started(&mut self, id: ChildId, run: u64, now: Instant) {
+        self.children.entry(id).and_modify(|child| child.responded_at = now);
+        if let Some(slot) = self.slot(id, run) {
+            slot.confirm(now);
+            self.wake_at = slot.deadline().map_or(self.wake_at, |(at, _)| at.min(self.wake_at));
+        }
+    }
+
+    /// Handles a progress report. Returns the run's task, unless its attempt has ended.
+    pub(in crate::work) fn on_progress(
+        &mut self,
+        id: ChildId,
+        run: u64,
+        now: Instant,
+    ) -> Option<Rc<Assignment>> {
+        let slot = self.slot(id, run)?;
+        let SlotStage::Running { reported_at, .. } = &mut slot.stage else { return None };
+        *reported_at = now;
+        Some(Rc::clone(&slot.run.task))
     }
 
     /// Handles the return of a handler. `resident` is the child's memory afterwards, in bytes.
@@ -30,141 +55,150 @@ impl Pool {
     ) {
         let Some(child) = self.children.get_mut(&id) else { return };
         let Some(slot) = child.take_slot(run) else { return };
+        child.responded_at = now;
         child.is_retiring |=
             resident.zip(self.settings.max_memory).is_some_and(|(it, max)| it > max);
-        match slot.stage {
-            SlotStage::Running { since } => {
-                if matches!(ending, Ending::Done(_)) {
-                    self.pace.record_completed();
-                }
-                self.commands.push(PoolCommand::Finish(slot.run.task, ending, now - since));
-            }
-            SlotStage::Starting => self.commands.push(PoolCommand::Release(slot.run.task)),
-            SlotStage::Abandoned { deferred, .. } => {
-                self.commands.push(end_abandoned(slot.run.task, deferred));
-            }
+        if matches!(ending, Ending::Done(_)) {
+            self.pace.record_completed();
         }
+        if slot.is_exclusive {
+            self.crowded_until = None;
+        }
+        self.commands.push(slot.end(ending, now));
+    }
+
+    /// Handles an error that has failed an attempt while its handler is still running.
+    pub(in crate::work) fn on_early_failure(
+        &mut self,
+        id: ChildId,
+        run: u64,
+        ending: Ending,
+        now: Instant,
+    ) {
+        self.stop_run(id, run, Stop::new(ending, after(now, self.settings.cancel_grace)), now);
     }
 
     /// Handles a task that was cancelled, missed a deadline or was lost with the session. Returns
     /// `false` if the task is not in any child.
+    ///
+    /// `retry_at` is the earliest time at which a lost task can start on another worker.
     pub(in crate::work) fn on_revoked(
         &mut self,
-        task: &TaskId,
-        token: i64,
-        cause: Cause,
-        reason: String,
+        (task, token): (&TaskId, i64),
+        (cause, reason): (Cause, String),
+        retry_at: Instant,
         now: Instant,
     ) -> bool {
         let is_revoked = |slot: &&Slot| slot.run.task.token == token && slot.run.task.task == *task;
         self.offers.retain(|offer| !is_revoked(&&offer.slot));
         let mut children = self.children.iter();
-        let found = children
-            .find_map(|(id, child)| Some((*id, child.slots.iter().find(is_revoked)?.run.id)));
-        if let Some((id, run)) = found {
-            self.abandon(id, run, Ending::Revoked(cause, reason.clone()), reason, now);
-            self.expire_runs(id, now);
-        }
-        found.is_some()
+        let found =
+            children.find_map(|(id, child)| Some((*id, child.slots.iter().find(is_revoked)?)));
+        let Some((id, slot)) = found else { return false };
+        let patient = after(now, self.settings.cancel_grace);
+        let kill_at = match cause {
+            Cause::Cancelled => patient,
+            Cause::Deadline => now + CLEANUP_TIME,
+            _ if slot.terms.may_run_through_outage => patient,
+            _ => patient.min(retry_at),
+        };
+        let stop = Stop::new(Ending::Revoked(cause, reason), kill_at);
+        self.stop_run(id, slot.run.id, stop, now);
+        true
     }
 
-    /// Ends an attempt whose handler is still running, and asks the handler to stop.
-    fn abandon(&mut self, id: ChildId, run: u64, ending: Ending, reason: String, now: Instant) {
-        let Some(child) = self.children.get_mut(&id) else { return };
-        let is_alone = child.slots.iter().all(|slot| slot.run.id == run || !slot.has_started());
-        let Some(slot) = child.slots.iter_mut().find(|slot| slot.run.id == run) else { return };
-        let since = match slot.stage {
-            SlotStage::Running { since } => since,
+    /// Cancels the handler of a run. If it is already stopping, this can only hasten the kill.
+    fn stop_run(&mut self, id: ChildId, run: u64, mut stop: Stop, now: Instant) {
+        let Some(slot) = self.slot(id, run) else { return };
+        // A cancellation does not extend the time limit.
+        if let Some((deadline, _)) = slot.deadline() {
+            stop.kill_at = stop.kill_at.min(deadline.max(now) + CLEANUP_TIME);
+        }
+        let (kill_at, reason) = (stop.kill_at, stop.ending.reason().to_owned());
+        match &mut slot.stage {
             SlotStage::Starting => {
-                let slot = child.take_slot(run);
-                return self.commands.extend(slot.map(|it| PoolCommand::FreeSlot(it.run.task)));
+                let slot = self.children.get_mut(&id).and_then(|child| child.take_slot(run));
+                return self.commands.extend(slot.map(|it| PoolCommand::Release(it.run.task)));
             }
-            SlotStage::Abandoned { .. } => return,
-        };
-        let is_overdue =
-            matches!(ending, Ending::TimedOut(_) | Ending::Revoked(Cause::Deadline, _));
-        let overdue_grace = if is_alone { Duration::ZERO } else { OVERDUE_GRACE };
-        let kill_at = match is_overdue {
-            true => now + overdue_grace,
-            false => {
-                let kill_at = after(now, self.settings.cancel_grace);
-                slot.deadline().map_or(kill_at, |deadline| kill_at.min(deadline + overdue_grace))
+            SlotStage::Running { since, .. } => {
+                let duration = now.saturating_duration_since(*since);
+                slot.stage = SlotStage::Stopping { stop, duration };
             }
-        };
-        self.commands.push(PoolCommand::Cancel(id, run, reason));
-        // Recording a timeout would let the key's next task start while this handler still runs.
-        let deferred = if slot.has_running_limit && matches!(ending, Ending::TimedOut(_)) {
-            Some((ending, now - since))
-        } else {
-            self.commands.push(PoolCommand::Finish(Rc::clone(&slot.run.task), ending, now - since));
-            None
-        };
-        slot.stage = SlotStage::Abandoned { kill_at, is_overdue, deferred };
+            SlotStage::Stopping { stop: earlier, .. } if earlier.kill_at <= kill_at => return,
+            SlotStage::Stopping { stop: earlier, .. } => earlier.kill_at = kill_at,
+        }
+        self.wake_at = self.wake_at.min(kill_at);
+        let kill_in = kill_at.saturating_duration_since(now);
+        self.commands.push(PoolCommand::Cancel { child: id, run, reason, kill_in });
     }
 
-    /// Fails the overdue tasks of a child, and kills it if an abandoned handler has not returned.
-    pub(super) fn expire_runs(&mut self, id: ChildId, now: Instant) {
-        let Some(child) = self.children.get(&id).filter(|child| child.is_member()) else { return };
-        let overdue = child.slots.iter().filter(|slot| slot.deadline().is_some_and(|at| at <= now));
-        let overdue: Vec<_> = overdue.filter_map(|it| Some((it.run.id, it.time_limit?))).collect();
-        for (run, limit) in overdue {
-            let reason = format!("not done within the time limit of {} ms", limit.as_millis());
-            self.abandon(id, run, Ending::TimedOut(reason.clone()), reason, now);
+    /// Cancels all handlers of a child, and kills it unless they return in time.
+    pub(super) fn stop_runs(&mut self, id: ChildId, verdict: &Verdict, now: Instant) {
+        let Some(child) = self.children.get_mut(&id) else { return };
+        child.is_retiring = true;
+        let mut stops = Vec::new();
+        for slot in &child.slots {
+            let (ending, is_suspect) = verdict.apply(slot, child.handlers() == 1);
+            if is_suspect && matches!(slot.stage, SlotStage::Running { .. }) {
+                self.commands.push(PoolCommand::Suspect(Rc::clone(&slot.run.task)));
+            }
+            stops.push((slot.run.id, Stop::new(ending, now + CLEANUP_TIME)));
         }
-        let mut verdict = None;
-        for slot in self.children.get(&id).iter().flat_map(|child| &child.slots) {
-            self.wake_at = slot.deadline().map_or(self.wake_at, |at| at.min(self.wake_at));
-            if let SlotStage::Abandoned { kill_at, is_overdue, .. } = slot.stage
-                && kill_at <= now
-            {
-                let reason = format!("the process was killed to stop {}", slot.run.task.task);
-                verdict = Some(match is_overdue {
-                    true => Verdict::Suspect(reason),
-                    false => Verdict::Innocent(reason),
-                });
+        for (run, stop) in stops {
+            self.stop_run(id, run, stop, now);
+        }
+    }
+
+    /// Cancels the overdue handlers of a child, and kills it if a handler has not returned in time.
+    pub(super) fn expire_runs(&mut self, id: ChildId, now: Instant) {
+        let is_alive = |phase: &ChildPhase| matches!(phase, ChildPhase::Ready);
+        let Some(child) = self.children.get(&id).filter(|it| is_alive(&it.phase)) else { return };
+        let mut overdue = Vec::new();
+        for slot in &child.slots {
+            match slot.deadline() {
+                Some((at, limit)) if at <= now => overdue.push((slot.run.id, limit.to_string())),
+                Some((at, _)) => self.wake_at = self.wake_at.min(at),
+                None => {}
             }
         }
-        if let Some(verdict) = verdict {
+        for (run, reason) in overdue {
+            self.stop_run(id, run, Stop::new(Ending::TimedOut(reason), now + CLEANUP_TIME), now);
+        }
+        self.kill_if_unstoppable(id, now);
+    }
+
+    fn kill_if_unstoppable(&mut self, id: ChildId, now: Instant) {
+        let slots = &self.children[&id].slots;
+        let stops = || slots.iter().filter_map(|slot| Some((slot, slot.stop()?)));
+        let pending = stops().map(|(_, stop)| stop.kill_at).filter(|at| *at > now);
+        self.wake_at = pending.fold(self.wake_at, Instant::min);
+        let Some((culprit, stop)) = stops().find(|(_, stop)| stop.kill_at <= now) else { return };
+        let reason = format!("the process was killed to stop {}", culprit.run.task.task);
+        let verdict = match stop.ending {
+            Ending::TimedOut(_) | Ending::Revoked(Cause::Deadline, _) => Verdict::Suspect(reason),
+            _ => Verdict::Innocent(reason),
+        };
+        // The other handlers get their time for clean-up first.
+        let is_unwarned = |slot: &Slot| match slot.stop() {
+            Some(stop) => stop.kill_at > now + CLEANUP_TIME,
+            None => slot.is_confirmed,
+        };
+        if slots.iter().any(is_unwarned) {
+            self.stop_runs(id, &verdict, now);
+        } else if stops().all(|(_, stop)| stop.kill_at <= now) {
             self.kill(id, verdict);
         }
     }
 
     /// Settles the tasks of a child that has exited.
     pub(super) fn end_runs(&mut self, slots: Vec<Slot>, verdict: &Verdict, now: Instant) {
-        let started = slots.iter().filter(|slot| slot.has_started()).count();
-        for Slot { run: Run { task, .. }, stage, .. } in slots {
-            let since = match stage {
-                SlotStage::Running { since } => since,
-                SlotStage::Starting => {
-                    self.commands.push(PoolCommand::Release(task));
-                    continue;
-                }
-                SlotStage::Abandoned { deferred, .. } => {
-                    self.commands.push(end_abandoned(task, deferred));
-                    continue;
-                }
-            };
-            if !matches!(verdict, Verdict::Innocent(_)) {
-                self.commands.push(PoolCommand::Suspect(Rc::clone(&task)));
+        let is_alone = slots.iter().filter(|slot| slot.is_confirmed).count() == 1;
+        for slot in slots {
+            let (ending, is_suspect) = verdict.apply(&slot, is_alone);
+            if is_suspect && slot.stop().is_none() {
+                self.commands.push(PoolCommand::Suspect(Rc::clone(&slot.run.task)));
             }
-            let ending = match verdict.clone() {
-                Verdict::Guilty(reason) if started == 1 => {
-                    Ending::Failed { reason, trace: String::new(), is_retryable: true, delay: None }
-                }
-                Verdict::Guilty(reason) | Verdict::Suspect(reason) => {
-                    Ending::Interrupted(format!("{reason}; the task runs alone next"))
-                }
-                Verdict::Innocent(reason) => Ending::Interrupted(reason),
-            };
-            self.commands.push(PoolCommand::Finish(task, ending, now - since));
+            self.commands.push(slot.end(ending, now));
         }
-    }
-}
-
-/// Returns the command for an abandoned run whose handler has stopped. Both commands free its slot.
-fn end_abandoned(task: Rc<Assignment>, deferred: Option<(Ending, Duration)>) -> PoolCommand {
-    match deferred {
-        Some((ending, duration)) => PoolCommand::Finish(task, ending, duration),
-        None => PoolCommand::FreeSlot(task),
     }
 }

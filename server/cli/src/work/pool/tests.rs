@@ -1,5 +1,8 @@
 //! Tests of the pool's decisions, with a simulated clock and without processes.
 
+mod extra_children;
+mod stopping;
+
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,7 +12,6 @@ use tokio::time::Instant;
 use super::offers::OFFER_PATIENCE;
 use super::pace::PERIOD;
 use super::respawn::FIRST_DELAY;
-use super::runs::OVERDUE_GRACE;
 use super::{ChildExit, ChildId, Ending, Pool, PoolCommand, PoolEnd, PoolSettings, Respawn};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -32,9 +34,9 @@ fn task_id(number: u32) -> TaskId {
     TaskId::parse(&format!("t-{number}")).unwrap()
 }
 
-fn limited(limit: Duration) -> AttemptTerms {
+fn terms(change: impl FnOnce(&mut AttemptTerms)) -> AttemptTerms {
     let mut terms = AttemptTerms::default();
-    terms.time_limit = Some(limit);
+    change(&mut terms);
     terms
 }
 
@@ -77,7 +79,10 @@ impl Scene {
                 }
             }
             PoolCommand::Start(_, run) => format!("Start {}", run.task.task),
-            PoolCommand::Cancel(..) => "Cancel".to_owned(),
+            PoolCommand::Cancel { run, kill_in, .. } => {
+                let (_, task) = self.runs.iter().find(|(id, _)| *id == run).unwrap();
+                format!("Cancel {task} {kill_in:?}")
+            }
             PoolCommand::FreeSlot(task) => format!("FreeSlot {}", task.task),
             PoolCommand::Release(task) => format!("Release {}", task.task),
             PoolCommand::Suspect(task) => format!("Suspect {}", task.task),
@@ -101,7 +106,7 @@ impl Scene {
 
     fn ready(&mut self, child: ChildId) -> Vec<String> {
         let tasks = vec![("async".to_owned(), true), ("sync".to_owned(), false)];
-        self.pool.on_ready(child, "/app", tasks, self.now);
+        self.pool.on_ready(child, ("/app", tasks), true, self.now);
         self.plan()
     }
 
@@ -115,10 +120,24 @@ impl Scene {
         self.plan()
     }
 
-    /// Offers a task that a child has room for, and confirms its start.
-    fn start(&mut self, task: u32, name: &str, terms: AttemptTerms) {
+    /// Offers a task that a child has room for, and sends it to the child.
+    fn send(&mut self, task: u32, name: &str, terms: AttemptTerms) {
         self.offer(task, name, terms);
-        assert_eq!(self.confirm(task), [format!("Start t-{task}")]);
+        assert_eq!(self.confirm(task)[0], format!("Start t-{task}"));
+    }
+
+    /// Sends a task to a child, which calls its handler.
+    fn start(&mut self, task: u32, name: &str, terms: AttemptTerms) {
+        self.send(task, name, terms);
+        let run = self.run_of(task);
+        self.pool.on_started(self.child_of(run).unwrap(), run, self.now);
+    }
+
+    /// Revokes a task that can start on another worker half a second later.
+    fn revoke(&mut self, task: u32, cause: Cause) -> Vec<String> {
+        let retry_at = self.now + SECOND / 2;
+        self.pool.on_revoked((&task_id(task), 1), (cause, String::new()), retry_at, self.now);
+        self.plan()
     }
 
     fn confirm(&mut self, task: u32) -> Vec<String> {
@@ -156,72 +175,6 @@ fn start_is_recorded_only_for_a_ready_child() {
     assert_eq!(scene.ready(child), [format!("RecordStart t-2 in {child}")]);
     // The task has not reached the child, so this crash is not its fault.
     assert_eq!(scene.crash(child), ["Release t-2"]);
-}
-
-#[test]
-fn last_attempts_and_suspects_have_a_child_to_themselves() {
-    let (mut last, mut suspect) = (AttemptTerms::default(), AttemptTerms::default());
-    (last.is_last, suspect.is_suspect) = (true, true);
-    for (name, terms) in [("async", last), ("async", suspect), ("sync", AttemptTerms::default())] {
-        let mut scene = Scene::new(settings(1, 4));
-        scene.start(1, "async", AttemptTerms::default());
-        assert_eq!(scene.pool.capacity(), 4);
-        assert_eq!(scene.offer(2, name, terms), NOTHING);
-        // Later async tasks must not keep the child busy.
-        assert_eq!(scene.offer(3, "async", AttemptTerms::default()), NOTHING);
-        assert_eq!(scene.answer(1), ["Done t-1", "RecordStart t-2 in 1"]);
-        assert_eq!(scene.pool.capacity(), 1);
-    }
-}
-
-#[test]
-fn overdue_task_is_killed_at_once_if_it_is_alone() {
-    let mut scene = Scene::new(settings(1, 1));
-    scene.start(1, "sync", limited(SECOND));
-    assert_eq!(scene.wait(SECOND - Duration::from_millis(1)), NOTHING);
-    let until_deadline = scene.pool.wake_at() - scene.now;
-    assert_eq!(until_deadline, Duration::from_millis(1));
-    assert_eq!(scene.wait(until_deadline), ["Cancel", "TimedOut t-1", "Kill(1)", "Spawn"]);
-    assert_eq!(scene.answer(1), ["FreeSlot t-1"]);
-}
-
-#[test]
-fn shared_child_is_killed_only_if_the_overdue_handler_does_not_return() {
-    let mut scene = Scene::new(settings(1, 4));
-    scene.start(1, "async", AttemptTerms::default());
-    scene.start(2, "async", limited(SECOND));
-    assert_eq!(scene.wait(SECOND), ["Cancel", "TimedOut t-2"]);
-    assert_eq!(scene.answer(2), ["FreeSlot t-2"]);
-    scene.start(3, "async", limited(SECOND));
-    assert_eq!(scene.wait(SECOND), ["Cancel", "TimedOut t-3"]);
-    assert_eq!(scene.wait(OVERDUE_GRACE), ["Kill(1)", "Spawn"]);
-    assert_eq!(scene.crash(1), ["Suspect t-1", "Interrupted t-1", "FreeSlot t-3"]);
-}
-
-#[test]
-fn timeout_under_a_running_limit_is_recorded_after_the_handler_has_stopped() {
-    let mut terms = limited(SECOND);
-    terms.has_running_limit = true;
-    let mut scene = Scene::new(settings(1, 4));
-    scene.start(1, "async", AttemptTerms::default());
-    scene.start(2, "async", terms);
-    assert_eq!(scene.wait(SECOND), ["Cancel"]);
-    assert_eq!(scene.answer(2), ["TimedOut t-2"]);
-    scene.start(3, "async", terms);
-    assert_eq!(scene.wait(SECOND), ["Cancel"]);
-    // The master has the same deadline, and revokes the task meanwhile.
-    assert!(scene.pool.on_revoked(&task_id(3), 1, Cause::Deadline, String::new(), scene.now));
-    assert_eq!(scene.wait(OVERDUE_GRACE), ["Kill(1)", "Spawn"]);
-    assert_eq!(scene.crash(1), ["Suspect t-1", "Interrupted t-1", "TimedOut t-3"]);
-}
-
-#[test]
-fn cancellation_does_not_extend_the_time_limit() {
-    let mut scene = Scene::new(settings(1, 1));
-    scene.start(1, "sync", limited(SECOND));
-    assert!(scene.pool.on_revoked(&task_id(1), 1, Cause::Cancelled, String::new(), scene.now));
-    assert_eq!(scene.plan(), ["Cancel", "Revoked t-1"]);
-    assert_eq!(scene.wait(SECOND), ["Kill(1)", "Spawn"]);
 }
 
 #[test]
@@ -263,7 +216,7 @@ fn changed_tasks_end_the_pool_after_its_running_tasks() {
     scene.crash(2);
     scene.wait(FIRST_DELAY);
     let child = scene.last_child;
-    scene.pool.on_ready(child, "/app", vec![("other".to_owned(), false)], scene.now);
+    scene.pool.on_ready(child, ("/app", vec![("other".to_owned(), false)]), true, scene.now);
     assert_eq!(scene.plan(), ["Resign".to_owned(), format!("Kill({child})")]);
     scene.crash(child);
     assert_eq!(scene.wait(3_600 * SECOND), NOTHING);
@@ -273,26 +226,8 @@ fn changed_tasks_end_the_pool_after_its_running_tasks() {
     assert_eq!(scene.pool.into_end(), Ok(PoolEnd::Changed));
 }
 
-#[test]
-fn signal_returns_offers_at_once_and_running_tasks_after_the_grace_period() {
-    let mut scene = Scene::new(settings(1, 1));
-    scene.start(1, "sync", AttemptTerms::default());
-    scene.offer(2, "sync", AttemptTerms::default());
-    scene.pool.on_signal(scene.now);
-    // A wrapper forwards its own copy of the signal.
-    scene.pool.on_signal(scene.now);
-    assert_eq!(scene.plan(), ["Resign", "FreeSlot t-2"]);
-    assert_eq!(scene.pool.capacity(), 0);
-    assert_eq!(scene.wait(7 * SECOND), NOTHING);
-    assert_eq!(scene.wait(SECOND), ["Kill(1)"]);
-    assert_eq!(scene.crash(1), ["Interrupted t-1"]);
-    assert!(scene.pool.has_ended());
-}
-
 fn early() -> AttemptTerms {
-    let mut terms = AttemptTerms::default();
-    terms.may_start_early = true;
-    terms
+    terms(|it| it.may_start_early = true)
 }
 
 /// Returns a pool of one child that has just completed `count` tasks in a period, and runs task 1.
@@ -364,6 +299,6 @@ fn revoked_early_start_never_runs() {
     let mut scene = after_short_tasks(16);
     scene.offer(2, "sync", early());
     scene.confirm(2);
-    assert!(!scene.pool.on_revoked(&task_id(2), 1, Cause::Cancelled, String::new(), scene.now));
+    assert_eq!(scene.revoke(2, Cause::Cancelled), NOTHING);
     assert_eq!(scene.answer(1), ["Done t-1"]);
 }

@@ -1,0 +1,167 @@
+//! Tests that handlers are asked to stop before they are killed, and that no child blocks the pool.
+
+use pinfold_recipes::{AttemptTerms, Cause};
+
+use super::{NOTHING, SECOND, Scene, settings, terms};
+use crate::work::pool::children::{BLOCKED_TIMEOUT, CONFIRMATION_TIMEOUT, FAULT_TIMEOUT};
+use crate::work::pool::runs::CLEANUP_TIME;
+use crate::work::pool::{Ending, PoolSettings};
+
+fn limited() -> AttemptTerms {
+    terms(|it| it.time_limit = Some(SECOND))
+}
+
+/// Returns a pool whose only child runs task 1, which has no limits, and the async task 2.
+fn with_neighbour(terms: AttemptTerms) -> Scene {
+    let mut scene = Scene::new(settings(1, 4));
+    scene.start(1, "async", AttemptTerms::default());
+    scene.start(2, "async", terms);
+    scene
+}
+
+fn alone(terms: AttemptTerms) -> Scene {
+    let mut scene = Scene::new(settings(1, 1));
+    scene.start(1, "sync", terms);
+    scene
+}
+
+#[test]
+fn overdue_handler_is_cancelled_then_killed_then_recorded() {
+    let mut scene = alone(limited());
+    assert_eq!(scene.wait(SECOND - SECOND / 1_000), NOTHING);
+    assert_eq!(scene.pool.wake_at() - scene.now, SECOND / 1_000);
+    assert_eq!(scene.wait(SECOND / 1_000), ["Cancel t-1 1s"]);
+    assert_eq!(scene.wait(CLEANUP_TIME), ["Kill(1)", "Spawn"]);
+    assert_eq!(scene.crash(1), ["TimedOut t-1"]);
+}
+
+#[test]
+fn overdue_handler_that_returns_keeps_its_child() {
+    let mut scene = with_neighbour(limited());
+    assert_eq!(scene.wait(SECOND), ["Cancel t-2 1s"]);
+    assert_eq!(scene.answer(2), ["TimedOut t-2"]);
+    assert_eq!(scene.wait(60 * SECOND), NOTHING);
+}
+
+#[test]
+fn neighbours_are_cancelled_before_their_child_is_killed() {
+    let mut scene = with_neighbour(limited());
+    scene.wait(SECOND);
+    assert_eq!(scene.wait(CLEANUP_TIME), ["Suspect t-1", "Cancel t-1 1s", "Spawn"]);
+    assert_eq!(scene.answer(1), ["Interrupted t-1"]);
+    assert_eq!(scene.wait(SECOND / 20), ["Kill(1)"]);
+    assert_eq!(scene.crash(1), ["TimedOut t-2"]);
+}
+
+#[test]
+fn progress_extends_the_heartbeat_deadline() {
+    let mut scene = alone(terms(|it| it.heartbeat = Some(2 * SECOND)));
+    scene.wait(SECOND);
+    assert!(scene.pool.on_progress(1, scene.run_of(1), scene.now).is_some());
+    assert_eq!(scene.wait(SECOND), NOTHING);
+    assert_eq!(scene.wait(SECOND), ["Cancel t-1 1s"]);
+    assert_eq!(scene.answer(1), ["TimedOut t-1"]);
+}
+
+#[test]
+fn cancellation_extends_neither_the_time_limit_nor_the_session() {
+    assert_eq!(alone(limited()).revoke(1, Cause::Cancelled), ["Cancel t-1 2s"]);
+    let mut scene = alone(AttemptTerms::default());
+    assert!(scene.pool.needs_session(1));
+    assert_eq!(scene.revoke(1, Cause::Vanished), ["Cancel t-1 500ms"]);
+    assert_eq!(scene.wait(SECOND / 2), ["Kill(1)", "Spawn"]);
+    assert!(!alone(terms(|it| it.may_run_through_outage = true)).pool.needs_session(1));
+}
+
+#[test]
+fn failure_of_a_running_handler_is_recorded_when_it_has_returned() {
+    let mut scene = with_neighbour(AttemptTerms::default());
+    let (reason, trace) = Default::default();
+    let failed = Ending::Failed { reason, trace, is_retryable: true, delay: None };
+    scene.pool.on_early_failure(1, scene.run_of(2), failed, scene.now);
+    assert_eq!(scene.plan(), ["Cancel t-2 3s"]);
+    assert_eq!(scene.revoke(2, Cause::Vanished), ["Cancel t-2 500ms"]);
+    assert_eq!(scene.answer(2), ["Failed t-2"]);
+}
+
+#[test]
+fn child_that_does_not_confirm_a_start_is_replaced_at_no_cost_to_the_task() {
+    for terms in [AttemptTerms::default(), limited()] {
+        let mut scene = Scene::new(settings(1, 1));
+        scene.wait(60 * SECOND);
+        scene.send(1, "sync", terms);
+        assert!(scene.wait(2 * SECOND).iter().all(|command| command.starts_with("Cancel")));
+        assert_eq!(scene.wait(CONFIRMATION_TIMEOUT - 2 * SECOND), ["Kill(1)", "Spawn"]);
+        assert_eq!(scene.crash(1), ["Interrupted t-1"]);
+    }
+}
+
+#[test]
+fn handler_may_block_a_shared_child_for_a_limited_time() {
+    let mut scene = Scene::new(settings(1, 4));
+    scene.start(1, "async", AttemptTerms::default());
+    scene.send(2, "async", AttemptTerms::default());
+    assert_eq!(scene.wait(CONFIRMATION_TIMEOUT), ["Spawn"]);
+    let commands = scene.wait(BLOCKED_TIMEOUT - CONFIRMATION_TIMEOUT);
+    assert_eq!(commands, ["Suspect t-1", "Cancel t-1 1s", "Cancel t-2 1s"]);
+    assert_eq!(scene.wait(CLEANUP_TIME), ["Kill(1)"]);
+    assert_eq!(scene.crash(1), ["Interrupted t-1", "Interrupted t-2"]);
+}
+
+#[test]
+fn error_of_unknown_origin_fails_only_a_task_that_cannot_run_again() {
+    for (terms, ending) in [
+        (AttemptTerms::default(), "Interrupted t-1"),
+        (terms(|it| it.is_suspect = true), "Failed t-1"),
+        (terms(|it| it.runs_once = true), "Failed t-1"),
+    ] {
+        let mut scene = alone(terms);
+        scene.pool.on_fault(1, "had an error", scene.now);
+        assert_eq!(scene.wait(FAULT_TIMEOUT), ["Suspect t-1", "Cancel t-1 1s"]);
+        assert_eq!(scene.wait(CLEANUP_TIME), ["Kill(1)", "Spawn"]);
+        assert_eq!(scene.crash(1), [ending]);
+    }
+}
+
+#[test]
+fn full_container_costs_one_child_at_a_time() {
+    let mut scene = Scene::new(settings(2, 1));
+    scene.start(1, "sync", AttemptTerms::default());
+    scene.start(2, "sync", AttemptTerms::default());
+    scene.pool.on_container_full(2, 1 << 30, scene.now);
+    scene.pool.on_container_full(1, 1 << 30, scene.now);
+    assert_eq!(scene.plan(), ["Kill(2)", "Spawn"]);
+    assert_eq!(scene.crash(2), ["Suspect t-2", "Interrupted t-2"]);
+}
+
+#[test]
+fn signal_returns_offers_at_once_and_running_tasks_after_the_grace_period() {
+    let mut scene = alone(AttemptTerms::default());
+    scene.offer(2, "sync", AttemptTerms::default());
+    scene.pool.on_signal(scene.now);
+    // A wrapper forwards its own copy of the signal.
+    scene.pool.on_signal(scene.now);
+    assert_eq!(scene.plan(), ["Resign", "FreeSlot t-2"]);
+    assert_eq!(scene.pool.capacity(), 0);
+    assert_eq!(scene.wait(7 * SECOND), NOTHING);
+    assert_eq!(scene.wait(SECOND), ["Cancel t-1 1s"]);
+    assert_eq!(scene.answer(1), ["Interrupted t-1", "Close(1)"]);
+    assert_eq!(scene.wait(CLEANUP_TIME), ["Kill(1)"]);
+    scene.crash(1);
+    assert!(scene.pool.has_ended());
+}
+
+#[test]
+fn exiting_child_gets_the_grace_period_unless_such_children_pile_up() {
+    let mut scene = Scene::new(PoolSettings { max_tasks: Some(1), ..settings(1, 1) });
+    let recycle = |scene: &mut Scene, task| {
+        scene.start(task, "sync", AttemptTerms::default());
+        scene.answer(task);
+        scene.ready(scene.last_child);
+    };
+    recycle(&mut scene, 1);
+    assert_eq!(scene.wait(7 * SECOND), NOTHING);
+    recycle(&mut scene, 2);
+    recycle(&mut scene, 3);
+    assert_eq!(scene.wait(SECOND / 20), ["Kill(1)"]);
+}
