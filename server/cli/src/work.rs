@@ -24,6 +24,7 @@ mod outcome;
 mod pool;
 mod process;
 mod protocol;
+mod reload;
 mod supervisor;
 
 use std::process::ExitCode;
@@ -36,6 +37,7 @@ pub(crate) use self::launch::{Launch, launch};
 use self::npm::NpmShell;
 use self::pool::{PoolEnd, Respawn};
 use self::process::ChildSpec;
+use self::reload::SourceWatcher;
 use self::supervisor::Supervisor;
 use crate::commands::{self, Failure, Signals};
 use crate::output;
@@ -61,10 +63,14 @@ async fn work(arguments: &WorkArgs) -> Result<(), Failure> {
         Some(server) => Some(server.address()),
         None => arguments.given.contains("hosts").then_some(configured_hosts),
     };
-    let spec = ChildSpec { program, hosts };
-    let mut respawn = Respawn::first_start();
+    let input = interpreter::has_debugger_input(arguments).then(process::share_stdin).flatten();
+    let spec = ChildSpec { program, hosts, input };
+    let watch = || SourceWatcher::start(&arguments.application);
+    let mut sources = arguments.reload.then(watch).transpose()?;
+    // With `--reload`, the next edit can repair an application that does not load.
+    let mut respawn = if arguments.reload { Respawn::restart() } else { Respawn::first_start() };
     while let PoolEnd::Changed =
-        Supervisor::new(arguments, &spec, npm, respawn).run(&mut signals).await?
+        Supervisor::new(arguments, &spec, npm, respawn).run(&mut signals, sources.as_mut()).await?
     {
         respawn = Respawn::restart();
     }

@@ -32,6 +32,7 @@ from .._recipes.tasks.signals import SIGNALS, on_signal
 from . import attempt
 from .app import App
 from .attempt import RunningTask
+from .debugging import connect_debugger
 from .event_loop import loop_of_thread, run_in_this_thread, run_loop_until
 from .exiting import prepare_exit
 from .interruption import Interrupter
@@ -314,6 +315,7 @@ def main() -> int:
     if isinstance(sys.stdout, io.TextIOWrapper):
         # Otherwise, output to a pipe would appear late and be lost when the process is killed.
         sys.stdout.reconfigure(line_buffering=True)
+    connect_debugger()
     channel = _Channel()
     child, begin_exit = _Child(channel), prepare_exit(_flush)
     # gevent cannot patch the lock of a running import if `threading` knows of a second thread.

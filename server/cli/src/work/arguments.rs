@@ -18,7 +18,7 @@ SIGTERM or Ctrl-C stops the command after the running tasks have finished. Tasks
 running after --grace, or after a second signal, return to the queue without using an attempt.
 
 Examples:
-  pinfold work tasks:app --dev
+  pinfold work tasks:app --dev --reload
   pinfold work shop.tasks:app --processes 4 --max-memory-per-child 500M
   npx pinfold work tasks.js --concurrency 50";
 
@@ -39,6 +39,13 @@ pub(crate) struct WorkArgs {
     /// Starts a temporary server at --hosts. Its data is deleted when the command exits.
     #[arg(long)]
     pub(super) dev: bool,
+    /// Restarts the processes when a source file below the current directory changes.
+    #[arg(long)]
+    pub(super) reload: bool,
+    /// Runs one Node process, and lets a debugger attach to it [default address: 127.0.0.1:9229].
+    #[arg(long, value_name = "[HOST:]PORT", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "127.0.0.1:9229")]
+    pub(super) inspect: Option<String>,
     /// Replaces a process after it has run this many tasks [default: no limit].
     #[arg(long, value_name = "NUMBER")]
     max_tasks_per_child: Option<NonZeroU64>,
@@ -50,7 +57,7 @@ pub(crate) struct WorkArgs {
     /// limit [default: 80% of the memory of the machine or container].
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     memory_limit: Option<u64>,
-    /// Gives running tasks this long to finish after SIGTERM or Ctrl-C.
+    /// Gives running tasks and exit handlers this long to finish after SIGTERM or Ctrl-C.
     #[arg(long, default_value = "8s", value_name = "TIME", value_parser = parse_duration)]
     pub(super) grace: Duration,
     /// Gives the handler of a cancelled task this long to return before its process is killed.
@@ -79,10 +86,17 @@ pub(crate) struct WorkArgs {
 }
 
 impl WorkArgs {
+    pub(super) fn processes(&self) -> usize {
+        match self.processes {
+            Some(processes) => processes.get().into(),
+            None if self.inspect.is_some() => 1,
+            None => std::thread::available_parallelism().map_or(1, usize::from),
+        }
+    }
+
     pub(super) fn pool_settings(&self) -> PoolSettings {
-        let cpus = || std::thread::available_parallelism().map_or(1, usize::from);
         PoolSettings {
-            processes: self.processes.map_or_else(cpus, |processes| processes.get().into()),
+            processes: self.processes(),
             concurrency: self.concurrency.get().into(),
             max_tasks: self.max_tasks_per_child.map(NonZeroU64::get),
             max_memory: self.max_memory_per_child.filter(|bytes| *bytes > 0),

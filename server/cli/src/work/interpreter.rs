@@ -11,7 +11,7 @@ use tokio::process::Command;
 use super::arguments::WorkArgs;
 use crate::commands::Failure;
 
-const NODE_EXTENSIONS: [&str; 6] = [".js", ".mjs", ".cjs", ".ts", ".mts", ".cts"];
+pub(super) const NODE_EXTENSIONS: [&str; 6] = [".js", ".mjs", ".cjs", ".ts", ".mts", ".cts"];
 
 /// A Python program that succeeds if the pinfold package is installed, without importing it.
 const FIND_PYTHON_PACKAGE: &str = "import importlib.util, sys; \
@@ -20,14 +20,40 @@ const FIND_PYTHON_PACKAGE: &str = "import importlib.util, sys; \
 const FIND_NODE_CHILD: &str = "process.stdout.write(\
     require('module').createRequire(process.argv[1]).resolve('pinfold/child'))";
 
+/// Splits the name of an application into its module or file, and its attribute.
+fn split(application: &str) -> (&str, &str) {
+    application.rsplit_once(':').unwrap_or((application, "app"))
+}
+
+/// Returns the file of a Node application, or `None` for a Python application.
+pub(super) fn node_file(application: &str) -> Option<&str> {
+    let (source, _) = split(application);
+    NODE_EXTENSIONS.iter().any(|extension| source.ends_with(extension)).then_some(source)
+}
+
+/// Returns `true` if the child may read the command's standard input, which `breakpoint()` needs.
+pub(super) fn has_debugger_input(arguments: &WorkArgs) -> bool {
+    arguments.processes() == 1 && node_file(&arguments.application).is_none()
+}
+
 /// Returns the program and the arguments of a child.
 pub(super) async fn command_line(arguments: &WorkArgs) -> Result<Vec<OsString>, Failure> {
     let application = arguments.application.as_str();
-    let (source, attribute) = application.rsplit_once(':').unwrap_or((application, "app"));
-    if NODE_EXTENSIONS.iter().any(|extension| source.ends_with(extension)) {
-        let child = find_node_child(arguments, source).await?;
-        return Ok(vec![arguments.node.clone().into(), child, application.into()]);
+    let file = node_file(application);
+    if arguments.inspect.is_some() && (file.is_none() || arguments.processes() > 1) {
+        return Err(Failure::System(
+            "--inspect needs a Node application and --processes 1; in Python, call breakpoint() \
+             with --processes 1"
+                .to_owned(),
+        ));
     }
+    if let Some(file) = file {
+        let mut program = vec![arguments.node.clone().into()];
+        program.extend(arguments.inspect.as_ref().map(|it| format!("--inspect={it}").into()));
+        program.extend([find_node_child(arguments, file).await?, application.into()]);
+        return Ok(program);
+    }
+    let (source, attribute) = split(application);
     let Some(module) = module_name(source).filter(|_| !attribute.is_empty()) else {
         return Err(Failure::System(format!(
             "invalid application {application:?}: expected a Python module below the current \

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::io;
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::net::UnixStream as StdUnixStream;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{ExitStatus, Stdio};
@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
 use pinfold_system::monotonic_time;
+use rustix::io::{FdFlags, fcntl_dupfd_cloexec, fcntl_setfd};
 use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process_group, setrlimit};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
@@ -48,6 +49,15 @@ pub(super) struct ChildSpec {
     pub(super) program: Vec<OsString>,
     /// The connect string that overrides the application's, if any.
     pub(super) hosts: Option<String>,
+    /// The result of [`share_stdin`], if a debugger in the child may read the standard input.
+    pub(super) input: Option<OwnedFd>,
+}
+
+/// Returns a copy of the standard input that every child inherits, or `None` if it is closed.
+pub(super) fn share_stdin() -> Option<OwnedFd> {
+    // Descriptor 3 becomes the child's socket.
+    let input = fcntl_dupfd_cloexec(io::stdin(), 4).ok()?;
+    fcntl_setfd(&input, FdFlags::empty()).ok().map(|()| input)
 }
 
 /// An event of one child. `Exited` is the last, and follows the death of all its descendants.
@@ -156,6 +166,10 @@ impl Process {
         match &spec.hosts {
             Some(hosts) => command.env("PINFOLD_WORK_HOSTS", hosts),
             None => command.env_remove("PINFOLD_WORK_HOSTS"),
+        };
+        match &spec.input {
+            Some(input) => command.env("PINFOLD_WORK_INPUT", input.as_raw_fd().to_string()),
+            None => command.env_remove("PINFOLD_WORK_INPUT"),
         };
         // In a process group of its own, the guard does not receive Ctrl-C.
         command.stdin(OwnedFd::from(guard_end)).stdout(Stdio::null()).process_group(0);

@@ -18,6 +18,7 @@ use super::npm::NpmShell;
 use super::pool::{ChildId, Ending, Pool, PoolCommand, PoolEnd, Respawn, Run};
 use super::process::{ChildSpec, ProcessEvent, ProcessEvents, ProcessHandle};
 use super::protocol::{AppDefinition, ChildMessage, SupervisorMessage};
+use super::reload::SourceWatcher;
 use super::{outcome, process};
 use crate::commands::{Failure, Signals};
 use crate::output::log_details;
@@ -87,7 +88,11 @@ impl<'a> Supervisor<'a> {
     }
 
     /// Runs tasks until a signal arrives, the application changes or an error occurs.
-    pub(super) async fn run(mut self, signals: &mut Signals) -> Result<PoolEnd, Failure> {
+    pub(super) async fn run(
+        mut self,
+        signals: &mut Signals,
+        mut sources: Option<&mut SourceWatcher>,
+    ) -> Result<PoolEnd, Failure> {
         let mut timer = std::pin::pin!(sleep_until(self.pool.wake_at()));
         loop {
             self.execute_commands();
@@ -105,6 +110,10 @@ impl<'a> Supervisor<'a> {
                 biased;
                 _ = signals.next() => self.pool.on_signal(Instant::now()),
                 () = &mut timer => self.tick(),
+                Some(path) = OptionFuture::from(sources.as_mut().map(|it| it.next())) => {
+                    tracing::info!(?path, "a source file has changed; restarting all processes");
+                    self.pool.stop(PoolEnd::Changed, Instant::now());
+                }
                 Some((run, may_run)) = self.starts.next() => {
                     self.pool.on_start_recorded(run, may_run, Instant::now());
                 }
