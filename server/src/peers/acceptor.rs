@@ -140,15 +140,21 @@ impl Acceptor {
         incoming: &mut IncomingSnapshot,
         frame: Frame,
     ) -> Result<Option<Frame>, StoreError> {
-        // Disk writes block this thread, so let the runtime move its other tasks elsewhere.
+        if !matches!(
+            frame,
+            Frame::SnapshotStart(_) | Frame::SnapshotBlock(_) | Frame::SnapshotEnd(_)
+        ) {
+            return Ok(Some(frame));
+        }
+        // Disk writes block this thread, so let the runtime move its other tasks elsewhere. Other
+        // frames must avoid that, because each thread that takes over keeps a heap of its own.
         self.connector.environment.block(|| match &frame {
             Frame::SnapshotStart(offer) => match self.snapshots.get() {
                 Some(store) => incoming.begin(store, offer).map(|()| None),
                 None => Err(StoreError::message("received a snapshot before joining an ensemble")),
             },
             Frame::SnapshotBlock(block) => incoming.add(block).map(|()| None),
-            Frame::SnapshotEnd(_) => incoming.finish().map(|()| Some(frame)),
-            _ => Ok(Some(frame)),
+            _ => incoming.finish().map(|()| Some(frame)),
         })
     }
 }
