@@ -7,6 +7,7 @@
 //! A function returns `None` or an empty list if the process has exited, or if the system does not
 //! let the caller examine it.
 
+mod allocator;
 #[cfg(not(target_os = "macos"))]
 mod cgroup;
 #[cfg_attr(target_os = "macos", path = "macos.rs")]
@@ -18,6 +19,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Resource, getrlimit};
 
+pub use allocator::LimitAwareAllocator;
 pub use platform::{
     available_memory, children, container_memory, container_usage, find_process_using,
     machine_memory, private_memory, proportional_memory, set_ack_timeout, start_time, usage,
@@ -47,8 +49,12 @@ pub fn memory_limit() -> Option<u64> {
 /// Returns the memory that this process alone may use, in bytes: [`memory_limit`], or its resource
 /// limit on data or address space if that is lower.
 pub fn process_memory_limit() -> Option<u64> {
-    let own = [Resource::Data, Resource::As].map(|resource| getrlimit(resource).current);
-    own.into_iter().chain([memory_limit()]).flatten().min()
+    [mapping_limit(), memory_limit()].into_iter().flatten().min()
+}
+
+/// Returns the lower of this process's resource limits on data and address space, in bytes.
+fn mapping_limit() -> Option<u64> {
+    [Resource::Data, Resource::As].into_iter().filter_map(|kind| getrlimit(kind).current).min()
 }
 
 /// Returns all descendants of `root`, except the processes in `excluded` and their descendants.

@@ -25,11 +25,12 @@ const UNFINISHED_MARKERS: &[(&str, &str)] = &[
 ];
 
 /// The only files that may contain `unsafe` code. They handle raw pointers from C, exceptions
-/// thrown by callbacks, forks, and system calls that have no safe wrapper.
+/// thrown by callbacks, forks, allocation, and system calls that have no safe wrapper.
 const UNSAFE_FILES: &[&str] = &[
     "bindings/c/src/argconv.rs",
     "bindings/c/src/exceptions.rs",
     "bindings/glue/src/fork.rs",
+    "core/system/src/allocator.rs",
     "core/system/src/macos.rs",
     "core/system/src/posix.rs",
 ];
