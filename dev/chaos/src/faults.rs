@@ -5,6 +5,7 @@
 //! that disagrees shuts down, which fails the scenario.
 
 mod injection;
+mod overload;
 
 use crate::cluster::{Cluster, Config};
 use crate::harness::{self, ScenarioArgs};
@@ -39,6 +40,9 @@ pub struct Args {
     /// Inject only these faults [default: all]
     #[arg(long, value_delimiter = ',', value_name = "FAULT")]
     faults: Vec<Fault>,
+    /// Instead of injecting faults, cap each server's memory and keep the servers full of tasks
+    #[arg(long, value_name = "MIB", conflicts_with_all = ["clients", "faults"])]
+    overload: Option<u64>,
     #[command(flatten)]
     scenario: ScenarioArgs,
 }
@@ -59,6 +63,9 @@ struct Report {
 
 /// Runs the scenario. Fails if a client observes a violation or a server does not recover.
 pub fn run(args: &Args) -> Result<()> {
+    if let Some(cap_mib) = args.overload {
+        return overload::run(args, cap_mib);
+    }
     let program = args.scenario.server.program()?;
     let config = Config { size: args.nodes.into(), settings: SETTINGS, is_faulty: true };
     harness::run(args.scenario.folder.as_deref(), async |dir| {

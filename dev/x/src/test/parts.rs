@@ -139,6 +139,9 @@ const SERVER_PARTS: &[Part] = &[
     Part::new("chaos", "Kill, pause and partition three servers, and check what clients observe")
         .runs("chaos faults")
         .options("--minutes 0.6 --clients 20", "--minutes 10"),
+    Part::new("overload", "Keep three servers with capped memory full of tasks, and drain them")
+        .runs("chaos faults")
+        .options("--overload 160 --minutes 0.03", "--overload 512 --minutes 10"),
     Part::new("lifecycle", "Test first starts, edited settings, lost disks and operator mistakes")
         .runs("chaos lifecycle")
         .options("--quick", ""),
@@ -173,6 +176,9 @@ const COMPUTE_LANE: &[Part] = &[
     Part::new("sim-limits", "Simulate limits by key through master failovers")
         .runs("sim --scenario limits")
         .options("--quick-build --seeds 2..4", "--seeds 0..1000"),
+    Part::new("sim-capacity", "Simulate queues that reach a quota or fill the servers")
+        .runs("sim --scenario capacity")
+        .options("--quick-build --seeds 2..5", "--seeds 0..1000"),
     Part::new("sim-lifecycle", "Simulate staggered starts, lost disks and membership changes")
         .runs("sim --scenario lifecycle")
         .options("--quick-build --seeds 4..12", "--seeds 0..1000"),
