@@ -311,7 +311,7 @@ impl Shared {
         Duration::from_millis(elapsed_ms.max(0) as u64)
     }
 
-    /// Returns `true` if the pipeline has made no progress for [`STALL_TIME`], as when a disk hangs.
+    /// Returns `true` if the pipeline has made no progress for [`STALL_TIME`].
     pub(crate) fn is_stalled(&self) -> bool {
         self.since_heartbeat() > STALL_TIME
     }

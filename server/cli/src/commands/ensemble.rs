@@ -37,8 +37,8 @@ pub(crate) enum EnsembleCommand {
 /// Arguments of `members`.
 #[derive(Debug, Args)]
 pub(crate) struct Members {
-    /// Fails unless one more voter can be stopped safely: the ensemble has a leader, and more voters
-    /// than a bare majority have the latest write.
+    /// Fails unless one more voter can be stopped safely: the ensemble has a leader, and more
+    /// voters than a bare majority have the latest write.
     #[arg(long)]
     check: bool,
     /// Prints JSON, one object per server.

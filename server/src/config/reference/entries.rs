@@ -150,9 +150,9 @@ const LIMITS: &[SettingDoc] = settings! {
     /// The maximum number of pending requests across all clients. The server stops reading requests
     /// while the limit is reached. 0 means unlimited.
     "globalOutstandingLimit" = "0" in "requests";
-    /// The limit on the memory of the znodes, in bytes. At the limit, writes that add data fail with
-    /// `QUOTA_EXCEEDED`. Defaults to a quarter of the [memory cap](sizing.md#the-memory-cap), and 0
-    /// means unlimited.
+    /// The limit on the memory of the znodes, in bytes. At the limit, writes that add data fail
+    /// with `QUOTA_EXCEEDED`. Defaults to a quarter of the [memory cap](sizing.md#the-memory-cap),
+    /// and 0 means unlimited.
     "pinfold.dataBytes";
     /// The maximum size of the pending requests across all clients (256 MiB by default, or 1/64 of
     /// the memory cap if that is less). The server stops reading requests while the limit is

@@ -36,7 +36,7 @@ pub(super) struct Counts {
     runs: u64,
 }
 
-/// What has happened to the tasks. A task's number is at the start of its payload.
+/// The history of the tasks. A task's number is at the start of its payload.
 #[derive(Debug, Default)]
 struct Ledger {
     counts: Counts,
