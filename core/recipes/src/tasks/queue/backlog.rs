@@ -1,17 +1,21 @@
 //! Measures the waiting tasks of a queue, and tells the delayed ones from those that are due.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use futures::future::join_all;
 use pinfold_client::{Client, Error, Stat};
 
 use crate::base::bulk::window;
 use crate::base::payload::decode;
-use crate::base::znode::{none_if_missing, none_if_unreadable};
+use crate::base::znode::none_if_unreadable;
 use crate::tasks::clock::delays::DueTime;
 use crate::tasks::clock::now;
 use crate::tasks::layout::Layout;
+use crate::tasks::layout::listing::Listing;
+use crate::tasks::master::compact::CompactId;
 use crate::tasks::metrics::QueueMetrics;
-use crate::tasks::record::{TaskHead, TaskId};
+use crate::tasks::record::TaskHead;
 
 /// The number of tasks after which the reading stops.
 const SAMPLE_SIZE: usize = 10_000;
@@ -43,26 +47,29 @@ impl Backlog {
     /// Reads the waiting tasks from both ends of the queue. If there are too many, the sample thus
     /// has the oldest tasks, and also the due ones that follow a large number of delayed tasks.
     pub(super) async fn read(client: &Client, layout: &Layout) -> Result<Backlog, Error> {
-        let names =
-            none_if_missing(client.get_children(&layout.tasks()).await)?.unwrap_or_default();
-        let mut tasks: Vec<_> = names.0.iter().filter_map(|name| TaskId::parse(name)).collect();
-        tasks.sort_unstable_by_key(TaskId::sequence);
-        let mut pages = tasks.chunks(window(client, MAX_IN_FLIGHT));
-        let (mut backlog, mut count, mut bytes, mut is_front) = (Backlog::default(), 0, 0, true);
-        while let Some(page) = if is_front { pages.next() } else { pages.next_back() } {
-            let reads: Vec<_> = page.iter().map(|task| client.get(&layout.task(task))).collect();
-            for read in join_all(reads).await {
+        let page_len = window(client, MAX_IN_FLIGHT) as u16;
+        let mut near = Listing::ascending(layout.tasks(), page_len);
+        let mut far = Listing::descending(layout.tasks(), page_len);
+        let (mut backlog, mut seen, mut bytes) = (Backlog::default(), BTreeSet::new(), 0);
+        while let Some(mut page) = near.next(client).await? {
+            page.retain(|task| seen.insert(*task));
+            if page.is_empty() {
+                break;
+            }
+            let read = |task: CompactId| client.get(&layout.task(&task.expand()));
+            for read in join_all(page.into_iter().map(read).collect::<Vec<_>>()).await {
                 // The task may have left the queue since it was listed.
                 if let Some((data, stat)) = none_if_unreadable(read)? {
                     bytes += data.len();
                     backlog.add(&data, &stat, now(client));
                 }
             }
-            (count, is_front) = (count + page.len(), !is_front);
-            if count >= SAMPLE_SIZE || bytes >= SAMPLE_BYTES {
-                backlog.delayed = backlog.delayed * tasks.len() as u64 / count as u64;
+            if seen.len() >= SAMPLE_SIZE || bytes >= SAMPLE_BYTES {
+                let total = u64::try_from(near.stat().num_children).unwrap_or(0);
+                backlog.delayed = backlog.delayed * total / seen.len() as u64;
                 break;
             }
+            std::mem::swap(&mut near, &mut far);
         }
         Ok(backlog)
     }
