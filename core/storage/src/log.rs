@@ -307,7 +307,8 @@ impl Log {
     pub fn reset(&mut self, next: u64) -> Result<()> {
         self.check_not_poisoned()?;
         self.poison_on_error(|log| {
-            log.lower_mark(next.saturating_sub(1))?;
+            // A crash can leave any prefix of the old log.
+            log.lower_mark(0)?;
             let number = log.segments.last().map_or(0, |segment| segment.number);
             // Remove the newest segment first, so that a crash leaves a valid prefix of the log.
             while let Some(segment) = log.segments.pop() {

@@ -23,7 +23,7 @@ struct Evidence {
     saved: Saved,
     /// `true` if the directory has no register yet.
     is_new: bool,
-    /// The index of the last record that the log must contain, or 0 if a snapshot covers it.
+    /// The index of the last record that the log must contain, or 0 if there is none.
     must_reach: u64,
 }
 
@@ -130,7 +130,10 @@ impl Evidence {
         let HardState { term, commit, .. } = saved.hard_state;
         let synced = marked.map_or(0, |marked| marked.must_reach(dir.cluster(), term));
         let applied = newest.map_or(0, |meta| meta.index);
-        let must_reach = Some(synced.max(commit)).filter(|index| *index > applied).unwrap_or(0);
+        // A snapshot from the leader can cover the commit index before it has replaced the log. No
+        // snapshot excuses a log that ends before the mark: the mark lags, so the lost part may
+        // extend beyond the snapshot.
+        let must_reach = synced.max(if commit > applied { commit } else { 0 });
         let needs_no_log = |meta| must_reach == 0 && saved.needs_no_log(meta, cluster_info);
         if !dir.has_log() && !newest.is_some_and(needs_no_log) {
             return Err(missing_log(dir.path()));

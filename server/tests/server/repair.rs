@@ -204,6 +204,31 @@ fn startup_purges_surplus_snapshots_and_replaces_a_damaged_one() {
 }
 
 #[test]
+fn log_that_ends_before_the_mark_is_damaged_even_if_a_snapshot_covers_the_mark() {
+    let dir = tempfile::tempdir().unwrap();
+    let directory = DataDir::open(Arc::new(OsFileSystem), dir.path(), 1).unwrap();
+    let membership = Membership::single(1);
+    let mut opened = DiskLog::open(&directory, &membership, LogOptions::default()).unwrap();
+    for index in 1..=4 {
+        let entry = LogEntry { index, term: 0, kind: EntryKind::Normal, data: "v".into() };
+        opened.log.append(&[entry]).unwrap();
+        opened.log.sync().unwrap();
+        if index == 2 {
+            // The mark stays here, as it does until its next update.
+            opened.log.close().unwrap();
+        }
+    }
+    let meta = SnapshotMeta { index: 3, term: 0, membership: membership.clone() };
+    write_snapshot(&opened.snapshots, &meta, []).unwrap();
+    drop((opened, directory));
+    truncate(&dir.path().join(SEGMENT), 100);
+
+    let directory = DataDir::open(Arc::new(OsFileSystem), dir.path(), 1).unwrap();
+    let error = DiskLog::open(&directory, &membership, LogOptions::default()).unwrap_err();
+    assert!(error.to_string().contains("ends at record 1, but record 2 was durable"), "{error}");
+}
+
+#[test]
 fn snapshot_and_its_log_are_kept_while_it_is_pinned() {
     let dir = tempfile::tempdir().unwrap();
     let directory = DataDir::open(Arc::new(OsFileSystem), dir.path(), 1).unwrap();

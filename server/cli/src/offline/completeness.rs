@@ -130,6 +130,18 @@ pub(super) fn check_log(view: &Inspection) -> Result<Ending, OfflineError> {
         for stored in &mut records {
             last = stored?.record.index;
         }
+        // A snapshot hides the end of a log that it covers, although later records may be lost too.
+        if matches!(records.end(), LogEnd::BeforeSnapshot)
+            && let Some(number) = view.segments()?.last()
+        {
+            let (end, synced) = (view.segment(*number, true, None)?.last(), expectation.synced);
+            if end < synced {
+                return Err(OfflineError::Damaged(format!(
+                    "the log of {} ends at record {end}, but the server had synced record {synced}",
+                    view.path().display()
+                )));
+            }
+        }
         expectation.check(last, records.end())
     })
 }
