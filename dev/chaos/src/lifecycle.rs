@@ -5,6 +5,7 @@
 //! history is checked in the same way as in the `faults` scenario.
 
 mod cases;
+mod damage;
 mod deployment;
 
 use crate::cluster::Cluster;

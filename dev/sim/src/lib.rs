@@ -63,6 +63,10 @@
 //! or replaced by an old copy. A restored server must not change the data until other voters have
 //! joined, and zxids must keep growing across restores.
 //!
+//! In [`Scenario::Damage`], the files of a minority of the servers are flipped, zeroed, truncated
+//! and deleted. A damaged server must keep its files while it has no leader, and at the end of the
+//! run every server must have intact files and vote.
+//!
 //! In [`Scenario::Workers`], workers crash on certain tasks, hang, fail everything or start late.
 //! `checks/recipes/workers` checks that every healthy task completes, that no handler starts more
 //! often than `max_attempts`, and that no worker exceeds its capacity. The run ends early once all

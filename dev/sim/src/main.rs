@@ -149,7 +149,7 @@ fn print_report(arguments: &Arguments, total: &Report, seeds: Range<u64>, elapse
             "violation": null, "seeds": count, "seconds": arguments.seconds,
             "nodes": arguments.nodes, "answers": replies, "events": events, "entries": entries,
             "faults": faults, "falls": crashes, "scopes": acquired, "tasks": tasks,
-            "scheduled": scheduled,
+            "scheduled": scheduled, "damaged_files": total.damaged_files,
             "items": items, "additions": additions, "passages": passages,
             "took_ms": elapsed.as_millis() as u64, "trace": format!("{trace:016x}"),
         });
@@ -161,6 +161,9 @@ fn print_report(arguments: &Arguments, total: &Report, seeds: Range<u64>, elapse
         arguments.seconds,
         elapsed.as_secs_f64()
     );
+    if total.damaged_files > 0 {
+        println!("{} files damaged or deleted", total.damaged_files);
+    }
     if acquired + tasks > 0 {
         println!(
             "{acquired} resources acquired, {tasks} tasks finished, {scheduled} tasks submitted \

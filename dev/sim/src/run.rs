@@ -33,6 +33,8 @@ pub enum Scenario {
     /// Clients send random requests while disks are restored from a backup, wiped or replaced by an
     /// old copy
     Recovery,
+    /// Clients send random requests while the files of a minority of the servers are damaged
+    Damage,
     /// Workers crash on certain tasks, hang, fail everything or start late
     Workers,
     /// Tasks wait for limits by key while masters keep changing
@@ -47,7 +49,9 @@ impl Scenario {
     fn recovery_ms(self) -> u64 {
         match self {
             Scenario::Requests | Scenario::Storage => 15_000,
-            Scenario::Recipes | Scenario::Lifecycle | Scenario::Recovery => 25_000,
+            Scenario::Recipes | Scenario::Lifecycle | Scenario::Recovery | Scenario::Damage => {
+                25_000
+            }
             // Each crash delays a task by a session timeout. Most runs end much sooner.
             Scenario::Workers | Scenario::Limits | Scenario::Capacity => 90_000,
         }
@@ -113,6 +117,8 @@ pub struct Report {
     pub faults: u64,
     /// The number of times a server crashed or stopped.
     pub crashes: u64,
+    /// The number of times a file was damaged or deleted.
+    pub damaged_files: u64,
     /// The number of times a lock, lease, leadership, name or partition was acquired.
     pub acquired: u64,
     /// The number of finished tasks.
@@ -140,6 +146,7 @@ impl Report {
         self.entries += other.entries;
         self.faults += other.faults;
         self.crashes += other.crashes;
+        self.damaged_files += other.damaged_files;
         self.acquired += other.acquired;
         self.tasks += other.tasks;
         self.refusals += other.refusals;
@@ -201,6 +208,7 @@ pub fn run_with(config: &RunConfig, schedule: &[ScheduledFault]) -> Result<Repor
         entries: checks.consensus.len() as u64,
         faults: schedule.len() as u64,
         crashes: simulation.crashes(),
+        damaged_files: simulation.damaged_files,
         acquired: checks.recipes.exclusion.acquired,
         tasks: checks.recipes.tasks.finished(),
         refusals: checks.recipes.tasks.refusals,

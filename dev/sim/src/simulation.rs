@@ -1,5 +1,6 @@
 //! The main loop, which advances the servers, the clients and the operator in lockstep.
 
+mod damage;
 mod injection;
 mod recovery;
 
@@ -21,6 +22,7 @@ use crate::world::network::{Host, HostId, Network};
 use crate::world::phase::{CurrentPhase, Phase};
 use crate::world::server::Server;
 use crate::{CrashKind, Random};
+use damage::PlannedDamage;
 use injection::FollowUp;
 
 /// The host ID of the operator's machine.
@@ -60,6 +62,10 @@ pub(crate) struct Simulation {
     backup: Option<Snapshot>,
     /// `true` while a server recovers from a replaced disk. Scheduled faults are skipped meanwhile.
     is_suspended: bool,
+    /// The next damage to each server's files, keyed by server ID.
+    planned_damage: BTreeMap<u64, PlannedDamage>,
+    /// The number of times a file was damaged or deleted.
+    pub(crate) damaged_files: u64,
 }
 
 impl Simulation {
@@ -88,6 +94,8 @@ impl Simulation {
             configured: (1..=config.initial_servers()).collect(),
             backup: None,
             is_suspended: false,
+            planned_damage: BTreeMap::new(),
+            damaged_files: 0,
         };
         for id in 1..=config.initial_servers() + SPARES {
             let host = Host { network: simulation.network.clone(), id: id as HostId };
@@ -128,9 +136,11 @@ impl Simulation {
         let actor = Actor::new(seed);
         let (servers, phase) = (servers.join(","), CurrentPhase(self.phase.subscribe()));
         match self.config.scenario {
-            Scenario::Requests | Scenario::Storage | Scenario::Lifecycle | Scenario::Recovery => {
-                actor.spawn(requests::run(servers, host, seed))
-            }
+            Scenario::Requests
+            | Scenario::Storage
+            | Scenario::Lifecycle
+            | Scenario::Recovery
+            | Scenario::Damage => actor.spawn(requests::run(servers, host, seed)),
             Scenario::Recipes => {
                 let bug = self.config.bug;
                 actor.spawn(recipes::run(servers, host, (seed, number), phase, bug))
@@ -171,6 +181,7 @@ impl Simulation {
                 progress = self.progress();
             }
             self.inject_faults();
+            self.inflict_damage();
             self.network.step(self.now_ms);
             self.step_actors()?;
             self.kill_crashed_workers();
@@ -220,6 +231,7 @@ impl Simulation {
             checks.sessions.check_open(open, self.now_ms)?;
             match self.config.scenario {
                 Scenario::Requests | Scenario::Storage => Ok(()),
+                Scenario::Damage => self.check_repaired(),
                 Scenario::Lifecycle | Scenario::Recovery => {
                     let members = checks.model.state().configuration().members;
                     verify!(

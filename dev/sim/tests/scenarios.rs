@@ -10,6 +10,7 @@ const REQUESTS: RunConfig =
 const RECIPES: RunConfig = RunConfig { scenario: Scenario::Recipes, seconds: 60, ..REQUESTS };
 const LIFECYCLE: RunConfig = RunConfig { scenario: Scenario::Lifecycle, seconds: 60, ..REQUESTS };
 const RECOVERY: RunConfig = RunConfig { scenario: Scenario::Recovery, seconds: 50, ..REQUESTS };
+const DAMAGE: RunConfig = RunConfig { scenario: Scenario::Damage, seconds: 45, ..REQUESTS };
 const WORKERS: RunConfig = RunConfig { scenario: Scenario::Workers, ..REQUESTS };
 const LIMITS: RunConfig = RunConfig { scenario: Scenario::Limits, ..REQUESTS };
 const CAPACITY: RunConfig = RunConfig { scenario: Scenario::Capacity, ..REQUESTS };
@@ -144,6 +145,18 @@ fn ensemble_survives_restored_wiped_and_old_disks() {
 fn planted_recovery_bugs_are_caught() {
     assert_caught(RECOVERY, 40, "commit-of-old-copy", " applied ");
     assert_caught(RECOVERY, 40, "lone-founder", "before other voters had joined");
+}
+
+#[test]
+fn ensemble_repairs_damaged_files() {
+    let report = assert_passes(DAMAGE, 1);
+    assert!(report.replies > 1000 && report.damaged_files > 2, "{report:?}");
+}
+
+#[test]
+fn planted_repair_bugs_are_caught() {
+    assert_caught(DAMAGE, 40, "vote-of-damaged", "applied a different entry");
+    assert_caught(DAMAGE, 40, "discard-without-leader", "without a leader");
 }
 
 #[test]

@@ -4,6 +4,7 @@
 //! editing zoo.cfg. After an operator mistake, a log message must name the problem and the
 //! correctly configured servers must keep serving.
 
+use super::damage;
 use super::deployment::{Deployment, PEER_PORT, ZooCfg, with_timeout, write_with_retry};
 use crate::workload::ROOT;
 use anyhow::{Context, Result, ensure};
@@ -23,6 +24,10 @@ pub(super) enum Case {
     Wildcard,
     /// Each server in turn restarts with an empty disk
     EmptyDisks,
+    /// Each kind of file is damaged once, and the server repairs itself
+    Damage,
+    /// Each kind of file is flipped, truncated and deleted on a running or killed follower or leader
+    DamageAll,
     /// A follower recovers a large tree, and clients of the other servers see no errors
     FollowerRecovery,
     /// A new host with an empty disk replaces a server
@@ -56,8 +61,14 @@ pub(super) enum Case {
 
 impl Case {
     /// The cases that `--quick` selects.
-    pub(super) const QUICK: &[Case] =
-        &[Case::Foreign, Case::Wildcard, Case::EmptyDisks, Case::Replace, Case::Removed];
+    pub(super) const QUICK: &[Case] = &[
+        Case::Foreign,
+        Case::Wildcard,
+        Case::EmptyDisks,
+        Case::Damage,
+        Case::Replace,
+        Case::Removed,
+    ];
 
     pub(super) fn name(&self) -> String {
         self.to_possible_value().as_ref().map_or("upgrade", |value| value.get_name()).to_owned()
@@ -68,6 +79,8 @@ impl Case {
             Case::FirstStart => first_start(deployment).await,
             Case::Wildcard => wildcard(deployment).await,
             Case::EmptyDisks => empty_disks(deployment).await,
+            Case::Damage => damage::each_kind(deployment).await,
+            Case::DamageAll => damage::every_combination(deployment).await,
             Case::FollowerRecovery => follower_recovery(deployment).await,
             Case::Replace => replace_server(deployment).await,
             Case::Move => move_server(deployment).await,

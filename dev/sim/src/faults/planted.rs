@@ -25,7 +25,7 @@ enum Planted {
 
 impl Bug {
     /// All available bugs, each with its command-line name and a description.
-    pub const ALL: [(&'static str, Bug, &'static str); 28] = [
+    pub const ALL: [(&'static str, Bug, &'static str); 30] = [
         (
             "ack-before-fsync",
             server(Fault::AckBeforeFsync),
@@ -80,6 +80,16 @@ impl Bug {
             "lone-founder",
             server(Fault::LoneFounder),
             "a restored server acknowledges writes before the other voters have joined",
+        ),
+        (
+            "vote-of-damaged",
+            server(Fault::VoteOfDamaged),
+            "a server takes a damaged end of its log for a torn write, and votes",
+        ),
+        (
+            "discard-without-leader",
+            server(Fault::DiscardWithoutLeader),
+            "a damaged server sets its files aside without waiting for a leader",
         ),
         (
             "disk-loses-syncs",
@@ -180,6 +190,7 @@ impl Bug {
                 Fault::FoundBesideData | Fault::MembersByList | Fault::VoteOfEmptied,
             ) => Scenario::Lifecycle,
             Planted::Server(Fault::CommitOfOldCopy | Fault::LoneFounder) => Scenario::Recovery,
+            Planted::Server(Fault::VoteOfDamaged | Fault::DiscardWithoutLeader) => Scenario::Damage,
             Planted::Server(_) => Scenario::Requests,
             Planted::Disk(_) => Scenario::Storage,
             Planted::Recipes(_) => Scenario::Recipes,

@@ -53,6 +53,13 @@ pub(crate) enum Fault {
     OldCopy,
     /// Injects [`Fault::EmptyDisk`] once the ensemble is healthy.
     Wipe { down_ms: u64 },
+    /// Damages a file of a server with a bad disk. With `crash`, the server also crashes in that
+    /// way and for that many milliseconds.
+    Damage { crash: Option<(CrashKind, u64)> },
+    /// Cuts off entries that only a bare majority has, and crashes the rest of that majority.
+    DamageAtFailover,
+    /// Restarts a damaged server that cannot reach any other server.
+    DamageAlone,
     /// Takes a backup of the committed state.
     BackUp,
     /// Destroys all disks and restores the last backup on `server`. The other servers start empty
@@ -123,6 +130,9 @@ pub(crate) fn plan(
     if scenario == Scenario::Storage {
         mean_gap_ms /= 4;
     }
+    if scenario == Scenario::Damage {
+        mean_gap_ms = mean_gap_ms.min(6000) / 3;
+    }
     if matches!(scenario, Scenario::Lifecycle | Scenario::Recovery) {
         // A configuration change involves several servers. Limit the gap between faults, so that
         // faults stay frequent during the change.
@@ -145,6 +155,10 @@ pub(crate) fn plan(
             }
             Scenario::Recovery if plan.is_empty() => Fault::BackUp,
             Scenario::Recovery => recovery_fault(&mut random, servers),
+            // A staged fault needs a healthy ensemble, which is rare later in a run.
+            Scenario::Damage if plan.is_empty() && seed.is_multiple_of(8) => Fault::DamageAlone,
+            Scenario::Damage if plan.is_empty() && seed % 4 == 1 => Fault::DamageAtFailover,
+            Scenario::Damage => damage_fault(&mut random, servers),
         };
         plan.push(ScheduledFault { at_ms, fault });
         at_ms += 1 + random.below(2 * mean_gap_ms);
@@ -227,6 +241,20 @@ fn recovery_fault(random: &mut Random, servers: u64) -> Fault {
         4..=6 => Fault::Restore { server: 1 + random.below(servers), delay_ms: random.below(3000) },
         _ => match general_fault(random, servers) {
             Fault::Join { .. } | Fault::Leave { .. } | Fault::ClockJump { .. } => Fault::OldCopy,
+            fault => fault,
+        },
+    }
+}
+
+/// Returns damage to a file, or a general fault that leaves the members alone.
+fn damage_fault(random: &mut Random, servers: u64) -> Fault {
+    match random.below(32) {
+        0 => Fault::DamageAtFailover,
+        1 => Fault::DamageAlone,
+        2..=10 => Fault::Damage { crash: None },
+        11..=19 => Fault::Damage { crash: Some((crash_kind(random), 100 + random.below(1500))) },
+        _ => match general_fault(random, servers) {
+            Fault::Join { .. } | Fault::Leave { .. } => Fault::Damage { crash: None },
             fault => fault,
         },
     }

@@ -4,6 +4,7 @@ use crate::CrashKind;
 use crate::faults::schedule::{Fault, Partition, Side};
 use crate::run::SPARES;
 use crate::simulation::Simulation;
+use crate::simulation::damage::DamageStep;
 use crate::simulation::recovery::RecoveryStep;
 use crate::workload::operator::Reconfiguration;
 use crate::world::network::{HostId, LinkQuality};
@@ -39,6 +40,7 @@ pub(super) enum FollowUp {
     },
     /// Copies the disk of a server.
     CopyDisk(u64),
+    Damage(DamageStep),
     /// Runs `step` if every server has applied an entry after `last_index`.
     Probe {
         last_index: u64,
@@ -92,6 +94,9 @@ impl Simulation {
             Fault::EmptyDisk { down_ms } => self.empty_disk(down_ms),
             Fault::OldCopy => self.begin_recovery(RecoveryStep::IsolateLeader),
             Fault::Wipe { down_ms } => self.begin_recovery(RecoveryStep::Wipe { down_ms }),
+            Fault::Damage { crash } => self.plan_damage(crash),
+            Fault::DamageAtFailover => self.stage_damage(DamageStep::Lag),
+            Fault::DamageAlone => self.stage_damage(DamageStep::Isolate),
             Fault::BackUp => self.back_up(),
             Fault::Restore { server, delay_ms } => self.restore(server, delay_ms),
             Fault::Leave { server } => self.reconfigure(Reconfiguration::Leave { server }),
@@ -324,6 +329,7 @@ impl Simulation {
             }
             FollowUp::Restart(id) => self.restart(id),
             FollowUp::CopyDisk(server) => self.copy_disk(server),
+            FollowUp::Damage(step) => self.run_damage_step(step),
             FollowUp::Probe { last_index, step } => self.probe(last_index, step),
             FollowUp::EmptyDisk { server, leader, down_ms } => {
                 self.crash(leader, CrashKind::Process, down_ms);
@@ -337,6 +343,7 @@ impl Simulation {
     pub(super) fn end_faults(&mut self) {
         self.network.set_quality(LinkQuality::GOOD);
         self.network.heal();
+        self.planned_damage.clear();
         // Complete any rolling restart that is in progress.
         for (_, follow_up) in std::mem::take(&mut self.follow_ups) {
             if let FollowUp::Restart(id) = follow_up {

@@ -8,6 +8,7 @@ use pinfold_state::StateMachine;
 
 use crate::faults::schedule::{Partition, Side};
 use crate::simulation::Simulation;
+use crate::simulation::damage::DamageStep;
 use crate::simulation::injection::FollowUp;
 use crate::world::EPOCH_MS;
 use crate::{CrashKind, SimDisk};
@@ -29,6 +30,7 @@ pub(super) enum RecoveryStep {
     Wipe {
         down_ms: u64,
     },
+    Damage(DamageStep),
     /// Resumes the fault schedule.
     Resume,
 }
@@ -42,7 +44,7 @@ impl Simulation {
     }
 
     /// Runs `step` once every server applies entries, but no sooner than `after_ms` from now.
-    fn when_healthy(&mut self, after_ms: u64, step: RecoveryStep) {
+    pub(super) fn when_healthy(&mut self, after_ms: u64, step: RecoveryStep) {
         self.schedule_after(after_ms, FollowUp::Probe { last_index: u64::MAX, step });
     }
 
@@ -71,6 +73,7 @@ impl Simulation {
                 self.empty_disk(down_ms);
                 self.when_healthy(down_ms, RecoveryStep::Resume);
             }
+            RecoveryStep::Damage(step) => self.run_damage_step(step),
             RecoveryStep::PutBack { .. } | RecoveryStep::Resume => self.is_suspended = false,
         }
     }

@@ -57,9 +57,14 @@ impl Actor {
         self.paused_until_ms = self.paused_until_ms.max(until_ms);
     }
 
+    /// Returns `true` if the actor is suspended at `now_ms`.
+    pub(crate) fn is_paused(&self, now_ms: u64) -> bool {
+        now_ms < self.paused_until_ms
+    }
+
     /// Runs the actor for one step, unless it is suspended. Fails if one of its tasks panicked.
     pub(crate) fn step(&mut self, now_ms: u64) -> Result<(), String> {
-        if now_ms < self.paused_until_ms {
+        if self.is_paused(now_ms) {
             self.skipped_ms += STEP_MS;
             return Ok(());
         }

@@ -45,6 +45,16 @@ pub(crate) enum Defect {
     FlipsBits,
 }
 
+/// A way in which a file is damaged at an offset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Harm {
+    Flip,
+    /// Zeroes a block of 4 KiB, or the rest of a shorter file.
+    Zero,
+    Truncate,
+    Delete,
+}
+
 /// A handle to a simulated disk. Clones refer to the same disk.
 #[derive(Clone)]
 pub struct SimDisk(Arc<Mutex<Inner>>);
@@ -121,6 +131,28 @@ impl SimDisk {
             dirs: inner.dirs.clone(),
             ..Inner::default()
         })))
+    }
+
+    /// Returns the contents of the file at `path`, even if the machine is down.
+    pub(crate) fn contents(&self, path: &Path) -> Option<Vec<u8>> {
+        let inner = self.inner();
+        Some(inner.inodes[inner.lookup(path).ok()?].current.clone())
+    }
+
+    /// Damages the file at `path`, both in the cache and on the medium.
+    pub(crate) fn damage(&self, path: &Path, harm: Harm, offset: usize) {
+        let inner = &mut *self.inner();
+        let Ok(inode) = inner.lookup(path) else { return };
+        let Inode { current, durable, .. } = &mut inner.inodes[inode];
+        for (bytes, names) in [(current, &mut inner.names), (durable, &mut inner.durable_names)] {
+            let rest = bytes.iter_mut().skip(offset);
+            match harm {
+                Harm::Flip => rest.take(1).for_each(|byte| *byte ^= 1 << (offset % 8)),
+                Harm::Zero => rest.take(4096).for_each(|byte| *byte = 0),
+                Harm::Truncate => bytes.truncate(offset),
+                Harm::Delete => _ = names.remove(path),
+            }
+        }
     }
 
     /// Schedules a crash. The machine crashes during a future mutating operation, and `count` is

@@ -151,6 +151,8 @@ pub(crate) struct Server {
     pub(crate) crash_in_recovery: Option<(u64, CrashKind)>,
     /// The kind of crash to simulate when the disk reaches its planned crash point.
     pub(crate) planned_crash: Option<CrashKind>,
+    /// `true` once a file of this server has been damaged.
+    pub(crate) has_bad_disk: bool,
     wall_ms: Arc<AtomicI64>,
     pub(crate) clock_skew_ms: i64,
     starts: u64,
@@ -191,6 +193,7 @@ impl Server {
             next_start: (id <= initial_servers).then_some((start_ms, CrashKind::Process)),
             crash_in_recovery: None,
             planned_crash: None,
+            has_bad_disk: false,
             wall_ms: Arc::new(AtomicI64::new(EPOCH_MS)),
             clock_skew_ms: 0,
             starts: 0,
@@ -263,7 +266,7 @@ impl Server {
     }
 
     /// Runs the server for one step. Fails if the server panics. Also fails if the server exits
-    /// with an error, unless a disk failure explains the error.
+    /// with an error, unless a disk failure or damage explains the error.
     pub(crate) fn step(&mut self, now_ms: u64) -> Result<(), String> {
         self.wall_ms.store(EPOCH_MS + now_ms as i64 + self.clock_skew_ms, Ordering::Relaxed);
         let Some(actor) = &mut self.actor else { return Ok(()) };
@@ -289,6 +292,8 @@ impl Server {
         match result {
             Ok(Ok(())) => Ok(()),
             Ok(Err(_)) if has_failed => Ok(()),
+            // `pinfold serve` starts the server again after such an error.
+            Ok(Err(error)) if error.is_damage() && self.has_bad_disk => Ok(()),
             Ok(Err(error)) => Err(format!("server {} stopped unexpectedly: {error}", self.id)),
             Err(panic) => Err(format!("server {} panicked: {panic}", self.id)),
         }
