@@ -26,7 +26,7 @@ pub(super) enum Case {
     EmptyDisks,
     /// Each kind of file is damaged once, and the server repairs itself
     Damage,
-    /// Each kind of file is flipped, truncated and deleted on a running or killed follower or leader
+    /// Each kind of file is damaged in every way, on a running or killed follower or leader
     DamageAll,
     /// A follower recovers a large tree, and clients of the other servers see no errors
     FollowerRecovery,
