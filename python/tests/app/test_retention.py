@@ -39,7 +39,7 @@ def test_task_overrides_the_retention_of_its_application(hosts: str) -> None:
         with app.worker(), pinfold.Client(hosts) as client:
             lasting = task.options(keep_result=kept).submit(1)
             assert lasting.result() == 1
-            brief = task.options(keep_result=gone).submit(2)  # type: ignore[arg-type]
+            brief = task.options(keep_result=gone).submit(2)
             queue = pinfold.TaskQueue(client, app.root)
             eventually(lambda: queue.status(brief.id) is None)  # noqa: B023
             assert lasting.result() == 1

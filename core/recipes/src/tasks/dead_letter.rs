@@ -17,6 +17,7 @@ use crate::base::session::invalid_argument;
 use crate::base::znode::{create_persistent_op, none_if_missing, none_if_unreadable};
 use crate::tasks::clock::now;
 use crate::tasks::layout::Layout;
+use crate::tasks::layout::listing::{FULL_PAGE, Listing};
 use crate::tasks::options::submit_options::SubmitOptions;
 use crate::tasks::options::{NO_DEADLINES, TaskOptions};
 use crate::tasks::record::{Cause, DeadHead, LastFailure, TaskHead, TaskId, truncate_reason};
@@ -120,12 +121,7 @@ impl FromStr for Cause {
 
 /// Returns the tasks that have a dead letter, in ascending order of task number.
 pub(crate) async fn list_dead(client: &Client, layout: &Layout) -> Result<Vec<TaskId>, Error> {
-    let parent = layout.dead();
-    let listed = retry_on_disconnect(client, || client.get_children(&parent)).await;
-    let names = none_if_missing(listed)?.unwrap_or_default().0;
-    let mut tasks: Vec<TaskId> = names.iter().filter_map(|name| TaskId::parse(name)).collect();
-    tasks.sort_by_cached_key(TaskId::sequence);
-    Ok(tasks)
+    Listing::ascending(layout.dead(), FULL_PAGE).collect(client).await
 }
 
 /// Reads the dead letters of `tasks` in order, and skips those that are missing or unreadable.

@@ -24,6 +24,8 @@ const WORKER_CAPACITY: u32 = 32;
 const RESULTS_PER_MULTI: usize = 1_000;
 /// The interval at which results expire. It is that of a queue that keeps 4,000,000 for a day.
 const EXPIRY_INTERVAL: Duration = Duration::from_micros(21_600);
+/// How long the master may still take to delete a result after a very short measurement.
+const DELETION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Fill a queue with results, print a line, run tasks, and print the measurement as JSON
 #[derive(Parser)]
@@ -87,8 +89,12 @@ async fn main() -> Result<()> {
     let (operations, seconds) = (latencies.len(), started.elapsed().as_secs_f64());
     let expired = clients.iter().filter(|client| client.state() == SessionState::Expired).count();
     ensure!(expired == 0, "{expired} of {} sessions expired", clients.len());
-    let oldest = master.exists(&result_path(0)).await?;
-    ensure!(args.results == 0 || oldest.is_none(), "the master did not delete the oldest result");
+    if let (Some(_), mut watch) = master.exists_watch(&result_path(0)).await?
+        && args.results > 0
+    {
+        let deleted = tokio::time::timeout(DELETION_TIMEOUT, watch.next()).await;
+        deleted.context("the master did not delete the oldest result")?;
+    }
     let [p50, p99, p999, max] =
         [0.5, 0.99, 0.999, 1.0].map(|at| latencies.value_at_quantile(at) as f64);
     let (per_second, latency) = (operations as f64 / seconds, Latency { p50, p99, p999, max });

@@ -15,8 +15,7 @@ use super::target::Baseline;
 
 /// The minimum duration of a measurement. It must cover the work of a new master, or a restart.
 const MIN_SECONDS: f64 = 15.0;
-/// The duration with `--quick`, which leaves the master time to delete a result.
-const QUICK_SECONDS: f64 = 0.6;
+const QUICK_SECONDS: f64 = 0.3;
 const QUICK_RESULTS: u64 = 1_000;
 const QUICK_SUBMITTERS: usize = 2;
 

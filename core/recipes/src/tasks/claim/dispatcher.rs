@@ -217,8 +217,8 @@ impl Dispatcher {
     }
 
     /// Publishes which of the requesting workers are failing, and reads the registrations that the
-    /// policy needs. Neither is necessary as long as no task fails. Also adopts the pause markers of
-    /// generated IDs.
+    /// policy needs. Neither is necessary as long as no task fails. Also adopts the pause markers
+    /// of generated IDs.
     async fn exchange_registrations(&mut self) -> Result<(), Error> {
         let now = Instant::now();
         for ClaimRequest { worker, abilities, registration, .. } in &self.requests {

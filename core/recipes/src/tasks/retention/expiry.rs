@@ -114,12 +114,15 @@ impl Expiry {
     }
 }
 
-/// What the master has learned about the records of one kind.
+/// The position of the walk and the search, and the index of the records of one kind.
 struct Progress<'a> {
     sweep: &'a RetentionSweep,
     kind: RecordKind,
     policy: Policy,
     walk: Listing,
+    /// The last task that the walk has reviewed. The listing is further ahead if the server has
+    /// returned all names at once.
+    walked: Option<CompactId>,
     /// The time at which the walk last asked the server for names.
     listed_ms: i64,
     /// The earliest creation time of a record that the walk has not passed.
@@ -128,7 +131,7 @@ struct Progress<'a> {
     search: Option<Listing>,
     /// The time before which neither the walk nor the search continues.
     paused_until: Instant,
-    /// The known records by the time at which they expire. One that must be read comes first.
+    /// The known records, ordered by expiry time. An unread record has the time `i64::MIN`.
     by_expiry: PackedMap<(i64, CompactId)>,
     /// The records that the walk has passed, by creation time. Empty without a `max_count`.
     by_age: PackedMap<(i64, CompactId)>,
@@ -154,6 +157,7 @@ impl<'a> Progress<'a> {
             kind,
             policy,
             walk: Listing::ascending(parent.clone(), BATCH_LEN),
+            walked: None,
             listed_ms: i64::MIN,
             horizon_ms: i64::MIN,
             search: needs_search.then(|| Listing::descending(parent, BATCH_LEN)),
@@ -226,12 +230,13 @@ impl<'a> Progress<'a> {
             self.listed_ms = self.now_ms();
         }
         let tasks = self.walk.next(&self.sweep.client).await?.unwrap_or_default();
+        self.walked = tasks.last().copied().or(self.walked);
         let mut records = self.read(tasks).await?;
         if self.walk.is_finished() {
             self.horizon_ms = self.listed_ms;
         } else if let Some(last) = records.last_mut() {
             self.sweep.read_heads(std::slice::from_mut(last), self.kind, |_| true).await?;
-            // Results of early releases have no time of submission, and the walk passes them all.
+            // A record without a time of submission gives no bound, so the walk continues.
             let submitted = last.head.as_ref().map(|head| head.submitted()).filter(|ms| *ms > 0);
             self.horizon_ms = submitted.map_or(i64::MIN, |ms| ms.min(last.stat.ctime));
         }
@@ -242,7 +247,7 @@ impl<'a> Progress<'a> {
     async fn advance_search(&mut self) -> Result<usize, Error> {
         let Some(search) = &mut self.search else { return Ok(0) };
         let mut tasks = search.next(&self.sweep.client).await?.unwrap_or_default();
-        tasks.retain(|task| !self.walk.has_passed(task.expand().as_str()));
+        tasks.retain(|task| Some(*task) > self.walked);
         let len = tasks.len();
         if len == 0 {
             self.search = None;
