@@ -36,7 +36,7 @@ impl RestoreRecord {
         let later = self.skips.iter().rev().filter(|skip| node.pzxid < skip.zxid);
         // A skip leaves at least as many numbers as it uses.
         let undo =
-            |counter: i32, skip: &Skip| (counter - skip.count.min(i32::MAX - counter)).max(0);
+            |counter: i32, skip: &Skip| (counter - skip.count.clamp(0, i32::MAX - counter)).max(0);
         let counter = node.creations.max(0);
         counter - later.fold(counter, undo)
     }

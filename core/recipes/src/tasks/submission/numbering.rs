@@ -49,7 +49,7 @@ impl Numbering {
         let generation = u64::try_from(second - GENERATION_ORIGIN).unwrap_or(0);
         Numbering {
             generation: generation.clamp(WIDE_PREFIX + 1, 999_999_999),
-            usable_from_ms: if is_recreated { (second + 1) * 1000 } else { 0 },
+            usable_from_ms: if is_recreated { (second + 1).saturating_mul(1000) } else { 0 },
         }
     }
 
