@@ -63,4 +63,6 @@ jobs:
           apt-get update
           apt-get install --yes --no-install-recommends \
             chromium cmake iproute2 maven openjdk-17-jdk-headless python3-dev python3-venv
+      # The tests with Django take Python 3.12 and PostgreSQL from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
       - run: cargo x ${{ matrix.command }}

@@ -3,8 +3,9 @@
 // Run it with `node web.mjs`.
 //
 // Job IDs are consecutive, so anyone can guess one. The browser that starts a report receives a
-// signed cookie, which it needs to see or cancel that report. Set REPORTS_SECRET to keep the cookies
-// valid across restarts and machines. An application with accounts would store each job's owner.
+// signed cookie, which it needs to see or cancel that report. Set REPORTS_SECRET to keep the
+// cookies valid across restarts and machines. An application with accounts would store each job's
+// owner.
 import { createHmac, randomUUID, timingSafeEqual } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";

@@ -6,6 +6,7 @@
 //! be counted twice or not at all.
 
 mod excerpt;
+mod keyed;
 mod listing;
 mod schedules;
 mod summary;
@@ -16,6 +17,7 @@ mod workers;
 use bytes::Bytes;
 use pinfold_client::{Error, ErrorCode, Stat, path};
 
+pub use keyed::KeyedTask;
 pub use listing::{TaskFilter, TaskPage};
 pub use schedules::ScheduleView;
 pub use summary::{QueueSummary, QueueTotals};

@@ -2,6 +2,8 @@
 
 mod linters;
 
+pub(crate) use linters::FRAMEWORK_SOURCES;
+
 use crate::build::{cache, workspace};
 use crate::step::{self, Steps};
 use crate::{tidy, tools};

@@ -9,6 +9,7 @@ mod audit;
 mod c;
 mod debian;
 mod emulator;
+mod frameworks;
 mod image;
 mod interpreters;
 mod kotlin;
@@ -150,6 +151,8 @@ enum Package {
     Kotlin,
     /// A .deb with the program and a systemd service
     Debian,
+    /// No package of its own: the tests with Django, FastAPI and Fastify
+    Frameworks,
 }
 
 /// The packages that can be built for every target.
@@ -172,6 +175,7 @@ impl Package {
             Package::Rust => [rust::STEPS, &[]],
             Package::Kotlin => [kotlin::STEPS, &[]],
             Package::Debian => [debian::STEPS, &[]],
+            Package::Frameworks => [frameworks::STEPS, &[]],
         };
         lists.into_iter().flatten()
     }
@@ -183,7 +187,7 @@ impl Package {
             Package::C if job.is_local => vec![c::size(job)?, c::client_size(job)?],
             Package::C => vec![c::size(job)?],
             Package::Program => vec![program::size(job)?],
-            Package::NpmRegistry | Package::Rust => Vec::new(),
+            Package::NpmRegistry | Package::Rust | Package::Frameworks => Vec::new(),
             Package::Kotlin => vec![kotlin::size(job)?],
             Package::Debian => vec![debian::size(job)?],
         })

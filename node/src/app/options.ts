@@ -49,7 +49,7 @@ export interface CallOptions<Args extends unknown[] = unknown[]> extends JobOpti
 const { name: _name, startToCloseMs: TIME_LIMIT, ...SHARED_OPTIONS } = SUBMIT_OPTIONS;
 const JOB_OPTIONS = { ...SHARED_OPTIONS, timeLimitMs: TIME_LIMIT, submitTimeoutMs: TIME_LIMIT };
 
-/** @internal Rounds milliseconds up to an integer. Leaves an invalid value to the caller's check. */
+/** @internal Rounds milliseconds up to an integer. The caller checks invalid values. */
 export function roundUp(value: unknown): unknown {
   return typeof value === "number" && value > 0 ? Math.ceil(value) : value;
 }

@@ -129,7 +129,7 @@ def combine(first: Any, second: Any) -> st.SearchStrategy[Any]:
     return st.sampled_from(
         [
             (list[one], st.lists(ones, max_size=2)),  # type: ignore[valid-type]
-            (dict[int, one], st.dictionaries(st.integers(), ones, max_size=2)),  # type: ignore[valid-type]
+            (dict[int, one], st.dictionaries(st.integers(), ones, max_size=2)),
             (tuple[one, two], st.tuples(ones, twos)),  # type: ignore[valid-type]
             (one | two, ones | twos),
         ]

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use pinfold_recipes::inspect::KeyedTask;
 use pinfold_recipes::{
     Cause, Latency, QueueCounts, QueueReport, TaskId, TaskOptions, TaskQueue, TaskResult,
     TaskStatus,
@@ -74,6 +75,10 @@ impl Recipes {
                 let task = task_id(&call.text("task"))?;
                 let root = call.text("root");
                 result(&root, self.task_queue_at(&root).result_with_cause(&task).await?)
+            }
+            "find" => {
+                let (queue, key) = (self.task_queue(&mut call), call.text("key"));
+                Ok(KeyedTask::find(&queue, &key).await?.map_or(Value::Null, keyed_task))
             }
             "name_of" => {
                 let task = task_id(&call.text("task"))?;
@@ -185,6 +190,12 @@ fn result(root: &str, (done, cause): (TaskResult, Option<Cause>)) -> Result<Valu
             Err(Error { path, task_cause: cause.map(Cause::as_str), ..error })
         }
     }
+}
+
+fn keyed_task(task: KeyedTask) -> Value {
+    let description = serde_json::json!(task).to_string();
+    let fields = [("description", Field::Text(description)), ("data", Field::Bytes(task.data))];
+    Value::Record(Record::new(fields))
 }
 
 fn status(status: TaskStatus) -> Record {

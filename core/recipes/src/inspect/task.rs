@@ -30,9 +30,9 @@ pub(super) struct FoundTask {
     /// The header. For a result, it has only the fields that the result keeps.
     pub(super) head: TaskHead,
     /// The known part of the payload and the size of the whole, unless a result does not keep it.
-    payload: Option<(Bytes, usize)>,
-    result: Option<Bytes>,
-    ended_ms: Option<i64>,
+    pub(super) payload: Option<(Bytes, usize)>,
+    pub(super) result: Option<Bytes>,
+    pub(super) ended_ms: Option<i64>,
 }
 
 impl FoundTask {

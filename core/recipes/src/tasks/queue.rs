@@ -23,7 +23,7 @@ use crate::tasks::claim::claim::Claim;
 use crate::tasks::claim::claimants::Claimants;
 use crate::tasks::clock::{ensure_server_time, refresh_server_time};
 use crate::tasks::layout::Layout;
-use crate::tasks::locate::{locate, wait_until_finished};
+use crate::tasks::locate::{Location, locate, wait_until_finished};
 use crate::tasks::metrics::{QueueCounts, QueueMetrics, counts, dead_bytes, latencies};
 use crate::tasks::options::TaskOptions;
 use crate::tasks::options::submit_options::SubmitOptions;
@@ -32,7 +32,7 @@ use crate::tasks::record::{Cause, TaskHead, TaskId};
 use crate::tasks::results::{Results, TaskResult, read_result};
 use crate::tasks::retention::RecordKind;
 use crate::tasks::status::{TaskStatus, WaitReason, wait_reason};
-use crate::tasks::submission::{Sequencer, Submission, check_distinct_keys};
+use crate::tasks::submission::{Sequencer, Submission, check_distinct_keys, task_of};
 use crate::tasks::worker::identity::generate_id;
 
 /// How long to wait after submitting a task before checking that some worker can run it.
@@ -288,6 +288,19 @@ impl TaskQueue {
         let Inner { client, layout, .. } = &*self.inner();
         let found = retry_on_disconnect(client, || locate(client, layout, task)).await?;
         Ok(found.map(|found| found.function_name().unwrap_or_default()))
+    }
+
+    /// Finds the task that has the idempotence key `key`.
+    pub(crate) async fn locate_by_key(
+        &self,
+        key: &str,
+    ) -> Result<Option<(TaskId, Location)>, Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        let path = layout.key(key);
+        let task = retry_on_disconnect(client, || task_of(client, layout, &path)).await?;
+        let Some(task) = task else { return Ok(None) };
+        let found = retry_on_disconnect(client, || locate(client, layout, &task)).await?;
+        Ok(found.map(|found| (task, found)))
     }
 
     /// Cancels a waiting or assigned task.

@@ -156,6 +156,8 @@ const SERVER_PARTS: &[Part] = &[
     Part::new("zoo-cfg", "Start Pinfold and Apache ZooKeeper with published zoo.cfg files")
         .runs("conformance configurations")
         .options("--quick", ""),
+    Part::new("frameworks", "Test Django and FastAPI on PostgreSQL, and Fastify")
+        .runs("packages --debug frameworks"),
     Part::new("console", "Test the web console in Chromium").runs("part console"),
 ];
 

@@ -113,6 +113,8 @@ class App:
         self._tasks: dict[str, DefinedTask[..., Any]] = {}
         self._schedules: dict[str, dict[str, Any]] = {}
         self._hooks = Hooks()
+        # Functions that define further tasks. Only a process that runs a worker calls them.
+        self._loaders: list[Callable[[], None]] = []
         self._test_queue: RecordingQueue | None = None
 
     @overload
@@ -273,6 +275,12 @@ class App:
     def _needs_event_loop(self) -> bool:
         has_async_task = any(isinstance(task, AsyncTask) for task in self._tasks.values())
         return has_async_task or self._hooks.need_event_loop
+
+    def _load_tasks(self) -> None:
+        """Completes the set of tasks before a worker starts. Exceptions are not caught."""
+        while self._loaders:
+            self._loaders[0]()
+            del self._loaders[0]
 
     def _check_has_tasks(self) -> None:
         if not self._tasks:

@@ -47,6 +47,7 @@ def load_app(target: str) -> App:
         choices = " or ".join(f"{location}:{key}" for key in apps)
         remedy = f"use {choices}" if apps else f'define {name} = pinfold.App("/root")'
         raise LoadError(f"{name} in {_origin(module)} {found}; {remedy}")
+    app._load_tasks()
     try:
         app._check_has_tasks()
     except ValueError as error:

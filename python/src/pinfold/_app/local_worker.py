@@ -53,6 +53,7 @@ class LocalWorker:
         app = self._app
         if self._worker is not None:
             raise RuntimeError(f"this worker of {app.root} is already running")
+        app._load_tasks()
         app._check_has_tasks()
         with ExitStack() as resources:
             loop = self._loop

@@ -18,6 +18,13 @@ pub(in crate::api) fn operations(recipe: &str) -> &'static [Operation] {
 
 static TASK_QUEUE: &[Operation] = &[
     Operation {
+        name: "task_queue_find",
+        doc: "Returns a description in JSON and the data of the task with a key, or null.",
+        args: &[ROOT, arg("key", Kind::Text, "The idempotency key of the task.")],
+        result: "record",
+        errors: &["INVALID_ARGUMENT"],
+    },
+    Operation {
         name: "task_queue_name_of",
         doc: "Returns the name of a task's handler, or null if the task does not exist.",
         args: &[ROOT, TASK],

@@ -63,7 +63,7 @@ impl Key {
 }
 
 /// Returns the task that the key at `path` refers to, or `None` if the key is unused.
-pub(super) async fn task_of(
+pub(crate) async fn task_of(
     client: &Client,
     layout: &Layout,
     path: &str,

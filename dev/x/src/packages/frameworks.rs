@@ -1,0 +1,93 @@
+//! Tests the integrations and the guides for web frameworks, with the real frameworks.
+
+use super::toolchain::PythonAbi;
+use super::{Job, Kind, Step, wheel};
+use crate::build::{cache, node, python, third_party, workspace};
+use crate::check::FRAMEWORK_SOURCES;
+use crate::{files, step};
+use anyhow::Result;
+use fs_err as fs;
+use std::path::Path;
+use std::process::Command;
+
+pub(super) const STEPS: &[Step] = &[
+    Step { description: "testing Django and FastAPI", kind: Kind::Install, run: test_python },
+    Step { description: "testing Fastify", kind: Kind::Install, run: test_fastify },
+];
+
+/// Django 6 needs a newer Python than the package does.
+const PROGRAMS: &[&str] = &["python=3.12", "pip", "postgresql=17"];
+
+const REQUIREMENTS: &[&str] = &[
+    "django==6.1.4",
+    "django-stubs==6.1.4",
+    "fastapi==0.168.5",
+    "httpx==0.29.0",
+    "psycopg[binary]==3.3.11",
+    "sqlalchemy[asyncio]==2.1.10",
+    python::MYPY,
+    python::PYTEST,
+    python::PYTEST_TIMEOUT,
+];
+
+const FASTIFY: &str = "fastify@5.12.10";
+
+/// Installs the wheel beside the frameworks, checks the types, and runs the tests on PostgreSQL.
+fn test_python(job: &Job) -> Result<()> {
+    if step::skip_without(&["micromamba"], "the tests with Django and FastAPI") {
+        return Ok(());
+    }
+    let key = [PROGRAMS, REQUIREMENTS].concat().join(" ");
+    let entry = cache::get_or_create("conda-frameworks", &key, |dir| {
+        let bin = cache::conda_forge(dir, PROGRAMS)?.join("bin");
+        step::run(pip_install(&bin.join("python")).args(REQUIREMENTS))
+    })?;
+    let bin = entry.join("root/bin");
+    let environment = job.dir("frameworks")?;
+    let mut venv = Command::new(bin.join("python"));
+    step::run(
+        venv.args(["-m", "venv", "--system-site-packages", "--without-pip"]).arg(&environment),
+    )?;
+    let interpreter = environment.join("bin/python");
+    wheel::build(job, PythonAbi::Stable)?;
+    step::run(
+        pip_install(&interpreter).arg("--no-index").arg(wheel::file(job, PythonAbi::Stable)),
+    )?;
+
+    let module = |arguments: &[&str]| {
+        let mut command = Command::new(&interpreter);
+        command.current_dir(workspace::root()).arg("-m").args(arguments);
+        step::run(step::prepend_path(&mut command, &bin).env("PYTHONDONTWRITEBYTECODE", "1"))
+    };
+    let mypy = ["mypy", "--strict", "--cache-dir", "target/mypy-frameworks"];
+    module(&[&mypy[..], &FRAMEWORK_SOURCES].concat())?;
+    let tests = "python/tests/frameworks";
+    module(&["pytest", "--quiet", "--confcutdir", tests, tests])
+}
+
+fn pip_install(interpreter: &Path) -> Command {
+    let mut pip = Command::new(interpreter);
+    pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-compile"]);
+    pip
+}
+
+/// Compiles the Fastify example with `--strict`, and runs its test.
+fn test_fastify(job: &Job) -> Result<()> {
+    node::prepare()?;
+    let (dir, package) = (job.dir("fastify")?, workspace::root().join("node"));
+    let modules = job.dir("fastify/node_modules")?;
+    let fastify = third_party::node_modules("fastify", &[FASTIFY])?.join("fastify");
+    files::symlink(&fastify, &modules.join("fastify"))?;
+    files::symlink(&package, &modules.join("pinfold"))?;
+    files::symlink(&package.join("node_modules/@types"), &modules.join("@types"))?;
+    let mut tsc = Command::new("node");
+    tsc.current_dir(&dir).arg(package.join("node_modules/typescript/bin/tsc"));
+    tsc.args(["--strict", "--module", "nodenext", "--types", "node", "--skipLibCheck"]);
+    for source in files::list(&workspace::root().join("examples/frameworks/fastify"), ".mts")? {
+        let copy = dir.join(source.file_name().unwrap_or_default());
+        fs::copy(&source, &copy)?;
+        tsc.arg(copy);
+    }
+    step::run(&mut tsc)?;
+    step::run(Command::new("node").current_dir(&dir).args(["--test", "greetings.test.mjs"]))
+}

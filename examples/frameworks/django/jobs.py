@@ -1,0 +1,6 @@
+# jobs.py
+import pinfold
+import pinfold.django
+
+app = pinfold.App("/shipping")
+pinfold.django.setup(app)

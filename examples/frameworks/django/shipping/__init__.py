@@ -1,0 +1,1 @@
+"""A Django application whose tasks are defined on a Pinfold App."""

@@ -1,0 +1,28 @@
+"""Runs background jobs in a Django project. This module needs Django 6.0 or later.
+
+:class:`Backend` is a backend for Django's task framework, and ``pinfold work pinfold.django:app``
+runs its tasks. A project that defines its tasks on a :class:`pinfold.App` calls :func:`setup`.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ._backend import Backend, configured_app
+from ._project import setup
+from ._transactions import submit_on_commit
+
+if TYPE_CHECKING:
+    from .._app.app import App
+
+__all__ = ["Backend", "app", "setup", "submit_on_commit"]
+
+app: App
+"""The application that runs the tasks of the project's :class:`Backend`."""
+
+
+def __getattr__(name: str) -> App:
+    # The settings cannot be read while Django imports this module for them.
+    if name == "app":
+        return configured_app()
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

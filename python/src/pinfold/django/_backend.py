@@ -1,0 +1,165 @@
+"""The backend for Django's task framework."""
+
+from __future__ import annotations
+
+import json
+import re
+import secrets
+import sys
+import threading
+from collections.abc import Mapping
+from importlib import import_module
+from typing import Any, ParamSpec, TypeVar
+
+from django.conf import settings
+from django.core.exceptions import ImproperlyConfigured
+from django.tasks import DEFAULT_TASK_BACKEND_ALIAS, Task, TaskResult, task_backends
+from django.tasks.backends.base import BaseTaskBackend
+from django.tasks.exceptions import TaskResultDoesNotExist
+from django.tasks.signals import task_enqueued
+from django.utils import timezone
+from django.utils.module_loading import autodiscover_modules, import_string
+
+from .._app.app import App
+from .._app.connection import complete
+from .._app.options import queue_options
+from .._app.task import DefinedTask
+from .._native import Op
+from ._handlers import handler_of
+from ._project import ensure_django, manage_connections
+from ._results import AnyResult, AnyTask, from_job, metadata_of, new_result, update
+from ._transactions import after_commit
+
+P = ParamSpec("P")
+R = TypeVar("R")
+
+_ID = re.compile("[0-9a-f]{32}")
+
+# Django creates a backend for each thread, but a process needs only one App for each alias.
+_apps: dict[str, tuple[Mapping[str, Any], App]] = {}
+_lock = threading.Lock()
+
+
+class Backend(BaseTaskBackend):
+    """Stores Django's tasks in a Pinfold queue.
+
+    Inside a transaction, ``enqueue`` stores the job only when the transaction commits.
+
+    ``OPTIONS`` takes the arguments of :class:`pinfold.App`, and also:
+
+    - ``task_options``: options for every job, such as ``max_attempts`` and ``time_limit``.
+    - ``worker_queues``: the queues that a worker serves. The default is all of ``QUEUES``.
+    - ``modules``: further modules that define tasks, which a worker imports.
+    """
+
+    supports_async_task = True
+    supports_defer = True
+    supports_get_result = True
+    supports_priority = True
+
+    def __init__(self, alias: str, params: dict[str, Any]) -> None:
+        super().__init__(alias, params)
+        with _lock:
+            if alias not in _apps or _apps[alias][0] != params:
+                _apps[alias] = (params, self._create_app())
+            self.app = _apps[alias][1]
+            """The application that holds the backend's tasks. Add hooks to it."""
+
+    def _create_app(self) -> App:
+        options = {"root": f"/django/{self.alias}", **self.options}
+        options.pop("modules", None)
+        served = set(options.pop("worker_queues", None) or self.queues)
+        try:
+            queue_options("default", options.pop("task_options", {}))
+            if unknown := served - self.queues:
+                raise ValueError(f"worker_queues has {min(unknown)!r}, which is not in QUEUES")
+            if self._is_routed:
+                options["abilities"] = [*options.get("abilities", ()), *map(_ability, served)]
+            app = App(**options)
+        except (TypeError, ValueError) as error:
+            raise ImproperlyConfigured(f"TASKS[{self.alias!r}]['OPTIONS']: {error}") from None
+        app._loaders.append(self._load_tasks)
+        manage_connections(app)
+        return app
+
+    @property
+    def _is_routed(self) -> bool:
+        # If QUEUES is empty, every name is valid, so a worker cannot list its queues.
+        return bool(self.queues)
+
+    def _load_tasks(self) -> None:
+        autodiscover_modules("tasks")
+        urls = getattr(settings, "ROOT_URLCONF", None)
+        for name in filter(None, [urls, *self.options.get("modules", ())]):
+            import_module(name)
+        # The tasks of other backends count too, because `Task.using` can select this one.
+        for module in list(sys.modules.values()):
+            for value in list(getattr(module, "__dict__", {}).values()):
+                # `isinstance` would evaluate Django's lazy objects.
+                if issubclass(type(value), Task):
+                    self._define(value)
+
+    def _define(self, task: AnyTask) -> DefinedTask[..., Any]:
+        """Returns the task of the App that runs ``task``."""
+        name = task.module_path
+        if name not in self.app._tasks:
+            handler = handler_of(task, self.alias)
+            with _lock:
+                if name not in self.app._tasks:
+                    self.app.task(handler, name=name, **self.options.get("task_options", {}))
+        return self.app._tasks[name]
+
+    def enqueue(self, task: Task[P, R], args: Any, kwargs: Any) -> TaskResult[P, R]:
+        """Stores a call of ``task``, now or when the current transaction commits."""
+        self.validate_task(task)
+        # The ID must be known before the commit, so it is the job's key instead of the job's ID.
+        result = new_result(task, secrets.token_hex(16), args, kwargs)
+        defined = self._define(task)
+        needs = [_ability(task.queue_name)] if self._is_routed else []
+        run_after = task.run_after and task.run_after.astimezone()
+        configured = defined.options(
+            priority=int(task.priority),
+            not_before=run_after,
+            needs=[*defined._options.get("needs", ()), *needs],
+            metadata={**defined._options.get("metadata", {}), **metadata_of(result)},
+        )
+        payload, options = configured._prepare_job(tuple(result.args), result.kwargs)
+        call = self.app._connection.call_blocking
+
+        def store() -> None:
+            complete(configured._send(call, payload, {**options, "key": result.id}))
+            update(result, enqueued_at=timezone.now())
+            task_enqueued.send(type(self), task_result=result)
+
+        after_commit(store)
+        return result
+
+    def get_result(self, result_id: str) -> AnyResult:
+        """Returns the current state of a job, until ``keep_results`` has passed after its end."""
+        found = None
+        if isinstance(result_id, str) and _ID.fullmatch(result_id):
+            op = Op.recipe("task_queue_find", self.app.root, result_id)
+            found = complete(self.app._connection.call_blocking(op, None))
+        if found is None:
+            raise TaskResultDoesNotExist(result_id)
+        job = json.loads(found[0])
+        return from_job(import_string(job["name"]), self.alias, job, found[1])
+
+
+def _ability(queue: str) -> str:
+    return f"queue:{queue}"
+
+
+def configured_app() -> App:
+    """Returns the App of the default backend, or else of the only :class:`Backend`."""
+    ensure_django()
+    ours = {each.alias: each.app for each in task_backends.all() if isinstance(each, Backend)}
+    if len(ours) == 1:
+        return ours.popitem()[1]
+    if DEFAULT_TASK_BACKEND_ALIAS in ours:
+        return ours[DEFAULT_TASK_BACKEND_ALIAS]
+    raise ImproperlyConfigured(
+        f"TASKS has {len(ours)} backends of the class pinfold.django.Backend, and none is the "
+        "default; configure one, or give `pinfold work` a module that sets "
+        "app = task_backends[ALIAS].app"
+    )

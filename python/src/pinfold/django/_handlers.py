@@ -1,0 +1,94 @@
+"""Runs Django's tasks as Pinfold handlers, and sends Django's signals."""
+
+from __future__ import annotations
+
+import inspect
+import os
+import socket
+from collections.abc import Callable
+from copy import deepcopy
+from traceback import format_exception
+from typing import Any
+
+from django.tasks import TaskContext, TaskResultStatus, task_backends
+from django.tasks.base import TaskError
+from django.tasks.signals import task_finished, task_started
+from django.utils import timezone
+from django.utils.json import normalize_json
+
+from .._app.attempt import current_task
+from .._recipes.tasks.failure import ending_of
+from ._results import AnyResult, AnyTask, record_attempts, restore, to_datetime, update
+
+
+def handler_of(task: AnyTask, backend: str) -> Callable[..., Any]:
+    """Returns a function that has the parameters of ``task`` and runs one attempt of it."""
+    sender = type(task_backends[backend])
+
+    def run(*args: Any, **kwargs: Any) -> object:
+        result = _start(task, backend, args, kwargs)
+        task_started.send(sender, task_result=result)
+        try:
+            return _succeed(result, _call(result))
+        except BaseException as error:
+            _fail(result, error)
+            raise
+        finally:
+            if result.is_finished:
+                task_finished.send_robust(sender, task_result=result)
+
+    async def run_async(*args: Any, **kwargs: Any) -> object:
+        result = _start(task, backend, args, kwargs)
+        await task_started.asend(sender, task_result=result)
+        try:
+            return _succeed(result, await _call(result))
+        except BaseException as error:
+            _fail(result, error)
+            raise
+        finally:
+            if result.is_finished:
+                await task_finished.asend_robust(sender, task_result=result)
+
+    handler = run_async if inspect.iscoroutinefunction(task.func) else run
+    # Django passes plain JSON data, so the annotations must not convert anything. The parameters
+    # still matter: a worker leaves a job that does not fit them to a newer worker.
+    parameters = list(inspect.signature(task.func).parameters.values())[int(task.takes_context) :]
+    plain = [each.replace(annotation=inspect.Parameter.empty) for each in parameters]
+    vars(handler)["__signature__"] = inspect.Signature(plain)
+    handler.__annotations__ = {}
+    return handler
+
+
+def _start(task: AnyTask, backend: str, args: Any, kwargs: Any) -> AnyResult:
+    running = current_task()
+    result = restore(task, backend, running.metadata, args, kwargs)
+    enqueued_at = to_datetime(running.submitted_at.timestamp() * 1000)
+    update(result, status=TaskResultStatus.RUNNING, enqueued_at=enqueued_at)
+    worker = f"{socket.gethostname()}-{os.getpid()}"
+    record_attempts(result, running.attempt, worker, timezone.now())
+    return result
+
+
+def _call(result: AnyResult) -> Any:
+    context = [TaskContext(task_result=result)] if result.task.takes_context else []
+    # The function gets copies, because the result has to keep the submitted values.
+    args, kwargs = deepcopy((result.args, result.kwargs))
+    return result.task.func(*context, *args, **kwargs)
+
+
+def _succeed(result: AnyResult, value: object) -> object:
+    """Marks the result as successful, and returns what Pinfold stores for it."""
+    value = normalize_json(value)
+    status = TaskResultStatus.SUCCESSFUL
+    update(result, status=status, finished_at=timezone.now(), _return_value=value)
+    return {"value": value, "args": result.args, "kwargs": result.kwargs}
+
+
+def _fail(result: AnyResult, error: BaseException) -> None:
+    """Records the error, and marks the result as failed if no other attempt follows."""
+    path = f"{type(error).__module__}.{type(error).__qualname__}"
+    traceback = "".join(format_exception(error))
+    result.errors.append(TaskError(exception_class_path=path, traceback=traceback))
+    ending = ending_of(error)
+    if ending["type"] == "failed" and (current_task().is_last_attempt or not ending["retryable"]):
+        update(result, status=TaskResultStatus.FAILED, finished_at=timezone.now())

@@ -1,0 +1,91 @@
+"""Prepares Django in a worker process, and manages database connections around each job."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Iterator
+from functools import partial
+
+import django
+from asgiref.sync import ThreadSensitiveContext, sync_to_async
+from django.apps import apps
+from django.db import connections, reset_queries
+from django.utils.module_loading import autodiscover_modules
+
+from .._app.app import App
+from .._app.attempt import RunningTask
+from .._app.task import AsyncTask
+
+
+def setup(app: App) -> None:
+    """Integrates ``app`` with the Django project that ``DJANGO_SETTINGS_MODULE`` names.
+
+    Sets Django up if necessary, so the calling module can import models afterwards. A worker then
+    imports the ``tasks`` module of each installed application, and replaces broken and expired
+    database connections before each job.
+    """
+    ensure_django()
+    app._loaders.append(partial(autodiscover_modules, "tasks"))
+    manage_connections(app)
+
+
+def ensure_django() -> None:
+    """Sets Django up, unless that is done or is the reason why the caller is being imported."""
+    if not apps.loading:
+        django.setup()
+
+
+def manage_connections(app: App) -> None:
+    """Treats each job of ``app`` as Django treats a request."""
+
+    def cover_async_tasks() -> None:
+        # Asynchronous middleware slows down every job, so it is added only where it is needed.
+        if any(isinstance(task, AsyncTask) for task in app._tasks.values()):
+            app.middleware(_connections_of_coroutine)
+
+    app.middleware(_connections_of_thread)
+    app._loaders.append(cover_async_tasks)
+
+
+def _connections_of_thread(_task: RunningTask) -> Iterator[None]:
+    if _is_on_event_loop():
+        yield
+        return
+    reset_queries()
+    _close_stale_connections(check=True)
+    try:
+        yield
+    finally:
+        _close_stale_connections(check=False)
+
+
+async def _connections_of_coroutine(_task: RunningTask) -> AsyncIterator[None]:
+    # As under ASGI, the job's queries get a thread of their own, and thus their own connections.
+    async with ThreadSensitiveContext():
+        try:
+            yield
+        finally:
+            await sync_to_async(connections.close_all)()
+
+
+def _close_stale_connections(*, check: bool) -> None:
+    """Closes the connections of this thread that have failed or exceeded ``CONN_MAX_AGE``.
+
+    If ``check`` is true, also tests those that are kept, so that a restart of the database while
+    the thread was idle costs the next job no attempt.
+    """
+    for connection in connections.all(initialized_only=True):
+        # In eager mode, the job runs inside the transaction of its caller.
+        if connection.in_atomic_block:
+            continue
+        connection.close_if_unusable_or_obsolete()
+        if check and connection.connection is not None and not connection.is_usable():
+            connection.close()
+
+
+def _is_on_event_loop() -> bool:
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        return False
+    return True

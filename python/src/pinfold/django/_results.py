@@ -1,0 +1,126 @@
+"""Converts between Django's task results and Pinfold's jobs.
+
+The payload of a job holds the arguments, and its metadata the other fields of Django's task. The
+result repeats the arguments, because Pinfold does not keep the payload of a finished job.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+from dataclasses import replace
+from datetime import datetime, timezone
+from typing import Any, TypeAlias
+
+from django.conf import settings
+from django.tasks import Task, TaskResult, TaskResultStatus
+from django.tasks.base import TaskError
+
+AnyTask: TypeAlias = "Task[..., Any]"
+AnyResult: TypeAlias = "TaskResult[..., Any]"
+
+_STATUSES = {
+    "waiting": TaskResultStatus.READY,
+    "assigned": TaskResultStatus.RUNNING,
+    "done": TaskResultStatus.SUCCESSFUL,
+    "dead": TaskResultStatus.FAILED,
+}
+
+
+def metadata_of(result: AnyResult) -> dict[str, str]:
+    """Returns the metadata from which :func:`restore` rebuilds the ID and the task."""
+    task = result.task
+    metadata = {
+        "django.id": result.id,
+        "django.queue": task.queue_name,
+        "django.priority": str(int(task.priority)),
+    }
+    if task.run_after is not None:
+        metadata["django.run_after"] = task.run_after.isoformat()
+    return metadata
+
+
+def new_result(task: AnyTask, id: str, args: Any, kwargs: Any) -> AnyResult:
+    """Returns the result of a call that has not been stored or run."""
+    return TaskResult(
+        task=task,
+        id=id,
+        status=TaskResultStatus.READY,
+        enqueued_at=None,
+        started_at=None,
+        last_attempted_at=None,
+        finished_at=None,
+        args=list(args),
+        kwargs=kwargs,
+        backend=task.backend,
+        errors=[],
+        worker_ids=[],
+    )
+
+
+def restore(
+    task: AnyTask, backend: str, metadata: Mapping[str, str], args: Any, kwargs: Any
+) -> AnyResult:
+    """Returns the result of a call as it was before it was stored."""
+    run_after = metadata.get("django.run_after")
+    task = replace(
+        task,
+        backend=backend,
+        queue_name=metadata.get("django.queue", task.queue_name),
+        priority=int(metadata.get("django.priority", task.priority)),
+        run_after=datetime.fromisoformat(run_after) if run_after else None,
+    )
+    return new_result(task, metadata.get("django.id", ""), args, kwargs)
+
+
+def update(result: AnyResult, **fields: object) -> None:
+    """Sets fields of a result, which is frozen for everyone but its backend."""
+    for name, value in fields.items():
+        object.__setattr__(result, name, value)
+
+
+def record_attempts(result: AnyResult, count: int, worker: str, at: datetime | None) -> None:
+    """Records that ``count`` attempts have started. Only the last one's worker is known."""
+    if count > 0:
+        workers = [""] * (count - 1) + [worker]
+        update(result, worker_ids=workers, started_at=at, last_attempted_at=at)
+
+
+def from_job(task: AnyTask, backend: str, job: Mapping[str, Any], data: bytes) -> AnyResult:
+    """Converts the reply of ``task_queue_find``."""
+    call, status = json.loads(data), _STATUSES[job["state"]]
+    result = restore(task, backend, job["metadata"], call.get("args", ()), call.get("kwargs", {}))
+    update(
+        result,
+        status=status,
+        enqueued_at=to_datetime(job["submitted_ms"]),
+        finished_at=to_datetime(job["ended_ms"]),
+        _return_value=call.get("value"),
+    )
+    record_attempts(result, job["attempts"], job["worker"], to_datetime(job["started_ms"]))
+    if job["reason"] or status == TaskResultStatus.FAILED:
+        path = _exception_path(job["reason"], job["trace"])
+        traceback = job["trace"] or job["reason"]
+        result.errors.append(TaskError(exception_class_path=path, traceback=traceback))
+    return result
+
+
+def to_datetime(milliseconds: float | None) -> datetime | None:
+    """Converts a Unix time to the kind of ``datetime`` that ``USE_TZ`` selects."""
+    if not milliseconds:
+        return None
+    return datetime.fromtimestamp(milliseconds / 1000, timezone.utc if settings.USE_TZ else None)
+
+
+def _exception_path(reason: str, trace: str) -> str:
+    """Returns the import path of the exception class that ended an attempt.
+
+    The reason starts with the name of the class, and the traceback adds its module. A crash, a time
+    limit and a cancellation have no exception.
+    """
+    name = re.escape(reason.partition(":")[0])
+    found: list[str] = re.findall(rf"^[ |]*((?:[\w<>]+\.)*{name})(?::|$)", trace, re.MULTILINE)
+    if not trace or not found:
+        return "pinfold.JobFailedError"
+    return found[-1] if "." in found[-1] else f"builtins.{found[-1]}"

@@ -1,0 +1,194 @@
+"""The backend for Django's task framework, and Django projects that use an App."""
+
+import asyncio
+import decimal
+import os
+from contextlib import suppress
+from datetime import timedelta
+
+import project_tasks as tasks
+import pytest
+from django.core.exceptions import ImproperlyConfigured
+from django.db import connection, transaction
+from django.tasks import TaskResultStatus, default_task_backend
+from django.tasks.exceptions import TaskResultDoesNotExist, TaskResultMismatch
+from django.tasks.signals import task_enqueued
+from django.utils import timezone
+from shipping import tasks as shipping
+from shop.models import Order
+from shop.tasks import charge, place_order
+
+import pinfold.django
+
+APP = "pinfold.django:app"
+
+
+class RollbackError(Exception):
+    pass
+
+
+@pytest.fixture
+def finish(until):
+    def finish(result):
+        until(lambda: result.refresh() or result.is_finished)
+        return result
+
+    return finish
+
+
+@pytest.fixture(scope="class")
+def signals(work, tmp_path_factory):
+    """Runs a worker, and returns the directory in which it records the signals of each job."""
+    directory = tmp_path_factory.mktemp("signals")
+    with work(APP, SIGNAL_DIRECTORY=str(directory)):
+        yield directory
+
+
+@pytest.mark.usefixtures("signals")
+class TestWithWorker:
+    def test_result_describes_the_call_after_it_has_succeeded(self, finish):
+        before = timezone.now() - timedelta(seconds=1)
+        task = tasks.echo.using(priority=-7, queue_name="mail", run_after=before)
+        result = finish(task.enqueue((1, 2), "x" * 100_000, name=None))
+        found = tasks.echo.get_result(result.id)
+        assert found == result
+        assert (found.task, found.backend, found.errors) == (task, "default", [])
+        assert (found.args, found.kwargs) == ([[1, 2], "x" * 100_000], {"name": None})
+        assert found.return_value == [found.args, found.kwargs]
+        assert before < found.enqueued_at <= found.finished_at
+        assert before < found.started_at == found.last_attempted_at <= found.finished_at
+        assert found.attempts == len(list(filter(None, found.worker_ids))) == 1
+
+    def test_annotations_convert_nothing_and_arguments_stay_as_submitted(self, finish):
+        result = finish(tasks.drain.enqueue([1, 1]))
+        assert (result.return_value, tasks.drain.get_result(result.id).args) == (2, [[1, 1]])
+
+    def test_running_job_has_no_return_value(self, finish, until, tmp_path):
+        result = tasks.wait_for_file.enqueue(str(tmp_path / "go"))
+        until(lambda: result.refresh() or result.status == TaskResultStatus.RUNNING)
+        assert (result.attempts, result.finished_at) == (1, None)
+        with pytest.raises(ValueError, match="not finished"):
+            _ = result.return_value
+        (tmp_path / "go").touch()
+        assert finish(result).return_value is None
+
+    def test_context_and_signals_follow_the_attempts(self, finish, signals):
+        result = finish(tasks.succeed_on_second_attempt.using(priority=3).enqueue())
+        assert (result.return_value, result.attempts) == ([2, result.id, "RUNNING", 3], 2)
+        assert (signals / result.id).read_text().split() == ["RUNNING", "RUNNING", "SUCCESSFUL"]
+
+    def test_failed_job_has_the_class_and_traceback_of_its_exception(self, finish, signals):
+        result = finish(tasks.fail.enqueue())
+        assert (result.status, result.attempts) == (TaskResultStatus.FAILED, 5)
+        assert result.errors[-1].exception_class is decimal.DivisionByZero
+        assert "no rate" in result.errors[-1].traceback
+        assert (signals / result.id).read_text().split() == ["RUNNING"] * 5 + ["FAILED"]
+        assert finish(tasks.return_object.enqueue()).errors[-1].exception_class is TypeError
+
+    def test_job_does_not_start_before_run_after(self, finish):
+        due = timezone.now() + timedelta(seconds=0.5)
+        assert finish(tasks.now.using(run_after=due).enqueue()).return_value >= due.timestamp()
+
+    def test_async_task_can_query_the_database(self, finish):
+        result = finish(asyncio.run(tasks.count_orders.aenqueue()))
+        found = asyncio.run(tasks.count_orders.aget_result(result.id))
+        assert found.return_value == [1, Order.objects.count()]
+
+    def test_task_of_another_backend_can_be_sent_here(self, finish):
+        result = finish(tasks.immediate_by_default.using(backend="default").enqueue())
+        assert result.return_value != os.getpid()
+
+    def test_job_is_stored_only_when_its_transaction_commits(self, finish):
+        enqueued = []
+
+        def record(task_result, **_):
+            enqueued.append(task_result.id)
+
+        task_enqueued.connect(record)
+        with transaction.atomic():
+            kept = tasks.echo.enqueue("kept")
+            with suppress(RollbackError), transaction.atomic():
+                discarded = tasks.echo.enqueue("discarded")
+                raise RollbackError
+            assert (enqueued, kept.enqueued_at) == ([], None)
+        assert enqueued == [kept.id]
+        assert finish(kept).status == TaskResultStatus.SUCCESSFUL
+        with pytest.raises(TaskResultDoesNotExist):
+            discarded.refresh()
+
+
+def test_invalid_calls_and_lookups_fail_in_the_caller():
+    with pytest.raises(TypeError, match="Unsupported type"):
+        tasks.echo.enqueue(object())
+    with pytest.raises(TypeError, match="order_id"):
+        charge.enqueue()
+    for result_id in ["", "../tasks", "0" * 32]:
+        with pytest.raises(TaskResultDoesNotExist):
+            default_task_backend.get_result(result_id)
+    result = tasks.echo.using(run_after=timezone.now() + timedelta(days=1)).enqueue()
+    with pytest.raises(TaskResultMismatch):
+        charge.get_result(result.id)
+    result.refresh()
+    assert (result.status, result.attempts, result.started_at) == (TaskResultStatus.READY, 0, None)
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        ({"rot": "/shop"}, "no option 'rot'"),
+        ({"task_options": {"max_attempts": 0}}, "max_attempts"),
+        ({"worker_queues": ["mial"]}, "'mial', which is not in QUEUES"),
+    ],
+)
+def test_invalid_option_is_named(options, message):
+    with pytest.raises(ImproperlyConfigured, match=rf"TASKS\['other'\].*{message}"):
+        pinfold.django.Backend("other", {"OPTIONS": options})
+
+
+def test_worker_runs_its_own_queues_in_order_of_priority(work, finish):
+    mail = tasks.mail.enqueue()
+    results = [tasks.now.using(priority=priority).enqueue() for priority in (-100, 0, 100)]
+    with work(APP, "--concurrency", "1", WORKER_QUEUES="default"):
+        times = [finish(result).return_value for result in results]
+    assert times == sorted(times, reverse=True)
+    mail.refresh()
+    assert mail.status == TaskResultStatus.READY
+    with work(APP, WORKER_QUEUES="mail"):
+        assert finish(mail).return_value == "sent"
+
+
+def test_every_job_completes_although_the_database_restarts(work, postgres, finish, until):
+    Order.objects.all().delete()
+    ids = [place_order() for _ in range(200)]
+    with work(APP):
+        until(lambda: Order.objects.filter(is_paid=True).count() >= 50)
+        postgres.restart()
+        connection.close()
+        assert [finish(charge.get_result(id)).return_value for id in ids] == [1] * 200
+
+
+def test_connection_that_broke_between_jobs_costs_no_attempt(work, postgres, finish):
+    with work(APP, "--concurrency", "1"):
+        finish(tasks.attempt_of_query.enqueue())
+        finish(tasks.count_orders.enqueue())
+        postgres.restart()
+        connection.close()
+        assert finish(tasks.attempt_of_query.enqueue()).return_value == 1
+        assert finish(tasks.count_orders.enqueue()).return_value[0] == 1
+
+
+def test_app_submits_only_for_committed_transactions(work, until, postgres):
+    Order.objects.all().delete()
+    with suppress(RollbackError), transaction.atomic():
+        shipping.place_order()
+        raise RollbackError
+    with transaction.atomic(), pytest.raises(TypeError, match="order_id"):
+        pinfold.django.submit_on_commit(shipping.ship, "not a number")
+    with work("jobs:app", "--concurrency", "1"):
+        for count in (1, 2):
+            shipping.place_order()
+            until(lambda: not Order.objects.filter(is_shipped=False).exists())
+            with pinfold.Client(os.environ["PINFOLD_HOSTS"]) as client:
+                assert pinfold.TaskQueue(client, shipping.app.root).drain().done == count
+            postgres.restart()
+            connection.close()
