@@ -172,6 +172,12 @@ def test_model_that_would_change_is_rejected(value: Any, problem: str, is_annota
         signature_for(Batch if is_annotated else Any).encode_call((value,), {})
 
 
+@pytest.mark.parametrize("annotation", [Batch, Batch | None, Batch | Patch, Any])
+def test_result_may_omit_an_excluded_field(annotation: Any) -> None:
+    result = signature_for(annotation).encode_result(Batch(discount=30))
+    assert "discount" not in json.loads(result)
+
+
 def test_validator_that_would_change_a_value_again_is_detected() -> None:
     class Price(BaseModel):
         cents: int

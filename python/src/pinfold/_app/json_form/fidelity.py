@@ -13,7 +13,7 @@ from datetime import datetime
 from typing import Any, TypeVar, get_args, get_origin
 
 from .unset import UnsetKey
-from .values import MismatchError, at, is_model, show
+from .values import MismatchError, OmittedFieldError, at, is_model, may_omit_fields, show
 
 _SCALARS = (type(None), bool, int, float, str)
 _SEQUENCES = (list, tuple, deque)
@@ -67,11 +67,13 @@ def check_complete(value: Any, data: Any) -> None:
             )
         if not _is_record(part) or not isinstance(stored, dict) or _has_own_form(part):
             continue
+        if may_omit_fields.get():
+            continue
         fields = fields_of(part)
         for name, item in parts_of(part).items():
             is_default = name in fields and has_constant_default(fields[name], item)
             if not is_default and not stored.keys() & _keys(fields.get(name), name):
-                error = MismatchError(
+                error = OmittedFieldError(
                     f"would be lost: {type(part).__name__} excludes the field, or the annotation "
                     "names a base class that lacks it"
                 )
@@ -127,6 +129,8 @@ def check_unchanged(sent: Any, received: Any, is_untyped: bool = False) -> None:
 
     If ``is_untyped`` is true, a value may arrive as plain JSON data.
     """
+    if may_omit_fields.get():
+        return
     is_plain = type(received) in (*_SCALARS, list, dict)
     if sent is received or (is_untyped and is_plain and type(sent) is not type(received)):
         return

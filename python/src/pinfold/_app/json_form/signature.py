@@ -18,7 +18,7 @@ from .parameters import POSITIONAL, Layout, accepts_keywords, find_layouts
 from .reflection import read_signature
 from .serializer import NO_CONVERSIONS, Serializer
 from .unset import dump_marked, load_marked
-from .values import MismatchError, at, checked
+from .values import MismatchError, OmittedFieldError, at, checked, may_omit_fields
 
 MAX_PAYLOAD_BYTES = 1_000_000
 """The size limit of the queue for a payload or a result."""
@@ -151,12 +151,22 @@ class Signature:
     def encode_result(self, value: Any) -> bytes:
         """Returns a result as JSON. Raises :class:`Fatal` if it does not fit."""
         try:
-            result = dump_marked(checked(self._result.encode, value))
+            result = dump_marked(checked(self._encode_result, value))
         except MismatchError as error:
             raise Fatal(self._describe(error, "result")) from None
         if len(result) > MAX_PAYLOAD_BYTES:
             raise Fatal(self._too_large("the result takes", result))
         return result
+
+    def _encode_result(self, value: Any) -> Any:
+        with suppress(OmittedFieldError):
+            return self._result.encode(value)
+        # The handler has done its work, and a model omits a field to keep it from the caller.
+        token = may_omit_fields.set(True)
+        try:
+            return self._result.encode(value)
+        finally:
+            may_omit_fields.reset(token)
 
     def decode_result(self, result: bytes) -> Any:
         """Decodes a result, and skips its unknown fields.

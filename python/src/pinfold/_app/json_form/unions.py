@@ -7,7 +7,7 @@ from typing import Any
 
 from .codec import Codec
 from .scalars import SCALARS
-from .values import MismatchError, WrongTypeError, to_plain
+from .values import MismatchError, OmittedFieldError, WrongTypeError, to_plain
 
 
 class Alternatives(Codec):
@@ -63,7 +63,7 @@ class Alternatives(Codec):
                 if error.location or not isinstance(error, WrongTypeError):
                     specific.append(error)
         # If only one member has the right shape, its error says the most.
-        if len(specific) == 1:
+        if len(specific) == 1 or (specific and isinstance(specific[0], OmittedFieldError)):
             raise specific[0]
         raise WrongTypeError(value, self.name)
 

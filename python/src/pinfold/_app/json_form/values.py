@@ -8,6 +8,7 @@ import math
 import reprlib
 import sys
 from collections.abc import Callable, Mapping
+from contextvars import ContextVar
 from datetime import date, time, timedelta
 from decimal import Decimal
 from enum import Enum
@@ -32,6 +33,14 @@ class MismatchError(Exception):
     def describe(self, subject: str) -> str:
         """Returns a message about the argument or result that ``subject`` names."""
         return f"{subject}{self.location} {self.problem}"
+
+
+class OmittedFieldError(MismatchError):
+    """A Pydantic model leaves a field out of its JSON form."""
+
+
+may_omit_fields = ContextVar("pinfold_may_omit_fields", default=False)
+"""Whether a value is stored although it raises :class:`OmittedFieldError`."""
 
 
 class WrongTypeError(MismatchError):
