@@ -32,12 +32,11 @@ mod queue {
 }
 
 mod tasks {
-    mod attempts;
     mod cancellation;
     mod capacity;
     mod claim;
     mod clock;
-    mod dead_letter;
+    mod failures;
     mod handler;
     mod idempotence;
     mod limits;
@@ -47,11 +46,9 @@ mod tasks {
     mod progress;
     mod queue;
     mod retention;
-    mod retry;
     mod schedule;
     mod schedules;
     mod status;
     mod submission;
-    mod supervision;
     mod waiting;
 }

@@ -1,0 +1,6 @@
+//! Tests of attempts that fail, and of what follows them.
+
+mod attempts;
+mod dead_letter;
+mod retry;
+mod supervision;

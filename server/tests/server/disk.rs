@@ -1,0 +1,6 @@
+//! Tests of what a server stores, and of disks that fail.
+
+mod recovery;
+mod repair;
+mod snapshots;
+mod stalls;
