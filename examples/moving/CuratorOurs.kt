@@ -11,8 +11,8 @@ import pinfold.ReadWriteLock
 import pinfold.Semaphore
 import pinfold.TreeCache
 
-// The Pinfold side of docs/moving/curator.md. Each example matches the method of the same name in
-// curator_theirs.java.
+// The Pinfold side of docs/zookeeper/curator.md. Each example matches the method of the same name
+// in curator_theirs.java.
 
 private val data = "data".encodeToByteArray()
 private val done = mutableListOf<String>()

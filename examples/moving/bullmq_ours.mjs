@@ -1,4 +1,4 @@
-// The Pinfold side of docs/moving/bullmq.md. Each example matches the function of the same name in
+// The Pinfold side of docs/jobs/bullmq.md. Each example matches the function of the same name in
 // bullmq_theirs.cjs.
 
 import { Client, Master, Schedules, TaskQueue, Worker } from "pinfold";

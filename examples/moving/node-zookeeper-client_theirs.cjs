@@ -1,4 +1,4 @@
-// The node-zookeeper-client side of docs/moving/node-zookeeper-client.md.
+// The node-zookeeper-client side of docs/zookeeper/node-zookeeper-client.md.
 //
 // Each function with a doc comment becomes a table row. The doc comment is the label, and the code
 // up to the first blank line is the example. This program must print the same output as

@@ -1,7 +1,8 @@
 //! Server settings, read from zoo.cfg, Java system properties and command-line flags.
 //!
 //! The documentation of each field gives the name of the setting that controls it, along with its
-//! unit and default. For a list of all settings by topic, see `docs/settings.md` in the repository.
+//! unit and default. For a list of all settings by topic, see `docs/reference/settings.md` in the
+//! repository.
 
 mod admin;
 mod authentication;

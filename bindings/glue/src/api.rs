@@ -269,7 +269,7 @@ pub struct ErrorCode {
     pub name: &'static str,
     /// The reference documentation, which explains when the error occurs.
     pub doc: &'static str,
-    /// Advice on whether to retry the call, shown in `docs/errors.md`.
+    /// Advice on whether to retry the call, shown in `docs/reference/errors.md`.
     #[serde(skip)]
     pub retry: &'static str,
     /// The cases in which the outcome differs from [`ErrorCode::default_outcome`], as

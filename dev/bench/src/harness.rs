@@ -93,8 +93,8 @@ pub(crate) struct Args {
     /// watches, tasks and workers. Writes JSON and SVG files to this directory
     #[arg(long, value_name = "DIR", conflicts_with_all = ["json", "readme"])]
     curves: Option<PathBuf>,
-    /// Measure the rows that docs/performance.md shows, and regenerate its table and chart. With
-    /// --only, the other rows come from the --json file
+    /// Measure the rows that docs/reference/performance.md shows, and regenerate its table and
+    /// chart. With --only, the other rows come from the --json file
     #[arg(long)]
     readme: bool,
     /// Leave out the comparisons with etcd, whose server and load generator take minutes to build

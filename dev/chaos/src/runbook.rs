@@ -1,7 +1,7 @@
 //! `cargo x chaos runbook`: carries out every procedure of docs/runbook.md as it is written.
 //!
-//! The shell blocks come from the page itself. The scenario fails if the page has a procedure or a
-//! block that no test runs.
+//! The shell blocks come from the pages themselves. The scenario fails if a page has a procedure or
+//! a block that no test runs.
 
 mod page;
 mod procedures;
@@ -20,7 +20,13 @@ use terminal::Terminal;
 use xtask::build::server::ServerArgs;
 use xtask::build::workspace;
 
-const PAGE: &str = "docs/runbook.md";
+/// The runbook's first page, and the pages with further procedures that it links to.
+const PAGES: &[&str] = &[
+    "docs/runbook.md",
+    "docs/servers/lost-disks.md",
+    "docs/servers/damaged-files.md",
+    "docs/servers/maintenance.md",
+];
 
 /// Run the shell commands of docs/runbook.md against real servers
 ///
@@ -50,8 +56,7 @@ pub struct Args {
 
 /// Runs the selected procedures, or reports them as skipped if network namespaces are unavailable.
 pub fn run(args: &Args) -> Result<()> {
-    let page = std::fs::read_to_string(workspace::root().join(PAGE));
-    let mut tests = match_tests(&page.with_context(|| format!("cannot read {PAGE}"))?)?;
+    let mut tests = match_tests(&read_pages()?)?;
     tests.retain(|(procedure, _)| args.only.is_empty() || args.only.contains(procedure));
     let program = args.server.program()?;
     let older = args.upgrade_from.as_ref().map(std::path::absolute).transpose()?;
@@ -75,17 +80,26 @@ pub fn run(args: &Args) -> Result<()> {
     })
 }
 
+/// Returns the text of all pages of the runbook.
+fn read_pages() -> Result<String> {
+    let read = |page: &&str| {
+        let text = std::fs::read_to_string(workspace::root().join(page));
+        text.with_context(|| format!("cannot read {page}"))
+    };
+    PAGES.iter().map(read).collect()
+}
+
 /// Pairs each procedure of `page` with its test. Fails unless they correspond one to one.
 fn match_tests(page: &str) -> Result<Vec<(Procedure, Section)>> {
     let mut tests = Vec::new();
-    for section in page::parse(page).context(PAGE)? {
+    for section in page::parse(page).context("cannot parse the runbook")? {
         let procedure = Procedure::from_str(&anchor(&section.title), false)
-            .map_err(|_| anyhow!("{PAGE}: the procedure {:?} has no test", section.title))?;
+            .map_err(|_| anyhow!("the runbook's procedure {:?} has no test", section.title))?;
         tests.push((procedure, section));
     }
     for procedure in Procedure::value_variants() {
         let count = tests.iter().filter(|(tested, _)| tested == procedure).count();
-        ensure!(count == 1, "{PAGE} has {count} sections for the test {procedure:?}");
+        ensure!(count == 1, "the runbook has {count} sections for the test {procedure:?}");
     }
     Ok(tests)
 }
@@ -97,12 +111,12 @@ fn anchor(title: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::match_tests;
+    use super::{match_tests, read_pages};
 
     #[test]
     fn a_procedure_without_a_test_is_an_error() {
-        let page = include_str!("../../../docs/runbook.md");
-        assert!(match_tests(page).is_ok());
+        let page = read_pages().unwrap();
+        assert!(match_tests(&page).is_ok());
         let error = match_tests(&format!("{page}\n## A flood\n")).unwrap_err();
         assert!(error.to_string().contains("\"A flood\" has no test"), "{error}");
     }

@@ -1,4 +1,4 @@
-//! Generates `docs/errors.md`, the reference page for error codes.
+//! Generates `docs/reference/errors.md`, the reference page for error codes.
 //!
 //! The introduction is the template `errors.md.in`. The table of codes comes from the API table.
 
@@ -11,7 +11,7 @@ const INTRODUCTION: &str = include_str!("errors.md.in");
 
 pub(super) fn outputs() -> Outputs {
     let rows: String = API.errors.iter().map(row).collect();
-    vec![(PathBuf::from("docs/errors.md"), format!("{INTRODUCTION}{rows}"))]
+    vec![(PathBuf::from("docs/reference/errors.md"), format!("{INTRODUCTION}{rows}"))]
 }
 
 fn row(error: &ErrorCode) -> String {

@@ -1,4 +1,4 @@
-//! Generates the tables in `docs/moving`, which compare another library's calls with Pinfold's.
+//! Generates the guides' tables that compare another library's calls with Pinfold's.
 //!
 //! For each library, `examples/moving` contains two programs that define the same functions, such
 //! as `kazoo_theirs` and `kazoo_ours`. Each function becomes a table row. The label is its doc

@@ -1,4 +1,4 @@
-//! Generates `docs/settings.md`, the reference page for server settings.
+//! Generates `docs/reference/settings.md`, the reference page for server settings.
 //!
 //! The prose is in the template `settings.md.in`. The tables come from the server's
 //! `config::reference` module, whose tests compare them with the parser.
@@ -29,7 +29,7 @@ pub(super) fn outputs() -> Outputs {
         .replace("{ignored}", &ignored)
         .replace("{silently_ignored}", &silently_ignored)
         .replace("{rejected}\n", &rejected);
-    vec![(PathBuf::from("docs/settings.md"), page)]
+    vec![(PathBuf::from("docs/reference/settings.md"), page)]
 }
 
 fn section(topic: &Topic) -> String {

@@ -11,7 +11,7 @@ const PLACES: &[(&str, &[&str])] = &[
     ("kotlin/pom.xml", &["<artifactId>pinfold</artifactId>\n  <version>"]),
     ("kotlin/README.md", &["\"pinfold:pinfold:"]),
     ("server/packaging/statefulset.yaml", &["image: pinfold:"]),
-    ("docs/deployment.md", &["-t pinfold:", "/data pinfold:", "docker-image pinfold:"]),
+    ("docs/servers/deployment.md", &["-t pinfold:", "/data pinfold:", "docker-image pinfold:"]),
 ];
 
 const NPM_PACKAGE: &str = "\"pinfold\",\n  \"version\": \"";

@@ -1,4 +1,4 @@
-//! `cargo x test guides`: runs the programs shown in the guides and in the tables of docs/moving.
+//! `cargo x test guides`: runs the programs shown in the guides and in their comparison tables.
 
 pub(crate) mod applications;
 mod moving;

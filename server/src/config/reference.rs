@@ -1,4 +1,5 @@
-//! The reference of all server settings, from which `cargo x gen` writes `docs/settings.md`.
+//! The reference of all server settings, from which `cargo x gen` writes
+//! `docs/reference/settings.md`.
 //!
 //! The entries are in `reference/entries.rs`. The tests in this module compare them with the
 //! parser, and fail if a key is missing from either side or if a documented default is wrong.

@@ -1,5 +1,5 @@
-//! Checks that `docs/errors.md` documents the correct outcome for each error. The tests compare the
-//! documented outcomes with errors from a real client.
+//! Checks that `docs/reference/errors.md` documents the correct outcome for each error. The tests
+//! compare the documented outcomes with errors from a real client.
 
 use pinfold_glue::api::API;
 use pinfold_glue::{Argument, Client, Error, Op, Options, Outcome, Request, Server, ServerOptions};

@@ -1,4 +1,4 @@
-//! Draws the results of docs/performance.md as a grid of bar charts in SVG.
+//! Draws the results of docs/reference/performance.md as a grid of bar charts in SVG.
 //!
 //! Each chart has its own linear scale, which starts at zero. We write the SVG directly, because
 //! plotters cannot emit the style sheet that switches between the light and the dark colours.

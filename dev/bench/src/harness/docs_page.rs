@@ -1,5 +1,5 @@
-//! Generates the chart of docs/performance.md, and the part of that page between `<!-- bench -->`
-//! and `<!-- end bench -->`.
+//! Generates the chart of docs/reference/performance.md, and the part of that page between
+//! `<!-- bench -->` and `<!-- end bench -->`.
 
 use super::chart;
 use super::comparison::Outcome;
@@ -11,7 +11,7 @@ use std::process::Command;
 use xtask::build::workspace;
 use xtask::step;
 
-const PAGE: &str = "docs/performance.md";
+const PAGE: &str = "docs/reference/performance.md";
 /// The chart's file, which is in the same directory as the page.
 const CHART: &str = "performance.svg";
 const BEGIN: &str = "<!-- bench -->\n";

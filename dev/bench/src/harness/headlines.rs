@@ -1,4 +1,4 @@
-//! The results that docs/performance.md shows.
+//! The results that docs/reference/performance.md shows.
 
 use anyhow::{Context, Result, ensure};
 

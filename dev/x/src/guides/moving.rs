@@ -13,7 +13,7 @@ use std::process::Command;
 
 /// A third-party library that users migrate from.
 struct Library {
-    /// The name of the library's files in `examples/moving` and of its page in `docs/moving`.
+    /// The name of the library's files in `examples/moving` and of its guide.
     name: &'static str,
     /// The cache entries that the library's program needs. If the list contains `redis`, the
     /// program connects to a Redis server.

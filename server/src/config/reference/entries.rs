@@ -1,6 +1,6 @@
 //! The name, default, unit and effect of every server setting.
 //!
-//! Run `cargo x gen` after editing this file to update `docs/settings.md`.
+//! Run `cargo x gen` after editing this file to update `docs/reference/settings.md`.
 
 use super::{SettingDoc, Topic};
 
@@ -104,7 +104,7 @@ const STORAGE: &[SettingDoc] = settings! {
 const ENSEMBLE: &[SettingDoc] = settings! {
     /// A member of the ensemble, as `HOST:PEER_PORT:ELECTION_PORT[:observer][;[HOST:]CLIENT_PORT]`.
     /// Each server reads its own ID from the `myid` file in `dataDir`. See
-    /// [Ensembles](ensembles.md).
+    /// [Ensembles](../servers/ensembles.md).
     "server.<id>";
     /// The path of a file that contains all `server.<id>` lines and nothing else. The server
     /// updates this setting after a `reconfig`. Only read from zoo.cfg.
@@ -151,8 +151,8 @@ const LIMITS: &[SettingDoc] = settings! {
     /// while the limit is reached. 0 means unlimited.
     "globalOutstandingLimit" = "0" in "requests";
     /// The limit on the memory of the znodes, in bytes. At the limit, writes that add data fail
-    /// with `QUOTA_EXCEEDED`. Defaults to a quarter of the [memory cap](sizing.md#the-memory-cap),
-    /// and 0 means unlimited.
+    /// with `QUOTA_EXCEEDED`. Defaults to a quarter of the
+    /// [memory cap](../servers/sizing.md#the-memory-cap), and 0 means unlimited.
     "pinfold.dataBytes";
     /// The maximum size of the pending requests across all clients (256 MiB by default, or 1/64 of
     /// the memory cap if that is less). The server stops reading requests while the limit is
