@@ -1031,6 +1031,21 @@ typedef struct pinfold_submit_options_t {
      * master's `keep_results_ms`.
      */
     int64_t keep_result_ms;
+    /** The largest fraction by which each retry delay is shortened at random, from 0 to 1. */
+    double backoff_jitter;
+    /**
+     * How long an earlier task with the same `key` prevents a new one: until it is `started`,
+     * `finished` or `deleted`. The default is `deleted`, or `started` with `replace`. NULL is
+     * treated as an empty string.
+     */
+    const char *key_until;
+    /**
+     * Whether to replace the payload, the delay and the other options of the task with the same
+     * `key`, if that task has not started.
+     */
+    int32_t replace;
+    /** Reserved. The library ignores this field. */
+    int32_t reserved_after_replace;
 } pinfold_submit_options_t;
 
 /** A borrowed byte buffer. */

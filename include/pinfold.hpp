@@ -1393,6 +1393,14 @@ struct SubmitOptions {
     /// The age at which the master deletes this task's result, in milliseconds. 0 uses the master's
     /// `keep_results_ms`.
     milliseconds keep_result{0};
+    /// The largest fraction by which each retry delay is shortened at random, from 0 to 1.
+    double backoff_jitter = 0.0;
+    /// How long an earlier task with the same `key` prevents a new one: until it is `started`,
+    /// `finished` or `deleted`. The default is `deleted`, or `started` with `replace`.
+    std::string key_until{};
+    /// Whether to replace the payload, the delay and the other options of the task with the same
+    /// `key`, if that task has not started.
+    bool replace = false;
 };
 
 /// Options for a client. An empty string or list leaves an option unset.
@@ -1544,6 +1552,9 @@ public:
         to.metadata = store(from.metadata);
         to.max_waiting = from.max_waiting;
         to.keep_result_ms = from.keep_result.count();
+        to.backoff_jitter = from.backoff_jitter;
+        to.key_until = store(from.key_until);
+        to.replace = from.replace;
     }
     const pinfold_submit_options_t* get() const { return &to; }
 

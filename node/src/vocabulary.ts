@@ -1002,6 +1002,20 @@ export interface SubmitOptions {
    * `keep_results_ms`. Default: 0.
    */
   readonly keepResultMs?: bigint | number | undefined;
+  /**
+   * The largest fraction by which each retry delay is shortened at random, from 0 to 1. Default: 0.
+   */
+  readonly backoffJitter?: number | undefined;
+  /**
+   * How long an earlier task with the same `key` prevents a new one: until it is `started`,
+   * `finished` or `deleted`. The default is `deleted`, or `started` with `replace`. Default: none.
+   */
+  readonly keyUntil?: string | undefined;
+  /**
+   * Whether to replace the payload, the delay and the other options of the task with the same
+   * `key`, if that task has not started. Default: false.
+   */
+  readonly replace?: boolean | undefined;
 }
 
 /** @internal The type of each option, in the order of the API table. */
@@ -1026,6 +1040,9 @@ export const SUBMIT_OPTIONS = {
   metadata: { kind: "Properties", isNullable: false },
   maxWaiting: { kind: "U32", isNullable: false },
   keepResultMs: { kind: "I64", isNullable: false },
+  backoffJitter: { kind: "F64", isNullable: false },
+  keyUntil: { kind: "Text", isNullable: false },
+  replace: { kind: "Bool", isNullable: false },
 } as const;
 
 /** The metadata of a znode. */
@@ -1661,19 +1678,22 @@ export const OPERATIONS: Record<string, readonly string[]> = {
     "root", "payload", "max_attempts", "initial_backoff_ms", "backoff_factor", "max_backoff_ms",
     "delay_ms", "not_before_ms", "priority", "needs", "key", "schedule_to_start_ms",
     "start_to_close_ms", "heartbeat_ms", "name", "limit_key", "max_running", "max_starts",
-    "period_ms", "metadata", "max_waiting", "keep_result_ms",
+    "period_ms", "metadata", "max_waiting", "keep_result_ms", "backoff_jitter", "key_until",
+    "replace",
   ],
   task_queue_submit_many: [
     "root", "payloads", "max_attempts", "initial_backoff_ms", "backoff_factor", "max_backoff_ms",
     "delay_ms", "not_before_ms", "priority", "needs", "key", "schedule_to_start_ms",
     "start_to_close_ms", "heartbeat_ms", "name", "limit_key", "max_running", "max_starts",
-    "period_ms", "metadata", "max_waiting", "keep_result_ms",
+    "period_ms", "metadata", "max_waiting", "keep_result_ms", "backoff_jitter", "key_until",
+    "replace",
   ],
   task_queue_submit_many_keyed: [
     "root", "payloads", "keys", "max_attempts", "initial_backoff_ms", "backoff_factor",
     "max_backoff_ms", "delay_ms", "not_before_ms", "priority", "needs", "key",
     "schedule_to_start_ms", "start_to_close_ms", "heartbeat_ms", "name", "limit_key", "max_running",
-    "max_starts", "period_ms", "metadata", "max_waiting", "keep_result_ms",
+    "max_starts", "period_ms", "metadata", "max_waiting", "keep_result_ms", "backoff_jitter",
+    "key_until", "replace",
   ],
   task_queue_result: ["root", "task"],
   task_queue_results: ["root"],
@@ -1704,14 +1724,14 @@ export const OPERATIONS: Record<string, readonly string[]> = {
     "initial_backoff_ms", "backoff_factor", "max_backoff_ms", "delay_ms", "not_before_ms",
     "priority", "needs", "key", "schedule_to_start_ms", "start_to_close_ms", "heartbeat_ms", "name",
     "limit_key", "max_running", "max_starts", "period_ms", "metadata", "max_waiting",
-    "keep_result_ms",
+    "keep_result_ms", "backoff_jitter", "key_until", "replace",
   ],
   schedule_add_skip_overlap: [
     "root", "schedule", "payload", "cron", "zone", "every_ms", "missed", "max_attempts",
     "initial_backoff_ms", "backoff_factor", "max_backoff_ms", "delay_ms", "not_before_ms",
     "priority", "needs", "key", "schedule_to_start_ms", "start_to_close_ms", "heartbeat_ms", "name",
     "limit_key", "max_running", "max_starts", "period_ms", "metadata", "max_waiting",
-    "keep_result_ms",
+    "keep_result_ms", "backoff_jitter", "key_until", "replace",
   ],
   schedule_declare: ["root", "tasks", "schedules"],
   schedule_list: ["root"],

@@ -1,4 +1,4 @@
-//! Read-only views of a task queue for the server's web console. This is not a stable API.
+//! Read-only views of a task queue for the web console and the Apps. This is not a stable API.
 //!
 //! A client can only list all children of a znode at once, which is too slow for a page that polls
 //! a long queue. An [`Inspector`] therefore reads through a [`TreeReader`], which the server
@@ -6,6 +6,7 @@
 //! be counted twice or not at all.
 
 mod excerpt;
+mod jobs;
 mod keyed;
 mod listing;
 mod schedules;
@@ -17,6 +18,7 @@ mod workers;
 use bytes::Bytes;
 use pinfold_client::{Error, ErrorCode, Stat, path};
 
+pub use jobs::{JobCounts, JobFilter, JobReader, JobState, JobView};
 pub use keyed::KeyedTask;
 pub use listing::{TaskFilter, TaskPage};
 pub use schedules::ScheduleView;

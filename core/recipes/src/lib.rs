@@ -120,6 +120,7 @@ pub use tasks::settlement::FAILED_ATTEMPT;
 #[doc(hidden)]
 pub use tasks::status::TaskState as TaskPlace;
 pub use tasks::status::{TaskState, TaskStatus};
+pub use tasks::submission::KeyUntil;
 #[doc(hidden)]
 pub use tasks::worker::assignment::InHand;
 pub use tasks::worker::assignment::{

@@ -185,6 +185,9 @@ SUBMIT_OPTIONS: tuple[str, ...] = (
     "metadata",
     "max_waiting",
     "keep_result_ms",
+    "backoff_jitter",
+    "key_until",
+    "replace",
 )
 
 

@@ -341,6 +341,9 @@ class SubmitOptions(TypedDict, total=False):
     metadata: Mapping[str, str]
     max_waiting: int
     keep_result_ms: int
+    backoff_jitter: float
+    key_until: str
+    replace: bool
 
 class TaskQueue(_recipes.TaskQueue):
     def __init__(self, client: Client, root: str, *, max_waiting: int | None = None) -> None: ...

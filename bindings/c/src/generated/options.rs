@@ -252,6 +252,17 @@ pub struct pinfold_submit_options_t {
     /// The age at which the master deletes this task's result, in milliseconds. 0 uses the
     /// master's `keep_results_ms`.
     pub keep_result_ms: i64,
+    /// The largest fraction by which each retry delay is shortened at random, from 0 to 1.
+    pub backoff_jitter: f64,
+    /// How long an earlier task with the same `key` prevents a new one: until it is `started`,
+    /// `finished` or `deleted`. The default is `deleted`, or `started` with `replace`. NULL is
+    /// treated as an empty string.
+    pub key_until: *const c_char,
+    /// Whether to replace the payload, the delay and the other options of the task with the same
+    /// `key`, if that task has not started.
+    pub replace: i32,
+    /// Reserved. The library ignores this field.
+    pub reserved_after_replace: i32,
 }
 
 impl Default for pinfold_submit_options_t {
@@ -281,6 +292,10 @@ impl Default for pinfold_submit_options_t {
             max_waiting: 0,
             reserved_after_max_waiting: 0,
             keep_result_ms: 0,
+            backoff_jitter: 0.0,
+            key_until: ptr::null(),
+            replace: 0,
+            reserved_after_replace: 0,
         }
     }
 }
@@ -310,6 +325,9 @@ impl CSubmitOptions {
             properties(given.metadata, given.metadata_count, "options.metadata")?.into(),
             given.max_waiting.into(),
             given.keep_result_ms.into(),
+            given.backoff_jitter.into(),
+            text(given.key_until).optional("options.key_until")?.unwrap_or_default().into(),
+            given.replace.ne(&0).into(),
         ])
     }
 }

@@ -1,5 +1,6 @@
 //! Operations for submitting, inspecting and administering the tasks of a task queue.
 
+mod jobs;
 mod subscription;
 
 use std::collections::BTreeMap;
@@ -79,6 +80,9 @@ impl Recipes {
             "find" => {
                 let (queue, key) = (self.task_queue(&mut call), call.text("key"));
                 Ok(KeyedTask::find(&queue, &key).await?.map_or(Value::Null, keyed_task))
+            }
+            "job" | "jobs" | "job_counts" | "next_progress" => {
+                Box::pin(jobs::run(&self.task_queue(&mut call), verb, call)).await
             }
             "name_of" => {
                 let task = task_id(&call.text("task"))?;

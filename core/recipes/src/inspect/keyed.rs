@@ -4,9 +4,7 @@ use bytes::Bytes;
 use pinfold_client::Error;
 use serde::Serialize;
 
-use super::StoredZnode;
 use super::task::FoundTask;
-use crate::tasks::locate::Location;
 use crate::tasks::queue::TaskQueue;
 use crate::tasks::record::metadata::Metadata;
 use crate::tasks::status::TaskState;
@@ -38,15 +36,9 @@ impl KeyedTask {
     /// Returns an error if the session ends or the server rejects a request.
     pub async fn find(queue: &TaskQueue, key: &str) -> Result<Option<KeyedTask>, Error> {
         let Some((id, location)) = queue.locate_by_key(key).await? else { return Ok(None) };
-        let (state, worker, data, stat) = match location {
-            Location::Waiting(data, stat) => (TaskState::Waiting, String::new(), data, stat),
-            Location::Assigned { worker, data, stat } => (TaskState::Assigned, worker, data, stat),
-            Location::Done(data, stat) => (TaskState::Done, String::new(), data, stat),
-            Location::Dead(data, stat) => (TaskState::Dead, String::new(), data, stat),
-        };
-        let found = FoundTask::new(id, state, worker, StoredZnode { data, stat });
+        let found = FoundTask::at(id, location);
         let name = found.function().to_owned();
-        let FoundTask { head, worker, payload, result, ended_ms, .. } = found;
+        let FoundTask { state, head, worker, payload, result, ended_ms, .. } = found;
         // The header of a task that no worker holds or has finished counts the next attempt.
         let is_counted = state != TaskState::Waiting && !worker.is_empty();
         let (reason, trace) = head.last.map(|last| (last.reason, last.trace)).unwrap_or_default();

@@ -11,6 +11,7 @@ use crate::base::payload::decode;
 use crate::tasks::clock::delays::DueTime;
 use crate::tasks::key_limit::KeyLimit;
 use crate::tasks::layout::Layout;
+use crate::tasks::locate::Location;
 use crate::tasks::record::metadata::{MAX_METADATA, Metadata};
 use crate::tasks::record::{
     Cause, DeadHead, LastFailure, Limits, ProgressHead, ResultHead, TaskHead, TaskId,
@@ -49,6 +50,16 @@ impl FoundTask {
             found.payload = Some((data.clone(), data.len()));
         }
         found
+    }
+
+    pub(super) fn at(id: TaskId, location: Location) -> Self {
+        let (state, worker, data, stat) = match location {
+            Location::Waiting(data, stat) => (TaskState::Waiting, String::new(), data, stat),
+            Location::Assigned { worker, data, stat } => (TaskState::Assigned, worker, data, stat),
+            Location::Done(data, stat) => (TaskState::Done, String::new(), data, stat),
+            Location::Dead(data, stat) => (TaskState::Dead, String::new(), data, stat),
+        };
+        FoundTask::new(id, state, worker, StoredZnode { data, stat })
     }
 
     fn read_record(&mut self, data: &Bytes) -> Result<(), String> {
@@ -105,11 +116,15 @@ impl FoundTask {
     }
 
     pub(super) fn path(&self, layout: &Layout) -> String {
-        match self.state {
-            TaskState::Waiting => layout.task(&self.id),
-            TaskState::Assigned => layout.assignment(&self.worker, &self.id),
-            TaskState::Done => layout.result(&self.id),
-            TaskState::Dead => layout.dead_letter(&self.id),
+        FoundTask::path_of(layout, &self.id, self.state, &self.worker)
+    }
+
+    pub(super) fn path_of(layout: &Layout, id: &TaskId, state: TaskState, worker: &str) -> String {
+        match state {
+            TaskState::Waiting => layout.task(id),
+            TaskState::Assigned => layout.assignment(worker, id),
+            TaskState::Done => layout.result(id),
+            TaskState::Dead => layout.dead_letter(id),
         }
     }
 }

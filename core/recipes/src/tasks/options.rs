@@ -12,6 +12,7 @@ use crate::tasks::clock::now;
 use crate::tasks::key_limit::KeyLimit;
 use crate::tasks::record::metadata::{self, Metadata};
 use crate::tasks::record::{Limits, TaskBackoff, TaskHead, is_default};
+use crate::tasks::submission::{KeyPolicy, KeyUntil};
 use crate::tasks::worker::needs::{function_ability, function_name};
 
 /// The maximum length of an idempotence key or a limit key, in bytes.
@@ -54,6 +55,8 @@ pub struct TaskOptions {
     pub(crate) name: Option<String>,
     #[serde(deserialize_with = "none_if_default")]
     pub(crate) key: Option<String>,
+    key_until: String,
+    replace: bool,
     needs: Vec<String>,
     priority: i32,
     pub(crate) delay_ms: u64,
@@ -64,6 +67,7 @@ pub struct TaskOptions {
     initial_backoff_ms: u64,
     backoff_factor: f64,
     max_backoff_ms: u64,
+    backoff_jitter: f64,
     schedule_to_start_ms: u64,
     start_to_close_ms: u64,
     heartbeat_ms: u64,
@@ -98,6 +102,21 @@ impl TaskOptions {
     /// waiting, assigned, done or dead, submitting returns that task instead of creating a new one.
     pub fn key(self, key: impl Into<String>) -> TaskOptions {
         TaskOptions { key: Some(key.into()), ..self }
+    }
+
+    /// Sets how long an earlier task with the same key prevents this submission from creating a new
+    /// one. The new task then takes the key over. Schedules ignore this option.
+    pub fn key_until(self, until: KeyUntil) -> TaskOptions {
+        TaskOptions { key_until: until.as_str().to_owned(), ..self }
+    }
+
+    /// Replaces the payload, the delay and the other options of the task with the same key, if that
+    /// task has not started. It keeps its ID. Together with a delay, this debounces submissions.
+    ///
+    /// The default of [`TaskOptions::key_until`] becomes [`KeyUntil::Started`], so that the last
+    /// payload always runs. Schedules ignore this option.
+    pub fn replace(self, replace: bool) -> TaskOptions {
+        TaskOptions { replace, ..self }
     }
 
     /// Sets the abilities that a worker must have to receive the task.
@@ -146,6 +165,12 @@ impl TaskOptions {
     /// default value, a longer initial backoff replaces it.
     pub fn max_backoff(self, delay: Duration) -> TaskOptions {
         TaskOptions { max_backoff_ms: millis(delay), ..self }
+    }
+
+    /// Shortens each delay between attempts by a random fraction of up to `jitter`, so that tasks
+    /// that failed together do not retry together. It must be between 0, the default, and 1.
+    pub fn backoff_jitter(self, jitter: f64) -> TaskOptions {
+        TaskOptions { backoff_jitter: jitter, ..self }
     }
 
     /// Limits how long the task may wait for a worker once it is due. After that, it becomes a dead
@@ -213,6 +238,7 @@ impl TaskOptions {
     /// Returns `INVALID_ARGUMENT` with the name of the invalid option.
     pub fn validate(&self) -> Result<(), Error> {
         self.check()?;
+        self.key_policy()?;
         self.stored_needs().map(drop)
     }
 
@@ -228,6 +254,8 @@ impl TaskOptions {
         TaskOptions {
             name,
             key: (!head.key.is_empty()).then(|| head.key.clone()),
+            key_until: String::new(),
+            replace: false,
             needs,
             priority: head.priority,
             delay_ms: 0,
@@ -236,6 +264,7 @@ impl TaskOptions {
             initial_backoff_ms: head.backoff.initial,
             backoff_factor: head.backoff.factor,
             max_backoff_ms: head.backoff.cap,
+            backoff_jitter: head.jitter,
             schedule_to_start_ms: head.limits.start,
             start_to_close_ms: head.limits.close,
             heartbeat_ms: head.limits.beat,
@@ -271,6 +300,7 @@ impl TaskOptions {
                 factor: self.backoff_factor,
                 cap: self.backoff_cap_ms(),
             },
+            jitter: self.backoff_jitter,
             limits: Limits {
                 start: self.schedule_to_start_ms,
                 close: self.start_to_close_ms,
@@ -279,6 +309,22 @@ impl TaskOptions {
             metadata: self.metadata.clone(),
             ..TaskHead::default()
         })
+    }
+
+    /// Validates and returns the options that apply if the key exists.
+    pub(crate) fn key_policy(&self) -> Result<KeyPolicy, Error> {
+        let until = match self.key_until.as_str() {
+            "" if self.replace => KeyUntil::Started,
+            "" => KeyUntil::default(),
+            name => KeyUntil::parse(name).ok_or_else(|| {
+                let valid = "started, finished or deleted";
+                invalid_argument(format!("key_until is {name:?}, but must be {valid}"))
+            })?,
+        };
+        if self.replace && self.key.is_none() {
+            return Err(invalid_argument("replace needs a key, which names the task to replace"));
+        }
+        Ok(KeyPolicy { until, replaces: self.replace })
     }
 
     fn key_limit(&self) -> KeyLimit {
@@ -334,6 +380,12 @@ impl TaskOptions {
             let factor = self.backoff_factor;
             return Err(invalid_argument(format!(
                 "backoff_factor is {factor}, but must be finite and at least 1"
+            )));
+        }
+        if !(0.0..=1.0).contains(&self.backoff_jitter) {
+            let jitter = self.backoff_jitter;
+            return Err(invalid_argument(format!(
+                "backoff_jitter is {jitter}, but must be between 0 and 1"
             )));
         }
         if self.not_before_ms.is_some_and(|at| at < 0) {

@@ -32,7 +32,7 @@ use crate::tasks::record::{Cause, TaskHead, TaskId};
 use crate::tasks::results::{Results, TaskResult, read_result};
 use crate::tasks::retention::RecordKind;
 use crate::tasks::status::{TaskStatus, WaitReason, wait_reason};
-use crate::tasks::submission::{Sequencer, Submission, check_distinct_keys, task_of};
+use crate::tasks::submission::{KeyPolicy, Sequencer, Submission, check_distinct_keys, task_of};
 use crate::tasks::worker::identity::generate_id;
 
 /// How long to wait after submitting a task before checking that some worker can run it.
@@ -100,6 +100,12 @@ impl TaskQueue {
         inner.clone()
     }
 
+    /// Returns the client of the current session and the queue's layout.
+    pub(crate) fn session(&self) -> (Client, Layout) {
+        let inner = self.inner();
+        (inner.client.clone(), inner.layout.clone())
+    }
+
     /// Submits a task and returns its ID.
     ///
     /// If the reply is lost, the call finds its task again, in a new session if necessary. It never
@@ -159,9 +165,12 @@ impl TaskQueue {
         }
         let limits = batch.iter().map(|(_, options)| options.max_waiting);
         let max_waiting = limits.filter(|limit| *limit > 0).min().unwrap_or(0);
+        let policies = batch.iter().map(|(_, options)| options.key_policy());
+        let policies = policies.collect::<Result<_, Error>>()?;
         let records =
             batch.into_iter().map(|(payload, options)| Ok((options.head(client)?, payload)));
-        self.submit_within(records.collect::<Result<_, Error>>()?, max_waiting.into()).await
+        self.submit_within(records.collect::<Result<_, Error>>()?, max_waiting.into(), policies)
+            .await
     }
 
     /// Submits several tasks like [`TaskQueue::submit_batch_with`], with the options as structs.
@@ -181,7 +190,7 @@ impl TaskQueue {
         &self,
         records: Vec<(TaskHead, Bytes)>,
     ) -> Result<Vec<TaskId>, Error> {
-        self.submit_within(records, 0).await
+        self.submit_within(records, 0, Vec::new()).await
     }
 
     /// Submits `records` unless more than `max_waiting` tasks would be waiting. 0 is no limit.
@@ -189,10 +198,12 @@ impl TaskQueue {
         &self,
         records: Vec<(TaskHead, Bytes)>,
         max_waiting: u64,
+        policies: Vec<KeyPolicy>,
     ) -> Result<Vec<TaskId>, Error> {
         let Inner { client, layout, sequencer, .. } = &*self.inner();
         let submission = Submission::new((client, layout), sequencer, records)?;
-        let tasks = submission.with_max_waiting(max_waiting).run().await?;
+        let tasks =
+            submission.with_max_waiting(max_waiting).with_key_policies(policies).run().await?;
         tasks.last().into_iter().for_each(|task| self.warn_if_unserved(task));
         Ok(tasks)
     }

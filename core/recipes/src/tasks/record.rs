@@ -14,6 +14,7 @@ pub(crate) mod starts;
 pub(crate) mod window;
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 
 use pinfold_client::{Client, CreateMode, MultiOp};
 use serde::{Deserialize, Serialize};
@@ -83,6 +84,9 @@ pub(crate) struct TaskHead {
     /// The delay between a failed attempt and the next one.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) backoff: TaskBackoff,
+    /// The largest fraction by which each delay of `backoff` is shortened at random.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) jitter: f64,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) limits: Limits,
     /// Whether the task has a znode under `progress`, which must be deleted when the task finishes.
@@ -144,6 +148,14 @@ impl TaskHead {
     /// Returns `true` if the task becomes a dead letter when its current attempt fails.
     pub(crate) fn is_last_attempt(&self) -> bool {
         self.attempt >= self.max.unwrap_or(DEFAULT_MAX_ATTEMPTS)
+    }
+
+    /// Returns the delay after the current attempt in milliseconds. `seed` determines the jitter.
+    pub(crate) fn retry_delay_ms(&self, seed: impl Hash) -> u64 {
+        let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(seed);
+        let fraction = self.jitter.clamp(0.0, 1.0) * (hash as f64 / u64::MAX as f64);
+        let delay = self.backoff.after(self.attempt);
+        delay.saturating_sub((delay as f64 * fraction) as u64)
     }
 
     /// Returns `true` if the outcome of this assignment waits to be stored. A master of an earlier

@@ -278,7 +278,8 @@ impl HeldTask {
                     if cause == Cause::Deadline && is_last_retry && may_be_crash {
                         apart = apart.max(apart_ms(head.started, now_ms));
                     }
-                    (head.backoff.after(head.attempt), self.worker.as_str(), apart)
+                    let seed = (self.task.as_str(), self.czxid);
+                    (head.retry_delay_ms(seed), self.worker.as_str(), apart)
                 }
             };
             let not_before = match wait {

@@ -8,10 +8,11 @@ mod admission;
 mod checkpoint;
 mod key;
 mod numbering;
+mod reuse;
 mod search;
 mod sequencer;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::Pin;
 
 use bytes::Bytes;
@@ -29,10 +30,14 @@ use crate::base::session::{
 use crate::base::znode::create_persistent_op;
 use crate::tasks::layout::Layout;
 use crate::tasks::record::{TaskHead, TaskId};
+use crate::tasks::settlement::is_conflict_at;
 pub(crate) use admission::Admission;
 use checkpoint::Checkpoint;
 pub(crate) use key::{Key, check_distinct_keys, task_of};
 use numbering::{LAST_SEQUENCE, numbers_exhausted};
+pub(crate) use reuse::KeyPolicy;
+pub use reuse::KeyUntil;
+use reuse::{Duplicate, Resolution, is_outdated};
 pub(crate) use search::find;
 use search::{Scan, scan};
 pub(crate) use sequencer::Sequencer;
@@ -73,6 +78,10 @@ pub(crate) struct Submission<'a> {
     lost: Vec<SentTask>,
     /// The indices of the tasks whose idempotence key already exists.
     duplicate_keys: Vec<usize>,
+    /// The key policy of each task. If it is empty, all tasks have the default policy.
+    policies: Vec<KeyPolicy>,
+    /// The tasks that take over an existing key, each with the version of the key's znode.
+    takeovers: BTreeMap<usize, i32>,
     /// A checkpoint that precedes the latest creates.
     checkpoint: Checkpoint,
     /// The checkpoint after which a create found its parent znode missing, if one did.
@@ -81,7 +90,7 @@ pub(crate) struct Submission<'a> {
     sender: Client,
     /// The highest allowed sequence number.
     last: u64,
-    /// Whether this submission is known to have created a task.
+    /// Whether this submission is known to have created a task, or may have replaced one.
     has_created: bool,
 }
 
@@ -116,6 +125,8 @@ impl<'a> Submission<'a> {
             max_waiting: 0,
             lost: Vec::new(),
             duplicate_keys: Vec::new(),
+            policies: Vec::new(),
+            takeovers: BTreeMap::new(),
             checkpoint: Checkpoint::default(),
             refuted: None,
             sender: client.clone(),
@@ -127,6 +138,11 @@ impl<'a> Submission<'a> {
     /// Refuses the whole batch if more than `max_waiting` tasks would be waiting. 0 is no limit.
     pub(crate) fn with_max_waiting(self, max_waiting: u64) -> Submission<'a> {
         Submission { max_waiting, ..self }
+    }
+
+    /// Sets what happens to each task if its idempotence key exists.
+    pub(crate) fn with_key_policies(self, policies: Vec<KeyPolicy>) -> Submission<'a> {
+        Submission { policies, ..self }
     }
 
     /// Submits the batch and returns the task IDs in the order of the payloads.
@@ -230,8 +246,9 @@ impl<'a> Submission<'a> {
             return Err(refusal);
         }
         let key = |index: &usize| &self.items[*index].0.key;
-        let keyed: Vec<usize> =
-            self.todo.iter().filter(|it| !key(it).is_empty()).copied().collect();
+        let may_exist =
+            |index: &&usize| !key(index).is_empty() && !self.takeovers.contains_key(index);
+        let keyed: Vec<usize> = self.todo.iter().filter(may_exist).copied().collect();
         let paths = keyed.iter().map(|index| self.layout.key(key(index))).collect();
         let stats = read_each(&self.client, paths, Client::exists).await?;
         let mut outcome = Err(refusal);
@@ -263,6 +280,10 @@ impl<'a> Submission<'a> {
             Err(error) if may_have_applied(&error) => {
                 self.lost.push(sent);
                 return Err(error);
+            }
+            // The key has changed since it was read for a takeover.
+            Err(error) if self.takeovers.contains_key(&sent.index) && is_conflict_at(&error, 0) => {
+                self.duplicate_keys.push(sent.index);
             }
             Err(error) if error.is(NoNode) => {
                 self.todo.insert(sent.index);
@@ -301,18 +322,26 @@ impl<'a> Submission<'a> {
         }
         let key = Key { path: layout.key(&head.key), id: head.id.clone() };
         let task = new_task_op(path, head, payload);
-        let pending =
-            client.multi(vec![create_persistent_op(key.path.clone(), key.record("")), task]);
+        let claim = match self.takeovers.get(&index) {
+            Some(version) => key.update_op("", *version),
+            None => create_persistent_op(key.path.clone(), key.record("")),
+        };
+        let (pending, version) = (client.multi(vec![claim, task]), self.key_version(index));
         Box::pin(async move {
             let created = async {
                 let task = created_task(pending.await?.get(1))?;
-                let task =
-                    check_number(&client, &layout, task, is_exhausted, Some(&key.path)).await?;
-                key.complete(&client, &task, 0).await;
+                let own_key = Some((key.path.as_str(), version));
+                let task = check_number(&client, &layout, task, is_exhausted, own_key).await?;
+                key.complete(&client, &task, version).await;
                 Ok(task)
             };
             (sent, created.await)
         })
+    }
+
+    /// Returns the version that a task's key has once the task has been created.
+    fn key_version(&self, index: usize) -> i32 {
+        self.takeovers.get(&index).map_or(0, |version| version.wrapping_add(1))
     }
 
     fn record_created(&mut self, index: usize, task: TaskId) {
@@ -343,7 +372,7 @@ impl<'a> Submission<'a> {
             };
             if !head.key.is_empty() {
                 let key = Key { path: layout.key(&head.key), id: head.id.clone() };
-                key.complete(&client, &task, 0).await;
+                key.complete(&client, &task, self.key_version(sent.index)).await;
             }
             self.record_created(sent.index, task);
         }
@@ -376,14 +405,27 @@ impl<'a> Submission<'a> {
         Error::new(ConnectionLoss, message).with_path(self.layout.tasks())
     }
 
-    /// Looks up the existing task for each idempotence key that was already taken.
+    /// Applies the policy of each task whose idempotence key was already taken.
     async fn resolve_keys(&mut self) -> Result<(), Error> {
         while let Some(index) = self.duplicate_keys.last().copied() {
-            let path = self.layout.key(&self.items[index].0.key);
-            self.tasks[index] = task_of(&self.client, self.layout, &path).await?;
-            if self.tasks[index].is_none() {
-                // The key has been deleted in the meantime, so submit the task again.
-                self.todo.insert(index);
+            let (client, layout, (head, payload)) = (&self.client, self.layout, &self.items[index]);
+            let policy = self.policies.get(index).copied().unwrap_or_default();
+            self.takeovers.remove(&index);
+            match (Duplicate { client, layout, head, payload, policy }).resolve().await? {
+                Resolution::Existing(task) => self.tasks[index] = Some(task),
+                Resolution::Unused => _ = self.todo.insert(index),
+                Resolution::Expired(version) => {
+                    self.takeovers.insert(index, version);
+                    self.todo.insert(index);
+                }
+                Resolution::Replace(task, ops) => match client.multi(ops).await {
+                    Ok(_) => (self.tasks[index], self.has_created) = (Some(task), true),
+                    Err(error) if is_outdated(&error) => continue,
+                    Err(error) => {
+                        self.has_created |= may_have_applied(&error);
+                        return Err(error);
+                    }
+                },
             }
             self.duplicate_keys.pop();
         }
@@ -409,13 +451,13 @@ async fn check_number(
     layout: &Layout,
     task: TaskId,
     is_exhausted: impl Fn(&TaskId) -> bool,
-    key: Option<&str>,
+    key: Option<(&str, i32)>,
 ) -> Result<TaskId, Error> {
     if !is_exhausted(&task) {
         return Ok(task);
     }
-    let paths = std::iter::once(layout.task(&task)).chain(key.map(str::to_owned));
-    let ops = paths.map(|path| MultiOp::Delete { path, version: 0 }).collect();
+    let mut ops = vec![MultiOp::delete(layout.task(&task), 0)];
+    ops.extend(key.map(|(path, version)| MultiOp::delete(path.to_owned(), version)));
     match client.multi(ops).await {
         Ok(_) => Err(numbers_exhausted(layout)),
         Err(error) if matches!(error.kind(), Protocol(NoNode | BadVersion)) => Ok(task),

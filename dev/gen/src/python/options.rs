@@ -16,6 +16,9 @@ const SPECIAL_IN_APP: &[&str] = &[
     "key",
     "limit_key",
     "keep_result_ms",
+    "backoff_jitter",
+    "key_until",
+    "replace",
 ];
 
 const IMPORTS: &str = "\

@@ -1,5 +1,7 @@
 //! The command line of `pinfold work`.
 
+mod selection;
+
 use std::num::{NonZeroU16, NonZeroU64};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -7,6 +9,7 @@ use std::time::Duration;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, FromArgMatches};
 
+use self::selection::TaskSelection;
 use super::memory::{default_limit, parse_size};
 use super::pool::PoolSettings;
 use crate::commands::{Session, parse_duration};
@@ -20,6 +23,7 @@ running after --grace, or after a second signal, return to the queue without usi
 Examples:
   pinfold work tasks:app --dev --reload
   pinfold work shop.tasks:app --processes 4 --max-memory-per-child 500M
+  pinfold work tasks:app --only render,export --processes 2
   npx pinfold work tasks.js --concurrency 50";
 
 /// Arguments of `work`.
@@ -36,6 +40,8 @@ pub(crate) struct WorkArgs {
     /// last attempt, has a process to itself.
     #[arg(long, short, default_value = "1", value_name = "NUMBER")]
     concurrency: NonZeroU16,
+    #[command(flatten)]
+    pub(super) selection: TaskSelection,
     /// Starts a temporary server at --hosts. Its data is deleted when the command exits.
     #[arg(long)]
     pub(super) dev: bool,

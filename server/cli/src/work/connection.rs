@@ -153,8 +153,10 @@ async fn register(
 ) -> Result<(Master, Worker), Error> {
     let names: Vec<String> = app.tasks.iter().map(|task| task.name.clone()).collect();
     Schedules::new(client.clone(), &app.root).declare_definitions(&names, &app.schedules).await?;
+    // The supervisor has already rejected an invalid selection.
+    let selected = arguments.selection.apply(&app.tasks).unwrap_or_default();
     let mut options = WorkerOptions::new(arguments.id.clone().unwrap_or_default(), 0)
-        .with_functions(names.iter().map(String::as_str));
+        .with_functions(selected.iter().map(|task| task.name.as_str()));
     options.abilities.extend(app.abilities.iter().chain(&arguments.abilities).cloned());
     let worker = Worker::start(client, &app.root, options).await?;
     worker.isolate_suspects();

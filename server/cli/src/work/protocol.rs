@@ -39,6 +39,14 @@ pub(super) struct TaskDefinition {
     /// Whether the task can share its process with other tasks.
     #[serde(default)]
     pub(super) is_async: bool,
+    /// The current name of the task, if `name` is a former one.
+    pub(super) alias_of: Option<String>,
+}
+
+impl TaskDefinition {
+    pub(super) fn current_name(&self) -> &str {
+        self.alias_of.as_deref().unwrap_or(&self.name)
+    }
 }
 
 /// A message from a child. The child answers each start with `Done`, `Failed` or `GiveBack`.

@@ -223,7 +223,11 @@ impl<'a> Supervisor<'a> {
         let now = Instant::now();
         let (run, ending) = match message {
             ChildMessage::Ready(app) => {
-                let tasks = app.tasks.iter().map(|task| (task.name.clone(), task.is_async));
+                let selected = match self.arguments.selection.apply(&app.tasks) {
+                    Ok(selected) => selected,
+                    Err(reason) => return self.pool.on_load_error(child, reason, now),
+                };
+                let tasks = selected.iter().map(|task| (task.name.clone(), task.is_async));
                 self.pool.on_ready(child, (&app.root, tasks.collect()), app.confirms_starts, now);
                 return self.app = Some(app);
             }

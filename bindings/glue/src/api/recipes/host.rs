@@ -25,6 +25,42 @@ static TASK_QUEUE: &[Operation] = &[
         errors: &["INVALID_ARGUMENT"],
     },
     Operation {
+        name: "task_queue_job",
+        doc: "Returns a description in JSON and the payload of an App's job, or null.",
+        args: &[ROOT, TASK],
+        result: "record",
+        errors: &["INVALID_ARGUMENT"],
+    },
+    Operation {
+        name: "task_queue_jobs",
+        doc: "Returns a page of jobs, each like `task_queue_job`.",
+        args: &[
+            ROOT,
+            arg("state", Kind::Text, "The state of the jobs, or empty for all states."),
+            arg("names", Kind::TextList, "The names of the jobs' tasks, or empty for all tasks."),
+            arg("after", Kind::Text, "The last job of the previous page, or empty."),
+            arg("limit", Kind::U32, "The maximum number of jobs."),
+            arg("newest_first", Kind::Bool, "Whether to list the highest ID first."),
+        ],
+        result: "records",
+        errors: &["INVALID_ARGUMENT"],
+    },
+    Operation {
+        name: "task_queue_job_counts",
+        doc: "Returns the number of jobs in each state, as a description in JSON.",
+        args: &[ROOT],
+        result: "record",
+        errors: &[],
+    },
+    Operation {
+        name: "task_queue_next_progress",
+        doc: "Waits for a new progress report, and returns its position and data. Returns null \
+              once the task has finished.",
+        args: &[ROOT, TASK, arg("after", Kind::Text, "The position of the previous report.")],
+        result: "record",
+        errors: &["INVALID_ARGUMENT", "NO_NODE"],
+    },
+    Operation {
         name: "task_queue_name_of",
         doc: "Returns the name of a task's handler, or null if the task does not exist.",
         args: &[ROOT, TASK],

@@ -145,6 +145,26 @@ pub(super) const SUBMIT_OPTIONS: &[Arg] = &[
         "The age at which the master deletes this task's result, in milliseconds. 0 uses the \
          master's `keep_results_ms`.",
     ),
+    opt(
+        "backoff_jitter",
+        Kind::F64,
+        Default::Real(0.0),
+        "The largest fraction by which each retry delay is shortened at random, from 0 to 1.",
+    ),
+    opt(
+        "key_until",
+        Kind::Text,
+        Default::Empty,
+        "How long an earlier task with the same `key` prevents a new one: until it is `started`, \
+         `finished` or `deleted`. The default is `deleted`, or `started` with `replace`.",
+    ),
+    opt(
+        "replace",
+        Kind::Bool,
+        Default::Bool(false),
+        "Whether to replace the payload, the delay and the other options of the task with the same \
+         `key`, if that task has not started.",
+    ),
 ];
 
 /// Returns `leading` followed by [`SUBMIT_OPTIONS`].

@@ -57,6 +57,11 @@ impl Listing {
         Listing { bound, ..self }
     }
 
+    /// Lets a listing in either direction start after `task`, if there is one.
+    pub(crate) fn after(self, task: Option<&TaskId>) -> Listing {
+        Listing { bound: task.map(TaskId::to_string).unwrap_or_default(), ..self }
+    }
+
     /// Returns the parent's stat from the latest reply. It is all zeros if the parent is missing.
     pub(crate) fn stat(&self) -> &Stat {
         &self.stat

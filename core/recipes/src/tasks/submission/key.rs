@@ -8,7 +8,7 @@ use std::collections::HashMap;
 
 use bytes::Bytes;
 use pinfold_client::ErrorCode::BadVersion;
-use pinfold_client::{Client, Error};
+use pinfold_client::{Client, Error, MultiOp};
 
 use crate::base::payload::{decode, encode};
 use crate::base::retry::Backoff;
@@ -53,6 +53,11 @@ impl Key {
         encode(&KeyHead { id: self.id.clone(), task: task.to_owned() }, b"")
     }
 
+    /// Returns the operation that gives the key's znode at `version` to this submission.
+    pub(super) fn update_op(&self, task: &str, version: i32) -> MultiOp {
+        MultiOp::SetData { path: self.path.clone(), data: Some(self.record(task)), version }
+    }
+
     /// Writes the task ID to the key's znode. If this fails, the next submission with the same key
     /// repairs it.
     pub(crate) async fn complete(&self, client: &Client, task: &TaskId, version: i32) {
@@ -68,13 +73,22 @@ pub(crate) async fn task_of(
     layout: &Layout,
     path: &str,
 ) -> Result<Option<TaskId>, Error> {
+    Ok(holder_of(client, layout, path).await?.map(|(task, _)| task))
+}
+
+/// Returns the task like [`task_of`], and the version at which the key's znode refers to it.
+pub(super) async fn holder_of(
+    client: &Client,
+    layout: &Layout,
+    path: &str,
+) -> Result<Option<(TaskId, i32)>, Error> {
     let (mut reads, mut backoff) = (0, Backoff::new());
     loop {
         client.sync(path).await?;
         let Some((data, stat)) = none_if_missing(client.get(path).await)? else { return Ok(None) };
         let record = decode::<KeyHead>(&data).ok().map(|(head, _)| head);
         if let Some(task) = record.as_ref().and_then(|head| TaskId::parse(&head.task)) {
-            return Ok(Some(task));
+            return Ok(Some((task, stat.version)));
         }
         reads += 1;
         if reads < KEY_READS {
@@ -88,7 +102,8 @@ pub(crate) async fn task_of(
             && let Some(task) = find(client, layout, &id, stat.czxid).await?
         {
             Key { path: path.to_owned(), id }.complete(client, &task, stat.version).await;
-            return Ok(Some(task));
+            // If the repair has succeeded, this version is outdated and its user reads again.
+            return Ok(Some((task, stat.version)));
         }
         // Delete the key's znode, so that the key can be reused. Either the znode is invalid, or
         // its task was deleted before the submitter wrote the task ID to the key.

@@ -772,6 +772,21 @@ public class SubmitOptions internal constructor() {
      */
     public var keepResult: Duration = Duration.ZERO
 
+    /** The largest fraction by which each retry delay is shortened at random, from 0 to 1. */
+    public var backoffJitter: Double = 0.0
+
+    /**
+     * How long an earlier task with the same `key` prevents a new one: until it is `started`,
+     * `finished` or `deleted`. The default is `deleted`, or `started` with `replace`.
+     */
+    public var keyUntil: String = ""
+
+    /**
+     * Whether to replace the payload, the delay and the other options of the task with the same
+     * `key`, if that task has not started.
+     */
+    public var replace: Boolean = false
+
     /** Returns the options in the order of the API table. */
     internal fun values(): Array<Value> =
         arrayOf(
@@ -795,6 +810,9 @@ public class SubmitOptions internal constructor() {
             values(metadata.entries) { (name, text) -> value(name, text) },
             value(maxWaiting),
             value("keepResult", keepResult),
+            value(backoffJitter),
+            value(keyUntil),
+            value(replace),
         )
 }
 

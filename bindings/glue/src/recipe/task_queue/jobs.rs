@@ -1,0 +1,68 @@
+//! The private operations with which an App describes, lists, counts and follows its jobs.
+
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+
+use pinfold_recipes::inspect::{JobFilter, JobReader, JobView};
+use pinfold_recipes::{TaskProgress, TaskQueue};
+use serde_json::json;
+
+use super::task_id;
+use crate::argument::RecipeCall;
+use crate::value::{Field, Record};
+use crate::{Error, Value};
+
+pub(super) async fn run(
+    queue: &TaskQueue,
+    verb: &str,
+    mut call: RecipeCall,
+) -> Result<Value, Error> {
+    if verb == "next_progress" {
+        return next_progress(queue, call).await;
+    }
+    let reader = JobReader::open(queue).await?;
+    match verb {
+        "job" => {
+            let found = reader.job(&task_id(&call.text("task"))?).await?;
+            Ok(found.map_or(Value::Null, |job| Value::Record(record(job))))
+        }
+        "jobs" => {
+            let (state, after) = (call.text("state"), call.text("after"));
+            let filter = JobFilter {
+                state: (!state.is_empty()).then(|| state.parse()).transpose()?,
+                names: call.strings("names"),
+                after: (!after.is_empty()).then(|| task_id(&after)).transpose()?,
+                is_descending: call.boolean("newest_first"),
+                limit: call.u32("limit"),
+            };
+            Ok(Value::Records(reader.jobs(&filter).await?.into_iter().map(record).collect()))
+        }
+        _ => {
+            let description = json!(reader.counts().await?).to_string();
+            Ok(Value::Record(Record::new([("description", Field::Text(description))])))
+        }
+    }
+}
+
+/// Waits for a report other than the one that the caller has seen. An App's stream of progress is a
+/// series of these calls, so it holds no handle and buffers nothing between them.
+async fn next_progress(queue: &TaskQueue, mut call: RecipeCall) -> Result<Value, Error> {
+    let (mut reports, after) = (queue.progress(&task_id(&call.text("task"))?), call.text("after"));
+    while let Some(report) = reports.next().await {
+        let TaskProgress { attempt, at_ms, data, .. } = report?;
+        let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(&data);
+        let position = format!("{attempt}-{at_ms}-{hash:x}");
+        if position != after {
+            let fields = [("position", Field::Text(position)), ("data", Field::Bytes(data))];
+            return Ok(Value::Record(Record::new(fields)));
+        }
+    }
+    Ok(Value::Null)
+}
+
+fn record(job: JobView) -> Record {
+    let description = Field::Text(json!(job).to_string());
+    Record::new([
+        ("description", description),
+        ("data", job.payload.map_or(Field::Null, Field::Bytes)),
+    ])
+}
