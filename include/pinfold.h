@@ -6369,60 +6369,6 @@ pinfold_status_t pinfold_master_start_async(pinfold_client_t *client,
                                             pinfold_destroy_fn destroy);
 
 /**
- * Starts a master, which campaigns for leadership of a task queue. While it is the leader, the
- * master assigns waiting tasks to workers. The master runs until it is stopped, and the returned
- * handle emits events about its activity.
- *
- * - `root`: The root znode of the task queue. It is created if it does not exist.
- * - `id`: The ID of this master. If empty, a unique ID is generated.
- * - `max_attempts`: The maximum number of attempts for tasks that do not set their own limit.
- * - `strategy`: The strategy for choosing a worker for each task. Takes a
- *   `PINFOLD_ASSIGNMENT_STRATEGY_*` value.
- * - `keep_results_ms`: The age at which the master deletes a result, in milliseconds. 0 keeps
- *   results forever.
- * - `keep_dead_ms`: The age at which the master deletes a dead letter, in milliseconds. 0 keeps
- *   dead letters forever.
- * - `max_results`: The number of results above which the master deletes the oldest, whatever
- *   their age. 0 means no limit.
- * - `listener`: Receives the events of the returned handle. May be NULL unless the strategy is
- *   `own`.
- * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
- * - `reply`: Receives the reply. Read the result with `pinfold_reply_recipe`.
- *
- * Errors: `PINFOLD_ERR_INVALID_ARGUMENT`.
- */
-pinfold_status_t pinfold_master_start_max_results(pinfold_client_t *client,
-                                                  const char *root,
-                                                  const char *id,
-                                                  uint32_t max_attempts,
-                                                  int32_t strategy,
-                                                  int64_t keep_results_ms,
-                                                  int64_t keep_dead_ms,
-                                                  uint32_t max_results,
-                                                  const pinfold_listener_t *listener,
-                                                  int64_t timeout_ms,
-                                                  pinfold_reply_t **reply);
-
-/**
- * Asynchronous form of `pinfold_master_start_max_results`. Returns immediately and passes the
- * reply to `callback`. Read the result with `pinfold_reply_recipe`. If this function returns a
- * status other than `PINFOLD_OK`, nothing was submitted and `callback` is not called. Use
- * `pinfold_client_cancel` to cancel the operation.
- */
-pinfold_status_t pinfold_master_start_max_results_async(pinfold_client_t *client,
-                                                        const char *root,
-                                                        const char *id,
-                                                        uint32_t max_attempts,
-                                                        int32_t strategy,
-                                                        int64_t keep_results_ms,
-                                                        int64_t keep_dead_ms,
-                                                        uint32_t max_results,
-                                                        const pinfold_listener_t *listener,
-                                                        pinfold_reply_fn callback,
-                                                        void *user_data,
-                                                        pinfold_destroy_fn destroy);
-
-/**
  * Chooses the worker for a task, in response to a `worker_wanted` event from a master that uses
  * the `own` strategy. It is safe to respond late. If the worker has left or is full by then, the
  * master emits the event again. If the task is gone, the call has no effect.

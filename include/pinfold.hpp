@@ -3759,21 +3759,18 @@ public:
     /// - `keep_dead`: The age at which the master deletes a dead letter, in milliseconds. 0 keeps
     ///   dead letters forever.
     /// - `listener`: Receives the events of the returned handle.
-    /// - `max_results`: The number of results above which the master deletes the oldest, whatever
-    ///   their age. 0 means no limit.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<BasicMaster<Waiting>> master(const Text& root, const Text& id,
                                         std::uint32_t max_attempts = 3,
                                         AssignmentStrategy strategy = AssignmentStrategy::least_loaded,
                                         milliseconds keep_results = {}, milliseconds keep_dead = {},
-                                        Listener listener = {},
-                                        std::uint32_t max_results = 0) const {
-        return this->template run<BasicMaster<Waiting>>(pinfold_master_start_max_results,
-                                                        pinfold_master_start_max_results_async,
-                                                        root.c_str(), id.c_str(), max_attempts,
+                                        Listener listener = {}) const {
+        return this->template run<BasicMaster<Waiting>>(pinfold_master_start,
+                                                        pinfold_master_start_async, root.c_str(),
+                                                        id.c_str(), max_attempts,
                                                         static_cast<std::int32_t>(strategy),
                                                         keep_results.count(), keep_dead.count(),
-                                                        max_results, listener.give());
+                                                        listener.give());
     }
     /// Registers a worker. The returned handle emits an `assigned` event for each task that the
     /// worker receives. If a live worker has the same ID, the call waits until that worker is gone.

@@ -30,8 +30,17 @@ fn list() -> String {
 }
 
 /// The arguments that were added to an operation after its C function had been released.
-const LATER_ARGUMENTS: &[&str] =
-    &["trace", "grace_ms", "asked", "remove_when_empty", "max_results"];
+const LATER_ARGUMENTS: &[&str] = &["trace", "grace_ms", "asked", "remove_when_empty"];
+
+/// Returns the arguments of `operation` that C and C++ offer.
+///
+/// A released function cannot gain a parameter, so `max_results` needs an options struct first.
+pub(super) fn arguments(operation: &Operation) -> &'static [Arg] {
+    match operation.args {
+        [leading @ .., last] if last.name == "max_results" => leading,
+        all => all,
+    }
+}
 
 /// Returns the C functions for `operation`.
 ///
@@ -39,7 +48,7 @@ const LATER_ARGUMENTS: &[&str] =
 /// one of [`LATER_ARGUMENTS`]. One function takes that argument and the other omits it, because C
 /// has no default arguments.
 fn functions(operation: &Operation) -> Vec<Function> {
-    let (name, args) = (operation.name, operation.args);
+    let (name, args) = (operation.name, arguments(operation));
     let full_name = full_function_name(operation);
     match args.split_last() {
         Some((_, leading)) if full_name != name => {

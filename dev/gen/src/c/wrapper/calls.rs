@@ -414,7 +414,7 @@ impl Signature {
             result_type: result_type(operation),
             is_try,
         };
-        let (own, set) = recipes::split(operation.args);
+        let (own, set) = recipes::split(recipes::arguments(operation));
         own.iter()
             .skip(usize::from(target != Target::Client))
             .for_each(|arg| signature.add_argument(arg));
@@ -448,10 +448,8 @@ impl Signature {
             signature.add("Listener listener".to_owned(), default, "listener", doc);
             signature.passed.push("listener.give()".to_owned());
         }
-        // These options follow the listener, which released programs pass by position.
-        let is_last = |parameter: &Declared| {
-            ["remove_when_empty", "max_results"].iter().any(|name| parameter.text.contains(name))
-        };
+        // `remove_when_empty` follows the listener, which released programs pass by position.
+        let is_last = |parameter: &Declared| parameter.text.starts_with("bool remove_when_empty");
         signature.parameters.sort_by_key(|parameter| (parameter.has_default, is_last(parameter)));
         signature
     }
