@@ -103,7 +103,6 @@ test("onSubmit sets the metadata of each job, and invalid metadata is refused", 
   const expected = ["0", "1", "2"].map((read) => ({ tenant: "acme", read }));
   assert.deepEqual(await Promise.all(jobs.map((job) => job.result())), expected);
   assert.deepEqual(metadata, { tenant: "acme" });
-  // biome-ignore lint/nursery/noMisusedPromises: the mistake is what is being tested
   app.onSubmit(async () => {});
   await assert.rejects(task.submit(), /onSubmit hook must not be asynchronous/);
 });

@@ -139,7 +139,7 @@ struct Origin {
     effect: Effect,
 }
 
-/// What the server does with a setting.
+/// The way in which the server treats a setting.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Effect {
     /// The value was stored in a field of the configuration.

@@ -43,7 +43,9 @@ pub(super) fn python(fix: bool) -> Result<()> {
         mypy(sources("examples", "py")?),
     ];
     if !step::skip_without(node::TOOLS, "pyright") {
-        results.push(step::run(pypi_tool("pyright")?.args(["--project", "python"])));
+        let mut pyright = pypi_tool("pyright")?;
+        pyright.arg("--pythonpath").arg(pypi_tool("python")?.get_program());
+        results.push(step::run(pyright.args(["--project", "python"])));
     }
     combine(results)
 }

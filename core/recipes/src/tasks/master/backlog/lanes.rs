@@ -40,7 +40,7 @@ pub(super) enum Class {
 /// worker. Each retry avoids different workers, so one that waits must not block the next.
 const RETRY_LOOKAHEAD: usize = 32;
 
-/// What the tasks of one lane have in common. The workers that a task avoids are not part of it,
+/// The properties that the tasks of one lane share. They exclude the workers that a task avoids,
 /// because every pass visits every lane.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LaneKey {
