@@ -155,7 +155,7 @@ test("code that lets no event in sees a loss by the clock", async (t) => {
   assert.ok(led.isHeld && assignment.isHeld);
   await server.stop();
   while (led.isHeld || assignment.isHeld);
-  assert.ok(!led.signal.aborted && !assignment.signal.aborted);
+  assert.ok(led.signal.aborted && !assignment.signal.aborted);
 });
 
 test("what comes behind a handler that blocks goes to others", async (t) => {

@@ -88,7 +88,7 @@ fn metadata_flag_applies_to_tasks_and_schedules() {
     run(&server, &[&add[..], &["--metadata", "query=a=b"]].concat());
     for path in [format!("/q/tasks/{}", task.trim()), "/q/schedules/s".to_owned()] {
         let record = stdout(&["get", &path]);
-        assert!(record.contains(r#"\"metadata\":{\"query\":\"a=b\"}"#), "{record}");
+        assert!(record.contains(r#""metadata":{"query":"a=b"}"#), "{record}");
     }
     let invalid = run(&server, &["queue", "submit", "/q", "x", "--metadata", "query"]);
     assert!(text(&invalid.stderr).contains("expected NAME=VALUE"), "{invalid:?}");
