@@ -179,8 +179,14 @@ impl Console {
         request: Request<Incoming>,
     ) -> Reply {
         let path = request.uri().path();
+        let is_directory = path.ends_with('/');
         let path = path.strip_prefix(CONSOLE).unwrap_or(path).trim_end_matches('/').to_owned();
         let mut response = match FILES.iter().find(|(name, ..)| *name == path) {
+            // The page's links are relative, so that a proxy can serve it under any prefix.
+            Some(("", kind, text)) if is_directory => {
+                let text = text.replace("\"console/", "\"");
+                reply(StatusCode::OK, HeaderValue::from_static(kind), text)
+            }
             Some((_, kind, text)) => reply(StatusCode::OK, HeaderValue::from_static(kind), *text),
             None => self.api(caller, &path, query, request).await,
         };

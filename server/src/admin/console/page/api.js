@@ -38,7 +38,8 @@ export function logOut() {
 /** Sends a request. If the server rejects it, the error has the HTTP `status`. */
 async function request(path, options = {}) {
   const headers = authorization === null ? {} : { Authorization: authorization };
-  const reply = await fetch(`/console/api/${path}`, { headers, ...options }).catch(() => {
+  const url = new URL(`api/${path}`, import.meta.url);
+  const reply = await fetch(url, { headers, ...options }).catch(() => {
     throw new Error("The server cannot be reached.");
   });
   if (!reply.ok) {
