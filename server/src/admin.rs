@@ -11,5 +11,5 @@ mod json;
 mod metrics;
 mod open_connections;
 mod process;
-mod prometheus;
+pub(crate) mod prometheus;
 mod transfer;

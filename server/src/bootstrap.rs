@@ -17,6 +17,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::task::JoinHandle;
 
 use crate::admin::http::{HttpPort, HttpService};
+use crate::admin::prometheus::{Certificates, Exporter};
 use crate::audit::AuditLog;
 use crate::config::{Config, INITIALIZE, MYID, Member};
 use crate::connection::{Port, PortKind};
@@ -117,8 +118,12 @@ impl Bootstrap {
         let accept =
             |(listener, kind)| tokio::spawn(listener::accept(shared.clone(), listener, kind));
         let mut accepting: Vec<_> = listeners.into_iter().map(accept).collect();
-        let serve_http =
-            |port: HttpPort| tokio::spawn(port.serve(shared.clone(), listener::serve_local));
+        let admin = ports.iter().find_map(|port| port.tls.clone());
+        let certificates = Certificates { admin, peers: acceptor.connector.clone() };
+        let exporter = Arc::new(Exporter::new(shared.clone(), certificates));
+        let serve_http = |port: HttpPort| {
+            tokio::spawn(port.serve(shared.clone(), exporter.clone(), listener::serve_local))
+        };
         accepting.extend(ports.into_iter().map(serve_http));
         let services = Services { inbox, acceptor, new_cluster, accepting };
         Ok(Bootstrap { shared, claim, damage, services, http })

@@ -99,3 +99,5 @@ pub use config::Config;
 pub use connection::watches;
 pub use embedded::{Builder, Server};
 pub use error::ServerError;
+#[doc(hidden)] // Only exported for the metrics of the `pinfold` program.
+pub use statistics::exposition;

@@ -236,7 +236,7 @@ impl LogStore for DiskLog {
             return Ok(());
         }
         let took = self.log.sync().map_err(classify)?;
-        self.syncs.add(took.as_millis() as u64);
+        self.syncs.add_durations(took, 1);
         Ok(())
     }
 

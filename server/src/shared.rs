@@ -63,6 +63,18 @@ pub(crate) struct Quorum {
     pub(crate) lagging: Vec<NodeId>,
     /// The number of voters in this server's configuration that are not in `voters`.
     pub(crate) missing: usize,
+    /// The lag of each other member, if this server is the leader.
+    pub(crate) lags: Vec<MemberLag>,
+}
+
+/// How far a member is behind the leader.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct MemberLag {
+    pub(crate) server: NodeId,
+    /// The time since the member last responded and had every committed entry.
+    pub(crate) time: Duration,
+    /// The number of entries in the leader's log that the member has not synced.
+    pub(crate) records: u64,
 }
 
 /// The state shared by the connection tasks, the pipeline and the admin endpoints.

@@ -4,6 +4,7 @@
 //! values, but not a consistent snapshot of all of them.
 
 mod distinct_log;
+pub mod exposition;
 mod log_rate_limit;
 mod namespaces;
 mod repeated_warning;
@@ -12,6 +13,7 @@ mod traffic;
 
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 pub(crate) use distinct_log::DistinctLog;
 pub(crate) use log_rate_limit::LogRateLimit;
@@ -168,18 +170,18 @@ impl Statistics {
     }
 
     /// Records the latency of a request that went through the pipeline.
-    pub(crate) fn record_response(&self, is_write: bool, took_ms: u64) {
-        self.latency.add(took_ms);
+    pub(crate) fn record_response(&self, is_write: bool, took: Duration) {
+        self.latency.add(took.as_millis() as u64);
         match is_write {
-            true => self.writes.add(took_ms),
-            false => self.reads.add(took_ms),
+            true => self.writes.add_durations(took, 1),
+            false => self.reads.add_durations(took, 1),
         }
     }
 
     /// Records the latency of a batch of reads that were served directly.
-    pub(crate) fn record_reads(&self, count: u64, took_ms: u64) {
-        self.latency.add_times(took_ms, count);
-        self.reads.add_times(took_ms, count);
+    pub(crate) fn record_reads(&self, count: u64, took: Duration) {
+        self.latency.add_times(took.as_millis() as u64, count);
+        self.reads.add_durations(took, count);
     }
 
     /// Resets the counters and distributions. The count of outstanding requests is not affected.

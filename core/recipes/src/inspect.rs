@@ -5,10 +5,12 @@
 //! implements on its own tree. The reads are not one snapshot, so a task that moves meanwhile can
 //! be counted twice or not at all.
 
+mod backlog;
 mod excerpt;
 mod jobs;
 mod keyed;
 mod listing;
+mod load;
 mod schedules;
 mod summary;
 mod task;
@@ -18,9 +20,11 @@ mod workers;
 use bytes::Bytes;
 use pinfold_client::{Error, ErrorCode, Stat, path};
 
+pub use backlog::{BacklogCount, BacklogView};
 pub use jobs::{JobCounts, JobFilter, JobReader, JobState, JobView};
 pub use keyed::KeyedTask;
 pub use listing::{TaskFilter, TaskPage};
+pub use load::QueueLoad;
 pub use schedules::ScheduleView;
 pub use summary::{QueueSummary, QueueTotals};
 pub use task::TaskDetails;

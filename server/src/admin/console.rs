@@ -19,8 +19,8 @@ use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
 use history::History;
-pub(super) use queues::ServeLocal;
 use queues::throughput::Throughput;
+pub(super) use queues::{CallerTree, ServeLocal};
 use queues::{QueueQuery, actions};
 
 use super::access::{Access, Caller};

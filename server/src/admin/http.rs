@@ -23,8 +23,9 @@ use super::access::{Access, AccessError, Caller};
 use super::commands::{COMMANDS, Command, CommandResponse, Query};
 use super::console::{CONSOLE, Console, ServeLocal};
 use super::open_connections::{Activity, OpenConnections};
+use super::prometheus::Exporter;
 use super::transfer::{RateLimits, Transfer};
-use super::{health, json, prometheus};
+use super::{health, json};
 use crate::config::Config;
 use crate::connection::{Port, PortKind};
 use crate::environment::{Environment, Listener, Socket};
@@ -32,6 +33,7 @@ use crate::error::ServerError;
 use crate::security::authentication;
 use crate::security::tls::{TlsServer, begins_with_tls};
 use crate::shared::Shared;
+use crate::statistics::exposition;
 
 /// The maximum size of a request line and its headers, in bytes.
 const MAX_HEAD_BYTES: usize = 16 << 10;
@@ -41,8 +43,7 @@ const READY: &str = "/readyz";
 const METRICS: &str = "/metrics";
 
 const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
-const PROMETHEUS_TEXT: HeaderValue =
-    HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
+const PROMETHEUS_TEXT: HeaderValue = HeaderValue::from_static(exposition::CONTENT_TYPE);
 const HTML: HeaderValue = HeaderValue::from_static("text/html; charset=utf-8");
 pub(super) const JSON: HeaderValue = HeaderValue::from_static("application/json");
 pub(super) const BINARY: HeaderValue = HeaderValue::from_static("application/octet-stream");
@@ -61,7 +62,7 @@ pub(crate) struct HttpPort {
     pub(crate) service: HttpService,
     listener: Listener,
     /// The TLS configuration, or `None` if the port only accepts plain HTTP.
-    tls: Option<TlsServer>,
+    pub(crate) tls: Option<Arc<TlsServer>>,
 }
 
 impl HttpPort {
@@ -87,7 +88,7 @@ impl HttpPort {
         };
         let admin = config.admin.listen();
         let tls = config.admin.tls(&config.peer_tls.tls).filter(|_| admin.is_some());
-        let tls = tls.as_ref().map(TlsServer::open).transpose()?;
+        let tls = tls.as_ref().map(TlsServer::open).transpose()?.map(Arc::new);
         let help = "change admin.serverPort or set admin.enableServer=false";
         open(HttpService::Admin, admin, tls, help);
         let help = "change metricsProvider.httpPort";
@@ -101,7 +102,21 @@ impl HttpPort {
     }
 
     /// Serves requests until the future is dropped.
-    pub(crate) async fn serve(self, shared: Arc<Shared>, serve_local: ServeLocal) {
+    pub(crate) async fn serve(
+        self,
+        shared: Arc<Shared>,
+        exporter: Arc<Exporter>,
+        serve_local: ServeLocal,
+    ) {
+        let collects = self.service == HttpService::Metrics;
+        tokio::select! {
+            biased;
+            () = self.accept(shared, &exporter, serve_local) => {}
+            () = exporter.collect(), if collects => {}
+        }
+    }
+
+    async fn accept(self, shared: Arc<Shared>, exporter: &Arc<Exporter>, serve_local: ServeLocal) {
         let service = self.service;
         if let Some(address) = self.address() {
             let path = match service {
@@ -110,7 +125,6 @@ impl HttpPort {
             };
             tracing::info!("{service:?} HTTP server listening on {address}{path}");
         }
-        let tls = Arc::new(self.tls);
         let rate_limits = Arc::new(RateLimits::default());
         let console = Arc::new(Console::new(shared.clone(), serve_local));
         if service == HttpService::Admin && shared.config.credentials.console {
@@ -120,11 +134,12 @@ impl HttpPort {
         let port = Port::new(self.listener, PortKind::Http, &shared.config);
         loop {
             let (socket, peer) = port.accept(None).await;
-            let (shared, tls) = (shared.clone(), tls.clone());
+            let (shared, tls) = (shared.clone(), self.tls.clone());
+            let exporter = exporter.clone();
             let (rate_limits, console) = (rate_limits.clone(), console.clone());
             let serve = move |activity| async move {
-                HttpConnection { shared, service, peer, activity, rate_limits, console }
-                    .handle(tls.as_ref().as_ref(), socket)
+                HttpConnection { shared, service, peer, activity, rate_limits, console, exporter }
+                    .handle(tls.as_deref(), socket)
                     .await;
             };
             connections.spawn(serve).await;
@@ -140,6 +155,7 @@ struct HttpConnection {
     activity: Activity,
     rate_limits: Arc<RateLimits>,
     console: Arc<Console>,
+    exporter: Arc<Exporter>,
 }
 
 impl HttpConnection {
@@ -175,7 +191,7 @@ impl HttpConnection {
             async move {
                 let reply = match self.service {
                     HttpService::Admin => self.respond(&caller, request).await,
-                    HttpService::Metrics => serve_metrics(&self.shared, &caller, &request),
+                    HttpService::Metrics => self.serve_metrics(&caller, request).await,
                 };
                 // The body owns `in_progress`, so that a download counts until it is complete.
                 let hold = move |error| {
@@ -195,6 +211,20 @@ impl HttpConnection {
             .serve_connection(TokioIo::new(Box::pin(stream)), service);
         if let Err(error) = served.await {
             tracing::debug!(peer = %self.peer, %error, "HTTP connection failed");
+        }
+    }
+
+    async fn serve_metrics(&self, caller: &Caller, request: Request<Incoming>) -> Reply {
+        if request.uri().path() != METRICS {
+            return reply(StatusCode::NOT_FOUND, TEXT, format!("Not found. Try {METRICS}.\n"));
+        }
+        if let Some(rejection) = reject_unless_get(&request) {
+            return rejection;
+        }
+        let may_see_names = caller.authorize(Access::Operator, &self.shared).is_ok();
+        match self.exporter.text(may_see_names).await {
+            Ok(text) => reply(StatusCode::OK, PROMETHEUS_TEXT, text),
+            Err(error) => reply(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{error}\n")),
         }
     }
 
@@ -281,16 +311,6 @@ fn reject_console_request(shared: &Shared, caller: &Caller, path: &str) -> Optio
     let endpoint = path.strip_prefix(CONSOLE)?.strip_prefix("/api/")?;
     let (status, response) = denied(shared, endpoint, caller.check_enforced_schemes(shared).err()?);
     Some(reply(status, JSON, json::text(&response)))
-}
-
-fn serve_metrics(shared: &Shared, caller: &Caller, request: &Request<Incoming>) -> Reply {
-    if request.uri().path() != METRICS {
-        return reply(StatusCode::NOT_FOUND, TEXT, format!("Not found. Try {METRICS}.\n"));
-    }
-    reject_unless_get(request).unwrap_or_else(|| {
-        let may_see_names = caller.authorize(Access::Operator, shared).is_ok();
-        reply(StatusCode::OK, PROMETHEUS_TEXT, prometheus::text(shared, may_see_names))
-    })
 }
 
 fn health(state: Result<(), String>) -> Reply {

@@ -1,126 +1,172 @@
-//! Renders metrics in the Prometheus text format, with the same names as ZooKeeper's Prometheus
-//! provider.
+//! The Prometheus endpoint: ZooKeeper's metrics under ZooKeeper's names, and Pinfold's own.
+//!
+//! A scrape must respond while a disk hangs, and must not take longer as queues grow. The work that
+//! can block or grow therefore runs in the background, and a scrape reads its latest results.
 
-use std::collections::BTreeMap;
-use std::fmt::{Display, Write as _};
+mod names;
+mod queues;
+mod resources;
 
+use std::io;
+use std::sync::Arc;
+
+use super::four_letter::READ_ONLY;
 use super::metrics::{self, Value};
 use super::process;
+use crate::lock::lock;
 use crate::shared::Shared;
 use crate::statistics::Quantiles;
+use crate::statistics::exposition::{Exposition, Family};
+use queues::QueueMetrics;
+pub(crate) use resources::Certificates;
+use resources::ResourceMetrics;
 
 /// The upper bounds of the histogram buckets, in milliseconds.
 const BOUNDS_MS: [u64; 13] = [1, 2, 5, 10, 20, 50, 100, 250, 500, 1000, 2500, 5000, 10_000];
 
-/// Renders all metrics. Metrics that contain znode names are omitted unless `may_see_names` is set.
-pub(super) fn text(shared: &Shared, may_see_names: bool) -> String {
-    let mut exposition = Exposition::default();
-    for metric in metrics::all(shared, shared.mode().unwrap_or_default()) {
-        let key = match &metric.namespace {
-            Some(_) if !may_see_names => continue,
-            Some(namespace) => format!("{{key=\"{}\"}}", escaped(namespace)),
-            None => String::new(),
+const READS: Family = Family("pinfold_read_latency_seconds", "Time to respond to a read.");
+const WRITES: Family = Family("pinfold_write_latency_seconds", "Time to respond to a write.");
+const SYNCS: Family = Family("pinfold_fsync_seconds", "Time to sync the log.");
+const SERVING: Family = Family("pinfold_serving", "Whether the server serves reads and writes.");
+const LEADER: Family = Family("pinfold_leader", "Whether the server leads an ensemble.");
+const LAG_TIME: Family =
+    Family("pinfold_follower_lag_seconds", "Time since a member last had every committed record.");
+const LAG_RECORDS: Family =
+    Family("pinfold_follower_lag_records", "Records of the leader's log that a member lacks.");
+
+/// Collects the metrics of one server.
+pub(crate) struct Exporter {
+    shared: Arc<Shared>,
+    queues: Arc<QueueMetrics>,
+    resources: Arc<ResourceMetrics>,
+}
+
+impl Exporter {
+    pub(crate) fn new(shared: Arc<Shared>, certificates: Certificates) -> Exporter {
+        let queues = Arc::new(QueueMetrics::new(shared.clone()));
+        let resources = Arc::new(ResourceMetrics::new(shared.clone(), certificates));
+        Exporter { shared, queues, resources }
+    }
+
+    /// Does the background work until the future is dropped.
+    pub(super) async fn collect(&self) {
+        tokio::join!(self.queues.count_backlogs(), self.resources.sample());
+    }
+
+    /// Renders all metrics. Those that contain znode names are omitted unless `may_see_names`.
+    pub(super) async fn text(&self, may_see_names: bool) -> io::Result<String> {
+        let (shared, queues) = (&*self.shared, self.queues.clone());
+        let mut exposition = match may_see_names {
+            true => shared.environment.offload(move || queues.export()).await?,
+            false => queues.export_without_names(),
         };
-        match metric.value {
-            Value::Text(_) => {}
-            Value::Integer(value) => exposition.add(metric.name, "gauge", &key, value),
-            Value::Decimal(value) => exposition.add(metric.name, "gauge", &key, value),
-            Value::Counter(value) => exposition.add(metric.name, "counter", &key, value),
-            Value::Basic(values) => exposition.summary(metric.name, values, &[0.5]),
-            Value::Advanced(values) => exposition.summary(metric.name, values, &[0.5, 0.9, 0.99]),
+        let mode = shared.mode();
+        add_monitor_metrics(&mut exposition, shared, mode.unwrap_or_default(), may_see_names);
+        add_role(&mut exposition, shared, mode);
+        self.resources.export(&mut exposition);
+        add_histogram(&mut exposition, READS, &shared.statistics.reads);
+        add_histogram(&mut exposition, WRITES, &shared.statistics.writes);
+        add_histogram(&mut exposition, SYNCS, &shared.statistics.syncs);
+        if shared.config.metrics.tells_of_process {
+            add_process(&mut exposition, shared);
         }
-    }
-    let statistics = &shared.statistics;
-    exposition.histogram("pinfold_read_latency_seconds", &statistics.reads);
-    exposition.histogram("pinfold_write_latency_seconds", &statistics.writes);
-    exposition.histogram("pinfold_fsync_seconds", &statistics.syncs);
-    if shared.config.metrics.tells_of_process {
-        let started_ms = shared.environment.wall_ms() - shared.clock.now_ms();
-        exposition.add("process_start_time_seconds", "gauge", "", started_ms / 1000);
-        for (name, kind, value) in process::metrics() {
-            let heap = if name.starts_with("jvm_memory") { "{area=\"heap\"}" } else { "" };
-            exposition.add(name, kind, heap, value);
-        }
-    }
-    exposition.text()
-}
-
-/// The type and rendered samples of each metric family, keyed by the family's name.
-#[derive(Default)]
-struct Exposition(BTreeMap<&'static str, (&'static str, String)>);
-
-impl Exposition {
-    /// Adds a sample. `rest` is appended to the family's name and holds a suffix, labels or both.
-    fn add(&mut self, family: &'static str, kind: &'static str, rest: &str, value: impl Display) {
-        let (_, samples) = self.0.entry(family).or_insert_with(|| (kind, String::new()));
-        // Writing to a `String` never fails.
-        let _ = writeln!(samples, "{family}{rest} {value}");
-    }
-
-    fn summary(&mut self, family: &'static str, values: &Quantiles, quantiles: &[f64]) {
-        let count = values.summary.count();
-        for quantile in quantiles {
-            let value = if count == 0 { f64::NAN } else { values.at(*quantile) as f64 };
-            self.add(family, "summary", &format!("{{quantile=\"{quantile}\"}}"), value);
-        }
-        self.add(family, "summary", "_count", count);
-        self.add(family, "summary", "_sum", values.summary.sum());
-    }
-
-    /// Adds a histogram. The input values are in milliseconds, and the output is in seconds. The
-    /// input values were rounded down, so 0 stands for any duration under 1 ms.
-    fn histogram(&mut self, family: &'static str, values: &Quantiles) {
-        let below = BOUNDS_MS.map(|bound| values.up_to(bound - 1));
-        for (bound, count) in BOUNDS_MS.iter().zip(below) {
-            let bucket = format!("_bucket{{le=\"{}\"}}", *bound as f64 / 1000.0);
-            self.add(family, "histogram", &bucket, count);
-        }
-        let count = values.summary.count();
-        self.add(family, "histogram", "_bucket{le=\"+Inf\"}", count);
-        self.add(family, "histogram", "_count", count);
-        self.add(family, "histogram", "_sum", values.summary.sum() as f64 / 1000.0);
-    }
-
-    fn text(self) -> String {
-        let mut text = String::new();
-        for (family, (kind, samples)) in self.0 {
-            let _ = write!(text, "# HELP {family} {family}\n# TYPE {family} {kind}\n{samples}");
-        }
-        text
+        Ok(exposition.into_text())
     }
 }
 
-/// Escapes a label value. Label values come from clients, and a client must not be able to break
-/// out of the surrounding quotes.
-fn escaped(text: &str) -> String {
-    text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
+/// Adds the metrics of `mntr`. Those that only exist in Pinfold get a second, conventional name.
+fn add_monitor_metrics(exposition: &mut Exposition, shared: &Shared, mode: &str, has_names: bool) {
+    for metric in metrics::all(shared, mode) {
+        let key = metric.namespace.as_deref().map(|namespace| ("key", namespace));
+        if key.is_some() && !has_names {
+            continue;
+        }
+        let labels = key.as_slice();
+        let families = [Some(Family(metric.name, metric.name)), names::conventional(metric.name)];
+        for family in families.into_iter().flatten() {
+            match metric.value {
+                Value::Text(_) => {}
+                Value::Integer(value) => exposition.gauge(family, labels, value),
+                Value::Decimal(value) => exposition.gauge(family, labels, value),
+                Value::Counter(value) => exposition.counter(family, labels, value),
+                Value::Basic(values) => add_summary(exposition, family, values, &[0.5]),
+                Value::Advanced(values) => {
+                    add_summary(exposition, family, values, &[0.5, 0.9, 0.99]);
+                }
+            }
+        }
+    }
+}
+
+fn add_role(exposition: &mut Exposition, shared: &Shared, mode: Option<&str>) {
+    let is_leader = mode == Some("leader");
+    exposition.gauge(SERVING, &[], u8::from(is_serving(mode)));
+    exposition.gauge(LEADER, &[], u8::from(is_leader));
+    let lags = if is_leader { lock(&shared.quorum).lags.clone() } else { Vec::new() };
+    for lag in lags {
+        let labels = [("server", &*lag.server.to_string())];
+        exposition.gauge(LAG_TIME, &labels, lag.time.as_secs_f64());
+        exposition.gauge(LAG_RECORDS, &labels, lag.records);
+    }
+}
+
+fn is_serving(mode: Option<&str>) -> bool {
+    mode.is_some_and(|mode| mode != READ_ONLY)
+}
+
+fn add_process(exposition: &mut Exposition, shared: &Shared) {
+    const STARTED: &str = "process_start_time_seconds";
+    let started_ms = shared.environment.wall_ms() - shared.clock.now_ms();
+    exposition.gauge(Family(STARTED, STARTED), &[], started_ms / 1000);
+    for (name, kind, value) in process::metrics() {
+        let heap = name.starts_with("jvm_memory").then_some(("area", "heap"));
+        match kind {
+            "counter" => exposition.counter(Family(name, name), &[], value),
+            _ => exposition.gauge(Family(name, name), heap.as_slice(), value),
+        }
+    }
+}
+
+fn add_summary(exposition: &mut Exposition, family: Family, values: &Quantiles, at: &[f64]) {
+    let count = values.summary.count();
+    let value = |quantile| if count == 0 { f64::NAN } else { values.at(quantile) as f64 };
+    let quantiles = at.iter().map(|quantile| (*quantile, value(*quantile)));
+    exposition.summary(family, quantiles, (count, values.summary.sum()));
+}
+
+/// Adds a histogram of durations in seconds. `values` counts them in whole milliseconds, rounded
+/// down, so 0 stands for any duration under 1 ms.
+fn add_histogram(exposition: &mut Exposition, family: Family, values: &Quantiles) {
+    let buckets = BOUNDS_MS.map(|bound| (bound as f64 / 1000.0, values.up_to(bound - 1)));
+    let totals = (values.summary.count(), values.total_time().as_secs_f64());
+    exposition.histogram(family, &[], buckets, totals);
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Exposition, Quantiles, escaped};
+    use std::time::Duration;
+
+    use super::*;
 
     #[test]
-    fn summaries_and_histograms_use_the_prometheus_format() {
-        let values = Quantiles::default();
-        let mut exposition = Exposition::default();
-        exposition.summary("empty", &values, &[0.5]);
-        values.add_times(0, 2);
-        values.add(3);
-        values.add(20_000);
-        exposition.summary("some", &values, &[0.5]);
-        exposition.histogram("seconds", &values);
-        let text = exposition.text();
+    fn histogram_sums_include_fractions_of_a_millisecond() {
+        let (values, mut exposition) = (Quantiles::default(), Exposition::default());
+        add_summary(&mut exposition, Family("empty", ""), &values, &[0.5]);
+        values.add_durations(Duration::from_micros(250), 2);
+        values.add_durations(Duration::from_micros(3_900), 1);
+        values.add_durations(Duration::from_secs(20), 1);
+        add_summary(&mut exposition, Family("some", ""), &values, &[0.5]);
+        add_histogram(&mut exposition, Family("seconds", ""), &values);
+        let text = exposition.into_text();
         for line in [
             "empty{quantile=\"0.5\"} NaN\nempty_count 0\n",
             "# TYPE some summary\nsome{quantile=\"0.5\"} 0\nsome_count 4\nsome_sum 20003\n",
             "# TYPE seconds histogram\nseconds_bucket{le=\"0.001\"} 2\n",
             "seconds_bucket{le=\"0.005\"} 3\n",
             "seconds_bucket{le=\"10\"} 3\nseconds_bucket{le=\"+Inf\"} 4\nseconds_count 4\n",
-            "seconds_sum 20.003\n",
+            "seconds_sum 20.0044\n",
         ] {
             assert!(text.contains(line), "{line} in\n{text}");
         }
-        assert_eq!(escaped("a\"} 1\nb\\"), "a\\\"} 1\\nb\\\\");
     }
 }

@@ -28,6 +28,8 @@ pub(crate) struct Settings {
     /// The time limit for a new connection to send its handshake (`nio.sessionlessCnxnTimeout`).
     /// Defaults to 10 seconds.
     pub(crate) sessionless_timeout: Duration,
+    /// The maximum number of task queues in the metrics (`pinfold.metricsQueues`). Defaults to 200.
+    pub(crate) metrics_queues: usize,
 }
 
 impl Settings {
@@ -39,6 +41,7 @@ impl Settings {
             total_unread_bytes: config.limits.unread_bytes.max(1 << 30),
             partial_request_bytes: 256 << 20,
             sessionless_timeout: Duration::from_secs(10),
+            metrics_queues: 200,
         }
     }
 
@@ -55,6 +58,7 @@ impl Settings {
             "pinfold.partialRequestBytes" => {
                 self.partial_request_bytes = setting.bytes(usize::MAX)?;
             }
+            "pinfold.metricsQueues" => self.metrics_queues = setting.positive()? as usize,
             "nio.sessionlessCnxnTimeout" => {
                 self.sessionless_timeout = Duration::from_millis(setting.positive()?.into());
             }

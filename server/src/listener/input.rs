@@ -256,10 +256,10 @@ impl<'a, R> Input<'a, R> {
         if let Some(last) = batch.last_read {
             // We record the same latency for all reads in the batch, because their responses will
             // be flushed together.
-            let took_ms = (now - batch.received).as_millis() as u64;
+            let took = now - batch.received;
             let now_ms = self.shared.clock.at_ms(now);
-            connection.traffic.record_responses(batch.reads, last, took_ms, now_ms);
-            statistics.record_reads(batch.reads, took_ms);
+            connection.traffic.record_responses(batch.reads, last, took.as_millis() as u64, now_ms);
+            statistics.record_reads(batch.reads, took);
         }
         if !batch.submissions.is_empty() {
             let count = batch.submissions.len() as u64;

@@ -48,6 +48,11 @@ impl Connector {
         Ok(Connector { environment, security: security.transpose()? })
     }
 
+    /// Returns the TLS configuration for incoming connections, if there is one.
+    pub(crate) fn tls(&self) -> Option<&TlsServer> {
+        self.security.as_ref().map(|security| &security.acceptor)
+    }
+
     /// Connects to a peer. See [`Environment::connect`] for the meaning of `ack_timeout`.
     pub(crate) async fn connect(
         &self,

@@ -4,6 +4,7 @@
 //! member could help to commit a write.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use pinfold_replication::NodeId;
 use tokio::time::Instant;
@@ -47,18 +48,20 @@ impl Followers {
         }
     }
 
+    /// Returns for how long each member has been silent or has lacked a committed entry.
+    pub(super) fn lags(&self, now: Instant) -> impl Iterator<Item = (NodeId, Duration)> {
+        self.0.iter().map(move |(id, progress)| (*id, now - progress.synced_at))
+    }
+
     /// Returns the members that have been silent, or have lacked a committed entry, for longer than
     /// [`STALL_TIME`].
     pub(super) fn lagging(&self, now: Instant) -> Vec<NodeId> {
-        let lagging = self.0.iter().filter(|(_, progress)| now - progress.synced_at > STALL_TIME);
-        lagging.map(|(id, _)| *id).collect()
+        self.lags(now).filter(|(_, lag)| *lag > STALL_TIME).map(|(id, _)| id).collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     #[test]

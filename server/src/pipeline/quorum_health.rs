@@ -5,7 +5,7 @@ use tokio::time::Instant;
 
 use crate::lock::lock;
 use crate::pipeline::Pipeline;
-use crate::shared::Quorum;
+use crate::shared::{MemberLag, Quorum};
 
 /// A condition that keeps the ensemble down or incomplete until an operator acts.
 enum QuorumProblem {
@@ -26,8 +26,12 @@ impl Pipeline {
         let voters = self.consensus.membership().voters;
         let recovering = voters.iter().copied().filter(|id| self.consensus.is_recovering(*id));
         let (recovering, missing) = (recovering.collect(), self.missing_voters(&voters).len());
-        let lagging = self.followers.lagging(Instant::now());
-        *lock(&self.shared.quorum) = Quorum { voters, recovering, lagging, missing };
+        let now = Instant::now();
+        let lag =
+            |(server, time)| Some(MemberLag { server, time, records: self.consensus.lag(server)? });
+        let lags = self.followers.lags(now).filter_map(lag).collect();
+        let lagging = self.followers.lagging(now);
+        *lock(&self.shared.quorum) = Quorum { voters, recovering, lagging, missing, lags };
     }
 
     /// Records how far the other members have synced this leader's log.

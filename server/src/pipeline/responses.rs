@@ -33,9 +33,9 @@ pub(super) fn finish_all(finished: &[(Submission, Option<ResponseInfo>)], shared
             let counts =
                 submission.operation.is_none_or(|op| !matches!(op, OpCode::Auth | OpCode::Sasl));
             if let Some(response) = response.filter(|_| counts) {
-                let took_ms = now.saturating_duration_since(submission.received).as_millis() as u64;
-                connection.traffic.record_responses(1, response, took_ms, now_ms);
-                statistics.record_response(submission.operation.is_some_and(is_write), took_ms);
+                let took = now.saturating_duration_since(submission.received);
+                connection.traffic.record_responses(1, response, took.as_millis() as u64, now_ms);
+                statistics.record_response(submission.operation.is_some_and(is_write), took);
             }
         }
         to_flush.push(connection.clone());

@@ -196,9 +196,9 @@ impl Pipeline {
         if applied.outcome == Outcome::SessionOpened {
             let operation = Some(OpCode::CreateSession);
             let response = ResponseInfo { operation, xid: 0, zxid: applied.zxid };
-            let took_ms = received.elapsed().as_millis() as u64;
-            connection.traffic.record_responses(1, response, took_ms, now_ms);
-            statistics.record_response(true, took_ms);
+            let took = received.elapsed();
+            connection.traffic.record_responses(1, response, took.as_millis() as u64, now_ms);
+            statistics.record_response(true, took);
         }
         connection.count_sent(statistics, 1);
         let activity = self.sessions.clock.begin(id, timeout_ms, self.shared.id, now_ms);

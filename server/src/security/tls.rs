@@ -98,6 +98,11 @@ impl TlsServer {
         self.handshakes.load(Ordering::Relaxed)
     }
 
+    /// Returns when each certificate of the presented chain expires, since the Unix epoch.
+    pub(crate) fn expiries(&self) -> Vec<Duration> {
+        self.config.expiries()
+    }
+
     /// Allows a certificate for `host` to be presented from any address.
     pub(crate) fn allow_host(&self, host: &str) {
         lock(&self.expected).insert(host.to_owned());

@@ -2,6 +2,7 @@
 
 use std::array;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
 
 /// Each value below this threshold has its own histogram bucket.
 const EXACT: u64 = 128;
@@ -86,12 +87,14 @@ impl Summary {
 pub(crate) struct Quantiles {
     pub(crate) summary: Summary,
     buckets: Box<[AtomicU64; BUCKETS]>,
+    /// The sum of the recorded durations in microseconds, which `summary` rounds down.
+    total_us: AtomicU64,
 }
 
 impl Default for Quantiles {
     fn default() -> Quantiles {
         let buckets = Box::new(array::from_fn(|_| AtomicU64::default()));
-        Quantiles { summary: Summary::default(), buckets }
+        Quantiles { summary: Summary::default(), buckets, total_us: AtomicU64::default() }
     }
 }
 
@@ -104,6 +107,17 @@ impl Quantiles {
     pub(crate) fn add_times(&self, value: u64, times: u64) {
         self.summary.add_times(value, times);
         self.buckets[bucket(value)].fetch_add(times, Relaxed);
+    }
+
+    /// Records a duration in whole milliseconds, as if it had been added `times` times.
+    pub(crate) fn add_durations(&self, took: Duration, times: u64) {
+        self.add_times(took.as_millis() as u64, times);
+        self.total_us.fetch_add((took.as_micros() as u64).saturating_mul(times), Relaxed);
+    }
+
+    /// Returns the sum of the durations from [`Quantiles::add_durations`].
+    pub(crate) fn total_time(&self) -> Duration {
+        Duration::from_micros(self.total_us.load(Relaxed))
     }
 
     /// Returns the value at the quantile `fraction`, which must be between 0 and 1. Returns 0 if no
@@ -138,6 +152,7 @@ impl Quantiles {
 
     pub(crate) fn reset(&self) {
         self.summary.reset();
+        self.total_us.store(0, Relaxed);
         self.buckets.iter().for_each(|bucket| bucket.store(0, Relaxed));
     }
 }

@@ -16,7 +16,7 @@ use pinfold_recipes::{TaskId, TaskState};
 use serde_json::{Value, json};
 
 pub(in crate::admin) use local_client::ServeLocal;
-use reader::CallerTree;
+pub(in crate::admin) use reader::CallerTree;
 use throughput::{Chart, ChartRange};
 
 use super::{Console, HttpError};

@@ -388,6 +388,9 @@ const MONITORING: &[SettingDoc] = settings! {
     "metricsProvider.httpPort" = "7000";
     /// Whether the Prometheus endpoint exports process metrics such as CPU time and memory use.
     "metricsProvider.exportJvmInfo" = "true";
+    /// The maximum number of task queues that the Prometheus endpoint exports, in the order of
+    /// their paths. Each queue has 12 series.
+    "pinfold.metricsQueues" = "200" in "queues";
     /// Whether to write an audit log, which records the user behind each change.
     "audit.enable" = "false";
     /// The path of the file that audit lines are appended to. If unset, they are written to the

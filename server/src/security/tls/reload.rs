@@ -104,6 +104,13 @@ impl<T: Clone> Reloading<T> {
         self.get_at(now())
     }
 
+    /// Returns when each certificate that a new connection would see expires, since the Unix epoch.
+    pub(super) fn expiries(&self) -> Vec<Duration> {
+        self.get();
+        let versions = lock(&self.versions);
+        versions.current.periods.iter().map(|it| it.not_after.to_unix_duration()).collect()
+    }
+
     fn get_at(&self, now: Duration) -> T {
         let (settings, mut versions) = (&self.settings, lock(&self.versions));
         let Versions { current, waiting, stamps: known } = &mut *versions;

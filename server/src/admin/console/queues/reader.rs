@@ -15,9 +15,9 @@ use crate::shared::Shared;
 const MAX_CANDIDATES: usize = 10_000;
 
 /// The part of the tree that a caller with the identities `ids` may read.
-pub(super) struct CallerTree<'a> {
-    pub(super) shared: &'a Shared,
-    pub(super) ids: &'a [Id],
+pub(in crate::admin) struct CallerTree<'a> {
+    pub(in crate::admin) shared: &'a Shared,
+    pub(in crate::admin) ids: &'a [Id],
 }
 
 impl CallerTree<'_> {
@@ -26,7 +26,7 @@ impl CallerTree<'_> {
     ///
     /// Returns the last path for which `visit` succeeded, if the limit ended the search. The
     /// position of a search must never be a path that the caller may not see.
-    pub(super) fn discover(
+    pub(in crate::admin) fn discover(
         &self,
         after: Option<&str>,
         limit: usize,

@@ -1,0 +1,147 @@
+//! Counts the due, delayed and blocked tasks of a queue, in steps of a bounded size.
+
+use std::time::Duration;
+
+use pinfold_client::{Error, Stat};
+
+use super::{BATCH, Inspector, StoredZnode, child_count};
+use crate::base::payload::decode;
+use crate::tasks::clock::delays::DueTime;
+use crate::tasks::record::TaskHead;
+
+/// A pass over the records of the waiting tasks. Its size does not depend on their number.
+#[derive(Clone, Debug, Default)]
+pub struct BacklogCount {
+    /// The name of the last task that was read.
+    position: Option<String>,
+    /// The zxids of the last changes to the lists of waiting tasks and of results, at the start.
+    tasks_zxid: i64,
+    results_zxid: i64,
+    delayed: u64,
+    blocked: u64,
+    /// The time at which the first of the delayed tasks becomes due.
+    next_due_ms: Option<i64>,
+    oldest: Option<OldestTask>,
+}
+
+/// The task that has been due for the longest time.
+#[derive(Clone, Debug)]
+struct OldestTask {
+    name: String,
+    czxid: i64,
+    due_ms: i64,
+    /// The time at which the task was read.
+    seen_ms: i64,
+}
+
+/// The waiting tasks of a queue, by what they wait for.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct BacklogView {
+    /// The number of tasks that could start now, if a worker and their limits allowed it.
+    pub due: u64,
+    /// The number of tasks that wait for a time.
+    pub delayed: u64,
+    /// The number of tasks that wait for other tasks.
+    pub blocked: u64,
+    /// The longest time for which a task has been due, or zero if none is due.
+    pub oldest_due: Duration,
+}
+
+impl Inspector<'_> {
+    /// Starts a count, without reading any task.
+    ///
+    /// # Errors
+    /// Returns `NO_AUTH` if the user may not read a parent znode.
+    pub fn start_count(&self) -> Result<BacklogCount, Error> {
+        let zxid =
+            |path: String| Ok::<_, Error>(self.tree.get(&path)?.map_or(0, |it| it.stat.pzxid));
+        let (tasks_zxid, results_zxid) = (zxid(self.layout.tasks())?, zxid(self.layout.results())?);
+        Ok(BacklogCount { tasks_zxid, results_zxid, ..BacklogCount::default() })
+    }
+
+    /// Counts further tasks, and subtracts the znodes that it reads from `budget`. Returns `true`
+    /// once the count is complete, and `false` if the budget ran out before.
+    ///
+    /// # Errors
+    /// Returns `NO_AUTH` if the user may not list the waiting tasks.
+    pub fn continue_count(
+        &self,
+        count: &mut BacklogCount,
+        budget: &mut usize,
+    ) -> Result<bool, Error> {
+        loop {
+            let (after, now_ms) = (count.position.as_deref(), self.tree.now_ms());
+            let batch = self.tree.children(&self.layout.tasks(), after, false, BATCH)?;
+            let is_last = batch.len() < BATCH;
+            for (name, znode) in batch {
+                if *budget == 0 {
+                    return Ok(false);
+                }
+                let reads = znode.map_or(1, |znode| self.count_task(count, &name, &znode, now_ms));
+                *budget = budget.saturating_sub(reads);
+                count.position = Some(name);
+            }
+            if is_last {
+                return Ok(true);
+            }
+        }
+    }
+
+    /// Adds one task to `count`, and returns the number of znodes that it took.
+    fn count_task(
+        &self,
+        count: &mut BacklogCount,
+        name: &str,
+        StoredZnode { data, stat }: &StoredZnode,
+        now_ms: i64,
+    ) -> usize {
+        // A master has yet to turn an invalid record into a dead letter, so it counts as due.
+        let head = decode::<TaskHead>(data).map(|(head, _)| head).unwrap_or_default();
+        let due_ms = due_since_ms(&head, stat);
+        if DueTime::of(&head, stat).is_some_and(|due| due.at_ms > now_ms) {
+            count.delayed += 1;
+            count.next_due_ms = Some(count.next_due_ms.map_or(due_ms, |next| next.min(due_ms)));
+        } else if count.oldest.as_ref().is_none_or(|oldest| due_ms < oldest.due_ms) {
+            let (name, czxid) = (name.to_owned(), stat.czxid);
+            count.oldest = Some(OldestTask { name, czxid, due_ms, seen_ms: now_ms });
+        }
+        1
+    }
+
+    /// Returns `true` if another count would have the same result as the complete `count`.
+    pub fn is_current(&self, count: &BacklogCount) -> bool {
+        self.start_count().is_ok_and(|now| {
+            now.tasks_zxid == count.tasks_zxid
+                && (count.blocked == 0 || now.results_zxid == count.results_zxid)
+                && count.next_due_ms.is_none_or(|due_ms| due_ms > self.tree.now_ms())
+        })
+    }
+
+    /// Combines a complete count with the current number of waiting tasks. The tasks that have
+    /// arrived since the count are taken to be due.
+    ///
+    /// # Errors
+    /// Returns `NO_AUTH` if the user may not read the waiting tasks.
+    pub fn backlog(&self, count: &BacklogCount) -> Result<BacklogView, Error> {
+        let waiting = child_count(self.tree.get(&self.layout.tasks())?.as_ref());
+        let delayed = count.delayed.min(waiting);
+        let blocked = count.blocked.min(waiting - delayed);
+        let due = waiting - delayed - blocked;
+        let mut age_ms = 0;
+        if let Some(oldest) = count.oldest.as_ref().filter(|_| due > 0) {
+            // Once the task has left, its age must not grow while the next count is pending.
+            let znode = self.tree.get(&format!("{}/{}", self.layout.tasks(), oldest.name))?;
+            let is_waiting = znode.is_some_and(|znode| znode.stat.czxid == oldest.czxid);
+            let until_ms = if is_waiting { self.tree.now_ms() } else { oldest.seen_ms };
+            age_ms = u64::try_from(until_ms.saturating_sub(oldest.due_ms)).unwrap_or(0);
+        }
+        Ok(BacklogView { due, delayed, blocked, oldest_due: Duration::from_millis(age_ms) })
+    }
+}
+
+/// Returns the time of a task's submission, or of the end of its latest delay.
+fn due_since_ms(head: &TaskHead, stat: &Stat) -> i64 {
+    let submitted = if head.submitted > 0 { head.submitted } else { stat.ctime };
+    submitted.max(DueTime::of(head, stat).map_or(head.due, |due| due.at_ms))
+}

@@ -1,0 +1,200 @@
+//! The metrics of the task queues. They come from the tree, so they need no master or worker.
+//!
+//! Most of them are in the stats of a few parent znodes. Only the records of the waiting tasks show
+//! which ones are due. A scrape reads a fixed number of records, and uses a count from the
+//! background for a backlog that is longer. The server keeps no index, so writes cost nothing more.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use pinfold_client::Error;
+use pinfold_proto::Id;
+use pinfold_recipes::inspect::{BacklogCount, Inspector};
+use pinfold_state::acl::SUPER_SCHEME;
+use tokio::time::{Instant, sleep};
+
+use super::is_serving;
+use crate::admin::console::CallerTree;
+use crate::lock::lock;
+use crate::shared::Shared;
+use crate::statistics::exposition::{Exposition, Family};
+
+/// The number of znodes that one scrape may read to count the backlogs of all queues.
+const READS_PER_SCRAPE: usize = 256;
+/// The number of znodes that the background count reads before it checks for a shutdown.
+const READS_PER_STEP: usize = 8_192;
+/// The shortest pause between two rounds of the background count.
+const MIN_PAUSE: Duration = Duration::from_secs(1);
+/// The pause after a round as a multiple of its duration. This limits the count to 5% of a core.
+const PAUSE_FACTOR: u32 = 19;
+/// The length of the longest path that is exported, in bytes. Every series repeats the path.
+const MAX_PATH_BYTES: usize = 1_024;
+
+const DUE: Family = Family("pinfold_queue_due_jobs", "Jobs that could start now.");
+const DELAYED: Family = Family("pinfold_queue_delayed_jobs", "Jobs that wait for a time.");
+const BLOCKED: Family = Family("pinfold_queue_blocked_jobs", "Jobs that wait for other jobs.");
+const RUNNING: Family = Family("pinfold_queue_running_jobs", "Jobs that live workers hold.");
+const FAILED: Family = Family("pinfold_queue_failed_jobs", "Failed jobs that are kept.");
+const OLDEST: Family =
+    Family("pinfold_queue_oldest_due_job_age_seconds", "Longest time that a job has been due.");
+const COMPLETIONS: Family = Family("pinfold_queue_completions_total", "Jobs that have succeeded.");
+const FAILURES: Family =
+    Family("pinfold_queue_failures_total", "Jobs that have failed for good or were cancelled.");
+const WORKERS: Family = Family("pinfold_queue_workers", "Registered workers.");
+const SLOTS: Family = Family("pinfold_queue_slots", "Jobs that the workers accept at once.");
+const HAS_MASTER: Family = Family("pinfold_queue_has_master", "Whether a master leads.");
+const PAUSED: Family = Family("pinfold_queue_paused", "Whether the queue is paused.");
+const OMITTED: Family =
+    Family("pinfold_queues_omitted", "Whether queues are missing from this response, by reason.");
+
+pub(super) struct QueueMetrics {
+    shared: Arc<Shared>,
+    /// The latest complete count of each exported queue, by root.
+    backlogs: Mutex<HashMap<String, BacklogCount>>,
+}
+
+impl QueueMetrics {
+    pub(super) fn new(shared: Arc<Shared>) -> QueueMetrics {
+        QueueMetrics { shared, backlogs: Mutex::default() }
+    }
+
+    /// Returns the metrics of all queues. This must run on a blocking thread.
+    pub(super) fn export(&self) -> Exposition {
+        let (mut exposition, mut budget) = (Exposition::default(), READS_PER_SCRAPE);
+        let (roots, is_truncated) = self.roots();
+        for root in roots {
+            // The queue may have been deleted since it was found.
+            let _ =
+                self.inspect(&root, |queue| self.add(&mut exposition, &root, queue, &mut budget));
+        }
+        add_omissions(&mut exposition, false, is_truncated);
+        exposition
+    }
+
+    /// Returns the metrics for a caller that may not see the paths of queues.
+    pub(super) fn export_without_names(&self) -> Exposition {
+        let mut exposition = Exposition::default();
+        let has_queues = self.shared.state().queue_candidates_after("").next().is_some();
+        add_omissions(&mut exposition, has_queues, false);
+        exposition
+    }
+
+    fn add(
+        &self,
+        exposition: &mut Exposition,
+        root: &str,
+        queue: &Inspector<'_>,
+        budget: &mut usize,
+    ) -> Result<(), Error> {
+        let (labels, load, totals) = ([("queue", root)], queue.load()?, queue.totals()?);
+        let (done, dead) = totals.finished_since(&totals.at_creation()).unwrap_or_default();
+        exposition.counter(COMPLETIONS, &labels, done);
+        exposition.counter(FAILURES, &labels, dead);
+        exposition.gauge(RUNNING, &labels, load.running);
+        exposition.gauge(FAILED, &labels, load.dead);
+        exposition.gauge(WORKERS, &labels, load.workers);
+        exposition.gauge(SLOTS, &labels, load.slots);
+        exposition.gauge(HAS_MASTER, &labels, u8::from(load.has_master));
+        exposition.gauge(PAUSED, &labels, u8::from(load.is_paused));
+
+        let mut count = lock(&self.backlogs).get(root).cloned();
+        let is_current = count.as_ref().is_some_and(|count| queue.is_current(count));
+        if !is_current && totals.waiting as usize <= *budget {
+            let mut fresh = queue.start_count()?;
+            if queue.continue_count(&mut fresh, budget)? {
+                count = Some(fresh);
+            }
+        }
+        // A long backlog has no count until the first round has reached it.
+        let Some(count) = count else { return Ok(()) };
+        let backlog = queue.backlog(&count)?;
+        exposition.gauge(DUE, &labels, backlog.due + load.orphaned);
+        exposition.gauge(DELAYED, &labels, backlog.delayed);
+        exposition.gauge(BLOCKED, &labels, backlog.blocked);
+        exposition.gauge(OLDEST, &labels, backlog.oldest_due.as_secs_f64());
+        Ok(())
+    }
+
+    /// Counts the backlogs that have changed, in rounds, until the future is dropped.
+    pub(super) async fn count_backlogs(self: &Arc<Self>) {
+        loop {
+            let (started, metrics) = (Instant::now(), self.clone());
+            let outdated = self.shared.environment.offload(move || metrics.outdated()).await;
+            for (root, count) in outdated.unwrap_or_default() {
+                if let Some(count) = self.finish_count(&root, count).await {
+                    lock(&self.backlogs).insert(root, count);
+                }
+            }
+            sleep(MIN_PAUSE.max(started.elapsed() * PAUSE_FACTOR)).await;
+        }
+    }
+
+    /// Starts a count for each queue that needs one, and forgets the queues that are not exported.
+    fn outdated(&self) -> Vec<(String, BacklogCount)> {
+        let (roots, _) = self.roots();
+        lock(&self.backlogs).retain(|root, _| roots.binary_search(root).is_ok());
+        let start = |root: String| {
+            let last = lock(&self.backlogs).get(&root).cloned();
+            let count = self.inspect(&root, |queue| match last {
+                Some(last) if queue.is_current(&last) => Ok(None),
+                _ => queue.start_count().map(Some),
+            });
+            Some((root, count.ok()??))
+        };
+        roots.into_iter().filter_map(start).collect()
+    }
+
+    /// Completes a count. Returns `None` if the queue has been deleted.
+    async fn finish_count(
+        self: &Arc<Self>,
+        root: &str,
+        mut count: BacklogCount,
+    ) -> Option<BacklogCount> {
+        loop {
+            let (metrics, root, mut budget) = (self.clone(), root.to_owned(), READS_PER_STEP);
+            let step = self.shared.environment.offload(move || {
+                let step = metrics.inspect(&root, |it| it.continue_count(&mut count, &mut budget));
+                Some((step.ok()?, count))
+            });
+            match step.await.ok()?? {
+                (true, complete) => return Some(complete),
+                (false, partial) => count = partial,
+            }
+        }
+    }
+
+    /// Returns the roots of the exported queues in sorted order, and whether there are others. A
+    /// server that is not serving has none, because its tree may be far behind.
+    fn roots(&self) -> (Vec<String>, bool) {
+        let (mut roots, mut is_truncated) = (Vec::new(), false);
+        if is_serving(self.shared.mode()) {
+            let limit = self.shared.settings.metrics_queues;
+            let tree = CallerTree { shared: &self.shared, ids: &[Id::new(SUPER_SCHEME, "")] };
+            let next = tree.discover(None, limit, |root, _| {
+                match root.len() <= MAX_PATH_BYTES {
+                    true => roots.push(root.to_owned()),
+                    false => is_truncated = true,
+                }
+                Ok(())
+            });
+            is_truncated |= next.is_some();
+        }
+        (roots, is_truncated)
+    }
+
+    /// Opens a queue regardless of its ACLs. As for quotas, the access to names is what counts.
+    fn inspect<T>(
+        &self,
+        root: &str,
+        read: impl FnOnce(&Inspector<'_>) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let tree = CallerTree { shared: &self.shared, ids: &[Id::new(SUPER_SCHEME, "")] };
+        read(&Inspector::open(&tree, root)?)
+    }
+}
+
+fn add_omissions(exposition: &mut Exposition, for_access: bool, for_limit: bool) {
+    exposition.gauge(OMITTED, &[("reason", "access")], u8::from(for_access));
+    exposition.gauge(OMITTED, &[("reason", "limit")], u8::from(for_limit));
+}

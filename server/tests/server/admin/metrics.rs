@@ -1,0 +1,157 @@
+//! Tests of the metrics for queues, disks and certificates.
+
+use std::time::{Duration, Instant};
+
+use futures::future::try_join_all;
+use pinfold_client::{Acl, Client, CreateMode, MultiOp, Options};
+use pinfold_recipes::{Master, MasterOptions, TaskOptions, TaskQueue, Worker, WorkerOptions};
+use pinfold_server::Server;
+use pinfold_testkit::certificates::{Authority, write};
+use pinfold_testkit::http::{get, request};
+use pinfold_testkit::process::SUPER_DIGEST;
+
+const PROMETHEUS: &str = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
+const DEADLINE: Duration = Duration::from_secs(60);
+const HOUR: Duration = Duration::from_secs(3_600);
+
+async fn serve(settings: &[(&str, &str)]) -> (Server, Client) {
+    let common = [
+        ("metricsProvider.className", PROMETHEUS),
+        ("metricsProvider.httpHost", "127.0.0.1"),
+        ("metricsProvider.httpPort", "0"),
+        ("DigestAuthenticationProvider.superDigest", SUPER_DIGEST),
+    ];
+    let settings = common.iter().chain(settings);
+    let builder =
+        settings.fold(Server::builder(), |it, (key, value)| it.property(key, value).unwrap());
+    let server = builder.start().unwrap();
+    let client = Client::connect(Options::new(server.address())).await.unwrap();
+    (server, client)
+}
+
+fn scrape(server: &Server) -> String {
+    get(server.metrics_address().unwrap(), "/metrics").unwrap().text()
+}
+
+fn value(text: &str, series: &str) -> Option<f64> {
+    text.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok())
+}
+
+fn of_queue(text: &str, name: &str) -> Option<f64> {
+    value(text, &format!("pinfold_queue_{name}{{queue=\"/q\"}}"))
+}
+
+async fn wait_until(server: &Server, is_expected: impl Fn(&str) -> bool) -> String {
+    let began = Instant::now();
+    loop {
+        let text = scrape(server);
+        if is_expected(&text) {
+            return text;
+        }
+        assert!(began.elapsed() < DEADLINE, "unexpected metrics:\n{text}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+/// Waits until the metrics of the queue `/q` have the expected values.
+async fn wait_for(server: &Server, expected: &[(&str, u32)]) -> String {
+    let has =
+        |text: &str, (name, value): &(&str, u32)| of_queue(text, name) == Some((*value).into());
+    wait_until(server, |text| expected.iter().all(|it| has(text, it))).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn queue_metrics_follow_the_jobs_with_and_without_workers() {
+    let (server, client) = serve(&[]).await;
+    let queue = TaskQueue::new(client.clone(), "/q");
+    queue.submit_with("".into(), TaskOptions::new().delay(HOUR)).await.unwrap();
+    let text = wait_for(&server, &[("delayed_jobs", 1), ("due_jobs", 0), ("workers", 0)]).await;
+    assert_eq!(of_queue(&text, "oldest_due_job_age_seconds"), Some(0.0));
+    let tasks = queue.submit_many(vec!["".into(); 4]).await.unwrap();
+    queue.cancel(&tasks[0], "").await.unwrap();
+    let idle = [("due_jobs", 3), ("failed_jobs", 1), ("failures_total", 1), ("has_master", 0)];
+    wait_for(&server, &idle).await;
+    wait_until(&server, |text| of_queue(text, "oldest_due_job_age_seconds") > Some(0.0)).await;
+
+    let other = Client::connect(Options::new(server.address())).await.unwrap();
+    let worker = Worker::start(&other, "/q", WorkerOptions::new("w", 2)).await.unwrap();
+    let master = Master::start(&client, "/q", MasterOptions::new("m")).await.unwrap();
+    let busy = [("due_jobs", 1), ("running_jobs", 2), ("workers", 1), ("slots", 2)];
+    assert_eq!(of_queue(&wait_for(&server, &busy).await, "has_master"), Some(1.0));
+
+    // Without a master, the assignments of a dead worker stay where they are.
+    master.stop().await.unwrap();
+    server.expire_session(other.session().unwrap().id).unwrap();
+    drop(worker);
+    wait_for(&server, &[("due_jobs", 3), ("running_jobs", 0), ("workers", 0), ("slots", 0)]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_backlog_is_counted_exactly_in_the_background() {
+    let (server, client) = serve(&[]).await;
+    let queue = TaskQueue::new(client, "/q");
+    let submit = async |count, delay| {
+        let options = TaskOptions::new().delay(delay);
+        let submit = |_| queue.submit_with("".into(), options.clone());
+        try_join_all((0..count).map(submit)).await.unwrap()
+    };
+    submit(400, HOUR).await;
+    let hidden = submit(1, Duration::ZERO).await;
+    submit(400, HOUR).await;
+    let text = wait_for(&server, &[("due_jobs", 1), ("delayed_jobs", 800)]).await;
+    assert!(of_queue(&text, "oldest_due_job_age_seconds") > Some(0.0));
+    queue.cancel(&hidden[0], "").await.unwrap();
+    wait_for(&server, &[("due_jobs", 0), ("oldest_due_job_age_seconds", 0)]).await;
+
+    // No write marks the end of a delay.
+    submit(5, Duration::from_millis(1_500)).await;
+    wait_until(&server, |text| of_queue(text, "oldest_due_job_age_seconds") > Some(0.0)).await;
+    wait_for(&server, &[("due_jobs", 5), ("delayed_jobs", 800)]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn queue_names_are_bounded_escaped_and_only_shown_to_operators() {
+    let (server, client) = serve(&[]).await;
+    let odd = "/a\"} 1 \\".to_owned();
+    let roots: Vec<_> = (0..10_000).map(|number| format!("/q{number}")).chain([odd]).collect();
+    for roots in roots.chunks(500) {
+        let znodes =
+            |root| ["", "/master", "/workers", "/tasks", "/assign"].map(|it| format!("{root}{it}"));
+        let create = |path| MultiOp::create(path, "", CreateMode::Persistent, &Acl::open_unsafe());
+        client.multi(roots.iter().flat_map(znodes).map(create).collect()).await.unwrap();
+    }
+    let text = scrape(&server);
+    assert_eq!(text.lines().filter(|line| line.contains("{queue=")).count(), 200 * 12);
+    assert_eq!(value(&text, r#"pinfold_queue_due_jobs{queue="/a\"} 1 \\"}"#), Some(0.0));
+    assert_eq!(value(&text, "pinfold_queues_omitted{reason=\"limit\"}"), Some(1.0));
+
+    let remote = |credentials| {
+        let headers = [("X-Forwarded-For", "10.0.0.9"), ("Authorization", credentials)];
+        request(server.metrics_address().unwrap(), "GET", "/metrics", &headers, b"").unwrap().text()
+    };
+    assert!(remote("digest super:admin").contains("{queue="));
+    let denied = remote("digest super:wrong");
+    assert!(!denied.contains("{queue="));
+    assert_eq!(value(&denied, "pinfold_queues_omitted{reason=\"access\"}"), Some(1.0));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn disks_and_renewed_certificates_are_measured() {
+    const EXPIRY: &str =
+        "pinfold_certificate_expiry_timestamp_seconds{port=\"client\",position=\"1\"}";
+    let (dir, authority) = (tempfile::tempdir().unwrap(), Authority::new("CA"));
+    let store = write(dir.path(), "server.pem", &authority.issue_expired("old").pem());
+    let (server, _client) = serve(&[
+        ("client.portUnification", "true"),
+        ("client.certReload", "true"),
+        ("ssl.clientAuth", "none"),
+        ("ssl.keyStore.location", store.to_str().unwrap()),
+    ])
+    .await;
+    let text = wait_until(&server, |text| value(text, "pinfold_log_size_bytes") > Some(0.0)).await;
+    let disk = |name| value(&text, &format!("pinfold_disk_{name}_bytes{{directory=\"data\"}}"));
+    assert!(Some(0.0) < disk("free") && disk("free") < disk("size"), "{text}");
+    assert_eq!(value(&text, EXPIRY), Some(978_307_200.0), "1 January 2001");
+    write(dir.path(), "server.pem", &authority.issue("renewed").pem());
+    wait_until(&server, |text| value(text, EXPIRY) > Some(2e9)).await;
+}
