@@ -4,6 +4,7 @@
 //! ZooKeeper's format.
 
 mod backup;
+mod backup_metrics;
 mod completeness;
 mod entries;
 mod image;
@@ -165,7 +166,7 @@ pub(crate) fn run_log(command: &LogCommand) -> ExitCode {
 pub(crate) fn run_backup(args: &Backup) -> ExitCode {
     let broken_pipe_status = if args.verify { BROKEN_PIPE_FAILURE } else { BROKEN_PIPE_OK };
     run_with_output(args.json, broken_pipe_status, |out| match &args.destination {
-        Some(folder) => backup::backup(out, &args.directory, folder),
+        Some(folder) => backup::backup(out, args, folder),
         None if args.verify => verify::verify(out, &args.directory),
         None => verify::list(out, &args.directory),
     })

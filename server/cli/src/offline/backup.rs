@@ -8,7 +8,8 @@ use clap::Args;
 use pinfold_storage::{BackupReport, Inspection, OsFileSystem, RestorableRange, back_up};
 use serde::Serialize;
 
-use super::completeness::{check_log, is_data_directory};
+use super::backup_metrics::MetricsFile;
+use super::completeness::{check_log, has_running_server, is_data_directory};
 use super::log::inspect;
 use super::output::{OfflineError, Output, error_at, other_error, warn};
 use super::ranges::{all_ranges, select};
@@ -46,6 +47,10 @@ pub(crate) struct Backup {
     /// Reads and replays the whole backup, then prints the restorable ranges and any damage.
     #[arg(long, conflicts_with = "destination")]
     pub(super) verify: bool,
+    /// Replaces this file after a successful backup with its time and position, for the textfile
+    /// collector of Prometheus's node exporter.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "verify"])]
+    metrics_file: Option<PathBuf>,
     /// Prints JSON, one object per line.
     #[arg(long)]
     pub(super) json: bool,
@@ -73,7 +78,7 @@ impl fmt::Display for BackupSummary {
 /// Copies any data of `directory` that is missing from the backup in `folder`.
 pub(super) fn backup(
     out: &mut Output,
-    directory: &Path,
+    Backup { directory, metrics_file, .. }: &Backup,
     folder: &Path,
 ) -> Result<bool, OfflineError> {
     let source = inspect(directory).map_err(|error| match directory.to_str() {
@@ -92,6 +97,7 @@ pub(super) fn backup(
             "the server has no data yet; wait until it serves clients",
         ));
     }
+    let is_running = is_data_directory(&source).then(|| has_running_server(&source));
     let copying = show_size(folder.to_owned());
     let report = match is_data_directory(&source) {
         true => back_up(Arc::new(OsFileSystem), &source, folder)?,
@@ -100,6 +106,13 @@ pub(super) fn backup(
     drop(copying);
     copy_id(directory, folder)?;
     ending.gaps.into_iter().chain(report.warnings).for_each(warn);
+    if is_running == Some(false) {
+        warn(format_args!(
+            "no server is running on {}, so the backup lacks the writes that other servers have \
+             accepted since it stopped",
+            directory.display()
+        ));
+    }
     if resolve(folder).starts_with(resolve(directory)) {
         let (folder, directory) = (folder.display(), directory.display());
         warn(format_args!("{folder} is inside {directory} and is lost with it"));
@@ -112,6 +125,9 @@ pub(super) fn backup(
         range: report.range,
         outcome: report.outcome.name(),
     })?;
+    if let Some(path) = metrics_file {
+        MetricsFile { folder, last: report.summary.last, is_running }.write(path)?;
+    }
     Ok(true)
 }
 

@@ -3,11 +3,16 @@
 //! Checksums cannot reveal that whole files or the last records are gone. A backup's manifest, and
 //! a server's sync mark and saved commit index, show how far the log must reach.
 
+use std::fs::File;
+
 use pinfold_replication::HardState;
 use pinfold_server::log_store::{REGISTER, decode_register};
 use pinfold_storage::{Inspection, LogEnd, Marked, OsFileSystem, SnapshotId};
+use rustix::fs::{FlockOperation, flock};
+use rustix::io::Errno;
 
 use super::output::{OfflineError, retry_read};
+use super::target::LOCK_FILE;
 
 /// The evidence outside a log that shows how far the log must reach.
 pub(super) struct Expectation<'a> {
@@ -33,6 +38,12 @@ pub(super) struct Ending {
 /// Returns `true` if `directory` belongs to a server, as opposed to being a backup.
 pub(super) fn is_data_directory(directory: &Inspection) -> bool {
     directory.path().join(REGISTER).exists()
+}
+
+/// Returns `true` if a server holds the lock of `directory`.
+pub(super) fn has_running_server(directory: &Inspection) -> bool {
+    let is_locked = |file| flock(file, FlockOperation::NonBlockingLockShared) == Err(Errno::AGAIN);
+    File::open(directory.path().join(LOCK_FILE)).is_ok_and(is_locked)
 }
 
 impl<'a> Expectation<'a> {

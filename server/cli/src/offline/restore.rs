@@ -10,16 +10,14 @@ use clap::Args;
 use jiff::Timestamp;
 use pinfold_state::StateMachine;
 use pinfold_storage::Inspection;
-use rustix::fs::{FlockOperation, flock};
-use rustix::io::Errno;
 use serde::Serialize;
 
-use super::completeness::{Expectation, is_data_directory};
+use super::completeness::{Expectation, has_running_server, is_data_directory};
 use super::image::Image;
 use super::log::inspect_despite_identity;
 use super::output::{OfflineError, Output, error_at, warn};
 use super::ranges::select;
-use super::target::{LOCK_FILE, NewDataDir};
+use super::target::NewDataDir;
 use super::times::{find_point, time_at};
 use super::zookeeper::load_snapshot;
 
@@ -177,8 +175,7 @@ pub(super) fn restore(out: &mut Output, args: &Restore) -> Result<bool, OfflineE
 /// can still acknowledge writes that the restored directory would lack.
 fn open_source(source: &Path) -> Result<Inspection, OfflineError> {
     let opened = inspect_despite_identity(source)?;
-    let is_locked = |file| flock(file, FlockOperation::NonBlockingLockShared) == Err(Errno::AGAIN);
-    if is_data_directory(&opened) && fs::File::open(source.join(LOCK_FILE)).is_ok_and(is_locked) {
+    if is_data_directory(&opened) && has_running_server(&opened) {
         let problem = "a server is running on this data directory; stop it first, or copy its \
                        data with `pinfold backup` and restore from the backup";
         return Err(error_at(source, problem));

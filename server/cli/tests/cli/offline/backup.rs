@@ -395,3 +395,25 @@ fn restore_by_time_refuses_a_clock_that_went_back() {
     assert_eq!(scratch.restore(&format!("data {}", before(99))).0["index"], base);
     assert_eq!(scratch.restore(&format!("data {}", before(9500))).0["index"], base + 4);
 }
+
+#[test]
+fn metrics_file_shows_the_last_success_and_a_stopped_source() {
+    let scratch = Scratch::populated();
+    let line = "backup data backup --metrics-file backup.prom";
+    let metrics = || fs::read_to_string(scratch.path("backup.prom")).unwrap();
+    let labels = format!("{{folder={:?}}}", scratch.path("backup").canonicalize().unwrap());
+    assert!(scratch.run(line).err.contains("warning: no server is running on data"));
+    assert!(metrics().contains(&format!("source_running{labels} 0\n")), "{}", metrics());
+
+    let _server = start(&scratch.path("data"));
+    assert_eq!(scratch.run(line).err, "");
+    let (last, written) = (scratch.json(line)["last"].take(), metrics());
+    assert!(written.contains(&format!("last_record{labels} {last}\n")), "{written}");
+    assert!(written.contains(&format!("source_running{labels} 1\n")), "{written}");
+    assert_eq!(scratch.path("backup.prom").metadata().unwrap().mode() & 0o777, 0o644);
+
+    assert_eq!(scratch.run("backup none backup --metrics-file backup.prom").status, Some(2));
+    assert_eq!(metrics(), written, "a failed backup must leave the old time");
+    let unwritable = scratch.run("backup data backup --metrics-file none/backup.prom");
+    assert!(unwritable.status == Some(2) && unwritable.err.contains("none/backup.prom"));
+}
