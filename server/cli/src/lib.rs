@@ -34,7 +34,8 @@ enum Command {
     /// Runs a server until it receives SIGINT or SIGTERM.
     ///
     /// Prints `pinfold: serving on HOST:PORT` to standard output as soon as the server accepts
-    /// connections. Logs go to standard error. Set PINFOLD_LOG=debug for more detail.
+    /// connections. Logs go to standard error. Set PINFOLD_LOG=debug for more detail. SIGHUP is
+    /// logged and has no other effect.
     #[command(after_help = serve::SERVE_HELP)]
     Serve(serve::Serve),
     /// Transfers leadership to another server of the ensemble.
@@ -138,6 +139,9 @@ pub fn main() -> ExitCode {
         }
         Err(help) => help.exit(),
     };
+    if let Command::Serve(serve) = &arguments.command {
+        serve.log.apply();
+    }
     // `work` installs a logger that never blocks.
     if !matches!(arguments.command, Command::Work(_)) {
         output::init_logging();

@@ -16,8 +16,9 @@ use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
 use std::sync::LazyLock;
 
-pub(crate) use logging::init_logging;
-pub(crate) use logging::queue::{flush_log, init_queued_logging, log_details};
+pub(crate) use logging::json::{LogOptions, is_json_log};
+pub(crate) use logging::queue::{MAX_DETAILS_BYTES, flush_log, init_queued_logging, log_details};
+pub(crate) use logging::{init_logging, truncate};
 pub(crate) use progress::Progress;
 
 static STDOUT_IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| io::stdout().is_terminal());
@@ -57,7 +58,10 @@ pub(crate) fn clear_screen() -> io::Result<()> {
 
 /// Prints `message` to standard error, prefixed with the program name.
 pub(crate) fn print_error(message: impl Display) {
-    print_diagnostic(&format!("pinfold: {message}\n"));
+    match is_json_log() {
+        true => drop(write_stderr(logging::json::error_line(&message).as_bytes())),
+        false => print_diagnostic(&format!("pinfold: {message}\n")),
+    }
 }
 
 /// Prints `text` to standard error. It is escaped even in a file, which a person will read later.

@@ -1,5 +1,6 @@
 //! `pinfold serve`, which runs a server until it receives a signal.
 
+mod image;
 mod pod;
 
 use std::net::ToSocketAddrs;
@@ -10,6 +11,9 @@ use pinfold_server::{Config, Server, ServerError};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
+use crate::output::LogOptions;
+use image::ImageVariables;
+
 /// The environment variables that ZooKeeper's scripts use for Java system properties. Pinfold reads
 /// these variables too.
 const FLAG_VARIABLES: [&str; 2] = ["SERVER_JVMFLAGS", "JVMFLAGS"];
@@ -17,7 +21,8 @@ const FLAG_VARIABLES: [&str; 2] = ["SERVER_JVMFLAGS", "JVMFLAGS"];
 pub(crate) const SERVE_HELP: &str = "\
 Settings are read from these sources, and later sources override earlier ones:
   -Dname=value in the variables SERVER_JVMFLAGS and JVMFLAGS
-  the configuration file (zoo.cfg with ZooKeeper's keys; keys that have no effect are logged)
+  the configuration file (zoo.cfg with ZooKeeper's keys; keys that have no effect are logged),
+    or without one the ZOO_* variables of ZooKeeper's container image
   -Dname=value on the command line (zookeeper.DigestAuthenticationProvider.superDigest, ...)
   --listen and --data-dir
 
@@ -71,6 +76,8 @@ pub(crate) struct Serve {
     /// Sets a property in Java's syntax, -Dname=value. May be repeated.
     #[arg(short = 'D', value_name = "NAME=VALUE")]
     properties: Vec<String>,
+    #[command(flatten)]
+    pub(crate) log: LogOptions,
 }
 
 /// Returns `true` if other machines may be able to reach `address`. An address that cannot be
@@ -80,9 +87,12 @@ fn is_exposed(address: &String) -> bool {
     !resolved.is_ok_and(|mut resolved| resolved.all(|address| address.ip().is_loopback()))
 }
 
-fn load_config(serve: &Serve) -> Result<Config, ServerError> {
-    let mut config = match &serve.config {
+fn load_config(serve: &Serve, variables: &mut ImageVariables) -> Result<Config, ServerError> {
+    let file = serve.config.clone().or(variables.config_file());
+    let is_configured = file.is_some() || variables.has_settings();
+    let mut config = match &file {
         Some(path) => Config::read(path)?,
+        None if is_configured => variables.config(serve.data_dir.is_none())?,
         None if [&serve.listen, &serve.listen_secure].into_iter().flatten().any(is_exposed) => {
             Config::exposed()
         }
@@ -107,7 +117,7 @@ fn load_config(serve: &Serve) -> Result<Config, ServerError> {
         Some(data_dir) => config.data_dir = data_dir.clone(),
         None => config.require_data_dir()?,
     }
-    if serve.config.is_some() {
+    if is_configured {
         // ZooKeeper enables its admin server by default, so do the same when running from a
         // zoo.cfg.
         config.admin.enabled.get_or_insert(true);
@@ -159,10 +169,13 @@ fn raise_open_file_limit() {
 pub(crate) fn run(serve: &Serve) -> Result<(), ServerError> {
     disable_huge_pages();
     raise_open_file_limit();
-    let config = load_config(serve)?;
-    if let Some(id) = serve.pod_name {
-        pod::write_id(&config.data_dir, id)?;
+    let mut variables = ImageVariables::from_environment();
+    let config = load_config(serve, &mut variables)?;
+    match serve.pod_name {
+        Some(id) => pod::write_id(&config.data_dir, id)?,
+        None => variables.write_id(&config)?,
     }
+    variables.warn_if_unused(&config);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
@@ -170,6 +183,7 @@ pub(crate) fn run(serve: &Serve) -> Result<(), ServerError> {
     // Install the handlers before the server starts, so that an early signal is not lost.
     let (mut interrupt, mut terminate) = {
         let _guard = runtime.enter();
+        runtime.spawn(log_hangups(signal(SignalKind::hangup()).map_err(ServerError::Thread)?));
         (
             signal(SignalKind::interrupt()).map_err(ServerError::Thread)?,
             signal(SignalKind::terminate()).map_err(ServerError::Thread)?,
@@ -191,6 +205,15 @@ pub(crate) fn run(serve: &Serve) -> Result<(), ServerError> {
             }
             stopped => return stopped,
         }
+    }
+}
+
+/// Logs each SIGHUP. Tools such as logrotate send it to ask for a reload, not for a stop.
+async fn log_hangups(mut hangup: Signal) {
+    while hangup.recv().await.is_some() {
+        tracing::warn!(
+            "received SIGHUP; still running, because only a restart applies new settings"
+        );
     }
 }
 

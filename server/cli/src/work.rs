@@ -13,12 +13,14 @@
 //! for the children and through `connection` and `outcome` for the servers.
 
 mod arguments;
+mod attempt_log;
 mod client_options;
 mod connection;
 mod dev_server;
 mod interpreter;
 mod launch;
 mod memory;
+mod monitor;
 mod npm;
 mod outcome;
 mod pool;
@@ -34,6 +36,7 @@ use rustix::process::Signal;
 
 pub(crate) use self::arguments::{WORK_HELP, WorkArgs};
 pub(crate) use self::launch::{Launch, launch};
+use self::monitor::Monitor;
 use self::npm::NpmShell;
 use self::pool::{PoolEnd, Respawn};
 use self::process::ChildSpec;
@@ -44,8 +47,9 @@ use crate::output;
 
 /// Runs the application's tasks until a signal arrives, and returns the exit code.
 pub(crate) fn run(arguments: &WorkArgs) -> ExitCode {
+    arguments.log.apply();
     // The line for a finished task already reports its failure.
-    output::init_queued_logging(&format!("warn,pinfold_cli::work=info,{FAILED_ATTEMPT}=off"));
+    output::init_queued_logging("warn,pinfold_cli::work=info", FAILED_ATTEMPT);
     commands::run(async {
         let outcome = work(arguments).await;
         output::flush_log();
@@ -56,6 +60,7 @@ pub(crate) fn run(arguments: &WorkArgs) -> ExitCode {
 async fn work(arguments: &WorkArgs) -> Result<(), Failure> {
     let npm = NpmShell::find();
     let configured_hosts = arguments.session.options()?.hosts;
+    let monitor = Monitor::start(arguments.http.as_deref()).await?;
     let program = interpreter::command_line(arguments).await?;
     let mut signals = Signals::listen(&[Signal::INT, Signal::TERM, Signal::HUP])?;
     let server = arguments.dev.then(|| dev_server::start(&configured_hosts)).transpose()?;
@@ -69,8 +74,9 @@ async fn work(arguments: &WorkArgs) -> Result<(), Failure> {
     let mut sources = arguments.reload.then(watch).transpose()?;
     // With `--reload`, the next edit can repair an application that does not load.
     let mut respawn = if arguments.reload { Respawn::restart() } else { Respawn::first_start() };
-    while let PoolEnd::Changed =
-        Supervisor::new(arguments, &spec, npm, respawn).run(&mut signals, sources.as_mut()).await?
+    while let PoolEnd::Changed = Supervisor::new(arguments, &spec, npm, respawn, monitor.clone())
+        .run(&mut signals, sources.as_mut())
+        .await?
     {
         respawn = Respawn::restart();
     }

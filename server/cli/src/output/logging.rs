@@ -1,11 +1,14 @@
 //! Writes the log of the server, the client and the recipes to standard error.
 
+pub(super) mod json;
 pub(super) mod queue;
 
+use std::borrow::Cow;
 use std::{fmt, io};
 
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::field::RecordFields;
+use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 
 use super::{STDERR_IS_TERMINAL, escape, write_stderr};
@@ -18,16 +21,43 @@ const DEFAULT_FILTER: &str = "info,pinfold_client=warn,pinfold_recipes::tasks::c
 
 /// Installs the global logger.
 pub(crate) fn init_logging() {
-    let filter = EnvFilter::try_from_env("PINFOLD_LOG").unwrap_or_else(|_| DEFAULT_FILTER.into());
-    tracing_subscriber::fmt()
+    install(filter_or(DEFAULT_FILTER), true, || LogWriter);
+}
+
+/// Returns the filter in `PINFOLD_LOG`, or else `default`.
+fn filter_or(default: &str) -> EnvFilter {
+    EnvFilter::try_from_env("PINFOLD_LOG").unwrap_or_else(|_| default.into())
+}
+
+/// Installs a global logger that writes to `writer`.
+fn install<W>(filter: EnvFilter, shows_module: bool, writer: W)
+where
+    W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
+{
+    let logger = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .fmt_fields(EscapedFields)
         .with_ansi(*STDERR_IS_TERMINAL)
-        .with_writer(|| LogWriter)
+        .with_target(shows_module)
+        .with_writer(writer)
         // Don't let the logger report its own write errors. If writing to standard error fails, the
         // logger would write the report to standard error too, and that second write would panic.
-        .log_internal_errors(false)
-        .init();
+        .log_internal_errors(false);
+    match json::is_json_log() {
+        true => logger.event_format(json::JsonFormat).init(),
+        false => logger.init(),
+    }
+}
+
+/// Removes the middle of a text that has more than `limit` bytes. Both ends are kept, because
+/// Python ends a stack trace with its most important lines and Node starts it with them.
+pub(crate) fn truncate(text: &str, limit: usize) -> Cow<'_, str> {
+    if text.len() <= limit {
+        return text.into();
+    }
+    let start = text.floor_char_boundary(limit / 2);
+    let end = text.ceil_char_boundary(text.len() - limit / 2);
+    format!("{} [{} bytes omitted] {}", &text[..start], end - start, &text[end..]).into()
 }
 
 /// A formatter that escapes the message and the fields of an event, but not the colours that the
@@ -61,6 +91,12 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
+
+    #[test]
+    fn long_text_loses_its_middle_at_character_boundaries() {
+        assert_eq!(truncate("abcdef", 6), "abcdef");
+        assert_eq!(truncate("ééééé", 6), "é [6 bytes omitted] é");
+    }
 
     #[test]
     fn message_and_fields_stay_on_one_line_without_control_characters() {

@@ -13,6 +13,7 @@ use self::selection::TaskSelection;
 use super::memory::{default_limit, parse_size};
 use super::pool::PoolSettings;
 use crate::commands::{Session, parse_duration};
+use crate::output::LogOptions;
 
 pub(crate) const WORK_HELP: &str = "\
 Options on the command line override the options of the App, which override the environment.
@@ -85,6 +86,11 @@ pub(crate) struct WorkArgs {
     /// Uses this Node executable.
     #[arg(long, env = "PINFOLD_NODE", default_value = "node", value_name = "PROGRAM")]
     pub(super) node: PathBuf,
+    /// Serves /metrics, /livez and /readyz on this address, without authentication.
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(super) http: Option<String>,
+    #[command(flatten)]
+    pub(super) log: LogOptions,
     #[command(flatten)]
     pub(super) given: GivenOptions,
     #[command(flatten)]

@@ -101,7 +101,7 @@ impl MemoryMonitor {
 }
 
 /// Returns a process and its descendants.
-fn process_tree(root: Pid) -> Vec<Pid> {
+pub(super) fn process_tree(root: Pid) -> Vec<Pid> {
     let (mut tree, mut index) = (vec![root], 0);
     while let Some(&parent) = tree.get(index) {
         tree.extend(children(parent));

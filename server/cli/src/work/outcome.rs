@@ -1,32 +1,36 @@
-//! Records how an attempt ended, and logs one line for it.
+//! Records how an attempt ended, and reports it.
 
 use std::time::Duration;
 
 use pinfold_client::{Error, ErrorKind};
 use pinfold_recipes::{Assignment, Cause, Failure, HandlerOutcome, Worker};
 
+use super::attempt_log::AttemptLog;
 use super::pool::Ending;
-use crate::output::log_details;
 
 /// The delay before a task returns to the queue at its handler's request. Without it, a handler
 /// that always gives its task back would run in a tight loop.
 const GIVE_BACK_DELAY: Duration = Duration::from_millis(100);
 
-/// Settles a task whose handler has run for `duration`. The log line follows the commit, so `done`
-/// means that the result is stored.
-pub(super) async fn record(worker: &Worker, task: &Assignment, ending: Ending, duration: Duration) {
+/// Settles a task whose handler has ended. The log line follows the commit, so `done` means that
+/// the result is stored.
+pub(super) async fn record(worker: &Worker, task: &Assignment, ending: Ending, log: AttemptLog) {
     let (outcome, reason, trace, recorded) = match ending {
         Ending::Done(result) => match worker.report(task.clone(), Ok(result.into())).await {
-            Ok(()) => return log(task, duration, "done", None, ""),
+            Ok(()) => return log.report(task, "done", "", ""),
             Err(error) if error.kind() == ErrorKind::InvalidArgument => {
                 ("failed", error.message().to_owned(), String::new(), Ok(()))
             }
             Err(error) => ("done", String::new(), String::new(), Err(error)),
         },
         Ending::Failed { reason, trace, is_retryable, delay } => {
+            // Only `Retry` sets a delay. On the last attempt, it fails the job like any exception.
+            let is_retry = delay.is_some() && worker.terms(task).is_some_and(|it| !it.is_last);
             let failure = Failure { reason: reason.clone(), retryable: is_retryable };
             let failed = HandlerOutcome::Failed { failure, trace: trace.clone(), delay };
-            ("failed", reason, trace, worker.finish(task.clone(), failed).await)
+            let (outcome, trace) =
+                if is_retry { ("retry", String::new()) } else { ("failed", trace) };
+            (outcome, reason, trace, worker.finish(task.clone(), failed).await)
         }
         Ending::Declined { reason, fallback } => {
             let declined = worker.decline(task, reason.clone(), fallback.map(Into::into)).await;
@@ -57,22 +61,13 @@ pub(super) async fn record(worker: &Worker, task: &Assignment, ending: Ending, d
     };
     match recorded {
         Err(error) if outcome == "done" || error.kind() != ErrorKind::ClaimLost => {
-            log(task, duration, "lost", Some(&describe_loss(outcome, &error)), &trace);
+            log.report(task, "lost", &describe_loss(outcome, &error), &trace);
         }
         // If the master has revoked a task that failed anyway, the failure is the better report.
-        _ => log(task, duration, outcome, Some(&reason), &trace),
+        _ => log.report(task, outcome, &reason, &trace),
     }
 }
 
 fn describe_loss(outcome: &str, error: &Error) -> String {
     format!("cannot record the outcome `{outcome}`: {error}")
-}
-
-fn log(task: &Assignment, duration: Duration, outcome: &str, reason: Option<&str>, trace: &str) {
-    let Assignment { task: id, name, attempt, .. } = task;
-    match reason {
-        None => tracing::info!(attempt, "{name} {id} {outcome} in {duration:.1?}"),
-        Some(reason) => tracing::warn!(attempt, reason, "{name} {id} {outcome} in {duration:.1?}"),
-    }
-    log_details(trace);
 }

@@ -21,6 +21,7 @@ mod runs;
 mod sizing;
 #[cfg(test)]
 mod tests;
+mod usage;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -35,6 +36,7 @@ use self::offers::Offer;
 use self::pace::Pace;
 pub(super) use self::respawn::Respawn;
 use self::runs::CLEANUP_TIME;
+pub(super) use self::usage::PoolUsage;
 
 /// The interval between ticks while any child is loading or working. It bounds the time for which
 /// a child can exceed the memory limit.

@@ -6,14 +6,16 @@ use std::time::Duration;
 
 use futures::future::{FutureExt, LocalBoxFuture, OptionFuture};
 use futures::stream::{FuturesUnordered, StreamExt};
-use pinfold_recipes::{Assignment, WorkerEvent};
+use pinfold_recipes::{Assignment, TaskId, WorkerEvent};
 use pinfold_system::private_memory;
 use tokio::sync::mpsc::{Receiver, channel};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::arguments::WorkArgs;
+use super::attempt_log::{AttemptLog, trace_id};
 use super::connection::QueueConnection;
 use super::memory::{MemoryMonitor, ProcessIds};
+use super::monitor::{Monitor, WorkerStatus};
 use super::npm::NpmShell;
 use super::pool::{ChildId, Ending, Pool, PoolCommand, PoolEnd, Respawn, Run};
 use super::process::{ChildSpec, ProcessEvent, ProcessEvents, ProcessHandle};
@@ -56,6 +58,9 @@ pub(super) struct Supervisor<'a> {
     /// The outcomes and progress reports that are being recorded.
     writes: FuturesUnordered<LocalBoxFuture<'static, ()>>,
     memory: MemoryMonitor,
+    monitor: Monitor,
+    /// The trace ID of each running task that has one, by task and fencing token.
+    trace_ids: HashMap<(TaskId, i64), String>,
     failure: Option<Failure>,
 }
 
@@ -65,6 +70,7 @@ impl<'a> Supervisor<'a> {
         spec: &'a ChildSpec,
         npm: Option<NpmShell>,
         respawn: Respawn,
+        monitor: Monitor,
     ) -> Self {
         let (now, settings) = (Instant::now(), arguments.pool_settings());
         process::reserve_descriptors(settings.processes);
@@ -83,6 +89,8 @@ impl<'a> Supervisor<'a> {
             starts: FuturesUnordered::new(),
             writes: FuturesUnordered::new(),
             memory: MemoryMonitor::new(now),
+            monitor,
+            trace_ids: HashMap::new(),
             failure: None,
         }
     }
@@ -97,6 +105,7 @@ impl<'a> Supervisor<'a> {
         loop {
             self.execute_commands();
             if self.pool.has_ended() {
+                self.publish_status();
                 return self.finish(signals).await;
             }
             if timer.deadline() != self.pool.wake_at() {
@@ -169,7 +178,9 @@ impl<'a> Supervisor<'a> {
                     tasks = ?self.pool.task_names(),
                     "ready"
                 );
+                self.monitor.declare_tasks(&self.pool.task_names());
                 self.connection = Some(connection);
+                self.publish_status();
             }
             Err(failure) => {
                 self.failure = Some(failure);
@@ -214,6 +225,7 @@ impl<'a> Supervisor<'a> {
                 if self.children.remove(&id).is_some_and(|it| it.handle.is_past_deadline()) {
                     self.pool.on_fenced(id);
                 }
+                self.pool.restart_reason(id).inspect(|reason| self.monitor.record_restart(reason));
                 self.pool.on_exit(id, &exit, Instant::now());
             }
         }
@@ -300,6 +312,15 @@ impl<'a> Supervisor<'a> {
             self.pool.stop(PoolEnd::Stopped, now);
         }
         self.pool.tick(now);
+        self.publish_status();
+    }
+
+    fn publish_status(&self) {
+        self.monitor.publish(|| WorkerStatus {
+            usage: self.pool.usage(),
+            is_connected: self.connection.as_ref().is_some_and(|it| it.worker.is_connected()),
+            guards: self.children.values().filter_map(|it| Some(it.ids?.guard)).collect(),
+        });
     }
 
     fn execute_commands(&mut self) {
@@ -373,15 +394,22 @@ impl<'a> Supervisor<'a> {
             return self.pool.on_start_recorded(*id, false, Instant::now());
         };
         handle.set_deadline(self.pool.needs_session(child).then(|| worker.handler_deadline()));
+        self.monitor.record_start(&task.name, || worker.terms(&**task).unwrap_or_default().waited);
+        self.trace_ids.extend(trace_id(&details).map(|id| ((task.task.clone(), task.token), id)));
         handle.send(&SupervisorMessage::start(*id, task, details));
     }
 
     /// Records the ending of a task, or returns the task to the queue if it never ran.
     fn settle(&mut self, task: Rc<Assignment>, ending: Option<(Ending, Duration)>) {
+        let trace_id = self.trace_ids.remove(&(task.task.clone(), task.token));
         let Some(worker) = self.connection.as_ref().map(|it| Rc::clone(&it.worker)) else { return };
+        let monitor = self.monitor.clone();
         self.writes.push(Box::pin(async move {
             match ending {
-                Some((ending, duration)) => outcome::record(&worker, &task, ending, duration).await,
+                Some((ending, duration)) => {
+                    let log = AttemptLog { monitor, duration, trace_id };
+                    outcome::record(&worker, &task, ending, log).await;
+                }
                 // This fails if the worker has already lost the task, which has the same effect.
                 None => drop(worker.release(&*task).await),
             }

@@ -10,10 +10,12 @@ use std::sync::mpsc::{Receiver, Sender, SyncSender, channel, sync_channel};
 use std::time::Duration;
 
 use tracing::Level;
-use tracing_subscriber::EnvFilter;
 
-use super::{EscapedFields, STDERR_IS_TERMINAL, escape, write_stderr};
+use super::json::is_json_log;
+use super::{escape, filter_or, install, truncate, write_stderr};
 
+/// The length to which a stack trace is truncated, in bytes.
+pub(crate) const MAX_DETAILS_BYTES: usize = 8_192;
 const MAX_QUEUED_RECORDS: usize = 16_384;
 /// The pause after each batch of records, which saves a wake-up for every record.
 const BATCH_INTERVAL: Duration = Duration::from_millis(5);
@@ -33,25 +35,25 @@ enum LogItem {
     Flush(Sender<()>),
 }
 
-/// Installs the global logger. `PINFOLD_LOG` overrides `default_filter`.
-pub(crate) fn init_queued_logging(default_filter: &str) {
-    let filter = EnvFilter::try_from_env("PINFOLD_LOG").unwrap_or_else(|_| default_filter.into());
-    tracing_subscriber::fmt()
-        .with_env_filter(filter)
-        .fmt_fields(EscapedFields)
-        .with_ansi(*STDERR_IS_TERMINAL)
-        .with_target(false)
-        .with_writer(|| QueueWriter)
-        .init();
+/// Installs the global logger. `PINFOLD_LOG` overrides `default_filter`, but the target `silenced`
+/// stays off.
+pub(crate) fn init_queued_logging(default_filter: &str, silenced: &str) {
+    let off = format!("{silenced}=off").parse().expect("a target is a valid directive");
+    install(filter_or(default_filter).add_directive(off), false, || QueueWriter);
 }
 
 /// Adds lines, such as a stack trace, below the last warning. They are indented, so that they
-/// cannot pass for records.
+/// cannot pass for records. In JSON, they become one record.
 pub(crate) fn log_details(text: &str) {
-    if !text.is_empty() && tracing::enabled!(Level::WARN) {
-        let lines = text.lines().flat_map(|line| ["    ", line, "\n"]);
-        enqueue(escape::lines(&lines.collect::<String>()).as_bytes());
+    if text.is_empty() || !tracing::enabled!(Level::WARN) {
+        return;
     }
+    let text = truncate(text, MAX_DETAILS_BYTES);
+    if is_json_log() {
+        return tracing::warn!(stack_trace = &*text, "details of the previous record");
+    }
+    let lines = text.lines().flat_map(|line| ["    ", line, "\n"]);
+    enqueue(escape::lines(&lines.collect::<String>()).as_bytes());
 }
 
 /// Waits until the queued records have been written.

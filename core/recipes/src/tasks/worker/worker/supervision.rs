@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use pinfold_client::Error;
+use pinfold_client::{Error, SessionState};
 use tokio::time::Instant;
 
 use super::Worker;
@@ -41,6 +41,8 @@ pub struct AttemptTerms {
     /// delay or the loss of the attempt would matter: for a last attempt, a suspect, and a task
     /// with a limit key or a short time limit.
     pub may_start_early: bool,
+    /// How long the task was due before this assignment.
+    pub waited: Duration,
 }
 
 impl AttemptTerms {
@@ -51,6 +53,7 @@ impl AttemptTerms {
         let limit = KeyLimit::find(&head.needs);
         let has_slack = delivery_timeout(head.limits) == OFFER_TIMEOUT;
         let duration = |ms| (ms > 0).then(|| Duration::from_millis(ms));
+        let waited_ms = head.started.saturating_sub(head.submitted.max(head.due));
         AttemptTerms {
             time_limit: duration(head.limits.close),
             heartbeat: duration(head.limits.beat),
@@ -60,6 +63,7 @@ impl AttemptTerms {
             is_suspect,
             has_running_limit: limit.as_ref().is_some_and(|it| it.max_running > 0),
             may_start_early: !is_last && !is_suspect && limit.is_none() && has_slack,
+            waited: Duration::from_millis(u64::try_from(waited_ms).unwrap_or(0)),
         }
     }
 }
@@ -123,6 +127,11 @@ impl Worker {
     pub fn is_in_outage(&self) -> bool {
         let client = self.current.borrow();
         !is_alive(&client) && !has_ended(client.state())
+    }
+
+    /// Returns `true` if the worker's session is connected to a server that accepts writes.
+    pub fn is_connected(&self) -> bool {
+        self.current.borrow().state() == SessionState::Connected
     }
 
     /// Returns the terms of a task's current attempt, or `None` if the worker does not hold it.

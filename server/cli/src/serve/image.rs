@@ -1,0 +1,204 @@
+//! Configures a server from the `ZOO_*` variables of ZooKeeper's official container image.
+//!
+//! That image turns the variables into a zoo.cfg with a shell script. Pinfold's image has no shell,
+//! so the program builds the same settings in memory.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use pinfold_server::{Config, ServerError};
+
+use super::pod;
+
+const CONF_DIR: &str = "ZOO_CONF_DIR";
+const DATA_DIR: &str = "ZOO_DATA_DIR";
+const MY_ID: &str = "ZOO_MY_ID";
+const SERVERS: &str = "ZOO_SERVERS";
+const PLACE: &str = "the ZOO_* variables";
+
+/// The variables that hold one value, each with its key in zoo.cfg.
+const SETTINGS: [(&str, &str); 12] = [
+    (DATA_DIR, "dataDir"),
+    ("ZOO_DATA_LOG_DIR", "dataLogDir"),
+    ("ZOO_PORT", "clientPort"),
+    ("ZOO_TICK_TIME", "tickTime"),
+    ("ZOO_INIT_LIMIT", "initLimit"),
+    ("ZOO_SYNC_LIMIT", "syncLimit"),
+    ("ZOO_AUTOPURGE_SNAPRETAINCOUNT", "autopurge.snapRetainCount"),
+    ("ZOO_AUTOPURGE_PURGEINTERVAL", "autopurge.purgeInterval"),
+    ("ZOO_MAX_CLIENT_CNXNS", "maxClientCnxns"),
+    ("ZOO_STANDALONE_ENABLED", "standaloneEnabled"),
+    ("ZOO_ADMINSERVER_ENABLED", "admin.enableServer"),
+    ("ZOO_4LW_COMMANDS_WHITELIST", "4lw.commands.whitelist"),
+];
+
+/// The variables that hold lines of zoo.cfg, separated by white space, each with an example.
+const LISTS: [(&str, &str); 2] =
+    [(SERVERS, "server.1=zoo1:2888:3888;2181"), ("ZOO_CFG_EXTRA", "snapCount=50000")];
+
+/// The `ZOO_*` variables that are not empty and have not been used yet.
+pub(super) struct ImageVariables(BTreeMap<String, String>);
+
+impl ImageVariables {
+    pub(super) fn from_environment() -> ImageVariables {
+        let text = |text: std::ffi::OsString| text.to_string_lossy().trim().to_owned();
+        ImageVariables::new(std::env::vars_os().map(|(name, value)| (text(name), text(value))))
+    }
+
+    fn new(variables: impl Iterator<Item = (String, String)>) -> ImageVariables {
+        // Kubernetes sets ZOO_PORT=tcp://ADDRESS in every pod if a service is named `zoo`.
+        let is_setting = |value: &str| !value.is_empty() && !value.starts_with("tcp://");
+        let ours = variables.filter(|(name, value)| name.starts_with("ZOO_") && is_setting(value));
+        ImageVariables(ours.collect())
+    }
+
+    /// Returns the zoo.cfg in `ZOO_CONF_DIR`, if there is one.
+    pub(super) fn config_file(&mut self) -> Option<PathBuf> {
+        let path = Path::new(&self.0.remove(CONF_DIR)?).join("zoo.cfg");
+        // A file that cannot be read must cause an error, not a server with other settings.
+        (path.is_symlink() || !matches!(path.try_exists(), Ok(false))).then_some(path)
+    }
+
+    /// Returns `true` if any variable stands for a setting.
+    pub(super) fn has_settings(&self) -> bool {
+        SETTINGS.iter().chain(&LISTS).any(|(name, _)| self.0.contains_key(*name))
+    }
+
+    /// Builds the configuration. `ZOO_DATA_DIR` stays unused unless `sets_data_dir` is `true`.
+    pub(super) fn config(&mut self, sets_data_dir: bool) -> Result<Config, ServerError> {
+        let mut lines = vec![(PLACE, "tickTime=2000".to_owned())];
+        lines.push((PLACE, format!("dataDir={}", Config::default().data_dir.display())));
+        for (name, key) in SETTINGS.into_iter().filter(|it| sets_data_dir || it.0 != DATA_DIR) {
+            let value = self.0.remove(name);
+            lines.extend(value.map(|value| (name, format!("{key}={}", value.replace('\n', " ")))));
+        }
+        for (name, example) in LISTS {
+            for entry in self.0.remove(name).unwrap_or_default().split_whitespace() {
+                check_entry(name, entry, example)?;
+                lines.push((name, entry.to_owned()));
+            }
+        }
+        let text: String = lines.iter().map(|(_, line)| format!("{line}\n")).collect();
+        let mut config = Config::parse(&text, PLACE);
+        if let Err(ServerError::Setting { place, key, .. }) = &mut config
+            && let Some((name, _)) = lines.iter().rfind(|it| it.1.starts_with(&format!("{key}=")))
+        {
+            (*name).clone_into(place);
+        }
+        config
+    }
+
+    /// Writes `ZOO_MY_ID` to the `myid` file of an ensemble's member. As in the official image, an
+    /// existing file takes precedence.
+    pub(super) fn write_id(&mut self, config: &Config) -> Result<(), ServerError> {
+        let Some(value) = self.0.get(MY_ID).filter(|_| config.ensemble.has_peers()) else {
+            return Ok(());
+        };
+        let stored = std::fs::read_to_string(config.data_dir.join("myid")).unwrap_or_default();
+        if stored.trim().is_empty() {
+            let id = value.parse().ok().filter(|id| config.ensemble.member(*id).is_some());
+            let reason = "must be the N of this server's server.N entry";
+            pod::write_id(&config.data_dir, id.ok_or_else(|| invalid(MY_ID, value, reason))?)?;
+        } else if stored.trim() != value {
+            return Ok(());
+        }
+        self.0.remove(MY_ID);
+        Ok(())
+    }
+
+    /// Logs the names of the variables that have had no effect. Their values may be passwords.
+    pub(super) fn warn_if_unused(mut self, config: &Config) {
+        self.0.retain(|name, value| name != DATA_DIR || Path::new(value) != config.data_dir);
+        let mut by_reason = BTreeMap::<_, Vec<_>>::new();
+        for name in self.0.into_keys() {
+            let reason = match &*name {
+                MY_ID if config.ensemble.has_peers() => "the file myid or --pod-name sets the ID",
+                MY_ID => "no other server is listed in ZOO_SERVERS, so this server runs alone",
+                _ if SETTINGS.iter().chain(&LISTS).any(|(known, _)| *known == name) => {
+                    "a configuration file or an option takes precedence"
+                }
+                _ => "Pinfold has no such variable",
+            };
+            by_reason.entry(reason).or_default().push(name);
+        }
+        for (reason, names) in by_reason {
+            tracing::warn!("ignoring {}: {reason}", names.join(", "));
+        }
+    }
+}
+
+/// Checks that `entry` is `KEY=VALUE`. zoo.cfg would take any other text for an unknown setting,
+/// and a server whose peers are listed in another syntax would run alone.
+fn check_entry(name: &str, entry: &str, example: &str) -> Result<(), ServerError> {
+    let is_key = |key: &str| key.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
+    if entry.split_once('=').is_some_and(|(key, _)| is_key(key)) {
+        return Ok(());
+    }
+    let shown = entry.split_inclusive('=').next().unwrap_or_default();
+    let reason = format!("expected entries such as {example}, separated by spaces, without quotes");
+    Err(invalid(name, shown, &reason))
+}
+
+fn invalid(name: &str, value: &str, reason: &str) -> ServerError {
+    let [place, key, value, reason] = ["environment", name, value, reason].map(str::to_owned);
+    ServerError::Setting { place, key, value, reason }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const THREE: &str = "server.1=a:2888:3888;2181 server.2=b:2888:3888;2181\nserver.3=c:1:2;2181";
+
+    fn variables(pairs: &[(&str, &str)]) -> ImageVariables {
+        ImageVariables::new(pairs.iter().map(|(name, value)| (name.to_string(), value.to_string())))
+    }
+
+    #[test]
+    fn variables_become_settings_and_the_others_remain() {
+        let mut variables = variables(&[
+            (SERVERS, THREE),
+            (DATA_DIR, "/data"),
+            ("ZOO_PORT", "tcp://10.0.0.1:2181"),
+            ("ZOO_INIT_LIMIT", ""),
+            ("ZOO_4LW_COMMANDS_WHITELIST", "stat, ruok"),
+            ("ZOO_MAX_CLIENT_CNXNS", "5"),
+            ("ZOO_CFG_EXTRA", "snapCount=7 maxClientCnxns=9"),
+            ("ZOO_LOG4J_PROP", "INFO"),
+        ]);
+        let config = variables.config(true).unwrap();
+        assert_eq!(config.ensemble.founders().voters, [1, 2, 3]);
+        assert_eq!((&*config.listen, config.tick_time_ms), ("0.0.0.0:2181", 2000));
+        assert_eq!((config.snapshot_every, config.limits.connections_per_address), (7, 9));
+        assert_eq!(config.data_dir, Path::new("/data"));
+        assert_eq!(variables.0.into_keys().collect::<Vec<_>>(), ["ZOO_LOG4J_PROP"]);
+    }
+
+    #[test]
+    fn invalid_value_is_reported_with_its_variable() {
+        for (name, value) in [
+            ("ZOO_TICK_TIME", "soon"),
+            (SERVERS, "zoo1:2888:3888,zoo2:2888:3888"),
+            (SERVERS, "\"server.1=a:1:2 server.2=b:1:2\""),
+            (SERVERS, "server.1=a:1:2,server.2=b:1:2"),
+            ("ZOO_CFG_EXTRA", "snapCount=many"),
+        ] {
+            let error = variables(&[(name, value)]).config(true).unwrap_err().to_string();
+            assert!(error.contains(name), "{error}");
+        }
+    }
+
+    #[test]
+    fn only_a_listed_id_is_written_and_never_replaced() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = variables(&[(SERVERS, THREE)]).config(true).unwrap();
+        let config = Config { data_dir: dir.path().join("data"), ..config };
+        let is_used = |id| {
+            let mut variables = variables(&[(MY_ID, id)]);
+            variables.write_id(&config).map(|()| variables.0.is_empty()).ok()
+        };
+        let outcomes = ["4", "two", "2", "2", "3"].map(is_used);
+        assert_eq!(outcomes, [None, None, Some(true), Some(true), Some(false)]);
+        assert_eq!(std::fs::read_to_string(config.data_dir.join("myid")).unwrap(), "2\n");
+    }
+}
