@@ -28,10 +28,13 @@ RUN case "$TARGETARCH" in \
 FROM scratch
 COPY --from=build /image/ /
 COPY --from=build --chown=10001:10001 /empty /data
-ENV PATH=/usr/local/bin
+# ZooKeeper's official image keeps its log here. This image only does if dataLogDir says so.
+COPY --from=build --chown=10001:10001 /empty /datalog
+# With these variables, the server takes its settings from /conf/zoo.cfg if that file exists, and
+# otherwise from the other ZOO_* variables. It then listens on 0.0.0.0:2181 by default.
+ENV PATH=/usr/local/bin ZOO_CONF_DIR=/conf ZOO_DATA_DIR=/data
 USER 10001:10001
-VOLUME /data
+VOLUME /data /datalog
 EXPOSE 2181 2888 3888 7000 8080
 HEALTHCHECK --start-period=60s CMD ["pinfold", "ls", "/", "--connect-timeout", "3s"]
 ENTRYPOINT ["pinfold", "serve"]
-CMD ["--listen", "0.0.0.0:2181", "--data-dir", "/data"]

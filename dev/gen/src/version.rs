@@ -11,7 +11,8 @@ const PLACES: &[(&str, &[&str])] = &[
     ("kotlin/pom.xml", &["<artifactId>pinfold</artifactId>\n  <version>"]),
     ("kotlin/README.md", &["\"pinfold:pinfold:"]),
     ("server/packaging/statefulset.yaml", &["image: pinfold:"]),
-    ("docs/servers/deployment.md", &["-t pinfold:", "/data pinfold:", "docker-image pinfold:"]),
+    ("server/packaging/compose.yaml", &["image: pinfold:"]),
+    ("docs/servers/containers.md", &["-t pinfold:", "/data pinfold:", "docker-image pinfold:"]),
 ];
 
 const NPM_PACKAGE: &str = "\"pinfold\",\n  \"version\": \"";

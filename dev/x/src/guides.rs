@@ -3,6 +3,7 @@
 pub(crate) mod applications;
 mod moving;
 pub(crate) mod observability;
+mod operations;
 mod programs;
 
 use crate::build::{capi, kotlin, node, python, workspace};
@@ -28,6 +29,7 @@ pub(crate) fn run(args: Args) -> Result<()> {
     programs::run(&args, &mut failures);
     applications::run(&args, &mut failures);
     observability::run(&args, &mut failures);
+    operations::run(&args, &mut failures);
     moving::run(&args, &mut failures)?;
     step::fail_if_any(&failures)
 }

@@ -1,0 +1,149 @@
+# Prometheus alert rules for Pinfold. Each `runbook_url` is a path in Pinfold's repository.
+#
+# Every server reports every queue, so the rules for queues take the maximum within a scrape job.
+# Give each ensemble its own job.
+groups:
+  - name: pinfold-servers
+    rules:
+      - alert: PinfoldServerDown
+        expr: up{job="pinfold"} == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: Server {{ $labels.instance }} does not respond.
+          runbook_url: docs/servers/alerts.md#a-server-is-down
+      - alert: PinfoldServerNotServing
+        expr: pinfold_serving == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Server {{ $labels.instance }} does not serve clients.
+          runbook_url: docs/servers/alerts.md#a-server-is-down
+      - alert: PinfoldVotersMissing
+        expr: pinfold_missing_voters > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: A server that {{ $labels.instance }} lists as a voter does not vote.
+          runbook_url: docs/servers/alerts.md#a-server-is-down
+      - alert: PinfoldFollowerLagging
+        expr: pinfold_follower_lag_seconds > 10
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: Server {{ $labels.server }} does not keep up with the leader.
+          runbook_url: docs/servers/alerts.md#a-slow-server
+      - alert: PinfoldDiskStalled
+        expr: pinfold_stalled == 1
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: Writes on {{ $labels.instance }} have stalled, probably on its disk.
+          runbook_url: docs/servers/alerts.md#a-slow-server
+      - alert: PinfoldDiskFilling
+        expr: pinfold_disk_free_bytes / pinfold_disk_size_bytes < 0.15
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: The {{ $labels.directory }} disk of {{ $labels.instance }} is almost full.
+          runbook_url: docs/runbook.md#a-full-disk
+      - alert: PinfoldDataLimitNear
+        expr: pinfold_data_bytes / pinfold_data_limit_bytes > 0.75
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The data on {{ $labels.instance }} is near its limit.
+          runbook_url: docs/runbook.md#out-of-memory
+      - alert: PinfoldWritesRejected
+        expr: increase(pinfold_rejected_writes_total[10m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: Server {{ $labels.instance }} refuses writes at its limit on data.
+          runbook_url: docs/runbook.md#out-of-memory
+      - alert: PinfoldFilesRepaired
+        expr: increase(pinfold_repairs_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Server {{ $labels.instance }} has repaired damaged files. Check its disk.
+          runbook_url: docs/servers/damaged-files.md#a-damaged-file
+      - alert: PinfoldCertificateExpiring
+        expr: pinfold_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: A certificate of the {{ $labels.port }} port of {{ $labels.instance }} expires soon.
+          runbook_url: docs/servers/alerts.md#an-expiring-certificate
+      - alert: PinfoldBackupOld
+        expr: time() - pinfold_backup_last_success_timestamp_seconds > 26 * 3600
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The backup in {{ $labels.folder }} is more than a day old.
+          runbook_url: docs/servers/alerts.md#an-old-backup
+      - alert: PinfoldBackupSourceStopped
+        expr: pinfold_backup_source_running == 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: The backup in {{ $labels.folder }} copies a stopped server.
+          runbook_url: docs/servers/alerts.md#an-old-backup
+  - name: pinfold-queues
+    rules:
+      - alert: PinfoldQueueBacklog
+        expr: >-
+          max by (job, queue) (pinfold_queue_oldest_due_job_age_seconds) > 300
+          and max by (job, queue) (pinfold_queue_paused) == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Jobs in {{ $labels.queue }} have been due for more than 5 minutes.
+          runbook_url: docs/servers/alerts.md#a-growing-backlog
+      - alert: PinfoldQueueWithoutWorkers
+        expr: >-
+          max by (job, queue) (pinfold_queue_due_jobs) > 0
+          and max by (job, queue) (pinfold_queue_workers) == 0
+          and max by (job, queue) (pinfold_queue_paused) == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: Jobs in {{ $labels.queue }} are due, but it has no workers.
+          runbook_url: docs/servers/alerts.md#missing-workers
+      - alert: PinfoldQueueWithoutMaster
+        expr: >-
+          max by (job, queue) (pinfold_queue_slots) > 0
+          and max by (job, queue) (pinfold_queue_has_master) == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: No master assigns jobs to the workers of {{ $labels.queue }}.
+          runbook_url: docs/servers/alerts.md#missing-workers
+      - alert: PinfoldJobsFailing
+        expr: >-
+          max by (job, queue) (increase(pinfold_queue_failures_total[15m])) > 0
+          and max by (job, queue) (pinfold_queue_failed_jobs) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Jobs in {{ $labels.queue }} have failed or were cancelled.
+          runbook_url: docs/servers/alerts.md#failed-jobs
+      - alert: PinfoldQueuesOmitted
+        expr: max by (job, reason) (pinfold_queues_omitted) == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Some queues have no metrics, and so no alerts ({{ $labels.reason }}).
+          runbook_url: docs/servers/alerts.md#omitted-queues
+  - name: pinfold-workers
+    rules:
+      - alert: PinfoldWorkerNotReady
+        expr: pinfold_worker_ready == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Worker {{ $labels.instance }} cannot take jobs.
+          runbook_url: docs/servers/alerts.md#missing-workers
+      - alert: PinfoldWorkerCrashing
+        expr: increase(pinfold_worker_child_restarts_total{reason!="retired"}[15m]) > 5
+        labels: { severity: warning }
+        annotations:
+          summary: Processes of worker {{ $labels.instance }} keep crashing or being killed.
+          runbook_url: docs/servers/alerts.md#failed-jobs

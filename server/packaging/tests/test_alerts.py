@@ -1,0 +1,144 @@
+"""Runs the services of compose.yaml with a real Prometheus, and sees alerts fire and clear."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import signal
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote
+
+import yaml
+from containers import (
+    PACKAGING,
+    PATIENCE,
+    ROOT,
+    SERVERS,
+    Containers,
+    fetch,
+    instruction,
+    run,
+    services,
+    wait_until,
+)
+
+import pinfold
+
+HOSTS = ",".join(f"{host}:2181" for host in SERVERS)
+QUEUE_ALERTS = {"PinfoldQueueWithoutWorkers", "PinfoldQueueBacklog"}
+
+
+def start_prometheus(containers: Containers) -> None:
+    """Starts Prometheus with the repository's files, in which minutes have become seconds."""
+    directory = containers.directory
+    rules = re.sub(r"for: \w+", "for: 1s", (PACKAGING / "alerts.yml").read_text())
+    (directory / "alerts.yml").write_text(re.sub(r"(seconds\)?) > \d+", r"\1 > 2", rules))
+    config = yaml.safe_load((PACKAGING / "prometheus.yml").read_text())
+    config["global"] = {"scrape_interval": "1s", "evaluation_interval": "500ms"}
+    # This network has no DNS server.
+    [discovery] = config["scrape_configs"][1].pop("dns_sd_configs")
+    targets = [f"{name}:{discovery['port']}" for name in discovery["names"]]
+    config["scrape_configs"][1]["static_configs"] = [{"targets": targets}]
+    (directory / "prometheus.yml").write_text(yaml.dump(config))
+    command = ["prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=series"]
+    containers.start("prometheus", [*command, "--web.listen-address=127.0.0.1:9090"], cwd=directory)
+
+
+def start_worker(containers: Containers, service: dict[str, Any]) -> subprocess.Popen[bytes]:
+    entrypoint = json.loads(instruction(PACKAGING / "worker/Dockerfile", "ENTRYPOINT"))
+    variables = os.environ | service["environment"] | {"PINFOLD_PYTHON": sys.executable}
+    command = entrypoint + service["command"]
+    return containers.start("worker", command, env=variables, cwd=ROOT / "examples/app")
+
+
+def query(expression: str) -> list[Any]:
+    text = fetch(f"http://127.0.0.1:9090/api/v1/query?query={quote(expression)}")
+    return list(json.loads(text)["data"]["result"]) if text else []
+
+
+def values(expression: str) -> list[float]:
+    return [float(series["value"][1]) for series in query(expression)]
+
+
+def firing() -> set[str]:
+    return {series["metric"]["alertname"] for series in query('ALERTS{alertstate="firing"}')}
+
+
+def check_names(containers: Containers, leader: str) -> None:
+    """Checks Pinfold's own names with promtool, and compares them with the reference."""
+    directory = containers.directory
+    backup = [directory / leader / "data", directory / "backup"]
+    run("pinfold", "backup", *backup, "--metrics-file", directory / "backup.prom")
+    server = fetch(f"http://{leader}:7000/metrics", Authorization="digest monitor:example")
+    own = re.findall(r"^(?:# \w+ )?pinfold_.*\n", server, re.MULTILINE)
+    text = "".join([*own, fetch("http://worker:9400/metrics"), read(directory / "backup.prom")])
+    run("promtool", "check", "metrics", text=text)
+    # These servers have no certificates.
+    exported = {*re.findall(r"# TYPE (pinfold_\w+)", text)}
+    exported.add("pinfold_certificate_expiry_timestamp_seconds")
+    assert exported == {*re.findall(r"pinfold_\w+", read(ROOT / "docs/reference/metrics.md"))}
+    assert exported >= {*re.findall(r"pinfold_\w+", read(PACKAGING / "alerts.yml"))}
+
+
+def read(path: Path) -> str:
+    return path.read_text()
+
+
+def test_alerts_fire_and_clear(containers: Containers) -> None:
+    compose = services(PACKAGING / "compose.yaml")
+    servers = {it: containers.start_server(it, compose[it]["environment"]) for it in SERVERS}
+    worker = start_worker(containers, compose["worker"])
+    start_prometheus(containers)
+    app = pinfold.App("/shop", HOSTS)
+    containers.callback(app.close)
+    add = app.remote("add", max_attempts=1)
+    wait_until(lambda: fetch("http://worker:9400/readyz"))
+    assert add.submit(1, 2).result(PATIENCE) == 3
+    wait_until(lambda: values("pinfold_queue_completions_total") == [1, 1, 1])
+    wait_until(lambda: values('pinfold_worker_attempts_total{outcome="done"}') == [1])
+    wait_until(firing, lambda names: not names)
+    [leader] = [it["metric"]["instance"].split(":")[0] for it in query("pinfold_leader == 1")]
+    check_names(containers, leader)
+
+    # The faults overlap, because most of the time passes in waiting for Prometheus.
+    failed = add.submit("not", "numbers")
+    wait_until(lambda: "PinfoldJobsFailing" in firing())
+    worker.terminate()
+    assert worker.wait() == 0
+    waiting = add.submit_many([(1, 2)] * 5)
+    filler = containers.directory / leader / "filler"
+    disk = os.statvfs(filler.parent)
+    with filler.open("wb") as file:
+        os.posix_fallocate(file.fileno(), 0, (disk.f_bavail - disk.f_blocks // 10) * disk.f_frsize)
+    follower = next(host for host in SERVERS if host != leader)
+    servers[follower].send_signal(signal.SIGSTOP)
+    faults = {"PinfoldDiskFilling", "PinfoldFollowerLagging", "PinfoldServerDown"}
+    wait_until(firing, lambda names: names >= faults | QUEUE_ALERTS)
+    [lagging] = query('ALERTS{alertname="PinfoldFollowerLagging",alertstate="firing"}')
+    assert f"zoo{lagging['metric']['server']}" == follower
+    scaler = yaml.safe_load(read(PACKAGING / "worker/autoscaler.yaml"))
+    assert values(scaler["spec"]["triggers"][0]["metadata"]["query"]) == [len(waiting)]
+
+    servers[follower].send_signal(signal.SIGCONT)
+    filler.unlink()
+    start_worker(containers, compose["worker"])
+    run("pinfold", "delete", f"/shop/dead/{failed.id}", "--hosts", HOSTS)
+    wait_until(firing, lambda names: not names)
+    assert [job.result(PATIENCE) for job in waiting] == [3] * len(waiting)
+
+
+def test_deployment_passes_its_probes(containers: Containers) -> None:
+    deployment = yaml.safe_load(read(PACKAGING / "worker/deployment.yaml"))
+    [container] = deployment["spec"]["template"]["spec"]["containers"]
+    containers.start_server("zoo1", {})
+    service = {"command": container["args"], "environment": {"PINFOLD_HOSTS": "zoo1:2181"}}
+    start_worker(containers, service)
+    ports = {port["name"]: port["containerPort"] for port in container["ports"]}
+    for name in ("livenessProbe", "readinessProbe"):
+        probe = container[name]["httpGet"]
+        url = f"http://worker:{ports[probe['port']]}{probe['path']}"
+        wait_until(lambda url=url: fetch(url))

@@ -1,0 +1,55 @@
+"""Starts the server as the image does, with the variables of ZooKeeper's official image."""
+
+from __future__ import annotations
+
+import json
+import signal
+
+import pytest
+from containers import SERVERS, Containers, run, wait_until
+
+LIST = " ".join(f"server.{n}=zoo{n}:2888:3888;2181" for n in (1, 2, 3))
+
+
+def pinfold(host: str, *arguments: str) -> str:
+    return run("pinfold", *arguments, "--hosts", f"{host}:2181", "--connect-timeout", "90s")
+
+
+# The official image's example has the same list on every server. Its earlier version, which many
+# files still follow, has 0.0.0.0 in place of each server's own name.
+@pytest.mark.parametrize("own", ["{}", "0.0.0.0"])
+def test_three_servers_form_an_ensemble(containers: Containers, own: str) -> None:
+    for number, host in enumerate(SERVERS, 1):
+        servers = LIST.replace(host, own.format(host))
+        containers.start_server(host, {"ZOO_MY_ID": str(number), "ZOO_SERVERS": servers})
+    pinfold("zoo1", "create", "/shared", "everywhere")
+    for host in SERVERS:
+        wait_until(lambda host=host: "shared" in pinfold(host, "ls", "/"))
+        assert "ignoring" not in containers.log(host)
+
+
+def test_mounted_file_overrides_the_variables(containers: Containers) -> None:
+    disk = containers.directory / "zoo1"
+    (disk / "conf").mkdir(parents=True)
+    (disk / "conf/zoo.cfg").write_text(f"dataDir={disk}/data\nclientPort=2181\n")
+    containers.start_server("zoo1", {"ZOO_SERVERS": LIST})
+    pinfold("zoo1", "create", "/alone")
+    assert "ignoring ZOO_SERVERS: a configuration file" in containers.log("zoo1")
+
+
+def test_json_log_names_ignored_variables_and_sighup(containers: Containers) -> None:
+    variables = {"PINFOLD_LOG_FORMAT": "json", "ZOO_CLIENT_PASSWORD": "secret", "ZOO_MY_ID": "2"}
+    server = containers.start_server("zoo1", variables)
+    pinfold("zoo1", "ls", "/")
+    server.send_signal(signal.SIGHUP)
+    wait_until(lambda: "SIGHUP" in containers.log("zoo1"))
+    pinfold("zoo1", "create", "/still-running")
+    assert containers.start_server("zoo1", variables | {"ZOO_TICK_TIME": '"\n'}).wait() == 1
+
+    records = [json.loads(line) for line in containers.log("zoo1").splitlines()]
+    warnings = " ".join(record["message"] for record in records if record["level"] == "WARN")
+    assert "ZOO_CLIENT_PASSWORD" in warnings
+    assert "runs alone" in warnings
+    assert "secret" not in containers.log("zoo1")
+    assert records[-1]["level"] == "ERROR"
+    assert records[-1]["message"].startswith("ZOO_TICK_TIME: ")

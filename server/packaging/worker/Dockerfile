@@ -1,0 +1,19 @@
+# An image for `pinfold work`. Replace the line that copies tasks.py with your application.
+# Build from the repository root: docker build -f server/packaging/worker/Dockerfile -t pinfold-worker .
+FROM rust:1.95-slim-bookworm AS build
+# hadolint ignore=DL3008
+RUN apt-get update \
+    && apt-get install --yes --no-install-recommends python3-venv \
+    && rm -rf /var/lib/apt/lists/* \
+    && python3 -m venv /opt/build
+WORKDIR /source
+COPY . .
+RUN /opt/build/bin/pip wheel --no-cache-dir --no-deps --wheel-dir /wheels ./python
+
+FROM python:3.13-slim-bookworm
+RUN --mount=from=build,source=/wheels,target=/wheels pip install --no-cache-dir /wheels/*.whl
+WORKDIR /app
+COPY examples/app/tasks.py .
+USER 10001:10001
+ENTRYPOINT ["pinfold", "work"]
+CMD ["tasks:app"]

@@ -1,0 +1,20 @@
+# Scales deployment.yaml on the backlog. This needs KEDA and a Prometheus that scrapes the servers.
+apiVersion: keda.sh/v1alpha1
+kind: ScaledObject
+metadata:
+  name: pinfold-worker
+spec:
+  scaleTargetRef: { name: pinfold-worker }
+  # Schedules need a running worker. Without schedules, this can be 0.
+  minReplicaCount: 1
+  maxReplicaCount: 20
+  triggers:
+    - type: prometheus
+      metadata:
+        serverAddress: http://prometheus:9090
+        query: >-
+          max(pinfold_queue_due_jobs{queue="/shop"} + pinfold_queue_running_jobs{queue="/shop"})
+        # The slots of one pod: --processes times --concurrency.
+        threshold: "2"
+        # Missing metrics must not count as an empty queue.
+        ignoreNullValues: "false"
