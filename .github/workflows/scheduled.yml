@@ -1,4 +1,5 @@
-# Runs the long forms of all tests, and checks the dependencies for known vulnerabilities.
+# Runs the long forms of all tests, checks the dependencies for known vulnerabilities, and builds
+# the documentation site.
 name: Scheduled
 
 on:
@@ -12,6 +13,6 @@ jobs:
   test:
     uses: ./.github/workflows/test.yml
     with:
-      commands: '["test --all", "check deny --advisories"]'
+      commands: '["test --all", "check deny --advisories", "build docs"]'
     permissions:
       contents: read

@@ -10,6 +10,7 @@ pub mod cache;
 pub mod capi;
 pub(crate) mod console;
 pub mod debian;
+pub(crate) mod docs;
 pub mod kotlin;
 pub mod languages;
 pub mod maven;

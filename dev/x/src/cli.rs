@@ -1,6 +1,6 @@
 //! The command line of `cargo x`.
 
-use crate::build::{capi, console, kotlin, node, python};
+use crate::build::{capi, console, docs, kotlin, node, python};
 use crate::{check, examples, fuzz, guides, packages, test, tools};
 use anyhow::Result;
 use clap::{Parser, Subcommand};
@@ -17,7 +17,7 @@ enum Command {
     Demo(tools::Args),
     /// Build and run `pinfold serve` with the given arguments
     Serve(tools::Args),
-    /// Build the package for one language
+    /// Build the package for one language, or the documentation site
     #[command(subcommand)]
     Build(Language),
     Test(test::Args),
@@ -50,6 +50,8 @@ enum Language {
     Node(node::Args),
     Capi(capi::Args),
     Kotlin(kotlin::Args),
+    /// Build the documentation site with its API references in target/site, and check its links
+    Docs,
 }
 
 /// Run a part of `cargo x test` that has no command of its own
@@ -73,6 +75,7 @@ pub fn run() -> Result<()> {
         Command::Build(Language::Node(args)) | Command::Node(args) => node::run(args),
         Command::Build(Language::Capi(args)) | Command::Capi(args) => capi::run(args),
         Command::Build(Language::Kotlin(args)) | Command::Kotlin(args) => kotlin::run(args),
+        Command::Build(Language::Docs) => docs::run(),
         Command::Test(args) => test::run(args),
         Command::Check(args) => check::run(args),
         Command::Gen => tools::generate(false),

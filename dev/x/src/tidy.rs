@@ -1,12 +1,13 @@
-//! `cargo x check tidy`: enforces the repository's conventions for layout, imports and file size.
+//! `cargo x check tidy`: enforces the repository's conventions for layout, imports and file size,
+//! and checks the links of the Markdown files.
 
 mod directories;
 mod imports;
 mod layers;
-mod links;
 mod sources;
 mod types;
 
+use crate::build::docs;
 use crate::step;
 use anyhow::{Context, Result};
 
@@ -15,11 +16,12 @@ pub(crate) fn check() -> Result<()> {
     let violations = [
         imports::violations()?,
         layers::violations()?,
-        links::violations()?,
         directories::violations()?,
         types::violations()?,
         sources::violations()?,
     ];
     let violations = violations.concat();
-    step::fail_if_any(&violations).with_context(|| format!("{} violations", violations.len()))
+    let links = docs::check_markdown_links();
+    step::fail_if_any(&violations).with_context(|| format!("{} violations", violations.len()))?;
+    links
 }
