@@ -6,6 +6,7 @@ import sqlite3
 import pinfold
 
 
+# [readme
 def write(database: sqlite3.Connection, term: pinfold.Leadership, text: str) -> None:
     """Updates the report, unless a leader with a higher token has already written to it."""
     with database:
@@ -15,6 +16,7 @@ def write(database: sqlite3.Connection, term: pinfold.Leadership, text: str) -> 
     print(text, "was written" if changed.rowcount else "was rejected")
 
 
+# readme]
 database = sqlite3.connect(":memory:")
 database.execute("CREATE TABLE report (text TEXT, token INTEGER)")
 database.execute("INSERT INTO report VALUES ('', 0)")

@@ -1,4 +1,4 @@
-"""Takes part in a leader election. Run several copies and stop the leader to see a failover."""
+"""A service that works only while it is the leader. Run several copies."""
 
 import os
 import time
@@ -7,15 +7,18 @@ from contextlib import suppress
 import pinfold
 
 
-def lead(client: pinfold.Client, name: str) -> None:
-    for term in pinfold.LeaderElection(client, "/guide/leader").terms(name.encode()):
+def serve(client: pinfold.Client) -> None:
+    # [readme election
+    for term in pinfold.LeaderElection(client, "/guide/leader").terms():
         with term:
-            print(f"{name} leads, with token {term.token}", flush=True)
-            while term.held:
+            print(f"leading with token {term.token}", flush=True)
+            while term.held:  # false before another process can be elected
                 time.sleep(0.1)  # Do the leader's work here, in short steps.
-        print(f"{name} lost leadership", flush=True)
+        print("lost leadership", flush=True)
+    # readme]
 
 
-with pinfold.Client(os.environ.get("PINFOLD_HOSTS", "127.0.0.1:2181")) as client:
-    with suppress(KeyboardInterrupt):
-        lead(client, f"process {os.getpid()}")
+hosts = os.environ.get("PINFOLD_HOSTS", "127.0.0.1:2181")
+with pinfold.Client(hosts) as client, suppress(KeyboardInterrupt):
+    print(f"process {os.getpid()} is a candidate", flush=True)
+    serve(client)

@@ -1,76 +1,74 @@
 // The Pinfold side of docs/jobs/bullmq.md. Each example matches the function of the same name in
 // bullmq_theirs.cjs.
 
-import { Client, Master, Schedules, TaskQueue, Worker } from "pinfold";
+import { App, Client, Schedules } from "pinfold";
 
-const client = await Client.connect(process.argv[2]);
+const hosts = process.argv[2];
+const app = new App("/app", { hosts });
+let double;
 
 const rows = {
   async work() {
-    await Master.start(client, "/app", { keepResultsMs: 3_600_000 });
-    const double = Worker.json((number) => number * 2);
-    const worker = await Worker.start(client, "/app", { capacity: 4 }, { double });
+    double = app.task("double", async (number) => number * 2);
+    const worker = await app.worker({ concurrency: 4 });
 
     return typeof worker.stop;
   },
 
-  async submit(queue) {
-    const task = await queue.submitJson(21, { name: "double" });
-    const result = await queue.resultJson(task);
+  async submit() {
+    const job = await double.submit(21);
+    const result = await job.result();
 
     return result;
   },
 
-  async later(queue) {
+  async later() {
     const options = { delayMs: 1000, maxAttempts: 3, initialBackoffMs: 1000 };
-    const task = await queue.submitJson(21, { name: "double", ...options });
+    const job = await double.options(options).submit(21);
 
-    return queue.resultJson(task);
+    return job.result();
   },
 
-  async once(queue) {
-    const task = await queue.submitJson(21, { name: "double", key: "monday" });
+  async once() {
+    const job = await double.options({ key: "monday" }).submit(21);
 
-    return task === (await queue.submitJson(21, { name: "double", key: "monday" }));
+    return job.id === (await double.options({ key: "monday" }).submit(21)).id;
   },
 
-  async many(queue) {
-    const tasks = await queue.submitMany(["1", "2"], { name: "double" });
+  async many() {
+    const jobs = await double.submitMany([[1], [2]]);
 
-    return Promise.all(tasks.map((task) => queue.resultJson(task)));
+    return Promise.all(jobs.map((job) => job.result()));
   },
 
-  async state(queue) {
-    const task = await queue.submitJson(21, { name: "double" });
-    await queue.result(task);
-    const isDone = (await queue.status(task)).state === "done";
+  async state() {
+    const job = await double.submit(21);
+    await job.result();
+    const isDone = (await job.status()).state === "done";
 
     return isDone;
   },
 
-  async cancel(queue) {
-    const task = await queue.submitJson(21, { name: "double", delayMs: 3_600_000 });
-    await queue.cancel(task);
+  async cancel() {
+    const job = await double.options({ delayMs: 3_600_000 }).submit(21);
+    await job.cancel();
 
     return "cancelled";
   },
 
-  async schedule() {
-    const schedules = new Schedules(client, "/app");
-    const when = { cron: "30 2 * * *", zone: "Europe/Berlin" };
-    await schedules.add("nightly", "21", { ...when, name: "double" });
+  async schedule(app) {
+    const schedule = { cron: "30 2 * * *", zone: "Europe/Berlin", args: [21] };
+    app.task("nightly", async (number) => number * 2, { schedule });
 
-    return (await schedules.list()).map((schedule) => schedule.name);
-  },
-
-  async pause(queue) {
-    await queue.pause();
-    await queue.resume();
-
-    return queue.isPaused();
+    await app.worker();
+    const client = await Client.connect(hosts);
+    const schedules = await new Schedules(client, "/nightly").list();
+    await client.close();
+    return schedules.map(({ name }) => name);
   },
 };
 
-const queue = new TaskQueue(client, "/app");
-for (const [name, row] of Object.entries(rows)) console.log(`${name}: ${await row(queue)}`);
-await client.close();
+// A running worker does not see later definitions, so the schedule gets an App of its own.
+const nightly = new App("/nightly", { hosts });
+for (const [name, row] of Object.entries(rows)) console.log(`${name}: ${await row(nightly)}`);
+await Promise.all([app.close(), nightly.close()]);

@@ -72,14 +72,6 @@ const rows = {
 
     return (await queue.getJobSchedulers()).map((scheduler) => scheduler.key);
   },
-
-  /** Pause and resume the queue */
-  async pause(queue) {
-    await queue.pause();
-    await queue.resume();
-
-    return queue.isPaused();
-  },
 };
 
 async function main() {

@@ -1,4 +1,4 @@
-// The program of the README, which `cargo x gen` copies from here.
+// Tests a JSON worker that completes, rejects and gives back tasks.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { FatalError, GiveBackError, Master, TaskQueue, Worker } from "../index.mjs";
@@ -7,7 +7,6 @@ import { connect, room } from "./fixtures.mjs";
 test("tasks", async (t) => {
   const client = await connect(t);
   const root = `${await room(client)}/app`;
-  // [readme
   const master = await Master.start(client, root, { id: "m1" });
   // Gets the payload from JSON, and what it answers is the result as JSON.
   const double = Worker.json((number, assignment) => {
@@ -21,7 +20,6 @@ test("tasks", async (t) => {
   const task = await queue.submitJson(21, { maxAttempts: 5, startToCloseMs: 60_000 });
   const { result } = await queue.result(task); // a Buffer
   assert.equal(JSON.parse(result), 42);
-  // readme]
   const signal = AbortSignal.timeout(30_000);
   const bad = await queue.submitJson("21");
   await assert.rejects(queue.result(bad, { signal }), /no number/);

@@ -9,7 +9,6 @@ import { Client, LeaderElection } from "../index.mjs";
 /** Simulates work that continues until `signal` aborts. */
 const work = (signal) => sleep(60_000, "done", { signal });
 
-// [readme
 test(
   "the work stops when leadership is lost",
   withServer(async ({ server, client }) => {
@@ -19,7 +18,6 @@ test(
     await stopped;
   }),
 );
-// readme]
 
 /** Campaigns repeatedly, and emits an event when each term begins and ends. */
 async function serve(client, host, events) {

@@ -1,4 +1,4 @@
-"""The program of the README, which `cargo x gen` copies from here."""
+"""Tests a JSON worker that completes, rejects and gives back tasks."""
 
 from __future__ import annotations
 
@@ -10,7 +10,6 @@ import pinfold
 
 
 def test_tasks(hosts: str) -> None:
-    # [readme
     with pinfold.Client(hosts) as client, pinfold.Master(client, "/app", keep_results_ms=3_600_000):
         worker = pinfold.Worker(client, "/app", capacity=4)  # each has a name of its own
 
@@ -26,7 +25,6 @@ def test_tasks(hosts: str) -> None:
             queue = pinfold.TaskQueue(client, "/app")
             task = queue.submit_json(21, max_attempts=5)
             assert queue.result_json(task, timeout=30) == 42
-            # readme]
             with pytest.raises(pinfold.TaskFailedError, match="no number"):
                 queue.result(queue.submit_json("21"), timeout=30)
             large = queue.submit_json(2**31)

@@ -79,11 +79,9 @@ async def test_a_client_sees_its_server_go_and_come(
 
 
 def test_a_lost_lead(pinfold_server: pinfold.Server, pinfold_client: pinfold.Client) -> None:
-    # [readme
     leadership = pinfold.LeaderElection(pinfold_client, "/leader").campaign()
     pinfold_server.expire_session(pinfold_client.session_id)
     assert leadership.wait_lost(timeout=30)
-    # readme]
     with pinfold.Client(pinfold_server.address) as other:
         assert pinfold.LeaderElection(other, "/leader").campaign(timeout=30).held
 

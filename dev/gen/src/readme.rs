@@ -4,6 +4,7 @@
 //!
 //! - The path of a file, which is copied as a code block. If the file has lines that contain
 //!   `[readme` and `readme]`, only the part between them is copied.
+//! - `PATH#NAME`, which copies the part of that file between `[readme NAME` and `readme]`.
 //! - `submit_options in python` or `submit_options in node`, which produces a table of the options
 //!   as they are named in that language.
 //! - `kazoo in examples/moving`, or the same form with another library, which produces the
@@ -35,7 +36,7 @@ fn block(source: &str) -> Option<String> {
         Some((set, "python")) => options(set, str::to_owned),
         Some((set, "node")) => options(set, node::camel),
         Some((peer, "examples/moving")) => moving::table(peer),
-        _ => Some(fenced(source, &read(source)?)),
+        _ => Some(fenced(source, &read(source.split('#').next()?)?)),
     }
 }
 
@@ -49,8 +50,11 @@ fn options(set: &str, rename: impl Fn(&str) -> String) -> Option<String> {
     Some(format!("| Option | Default | Description |\n|---|---|---|\n{}", rows.collect::<String>()))
 }
 
-fn fenced(file: &str, source: &str) -> String {
-    format!("```{}\n{}```\n", language(file), region(source))
+/// Returns the part of `program` that `source` names, as a code block.
+fn fenced(source: &str, program: &str) -> String {
+    let (file, name) = source.split_once('#').unwrap_or((source, ""));
+    let code = excerpt(program, name).unwrap_or_else(|| panic!("{file} has no `[readme {name}`"));
+    format!("```{}\n{}\n```\n", language(file), code.trim_end())
 }
 
 /// Replaces the contents of every region in `text`.
@@ -83,31 +87,35 @@ fn language(file: &str) -> &'static str {
         Some("mjs" | "js") => "js",
         Some("mts" | "ts") => "ts",
         Some("c") => "c",
+        Some("cpp") => "cpp",
         Some("kt") => "kotlin",
         _ => "text",
     }
 }
 
-fn region(source: &str) -> String {
-    let marked = source.lines().any(|line| line.contains("[readme"));
-    if !marked {
-        return format!("{}\n", source.trim_end());
-    }
-    let inside: Vec<&str> = source
-        .lines()
-        .skip_while(|line| !line.contains("[readme"))
-        .skip(1)
-        .take_while(|line| !line.contains("readme]"))
-        .collect();
+/// Returns the part of `program` that is marked with `name`. If `name` is empty and no part is
+/// unnamed, returns the whole program without its markers.
+fn excerpt(program: &str, name: &str) -> Option<String> {
+    let is_start = |line: &&str| {
+        line.split_once("[readme")
+            .is_some_and(|(_, rest)| rest.trim_matches([' ', '*', '/']) == name)
+    };
+    let is_code = |line: &&str| !line.contains("[readme") && !line.contains("readme]");
+    let mut lines = program.lines();
+    let inside: Vec<&str> = match lines.find(is_start) {
+        Some(_) => lines.take_while(is_code).collect(),
+        None if name.is_empty() => program.lines().filter(is_code).collect(),
+        None => return None,
+    };
     let indent = |line: &&str| line.len() - line.trim_start().len();
     let margin = inside.iter().filter(|line| !line.trim().is_empty()).map(indent).min();
     let cut = |line: &&str| format!("{}\n", line.get(margin.unwrap_or(0)..).unwrap_or(""));
-    inside.iter().map(cut).collect()
+    Some(inside.iter().map(cut).collect())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{fenced, options, splice};
+    use super::{excerpt, fenced, options, splice};
 
     #[test]
     fn splice_replaces_only_the_region() {
@@ -117,6 +125,15 @@ mod tests {
         let want = "a\n<!-- from x.py -->\n```python\none\n  two\n```\n<!-- end -->\nb\n";
         assert_eq!(spliced, want);
         assert_eq!(splice(&spliced, |file| Some(fenced(file, "one\n  two"))), want);
+    }
+
+    #[test]
+    fn a_program_can_have_several_named_parts() {
+        let program = "a\n# [readme one\nb\n# readme]\n/* [readme two */\nc\n/* readme] */\n";
+        assert_eq!(excerpt(program, "one").as_deref(), Some("b\n"));
+        assert_eq!(excerpt(program, "two").as_deref(), Some("c\n"));
+        assert_eq!(excerpt(program, "").as_deref(), Some("a\nb\nc\n"));
+        assert_eq!(excerpt(program, "three"), None);
     }
 
     #[test]

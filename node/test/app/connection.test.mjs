@@ -11,7 +11,6 @@ import { failing } from "../fixtures.mjs";
 const app = new App("/shop", { tlsCaFile: "missing.pem" });
 const add = app.task("add", async (x, y) => x + y);
 
-// [readme
 test(
   "adds two numbers",
   withApp(app, async () => {
@@ -19,7 +18,6 @@ test(
     assert.equal(await job.result(), 3);
   }),
 );
-// readme]
 
 test(
   "each test has an empty queue, and the App survives the expiry of its session",

@@ -31,7 +31,6 @@ const charge = app.task("charge", (error, succeedsIn) => {
   if (currentTask().attempt < succeedsIn) throw errors[error];
 });
 
-// [readme
 test(
   "adds",
   withEager(app, async () => {
@@ -46,7 +45,6 @@ test(
     assert.deepEqual([jobs[0].name, jobs[0].args], ["add", [1, 2]]);
   }),
 );
-// readme]
 
 test("an eager job runs in the caller's context, with every hook", async (t) => {
   events.length = 0;

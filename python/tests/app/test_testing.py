@@ -174,7 +174,6 @@ def add(x: int, y: int) -> int:
     return x + y
 
 
-# [readme
 def test_add(pinfold_eager):
     pinfold_eager(shop)
     assert add.submit(1, 2).result() == 3
@@ -184,4 +183,3 @@ def test_addition_is_submitted(pinfold_recording):
     jobs = pinfold_recording(shop)
     add.submit(1, 2)
     assert [(job.name, job.args) for job in jobs] == [("add", (1, 2))]
-    # readme]

@@ -29,7 +29,13 @@ struct Scenario {
 }
 
 const SCENARIOS: &[Scenario] = &[
-    Scenario { background: None, programs: &["quickstart.py"], reactions: &[] },
+    Scenario { background: None, programs: &["jobs/use_store.py"], reactions: &[] },
+    Scenario { background: None, programs: &["jobs/use-store.mjs"], reactions: &[] },
+    Scenario {
+        background: None,
+        programs: &["jobs/test_store.py", "jobs/store.test.mjs"],
+        reactions: &[],
+    },
     Scenario {
         background: Some("follow.py"),
         programs: &["paint.py", "paint.mjs"],
@@ -42,7 +48,7 @@ const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         background: None,
-        programs: &["session.py", "hold.py", "fencing.py"],
+        programs: &["hold.py", "lock.py", "lock.mjs", "fencing.py"],
         reactions: &[],
     },
     Scenario { background: None, programs: &["test_leader.py", "leader.test.mjs"], reactions: &[] },
@@ -53,19 +59,28 @@ const SCENARIOS: &[Scenario] = &[
     },
 ];
 
+/// The services that take part in an election.
+const LEADERS: &[&str] = &["leader.py", "leader.mjs", "leader.c"];
+
+/// The tutorials' files with a task, each with the program that submits it.
+const TUTORIALS: &[(&str, &str)] =
+    &[("exports.py", "jobs/request_export.py"), ("exports.mjs", "jobs/request-export.mjs")];
+
 pub(super) fn run(args: &Args, failures: &mut Vec<String>) {
     let is_selected =
         |scenario: &&Scenario| scenario.programs.iter().any(|name| args.selects(name));
     let scenarios: Vec<&Scenario> = SCENARIOS.iter().filter(is_selected).collect();
-    let mut steps = Steps::new(scenarios.len() + usize::from(args.selects("leader.py")));
+    let mut steps = Steps::new(scenarios.len());
     for scenario in scenarios {
         let names = [scenario.background.as_slice(), scenario.programs].concat().join(", ");
         steps.next(format!("running {names}"));
         step::record_result(&names, run_scenario(scenario), failures);
     }
-    if args.selects("leader.py") {
-        steps.next("running two instances of leader.py");
-        step::record_result("leader.py", check_failover(), failures);
+    for name in LEADERS.iter().copied().filter(|name| args.selects(name)) {
+        step::record_result(name, check_leadership(name), failures);
+    }
+    for (tasks, caller) in TUTORIALS.iter().filter(|(_, caller)| args.selects(caller)) {
+        step::record_result(caller, check_tutorial(tasks, caller), failures);
     }
 }
 
@@ -85,25 +100,47 @@ fn run_scenario(scenario: &Scenario) -> Result<()> {
             step::expect_output(&mut command, &path(&format!("{name}.txt")))?;
         }
         if let (Some(background), Some(expected)) = (&background, scenario.reactions.get(index)) {
-            let line = background.next_line()?;
-            ensure!(line == *expected, "{}: expected {expected:?}, got {line:?}", background.name);
+            background.expect(expected)?;
         }
     }
     background.map_or(Ok(()), Background::interrupt)
 }
 
-/// Checks that a second candidate becomes the leader when the first one is interrupted.
-fn check_failover() -> Result<()> {
+/// Checks that a service notices a lost leadership and leads again, and that a second instance
+/// takes over when the first one is interrupted.
+fn check_leadership(name: &'static str) -> Result<()> {
     let (_data, server) = start_server()?;
-    let first = Background::start("leader.py", &server)?;
-    let first_line = first.next_line()?;
-    let second = Background::start("leader.py", &server)?;
+    let first = Background::start(name, &server)?;
+    first.expect("is a candidate")?;
+    first.expect("leading")?;
+    // Deleting the leader's znode ends its term without a wait for the session timeout.
+    let program = workspace::server_binary()?;
+    let pinfold = |arguments: [&str; 2]| {
+        step::output(Command::new(&program).args(arguments).env("PINFOLD_HOSTS", server.address()))
+    };
+    let candidate = pinfold(["ls", "/guide/leader"])?;
+    pinfold(["delete", &format!("/guide/leader/{}", candidate.trim())])?;
+    first.expect("lost leadership")?;
+    first.expect("leading")?;
+
+    let second = Background::start(name, &server)?;
+    second.expect("is a candidate")?;
     first.interrupt()?;
-    let lines = [first_line, second.next_line()?];
-    second.interrupt()?;
-    let both_led = lines.iter().all(|line| line.contains("leads, with token"));
-    ensure!(both_led, "both candidates should have led, but they printed {lines:?}");
-    Ok(())
+    second.expect("leading")?;
+    second.interrupt()
+}
+
+/// Runs the task of a tutorial on `pinfold work`, and checks what its caller prints.
+fn check_tutorial(tasks: &str, caller: &str) -> Result<()> {
+    let (_data, server) = start_server()?;
+    let mut caller = command(caller, &server)?;
+    let mut work = Command::new(python::interpreter()?);
+    work.args(["-m", "pinfold", "work", tasks, "--processes", "1"]).current_dir(path("jobs"));
+    let workers =
+        Process::spawn("pinfold work", work.env("PINFOLD_HOSTS", server.address()), drop)?;
+    step::expect_output(&mut caller, &path("jobs/exports.txt"))?;
+    workers.signal(Signal::TERM)?;
+    workers.wait(TIMEOUT).map(drop)
 }
 
 fn path(name: &str) -> PathBuf {
@@ -112,7 +149,7 @@ fn path(name: &str) -> PathBuf {
 
 fn command(name: &str, server: &ServerProcess) -> Result<Command> {
     let mut command =
-        if name.starts_with("test_") { pytest(name) } else { super::command(&path(name)) }?;
+        if name.contains("test_") { pytest(name) } else { super::command(&path(name)) }?;
     command.env("PINFOLD_HOSTS", server.address());
     Ok(command)
 }
@@ -146,6 +183,13 @@ impl Background {
 
     fn next_line(&self) -> Result<String> {
         self.lines.recv_timeout(TIMEOUT).with_context(|| format!("{} printed no line", self.name))
+    }
+
+    /// Checks that the next line contains `text`.
+    fn expect(&self, text: &str) -> Result<()> {
+        let line = self.next_line()?;
+        ensure!(line.contains(text), "{}: expected {text:?}, got {line:?}", self.name);
+        Ok(())
     }
 
     /// Sends SIGINT, as Ctrl-C would, and checks that the program exits cleanly.

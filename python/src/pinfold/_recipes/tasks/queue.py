@@ -45,7 +45,7 @@ class TaskQueue:
 
         :param payload: The payload of the task, up to 1,000,000 bytes.
         :param options: The task's scheduling, retries, deadlines and limits, such as ``priority``
-            or ``max_attempts``. The README describes each of them under "Task queues without App".
+            or ``max_attempts``. ``docs/reference/task-queue.md`` describes each of them.
         :raises InvalidArgumentError: If the payload is too large or an option is invalid.
         """
         options.setdefault("max_waiting", self._max_waiting)

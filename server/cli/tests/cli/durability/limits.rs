@@ -74,8 +74,8 @@ fn every_limit_setting_has_a_check() {
 }
 
 #[test]
-fn security_guide_lists_every_limit_with_its_scope() {
-    let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/servers/security.md");
+fn reference_lists_every_limit_with_its_scope() {
+    let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/limits.md");
     let guide = fs::read_to_string(guide).unwrap().replace('`', "");
     for Limit { name, .. } in LIMITS {
         let row = guide.lines().find(|line| line.starts_with(&format!("| {name} |")));

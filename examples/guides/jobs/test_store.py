@@ -1,0 +1,32 @@
+"""Tests a task of store.py in three ways. The pinfold package provides the fixtures."""
+
+from collections.abc import Callable
+from typing import Any
+
+from store import app, total
+
+import pinfold
+
+Fixture = Callable[[pinfold.App], Any]
+
+
+# [readme worker
+def test_total_on_a_worker(pinfold_worker: Fixture) -> None:
+    pinfold_worker(app)
+    assert total.submit([1, 2]).result(timeout=30) == 3
+
+
+# readme]
+# [readme modes
+def test_total(pinfold_eager: Fixture) -> None:
+    pinfold_eager(app)
+    assert total.submit([1, 2]).result() == 3
+
+
+def test_total_is_submitted(pinfold_recording: Fixture) -> None:
+    jobs = pinfold_recording(app)
+    total.submit([1, 2])
+    assert [(job.name, job.args) for job in jobs] == [("total", ([1, 2],))]
+
+
+# readme]
