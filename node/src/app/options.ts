@@ -10,12 +10,7 @@ export type TaskKey<Args extends unknown[]> = string | ((...args: Args) => strin
 
 /** The options of a job. A task defines their defaults, and `Task.options` overrides them. */
 export interface JobOptions<Args extends unknown[] = unknown[]>
-  extends Omit<
-    SubmitOptions,
-    "name" | "startToCloseMs" | "key" | "limitKey" | "notBeforeMs" | "keepResultMs"
-  > {
-  /** The earliest start, as a `Date` or in milliseconds since the Unix epoch. Default: none. */
-  readonly notBeforeMs?: SubmitOptions["notBeforeMs"] | Date;
+  extends Omit<SubmitOptions, "name" | "startToCloseMs" | "key" | "limitKey" | "keepResultMs"> {
   /**
    * How long `submit` waits for the servers, in milliseconds. It then rejects with TIMEOUT, and the
    * job may exist or not. Default: the App's `submitTimeoutMs`.
@@ -44,6 +39,13 @@ export interface JobOptions<Args extends unknown[] = unknown[]>
 export interface CallOptions<Args extends unknown[] = unknown[]> extends JobOptions<Args> {
   /** Aborts `submit`, which then rejects with CANCELLED. The job may still have been created. */
   readonly signal?: AbortSignal | undefined;
+}
+
+/** {@link CallOptions} whose earliest start can also be a `Date`. */
+export interface DatedCallOptions<Args extends unknown[] = unknown[]>
+  extends Omit<CallOptions<Args>, "notBeforeMs"> {
+  /** The earliest start, as a `Date` or in milliseconds since the Unix epoch. Default: none. */
+  readonly notBeforeMs?: SubmitOptions["notBeforeMs"] | Date;
 }
 
 const { name: _name, startToCloseMs: TIME_LIMIT, ...SHARED_OPTIONS } = SUBMIT_OPTIONS;
@@ -117,6 +119,5 @@ export function toSubmitOptions<Args extends unknown[]>(
   // All tasks of a queue share its keys, so two tasks could otherwise return each other's jobs.
   const keys = { key: ownKey && `${name}:${ownKey}`, limitKey: compute("limitKey", limitKey) };
   const keepResultMs = toKeepResultMs("keepResultMs", keep);
-  // `checkJobOptions` has converted a `Date`.
-  return { ...(shared as SubmitOptions), ...keys, keepResultMs, name, startToCloseMs: timeLimitMs };
+  return { ...shared, ...keys, keepResultMs, name, startToCloseMs: timeLimitMs };
 }

@@ -9,7 +9,12 @@ import type { Connection } from "./connection";
 import type { Definition } from "./definition";
 import type { Hooks } from "./hooks";
 import { Job } from "./job";
-import { type CallOptions, checkJobOptions, toSubmitOptions } from "./options";
+import {
+  type CallOptions,
+  checkJobOptions,
+  type DatedCallOptions,
+  toSubmitOptions,
+} from "./options";
 import type { Conversions } from "./serializer";
 import { within } from "./timeout";
 import { encodeCall } from "./values";
@@ -40,7 +45,7 @@ export interface RemoteTask<Args extends unknown[] = unknown[], Result = unknown
    */
   job(id: string): Job<Result>;
   /** Returns a copy of the task whose jobs use these options in place of the task's defaults. */
-  options(options: CallOptions<Args>): RemoteTask<Args, Result>;
+  options(options: DatedCallOptions<Args>): RemoteTask<Args, Result>;
 }
 
 /** A task whose handler is in this program. Calling it runs the handler directly, without a job. */
@@ -123,7 +128,9 @@ export function submitter<Args extends unknown[], Result>(
       connection.testQueue?.job(id, conversions, names) ??
       new Job(connection, id, conversions, names),
     options(options) {
-      const overrides = checkJobOptions(`${subject}: options`, options, SIGNAL);
+      // The check converts a `Date`.
+      const given = options as typeof defaults;
+      const overrides = checkJobOptions(`${subject}: options`, given, SIGNAL);
       argument.signal(`${subject}: options.signal`, overrides.signal);
       return submitter(route, { ...defaults, ...overrides }, definition);
     },
