@@ -5,6 +5,7 @@ import kotlinx.coroutines.CoroutineStart
 import kotlinx.coroutines.async
 import kotlinx.coroutines.awaitCancellation
 import kotlinx.coroutines.cancelAndJoin
+import kotlinx.coroutines.delay
 import kotlinx.coroutines.flow.take
 import kotlinx.coroutines.flow.toList
 import kotlinx.coroutines.launch
@@ -51,6 +52,8 @@ class HeldTest(
                 assertTrue(hold.isHeld)
                 assertNull(lock.tryAcquire())
                 assertNull(withTimeoutOrNull(50.milliseconds) { lock.acquire() })
+                // The cancelled call deletes its znode in the background.
+                while (lock.participants().size > 1) delay(10)
                 assertEquals(listOf("me"), lock.participants().map { it.data.text })
                 hold.release()
                 hold.release()
