@@ -25,7 +25,7 @@ class Postgres:
     def __init__(self):
         self.directory = Path(tempfile.mkdtemp(prefix="pinfold-pg-"))
         self._run("initdb", "--username=postgres", "--auth=trust", "--no-sync")
-        self.restart()
+        self._start("start")
 
     def _run(self, *command):
         # PostgreSQL refuses to run as root.
@@ -34,8 +34,11 @@ class Postgres:
         subprocess.run([*user, *command], env=variables, check=True, stdout=subprocess.DEVNULL)
 
     def restart(self):
+        self._start("restart")
+
+    def _start(self, verb):
         options = f"-c listen_addresses= -c fsync=off -k {self.directory}"
-        self._run("pg_ctl", "restart", "-m", "fast", "-o", options, "-l", self.directory / "log")
+        self._run("pg_ctl", verb, "-m", "fast", "-o", options, "-l", self.directory / "log")
 
     def stop(self):
         self._run("pg_ctl", "stop", "-m", "immediate")
@@ -46,8 +49,8 @@ def pytest_configure(config):
     """Starts the servers before the test modules import the projects."""
     config.postgres = Postgres()
     config.add_cleanup(config.postgres.stop)
-    server = pinfold.Server()
-    config.add_cleanup(server.close)
+    server = pinfold.Server().start()
+    config.add_cleanup(server.stop)
     sys.path[:0] = PATHS
     os.environ.update(
         DATABASE_URL="postgresql+psycopg://",

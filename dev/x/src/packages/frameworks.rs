@@ -22,7 +22,7 @@ const REQUIREMENTS: &[&str] = &[
     "django==6.1.4",
     "django-stubs==6.1.4",
     "fastapi==0.168.5",
-    "httpx==0.29.0",
+    "httpx2==2.18.2",
     "psycopg[binary]==3.3.11",
     "sqlalchemy[asyncio]==2.1.10",
     python::MYPY,

@@ -9,7 +9,7 @@ import sys
 import threading
 from collections.abc import Mapping
 from importlib import import_module
-from typing import Any, ParamSpec, TypeVar
+from typing import Any, ParamSpec, TypeVar, cast
 
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
@@ -132,7 +132,7 @@ class Backend(BaseTaskBackend):
             task_enqueued.send(type(self), task_result=result)
 
         after_commit(store)
-        return result
+        return cast("TaskResult[P, R]", result)
 
     def get_result(self, result_id: str) -> AnyResult:
         """Returns the current state of a job, until ``keep_results`` has passed after its end."""
