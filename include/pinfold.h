@@ -1046,6 +1046,20 @@ typedef struct pinfold_submit_options_t {
     int32_t replace;
     /** Reserved. The library ignores this field. */
     int32_t reserved_after_replace;
+    /**
+     * The IDs of up to 10,000 tasks of the same queue that must be done before this task starts.
+     * If one of them fails or is cancelled, this task fails and names it. NULL with count 0 means
+     * an empty list.
+     */
+    const char *const *after;
+    /** The number of elements in `after`. */
+    size_t after_count;
+    /**
+     * The name of a handler for which a task is submitted when this task becomes a dead letter,
+     * whatever the cause. Its payload describes the failure in JSON. NULL is treated as an empty
+     * string.
+     */
+    const char *on_failure;
 } pinfold_submit_options_t;
 
 /** A borrowed byte buffer. */

@@ -1401,6 +1401,12 @@ struct SubmitOptions {
     /// Whether to replace the payload, the delay and the other options of the task with the same
     /// `key`, if that task has not started.
     bool replace = false;
+    /// The IDs of up to 10,000 tasks of the same queue that must be done before this task starts.
+    /// If one of them fails or is cancelled, this task fails and names it.
+    std::vector<std::string> after{};
+    /// The name of a handler for which a task is submitted when this task becomes a dead letter,
+    /// whatever the cause. Its payload describes the failure in JSON.
+    std::string on_failure{};
 };
 
 /// Options for a client. An empty string or list leaves an option unset.
@@ -1555,6 +1561,9 @@ public:
         to.backoff_jitter = from.backoff_jitter;
         to.key_until = store(from.key_until);
         to.replace = from.replace;
+        to.after_count = from.after.size();
+        to.after = store(from.after);
+        to.on_failure = store(from.on_failure);
     }
     const pinfold_submit_options_t* get() const { return &to; }
 

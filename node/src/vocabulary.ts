@@ -1016,6 +1016,16 @@ export interface SubmitOptions {
    * `key`, if that task has not started. Default: false.
    */
   readonly replace?: boolean | undefined;
+  /**
+   * The IDs of up to 10,000 tasks of the same queue that must be done before this task starts. If
+   * one of them fails or is cancelled, this task fails and names it. Default: none.
+   */
+  readonly after?: readonly string[] | undefined;
+  /**
+   * The name of a handler for which a task is submitted when this task becomes a dead letter,
+   * whatever the cause. Its payload describes the failure in JSON. Default: none.
+   */
+  readonly onFailure?: string | undefined;
 }
 
 /** @internal The type of each option, in the order of the API table. */
@@ -1043,6 +1053,8 @@ export const SUBMIT_OPTIONS = {
   backoffJitter: { kind: "F64", isNullable: false },
   keyUntil: { kind: "Text", isNullable: false },
   replace: { kind: "Bool", isNullable: false },
+  after: { kind: "TextList", isNullable: false },
+  onFailure: { kind: "Text", isNullable: false },
 } as const;
 
 /** The metadata of a znode. */
@@ -1679,21 +1691,21 @@ export const OPERATIONS: Record<string, readonly string[]> = {
     "delay_ms", "not_before_ms", "priority", "needs", "key", "schedule_to_start_ms",
     "start_to_close_ms", "heartbeat_ms", "name", "limit_key", "max_running", "max_starts",
     "period_ms", "metadata", "max_waiting", "keep_result_ms", "backoff_jitter", "key_until",
-    "replace",
+    "replace", "after", "on_failure",
   ],
   task_queue_submit_many: [
     "root", "payloads", "max_attempts", "initial_backoff_ms", "backoff_factor", "max_backoff_ms",
     "delay_ms", "not_before_ms", "priority", "needs", "key", "schedule_to_start_ms",
     "start_to_close_ms", "heartbeat_ms", "name", "limit_key", "max_running", "max_starts",
     "period_ms", "metadata", "max_waiting", "keep_result_ms", "backoff_jitter", "key_until",
-    "replace",
+    "replace", "after", "on_failure",
   ],
   task_queue_submit_many_keyed: [
     "root", "payloads", "keys", "max_attempts", "initial_backoff_ms", "backoff_factor",
     "max_backoff_ms", "delay_ms", "not_before_ms", "priority", "needs", "key",
     "schedule_to_start_ms", "start_to_close_ms", "heartbeat_ms", "name", "limit_key", "max_running",
     "max_starts", "period_ms", "metadata", "max_waiting", "keep_result_ms", "backoff_jitter",
-    "key_until", "replace",
+    "key_until", "replace", "after", "on_failure",
   ],
   task_queue_result: ["root", "task"],
   task_queue_results: ["root"],
@@ -1724,14 +1736,14 @@ export const OPERATIONS: Record<string, readonly string[]> = {
     "initial_backoff_ms", "backoff_factor", "max_backoff_ms", "delay_ms", "not_before_ms",
     "priority", "needs", "key", "schedule_to_start_ms", "start_to_close_ms", "heartbeat_ms", "name",
     "limit_key", "max_running", "max_starts", "period_ms", "metadata", "max_waiting",
-    "keep_result_ms", "backoff_jitter", "key_until", "replace",
+    "keep_result_ms", "backoff_jitter", "key_until", "replace", "after", "on_failure",
   ],
   schedule_add_skip_overlap: [
     "root", "schedule", "payload", "cron", "zone", "every_ms", "missed", "max_attempts",
     "initial_backoff_ms", "backoff_factor", "max_backoff_ms", "delay_ms", "not_before_ms",
     "priority", "needs", "key", "schedule_to_start_ms", "start_to_close_ms", "heartbeat_ms", "name",
     "limit_key", "max_running", "max_starts", "period_ms", "metadata", "max_waiting",
-    "keep_result_ms", "backoff_jitter", "key_until", "replace",
+    "keep_result_ms", "backoff_jitter", "key_until", "replace", "after", "on_failure",
   ],
   schedule_declare: ["root", "tasks", "schedules"],
   schedule_list: ["root"],

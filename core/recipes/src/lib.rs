@@ -104,6 +104,7 @@ pub use tasks::progress::{Progress, TaskProgress};
 pub use tasks::queue::backlog::QueueReport;
 pub use tasks::queue::purge::PurgeOptions;
 pub use tasks::queue::{TaskQueue, submit};
+pub use tasks::record::links::MAX_INPUTS;
 pub use tasks::record::metadata::MAX_METADATA;
 pub use tasks::record::{
     Cause, DEFAULT_MAX_ATTEMPTS, DEFAULT_START_TO_CLOSE_MS, MAX_PROGRESS, TaskId,

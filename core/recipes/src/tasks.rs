@@ -28,3 +28,14 @@ pub(crate) mod settlement;
 pub(crate) mod status;
 pub(crate) mod submission;
 pub(crate) mod worker;
+
+/// Tasks that depend on other tasks. `record::links` defines how a task names them.
+pub(crate) mod workflow {
+    pub(crate) mod failure_task;
+    pub(crate) mod graph;
+    pub(crate) mod inputs;
+    pub(crate) mod pins;
+    pub(crate) mod pointers;
+    pub(crate) mod retry;
+    pub(crate) mod step;
+}

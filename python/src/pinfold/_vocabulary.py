@@ -188,6 +188,8 @@ SUBMIT_OPTIONS: tuple[str, ...] = (
     "backoff_jitter",
     "key_until",
     "replace",
+    "after",
+    "on_failure",
 )
 
 

@@ -263,6 +263,16 @@ pub struct pinfold_submit_options_t {
     pub replace: i32,
     /// Reserved. The library ignores this field.
     pub reserved_after_replace: i32,
+    /// The IDs of up to 10,000 tasks of the same queue that must be done before this task starts.
+    /// If one of them fails or is cancelled, this task fails and names it. NULL with count 0 means
+    /// an empty list.
+    pub after: *const *const c_char,
+    /// The number of elements in `after`.
+    pub after_count: usize,
+    /// The name of a handler for which a task is submitted when this task becomes a dead letter,
+    /// whatever the cause. Its payload describes the failure in JSON. NULL is treated as an empty
+    /// string.
+    pub on_failure: *const c_char,
 }
 
 impl Default for pinfold_submit_options_t {
@@ -296,6 +306,9 @@ impl Default for pinfold_submit_options_t {
             key_until: ptr::null(),
             replace: 0,
             reserved_after_replace: 0,
+            after: ptr::null(),
+            after_count: 0,
+            on_failure: ptr::null(),
         }
     }
 }
@@ -328,6 +341,8 @@ impl CSubmitOptions {
             given.backoff_jitter.into(),
             text(given.key_until).optional("options.key_until")?.unwrap_or_default().into(),
             given.replace.ne(&0).into(),
+            texts(given.after).copied(given.after_count, "options.after")?.into(),
+            text(given.on_failure).optional("options.on_failure")?.unwrap_or_default().into(),
         ])
     }
 }

@@ -1,4 +1,4 @@
-/* Tests keyed batches, the cause of a failed task, replays by cause and the default warnings. */
+/* Tests keyed batches, the cause of a failed task, `after`, replays and the default warnings. */
 
 #include "../expect.h"
 #include <unistd.h>
@@ -47,6 +47,16 @@ int main(int argc, char **argv)
     const char *task = pinfold_reply_path_at(first, 1);
     EXPECT(strcmp(task, pinfold_reply_path_at(again, 1)) == 0);
     EXPECT(strcmp(task, pinfold_reply_path_at(first, 0)) != 0);
+
+    pinfold_submit_options_t options;
+    EXPECT_OK(pinfold_submit_options_init(&options, sizeof options));
+    const char *inputs[] = {pinfold_reply_path_at(first, 0), "t-0000000077"};
+    options.after = inputs;
+    options.after_count = 2;
+    EXPECT_STATUS(PINFOLD_ERR_INVALID_ARGUMENT,
+                  pinfold_task_queue_submit_many(client, ROOT, payloads, 1, &options, SOON, NULL));
+    options.after_count = 1;
+    EXPECT_OK(pinfold_task_queue_submit_many(client, ROOT, payloads, 1, &options, SOON, NULL));
 
     cancel_and_expect_warning(client, task);
     EXPECT_STATUS(PINFOLD_ERR_TASK_FAILED,

@@ -164,6 +164,8 @@ impl HostedWorker {
         is_started: bool,
         pipeline: &mut Pipeline,
     ) -> Option<RecipeEvent> {
+        // If the worker has lost the task, `admit` refuses its event.
+        let assignment = self.worker.resolved(&assignment).unwrap_or(assignment);
         let Assignment { task, payload, attempt, token, name } = assignment;
         let mut undelivered = lock(&self.undelivered);
         if !is_started {

@@ -119,6 +119,7 @@ impl Recipes {
             "counts" => return Ok(Value::Record(counts(queue.counts().await?))),
             "drain" => return Ok(Value::Record(counts(queue.drain().await?))),
             "metrics" => return Ok(Value::Record(metrics(&queue.report().await?))),
+            "retry" => return Ok(Value::Bool(queue.retry(&task_id(&call.text("task"))?).await?)),
             "cancel" => {
                 let task = task_id(&call.text("task"))?;
                 return Ok(Value::Bool(queue.cancel(&task, &call.text("reason")).await?));
@@ -162,21 +163,32 @@ fn batch(
     Ok(payloads.into_iter().zip(keys.into_iter().map(keyed)).collect())
 }
 
-/// Gives each task of a batch its own limit key and metadata, if the call lists them.
+/// Gives each task of a batch its own limit key, inputs and metadata, if the call lists them.
 fn with_own_options(
     batch: Vec<(Bytes, TaskOptions)>,
     call: &mut RecipeCall,
 ) -> Result<Vec<(Bytes, TaskOptions)>, Error> {
     let mut limit_keys = call.strings("limit_keys").into_iter();
     let mut objects = call.strings("each_metadata").into_iter();
+    let mut inputs = call.strings("each_inputs").into_iter();
     let each = batch.into_iter().map(|(payload, options)| {
         let options = limit_keys.next().into_iter().fold(options, TaskOptions::limit_key);
+        let options = match inputs.next() {
+            Some(object) => options.inputs(parse_inputs(&object)?),
+            None => options,
+        };
         let Some(object) = objects.next() else { return Ok((payload, options)) };
         let metadata: BTreeMap<String, String> = serde_json::from_str(&object)
             .map_err(|error| Error::invalid_argument(format!("invalid metadata: {error}")))?;
         Ok((payload, options.metadata(metadata)))
     });
     each.collect()
+}
+
+fn parse_inputs(object: &str) -> Result<Vec<(String, TaskId)>, Error> {
+    let inputs: BTreeMap<String, String> = serde_json::from_str(object)
+        .map_err(|error| Error::invalid_argument(format!("invalid inputs: {error}")))?;
+    inputs.into_iter().map(|(pointer, task)| Ok((pointer, task_id(&task)?))).collect()
 }
 
 fn result(root: &str, (done, cause): (TaskResult, Option<Cause>)) -> Result<Value, Error> {

@@ -164,12 +164,16 @@ fn outcome(verb: &str, call: &mut RecipeCall) -> Result<HandlerOutcome, Error> {
     let ((failure, trace), delay_ms) = match verb {
         "complete" => return Ok(HandlerOutcome::Done(call.bytes("result"))),
         "release" => return Ok(HandlerOutcome::GivenBack),
-        "settle" if call.text("ending") == "give_back" => return Ok(HandlerOutcome::GivenBack),
-        "settle" if call.boolean("declined") => {
-            let fallback = Some(call.text("fallback")).filter(|it| !it.is_empty()).map(Into::into);
-            return Ok(HandlerOutcome::Declined { reason: call.text("reason"), fallback });
-        }
-        "settle" => (failure(call), call.number("delay_ms").try_into().ok()),
+        "settle" => match call.text("ending").as_str() {
+            "give_back" => return Ok(HandlerOutcome::GivenBack),
+            "forward" => return Ok(HandlerOutcome::Forwarded(task_id(&call.text("reason"))?)),
+            _ if call.boolean("declined") => {
+                let fallback =
+                    Some(call.text("fallback")).filter(|it| !it.is_empty()).map(Into::into);
+                return Ok(HandlerOutcome::Declined { reason: call.text("reason"), fallback });
+            }
+            _ => (failure(call), call.number("delay_ms").try_into().ok()),
+        },
         "fail" => (failure(call), None),
         "retry" => {
             let failure = (call.text("reason").into(), call.text("trace"));

@@ -34,6 +34,18 @@ pub(crate) enum Failpoint {
     FillQuota,
     /// Keeps a worker from marking an assignment whose outcome is waiting for room.
     HideEndedAttempt,
+    /// Lets the master assign a task without waiting for its inputs.
+    IgnoreInputs,
+    /// Treats an input that has a dead letter as unfinished.
+    IgnoreFailedInput,
+    /// Passes the results of a task's inputs in the order of their IDs.
+    SortInputs,
+    /// Lets retention delete the results that unfinished tasks need.
+    IgnorePins,
+    /// Retries a task without reviving the tasks that failed because of it.
+    RetryAlone,
+    /// Creates a dead letter without submitting its `on_failure` task.
+    SkipFailureTask,
 }
 
 /// Returns `true` if the simulation that runs `client` has planted `failpoint`.
@@ -53,6 +65,12 @@ pub(crate) fn is_planted(client: &Client, failpoint: Failpoint) -> bool {
         Failpoint::HideRevokedHandlers => "hide-revoked-handlers",
         Failpoint::FillQuota => "fill-quota",
         Failpoint::HideEndedAttempt => "hide-ended-attempt",
+        Failpoint::IgnoreInputs => "ignore-inputs",
+        Failpoint::IgnoreFailedInput => "ignore-failed-input",
+        Failpoint::SortInputs => "sort-inputs",
+        Failpoint::IgnorePins => "ignore-pins",
+        Failpoint::RetryAlone => "retry-alone",
+        Failpoint::SkipFailureTask => "skip-failure-task",
     };
     client.options().world.as_ref().is_some_and(|world| world.is_planted(name))
 }

@@ -44,6 +44,12 @@ impl<K: Copy + Ord, V> PackedMap<K, V> {
         self.iter().map(|(key, _)| *key)
     }
 
+    /// Returns the keys from `start` on, in ascending order.
+    pub(crate) fn keys_from(&self, start: K) -> impl Iterator<Item = K> {
+        let (Ok((index, at)) | Err((index, at))) = self.search(start);
+        self.chunks.range(index..).flatten().skip(at).map(|(key, _)| *key)
+    }
+
     pub(crate) fn first(&self) -> Option<&(K, V)> {
         self.chunks.front()?.front()
     }

@@ -18,6 +18,7 @@ use crate::base::znode::{create_persistent_op, none_if_missing, none_if_unreadab
 use crate::tasks::clock::now;
 use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::{FULL_PAGE, Listing};
+use crate::tasks::master::compact::CompactId;
 use crate::tasks::options::submit_options::SubmitOptions;
 use crate::tasks::options::{NO_DEADLINES, TaskOptions};
 use crate::tasks::record::{Cause, DeadHead, LastFailure, TaskHead, TaskId, truncate_reason};
@@ -93,6 +94,7 @@ impl DeadTask {
             declined_by: BTreeMap::new(),
             apart: 0,
             due: 0,
+            links: task.links.with_forward(None),
             ..task
         };
         TaskHead { attempt: 1, id, submitted, turn, not_before, delay, started, last, ..task }
@@ -176,6 +178,15 @@ pub(crate) struct NewDeadLetter<'a> {
 impl NewDeadLetter<'_> {
     /// Returns the operations that create the dead letter and delete the task's progress znode.
     pub(crate) fn ops(&self, layout: &Layout) -> Vec<MultiOp> {
+        self.ops_with_input(layout, None)
+    }
+
+    /// Returns the operations like [`NewDeadLetter::ops`], and records the input that has failed.
+    pub(crate) fn ops_with_input(
+        &self,
+        layout: &Layout,
+        failed_input: Option<CompactId>,
+    ) -> Vec<MultiOp> {
         let (last, from) = (None, String::new());
         let task = TaskHead { progress: false, last, from, ..self.head.clone() };
         let dead = DeadHead {
@@ -188,6 +199,8 @@ impl NewDeadLetter<'_> {
             by: self.by.clone(),
             ended: self.now_ms,
             task: Some(Box::new(task)),
+            failed_input,
+            ..DeadHead::default()
         };
         let mut ops =
             vec![create_persistent_op(layout.dead_letter(self.task), encode(&dead, self.payload))];

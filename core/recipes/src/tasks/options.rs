@@ -7,13 +7,17 @@ use std::time::Duration;
 use pinfold_client::{Client, Error};
 use serde::{Deserialize, Deserializer};
 
+use crate::base::payload::max_payload;
 use crate::base::session::invalid_argument;
 use crate::tasks::clock::now;
 use crate::tasks::key_limit::KeyLimit;
+use crate::tasks::master::compact::CompactId;
+use crate::tasks::record::links::{Links, MAX_INPUTS};
 use crate::tasks::record::metadata::{self, Metadata};
-use crate::tasks::record::{Limits, TaskBackoff, TaskHead, is_default};
+use crate::tasks::record::{Limits, TaskBackoff, TaskHead, TaskId, is_default};
 use crate::tasks::submission::{KeyPolicy, KeyUntil};
 use crate::tasks::worker::needs::{function_ability, function_name};
+use crate::tasks::workflow::pointers::find_placeholders;
 
 /// The maximum length of an idempotence key or a limit key, in bytes.
 pub const MAX_KEY: usize = 255;
@@ -78,6 +82,11 @@ pub struct TaskOptions {
     period_ms: u64,
     pub(crate) max_waiting: u32,
     metadata: Metadata,
+    after: Vec<String>,
+    /// The JSON pointer of each placeholder in the payload, and the task whose result replaces it.
+    #[serde(skip)]
+    inputs: Vec<(String, TaskId)>,
+    on_failure: String,
 }
 
 impl Default for TaskOptions {
@@ -232,6 +241,46 @@ impl TaskOptions {
         TaskOptions { metadata: entries.collect(), ..self }
     }
 
+    /// Holds the task back until all of `tasks` are done. They must be in the same queue. Together
+    /// with [`TaskOptions::inputs`], there can be up to [`MAX_INPUTS`] of them.
+    ///
+    /// If one of them fails or is cancelled, this task fails with a reason that names it, and
+    /// [`crate::TaskQueue::retry`] revives both. [`TaskOptions::schedule_to_start`] counts from
+    /// the last of them.
+    pub fn after(self, tasks: impl IntoIterator<Item = impl AsRef<str>>) -> TaskOptions {
+        TaskOptions { after: tasks.into_iter().map(|it| it.as_ref().to_owned()).collect(), ..self }
+    }
+
+    /// Holds the task back like [`TaskOptions::after`], and passes the other tasks' results to it.
+    ///
+    /// The payload and the results must be JSON. Each input is a JSON pointer to a `null` in the
+    /// payload, and the task whose result the worker puts there. The payload can grow to 256 MiB.
+    ///
+    /// ```no_run
+    /// # use pinfold_recipes::{TaskId, TaskOptions, TaskQueue};
+    /// # async fn doc(queue: TaskQueue, a: TaskId, b: TaskId) -> Result<(), pinfold_client::Error> {
+    /// let options = TaskOptions::new().name("sum").inputs([("/0", a), ("/1", b)]);
+    /// queue.submit_with("[null, null]".into(), options).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn inputs(
+        self,
+        inputs: impl IntoIterator<Item = (impl Into<String>, TaskId)>,
+    ) -> TaskOptions {
+        let inputs = inputs.into_iter().map(|(pointer, task)| (pointer.into(), task)).collect();
+        TaskOptions { inputs, ..self }
+    }
+
+    /// Submits a task for the function `name` when this task becomes a dead letter, whatever the
+    /// cause. Both are created in one multi.
+    ///
+    /// The new task has this task's priority and metadata. Its payload is `{"args": [failure]}`,
+    /// where `failure` has the fields `id`, `name`, `cause`, `reason` and `attempts`.
+    pub fn on_failure(self, name: impl Into<String>) -> TaskOptions {
+        TaskOptions { on_failure: name.into(), ..self }
+    }
+
     /// Checks the options as a submission does.
     ///
     /// # Errors
@@ -239,6 +288,7 @@ impl TaskOptions {
     pub fn validate(&self) -> Result<(), Error> {
         self.check()?;
         self.key_policy()?;
+        self.after_ids()?;
         self.stored_needs().map(drop)
     }
 
@@ -275,11 +325,14 @@ impl TaskOptions {
             period_ms: limit.period_ms,
             max_waiting: 0,
             metadata: head.metadata.clone(),
+            after: Vec::new(),
+            inputs: Vec::new(),
+            on_failure: head.links.on_failure().to_owned(),
         }
     }
 
-    /// Validates the options and converts them into the header of a task record.
-    pub(crate) fn head(&self, client: &Client) -> Result<TaskHead, Error> {
+    /// Validates the options and converts them into the header of a task with `payload`.
+    pub(crate) fn head(&self, client: &Client, payload: &[u8]) -> Result<TaskHead, Error> {
         self.check()?;
         let delayed = match self.delay_ms {
             0 => 0,
@@ -293,6 +346,7 @@ impl TaskOptions {
             not_before: delayed.max(at),
             delay: if delayed > at { self.delay_ms } else { 0 },
             needs: self.stored_needs()?,
+            links: self.links(client, payload)?,
             key: self.key.clone().unwrap_or_default(),
             keep: self.keep_result_ms,
             backoff: TaskBackoff {
@@ -324,7 +378,44 @@ impl TaskOptions {
         if self.replace && self.key.is_none() {
             return Err(invalid_argument("replace needs a key, which names the task to replace"));
         }
+        // The replaced task keeps its ID, so it could be older than its inputs and close a cycle.
+        if self.replace && self.has_inputs() {
+            return Err(invalid_argument("replace cannot be combined with inputs or after"));
+        }
         Ok(KeyPolicy { until, replaces: self.replace })
+    }
+
+    pub(crate) fn has_inputs(&self) -> bool {
+        !self.after.is_empty() || !self.inputs.is_empty()
+    }
+
+    fn after_ids(&self) -> Result<Vec<CompactId>, Error> {
+        self.after.iter().map(|task| input_id(task)).collect()
+    }
+
+    /// Validates and returns the links of a task with `payload`.
+    fn links(&self, client: &Client, payload: &[u8]) -> Result<Links, Error> {
+        if !self.has_inputs() && self.on_failure.is_empty() {
+            return Ok(Links::default());
+        }
+        let inputs = self.inputs.iter().map(|(at, task)| Ok((&**at, input_id(task.as_str())?)));
+        let inputs = inputs.collect::<Result<Vec<_>, Error>>()?;
+        let placeholders = find_placeholders(payload, &inputs).map_err(invalid_argument)?;
+        let links = Links::new(placeholders, self.after_ids()?, &self.on_failure);
+        let count = links.inputs().len();
+        if count > MAX_INPUTS {
+            return Err(invalid_argument(format!(
+                "the task has {count} inputs, but the limit is {MAX_INPUTS}"
+            )));
+        }
+        // A header has no room of its own for thousands of IDs.
+        let (bytes, limit) = (payload.len() + links.stored_len(), max_payload(client));
+        if self.has_inputs() && bytes > limit {
+            return Err(invalid_argument(format!(
+                "the payload and the IDs of its {count} inputs have {bytes} bytes, the limit is {limit}"
+            )));
+        }
+        Ok(links)
     }
 
     fn key_limit(&self) -> KeyLimit {
@@ -346,6 +437,9 @@ impl TaskOptions {
                 "needs has the entry {need:?}, which is a limit; a task may have one limit, set \
                  with max_running or max_starts"
             )));
+        }
+        if let Some(need) = self.needs.iter().find(|need| Links::from_need(need).is_some()) {
+            return Err(invalid_argument(format!("needs has the reserved entry {need:?}")));
         }
         let mut needs = self.needs.clone();
         needs.extend(self.name.as_deref().map(function_ability));
@@ -399,6 +493,12 @@ impl TaskOptions {
                 "name has {len} bytes, but must have 1 to {MAX_NAME}"
             )));
         }
+        if self.on_failure.len() > MAX_NAME {
+            let len = self.on_failure.len();
+            return Err(invalid_argument(format!(
+                "on_failure has {len} bytes, but must have at most {MAX_NAME}"
+            )));
+        }
         match &self.key {
             Some(key) if key.is_empty() || key.len() > MAX_KEY => {
                 let len = key.len();
@@ -407,6 +507,11 @@ impl TaskOptions {
             _ => Ok(()),
         }
     }
+}
+
+fn input_id(task: &str) -> Result<CompactId, Error> {
+    let invalid = || format!("invalid input {task:?}: a task ID is \"t-\" followed by its number");
+    CompactId::parse(task).ok_or_else(|| invalid_argument(invalid()))
 }
 
 /// Converts a duration to whole milliseconds, saturating on overflow.

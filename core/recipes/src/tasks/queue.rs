@@ -34,6 +34,7 @@ use crate::tasks::retention::RecordKind;
 use crate::tasks::status::{TaskStatus, WaitReason, wait_reason};
 use crate::tasks::submission::{KeyPolicy, Sequencer, Submission, check_distinct_keys, task_of};
 use crate::tasks::worker::identity::generate_id;
+use crate::tasks::workflow::inputs::check_inputs;
 
 /// How long to wait after submitting a task before checking that some worker can run it.
 const UNSERVED_CHECK_DELAY: Duration = Duration::from_secs(5);
@@ -113,13 +114,15 @@ impl TaskQueue {
     /// submitted repeatedly or by several clients.
     ///
     /// Concurrent calls on one handle and its clones create their tasks in the order in which the
-    /// futures are first polled, unless the connection is lost or the queue has been deleted.
+    /// futures are first polled, unless the connection is lost, the queue has been deleted or a
+    /// task has inputs.
     ///
     /// # Errors
-    /// Returns `INVALID_ARGUMENT` if the payload exceeds [`crate::MAX_PAYLOAD`] bytes or an option
-    /// is invalid. Returns `QUEUE_FULL` if the queue has reached [`TaskOptions::max_waiting`], and
-    /// `QUOTA_EXCEEDED` if its quota or the servers are full. Also fails if the server rejects a
-    /// request, the client is closed or a new session cannot connect.
+    /// Returns `INVALID_ARGUMENT` if the payload exceeds [`crate::MAX_PAYLOAD`] bytes, an option
+    /// is invalid or an input does not exist. Returns `QUEUE_FULL` if the queue has reached
+    /// [`TaskOptions::max_waiting`], and `QUOTA_EXCEEDED` if its quota or the servers are full.
+    /// Also fails if the server rejects a request, the client is closed or a new session cannot
+    /// connect.
     ///
     /// The error's outcome is `MaybeApplied` if the call cannot tell whether it created the task.
     /// For example, the task may have finished and been deleted while the client was disconnected.
@@ -167,10 +170,12 @@ impl TaskQueue {
         let max_waiting = limits.filter(|limit| *limit > 0).min().unwrap_or(0);
         let policies = batch.iter().map(|(_, options)| options.key_policy());
         let policies = policies.collect::<Result<_, Error>>()?;
-        let records =
-            batch.into_iter().map(|(payload, options)| Ok((options.head(client)?, payload)));
-        self.submit_within(records.collect::<Result<_, Error>>()?, max_waiting.into(), policies)
-            .await
+        let records = batch
+            .into_iter()
+            .map(|(payload, options)| Ok((options.head(client, &payload)?, payload)));
+        let records = records.collect::<Result<Vec<_>, Error>>()?;
+        check_inputs(client, layout, &records).await?;
+        self.submit_within(records, max_waiting.into(), policies).await
     }
 
     /// Submits several tasks like [`TaskQueue::submit_batch_with`], with the options as structs.

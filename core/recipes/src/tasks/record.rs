@@ -9,6 +9,7 @@
 
 pub(crate) mod arguments;
 mod id;
+pub(crate) mod links;
 pub(crate) mod metadata;
 pub(crate) mod starts;
 pub(crate) mod window;
@@ -20,10 +21,12 @@ use pinfold_client::{Client, CreateMode, MultiOp};
 use serde::{Deserialize, Serialize};
 
 pub use self::id::TaskId;
+use self::links::Links;
 use self::metadata::Metadata;
 use crate::base::payload::encode;
 use crate::base::znode::create_at_version_ops;
 use crate::tasks::clock::now;
+use crate::tasks::master::compact::CompactId;
 
 /// The default maximum number of attempts for a task.
 pub const DEFAULT_MAX_ATTEMPTS: u32 = 3;
@@ -48,6 +51,7 @@ pub(crate) type UnknownFields = BTreeMap<String, serde_json::Value>;
 /// Fields with default values are omitted. This keeps the record of a simple task short, and keeps
 /// records from earlier releases readable.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub(crate) struct TaskHead {
     /// The number of the current attempt, or of the next one if the task is waiting. Starts at 1.
     pub(crate) attempt: u32,
@@ -75,6 +79,9 @@ pub(crate) struct TaskHead {
     /// The abilities that the task requires and its limit, if any, in sorted order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) needs: Vec<String>,
+    /// The links to other tasks, which are stored in `needs`.
+    #[serde(skip)]
+    pub(crate) links: Links,
     /// The idempotence key. Its znode is deleted together with the task's result or dead letter.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) key: String,
@@ -363,6 +370,14 @@ pub(crate) struct DeadHead {
     /// The original task header, which a replay needs. Absent if the task record was invalid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) task: Option<Box<TaskHead>>,
+    /// The input whose failure caused this one. Retrying that input revives this task.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) failed_input: Option<CompactId>,
+    /// The lowest and the highest of the tasks that have failed because of this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) dependents: Option<[CompactId; 2]>,
+    #[serde(flatten)]
+    pub(crate) unknown: UnknownFields,
 }
 
 /// The header of a progress report.
@@ -405,6 +420,9 @@ pub(crate) struct WorkerHead {
     /// Whether the worker writes a start record before it runs a task.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) records_starts: bool,
+    /// Whether the worker can run tasks that have links to other tasks.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) links: bool,
     /// Whether the worker runs each suspect in a process of its own. The master then does not keep
     /// suspects apart from the worker's other tasks.
     #[serde(default, skip_serializing_if = "is_default")]

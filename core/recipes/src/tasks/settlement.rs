@@ -30,6 +30,7 @@ use crate::tasks::clock::now;
 use crate::tasks::dead_letter::{NewDeadLetter, delete_progress};
 use crate::tasks::layout::Layout;
 use crate::tasks::locate::locate;
+use crate::tasks::master::compact::CompactId;
 use crate::tasks::master::isolation::{apart_ms, can_hide_crash};
 use crate::tasks::record::arguments::KeptArguments;
 use crate::tasks::record::{
@@ -96,6 +97,9 @@ struct ClaimState {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Settlement {
     Done(Bytes),
+    /// The handler has returned the output of this other task. The task returns to the queue, where
+    /// it waits for that task's outcome.
+    Forwarded(CompactId),
     Failed(AttemptFailure),
     /// The task returns to the queue unchanged, and the attempt is not counted.
     Returned,
@@ -226,6 +230,11 @@ impl HeldTask {
                 let mut ops = result_ops(&self.layout, &self.task, &done, result);
                 ops.extend(head.progress.then(|| delete_progress(&self.layout, &self.task)));
                 ops
+            }
+            Settlement::Forwarded(other) => {
+                let links = head.links.with_forward(Some((*other, self.worker.clone())));
+                let next = TaskHead { links, ..head.clone() };
+                create_task_ops(self.layout.task(&self.task), &next, &self.payload)
             }
             Settlement::Returned => {
                 create_task_ops(self.layout.task(&self.task), head, &self.payload)

@@ -14,6 +14,7 @@ use crate::tasks::clock::now;
 use crate::tasks::key_limit::KeyLimit;
 use crate::tasks::layout::Layout;
 use crate::tasks::locate::Location;
+use crate::tasks::master::compact::CompactId;
 use crate::tasks::master::requests::worker_head;
 use crate::tasks::record::starts::StartRecord;
 use crate::tasks::record::{Cause, TaskHead, TaskId, WorkerHead};
@@ -21,6 +22,7 @@ use crate::tasks::results::parse_result;
 use crate::tasks::retention::RecordKind;
 use crate::tasks::status::limit::LimitUsage;
 use crate::tasks::worker::needs::{can_run, function_name};
+use crate::tasks::workflow::inputs::without_result;
 
 /// The state of a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -64,10 +66,10 @@ pub struct TaskStatus {
     /// The cause and reason of the dead letter. For an unfinished task, this describes the failure
     /// of the previous attempt.
     pub setback: Option<(Cause, String)>,
-    /// A description of why a waiting task has not been assigned. For example, the task is not due,
-    /// the queue is paused, or its limit is reached, or no worker can run it. Empty if the task is
-    /// only waiting for its turn. For an assigned task, this is empty once the worker has started
-    /// the task.
+    /// A description of why a waiting task has not been assigned. For example, an input is not
+    /// done, the task is not due, the queue is paused, or its limit is reached, or no worker can
+    /// run it. Empty if the task is only waiting for its turn. For an assigned task, this is empty
+    /// once the worker has started the task.
     pub waits_for: String,
 }
 
@@ -97,6 +99,9 @@ pub(crate) const NOT_STARTED: &str = "the worker has not started the task yet";
 
 pub(crate) const NOT_DUE: &str = "the task is not due yet";
 pub(crate) const QUEUE_PAUSED: &str = "the queue is paused";
+
+const NO_WORKER_FOR_LINKS: &str = "the task has inputs or on_failure, but the workers that can run \
+                                   it are of a release without workflows";
 
 const NO_MASTER_FOR_LIMIT: &str = "no master is running, and a task with a limit cannot be claimed";
 
@@ -128,6 +133,10 @@ pub(crate) async fn wait_reason(
     };
     let Ok((mut head, _)) = decode::<TaskHead>(data) else { return Ok(WaitReason::default()) };
     let limit = KeyLimit::take_from(&mut head.needs);
+    let awaited = head.awaited();
+    if let pending @ [first, ..] = &*without_result(client, layout, &awaited).await? {
+        return Ok(awaited_reason(&head, *first, awaited.len() - pending.len(), awaited.len()));
+    }
     if DueTime::of(&head, stat).is_some_and(|due| due.at_ms > now(client)) {
         return Ok(WaitReason::expected(NOT_DUE));
     }
@@ -150,7 +159,25 @@ pub(crate) async fn wait_reason(
         None => None,
     };
     let workforce = Workforce { has_master: !masters.is_empty(), registered: workers.len(), heads };
-    Ok(workforce.explain(&head.needs, usage))
+    let wait = workforce.explain(&head.needs, usage);
+    Ok(workforce.explain_links(&head).filter(|_| !wait.is_unserved).unwrap_or(wait))
+}
+
+/// Returns the reason for a task that waits for `input`, when `done` of `total` inputs are done.
+pub(crate) fn awaited_reason(
+    head: &TaskHead,
+    input: CompactId,
+    done: usize,
+    total: usize,
+) -> WaitReason {
+    let input = input.expand();
+    WaitReason::expected(&match total {
+        _ if head.links.forward().is_some() => {
+            format!("the task has returned the output of {input}, and waits for it")
+        }
+        1 => format!("the task waits for input {input}"),
+        _ => format!("the task waits for input {input}; {done} of {total} inputs are done"),
+    })
 }
 
 /// The masters and workers of a queue.
@@ -164,6 +191,17 @@ pub(crate) struct Workforce {
 }
 
 impl Workforce {
+    /// Returns a reason if only workers of earlier releases have the abilities for a linked task.
+    pub(crate) fn explain_links(&self, head: &TaskHead) -> Option<WaitReason> {
+        let mut needs = head.needs.clone();
+        KeyLimit::take_from(&mut needs);
+        let is_able = |worker: &WorkerHead| worker.links && can_run(&worker.abilities, &needs);
+        let is_served = head.links.is_empty()
+            || self.registered > MAX_WORKERS_READ
+            || self.heads.iter().any(is_able);
+        (!is_served).then(|| WaitReason::unserved(NO_WORKER_FOR_LINKS))
+    }
+
     /// Returns why a due task in a queue that is not paused has to wait. `needs` must not contain
     /// the task's limit. The reason is empty if the task can be assigned soon.
     pub(crate) fn explain(

@@ -51,4 +51,5 @@ mod tasks {
     mod status;
     mod submission;
     mod waiting;
+    mod workflows;
 }

@@ -19,6 +19,8 @@ const SPECIAL_IN_APP: &[&str] = &[
     "backoff_jitter",
     "key_until",
     "replace",
+    "after",
+    "on_failure",
 ];
 
 const IMPORTS: &str = "\

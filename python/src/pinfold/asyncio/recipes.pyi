@@ -346,6 +346,8 @@ class SubmitOptions(TypedDict, total=False):
     backoff_jitter: float
     key_until: str
     replace: bool
+    after: Sequence[str]
+    on_failure: str
 
 class TaskQueue(_recipes.TaskQueue):
     def __init__(self, client: Client, root: str, *, max_waiting: int | None = None) -> None: ...

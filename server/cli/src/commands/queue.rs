@@ -69,6 +69,9 @@ pub(crate) enum QueueCommand {
     /// Lists the dead letters and the reason why each task failed.
     Dead(DeadArgs),
     /// Resubmits dead letters and prints the new task IDs.
+    ///
+    /// A task that has made others fail, or has failed because of another, keeps its ID. The tasks
+    /// that failed because of it wait for it again.
     Replay(Replay),
     /// Deletes results and dead letters, along with their idempotency keys.
     Forget(Selection),
@@ -123,6 +126,10 @@ pub(crate) struct Submit {
     /// Limits the delay between attempts. A longer --initial-backoff replaces the default limit.
     #[arg(long, default_value = "1m", value_name = "TIME", value_parser = parse_duration)]
     max_backoff: Duration,
+    /// Holds the task back until these tasks of the same queue are done. If one of them fails or is
+    /// cancelled, the task fails too. Separate IDs with commas, or repeat the option.
+    #[arg(long, value_name = "TASK", value_delimiter = ',')]
+    after: Vec<String>,
     /// Requires a worker with this ability (see `queue work --able`). May be repeated.
     #[arg(long = "need", value_name = "ABILITY")]
     needs: Vec<String>,
@@ -308,6 +315,7 @@ impl Submit {
             .delay(time(legacy.delay_ms, self.delay))
             .priority(self.priority)
             .needs(&self.needs)
+            .after(&self.after)
             .schedule_to_start(time(legacy.schedule_to_start_ms, self.schedule_to_start))
             .start_to_close(time(legacy.start_to_close_ms, self.start_to_close))
             .heartbeat(time(legacy.heartbeat_ms, self.heartbeat))

@@ -23,6 +23,13 @@ pub(super) async fn record(worker: &Worker, task: &Assignment, ending: Ending, l
             }
             Err(error) => ("done", String::new(), String::new(), Err(error)),
         },
+        Ending::Forwarded(other) => {
+            let reason = format!("returned the output of {other}");
+            match worker.finish(task.clone(), HandlerOutcome::Forwarded(other)).await {
+                Ok(()) => return log.report(task, "done", &reason, ""),
+                Err(error) => ("done", String::new(), String::new(), Err(error)),
+            }
+        }
         Ending::Failed { reason, trace, is_retryable, delay } => {
             // Only `Retry` sets a delay. On the last attempt, it fails the job like any exception.
             let is_retry = delay.is_some() && worker.terms(task).is_some_and(|it| !it.is_last);

@@ -27,7 +27,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
-use pinfold_recipes::{Assignment, Cause};
+use pinfold_recipes::{Assignment, Cause, TaskId};
 use tokio::time::Instant;
 
 pub(super) use self::child::ChildExit;
@@ -72,6 +72,8 @@ pub(super) struct Run {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Ending {
     Done(String),
+    /// The handler returned the output of this task.
+    Forwarded(TaskId),
     /// The handler failed or crashed its process. `delay` replaces the task's backoff.
     Failed {
         reason: String,
@@ -96,7 +98,7 @@ pub(super) enum Ending {
 impl Ending {
     fn reason(&self) -> &str {
         match self {
-            Ending::Done(_) | Ending::GivenBack => "",
+            Ending::Done(_) | Ending::Forwarded(_) | Ending::GivenBack => "",
             Ending::Failed { reason, .. }
             | Ending::Declined { reason, .. }
             | Ending::TimedOut(reason)

@@ -4,8 +4,9 @@
 //! never parses them and their numbers pass unchanged. Unknown fields are ignored.
 
 use pinfold_client::settings::Settings;
-use pinfold_recipes::{Assignment, AttemptDetails, ScheduleDefinition};
-use serde::{Deserialize, Serialize};
+use pinfold_recipes::{Assignment, AttemptDetails, ScheduleDefinition, TaskId};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize};
 
 /// The version of the protocol, which changes if an older peer would misread a message.
 const PROTOCOL_VERSION: u64 = 1;
@@ -49,7 +50,8 @@ impl TaskDefinition {
     }
 }
 
-/// A message from a child. The child answers each start with `Done`, `Failed` or `GiveBack`.
+/// A message from a child. The child answers each start with `Done`, `Forward`, `Failed` or
+/// `GiveBack`.
 #[derive(Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub(super) enum ChildMessage {
@@ -69,6 +71,12 @@ pub(super) enum ChildMessage {
     Done {
         run: u64,
         result: String,
+    },
+    /// The handler has returned the output of another job, whose outcome becomes its own.
+    Forward {
+        run: u64,
+        #[serde(deserialize_with = "task_id")]
+        task: TaskId,
     },
     Failed {
         run: u64,
@@ -94,6 +102,11 @@ pub(super) enum ChildMessage {
         /// "the process ...".
         fault: Option<String>,
     },
+}
+
+fn task_id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<TaskId, D::Error> {
+    let name = String::deserialize(deserializer)?;
+    TaskId::parse(&name).ok_or_else(|| D::Error::custom(format!("invalid task ID {name:?}")))
 }
 
 impl ChildMessage {

@@ -252,6 +252,7 @@ impl<'a> Supervisor<'a> {
             ChildMessage::Started { run } => return self.pool.on_started(child, run, now),
             ChildMessage::Progress { run, progress } => return self.report(child, run, progress),
             ChildMessage::Done { run, result } => (run, Ending::Done(result)),
+            ChildMessage::Forward { run, task } => (run, Ending::Forwarded(task)),
             ChildMessage::Failed {
                 run,
                 reason,
@@ -389,14 +390,15 @@ impl<'a> Supervisor<'a> {
     fn start(&mut self, child: ChildId, Run { id, task }: &Run) {
         let Some(QueueConnection { worker, .. }) = &self.connection else { return };
         let Some(Supervised { handle, .. }) = self.children.get_mut(&child) else { return };
-        let Some(details) = worker.details(&**task).filter(|_| worker.holds(&**task)) else {
+        let held = worker.resolved(task).zip(worker.details(&**task));
+        let Some((task, details)) = held.filter(|_| worker.holds(&**task)) else {
             // The worker has lost the task since its start was recorded. The revocation follows.
             return self.pool.on_start_recorded(*id, false, Instant::now());
         };
         handle.set_deadline(self.pool.needs_session(child).then(|| worker.handler_deadline()));
-        self.monitor.record_start(&task.name, || worker.terms(&**task).unwrap_or_default().waited);
+        self.monitor.record_start(&task.name, || worker.terms(&task).unwrap_or_default().waited);
         self.trace_ids.extend(trace_id(&details).map(|id| ((task.task.clone(), task.token), id)));
-        handle.send(&SupervisorMessage::start(*id, task, details));
+        handle.send(&SupervisorMessage::start(*id, &task, details));
     }
 
     /// Records the ending of a task, or returns the task to the queue if it never ran.

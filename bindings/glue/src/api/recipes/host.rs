@@ -68,9 +68,16 @@ static TASK_QUEUE: &[Operation] = &[
         errors: &["INVALID_ARGUMENT"],
     },
     Operation {
+        name: "task_queue_retry",
+        doc: "Runs a failed task again under its ID. Returns false if it has no dead letter.",
+        args: &[ROOT, TASK],
+        result: "truth",
+        errors: &["INVALID_ARGUMENT"],
+    },
+    Operation {
         name: "task_queue_submit_each",
         doc: "Submits tasks like `task_queue_submit_many_keyed`, with options for each task.",
-        args: &with_options::<5, { 5 + SUBMIT_OPTIONS.len() }>([
+        args: &with_options::<6, { 6 + SUBMIT_OPTIONS.len() }>([
             ROOT,
             arg("payloads", Kind::BytesList, "The payloads of the tasks."),
             arg("keys", Kind::TextList, "One idempotency key for each payload, or none at all."),
@@ -80,6 +87,11 @@ static TASK_QUEUE: &[Operation] = &[
                 "One JSON object for each payload, or none at all.",
             ),
             arg("limit_keys", Kind::TextList, "One limit key for each payload, or none at all."),
+            arg(
+                "each_inputs",
+                Kind::TextList,
+                "For each payload, a JSON object from JSON pointers to task IDs, or none at all.",
+            ),
         ]),
         result: "paths",
         errors: &["INVALID_ARGUMENT"],
@@ -113,13 +125,18 @@ static WORKER: &[Operation] = &[
     },
     Operation {
         name: "worker_settle",
-        doc: "Fails, retries or releases a task whose handler ended without a result.",
+        doc: "Settles a task whose handler ended without a result.",
         args: &[
             RECIPE,
             TASK,
             TOKEN,
-            arg("ending", Kind::Text, "How the handler ended, one of `failed` or `give_back`."),
-            opt("reason", Kind::Text, Default::Empty, "A description of the failure."),
+            arg("ending", Kind::Text, "How the handler ended: `failed`, `give_back` or `forward`."),
+            opt(
+                "reason",
+                Kind::Text,
+                Default::Empty,
+                "The failure, or the returned output's task.",
+            ),
             TRACE,
             RETRYABLE,
             opt(

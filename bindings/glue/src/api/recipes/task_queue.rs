@@ -165,6 +165,20 @@ pub(super) const SUBMIT_OPTIONS: &[Arg] = &[
         "Whether to replace the payload, the delay and the other options of the task with the same \
          `key`, if that task has not started.",
     ),
+    opt(
+        "after",
+        Kind::TextList,
+        Default::Empty,
+        "The IDs of up to 10,000 tasks of the same queue that must be done before this task \
+         starts. If one of them fails or is cancelled, this task fails and names it.",
+    ),
+    opt(
+        "on_failure",
+        Kind::Text,
+        Default::Empty,
+        "The name of a handler for which a task is submitted when this task becomes a dead letter, \
+         whatever the cause. Its payload describes the failure in JSON.",
+    ),
 ];
 
 /// Returns `leading` followed by [`SUBMIT_OPTIONS`].

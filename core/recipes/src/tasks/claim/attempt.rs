@@ -18,6 +18,7 @@ use crate::tasks::master::backlog::Ready;
 use crate::tasks::record::{TaskId, assigned_head, create_assignment_ops};
 use crate::tasks::settlement::batcher::Batcher;
 use crate::tasks::settlement::{HeldTask, Settlement};
+use crate::tasks::workflow::inputs::Unresolved;
 
 /// The arguments for claiming one task for one worker.
 pub(super) struct ClaimAttempt {
@@ -82,9 +83,22 @@ impl ClaimAttempt {
                 held_task.settle(client, &Settlement::Returned).await?;
                 return Ok(ClaimOutcome::Unregistered);
             }
+            let mut payload = held_task.payload.clone();
+            if held_task.has_placeholders() {
+                match Box::pin(held_task.resolve_payload(client)).await {
+                    Ok(resolved) => payload = resolved,
+                    Err(Unresolved::Interrupted(error)) => return Err(error),
+                    Err(Unresolved::Failure(failure)) => {
+                        let failed = failure.into_settlement(String::new());
+                        Box::pin(held_task.settle(client, &failed)).await?;
+                        return Ok(ClaimOutcome::NotApplied);
+                    }
+                }
+            }
             let held_task = held_task.batched(&self.batcher);
             let ClaimAttempt { client, registration, ticket, in_transit, .. } = self;
-            let claim = Claim::new(&client, held_task, registration, ticket, in_transit);
+            let mut claim = Claim::new(&client, held_task, registration, ticket, in_transit);
+            claim.payload = payload;
             Ok(ClaimOutcome::Claimed(Box::new(claim)))
         }
     }

@@ -38,6 +38,8 @@ use crate::tasks::settlement::expire_waiting_task;
 use crate::tasks::worker::identity::is_generated;
 use crate::tasks::worker::needs::can_run;
 use crate::tasks::worker::pause_marker;
+use crate::tasks::workflow::graph::Graph;
+use crate::tasks::workflow::step::StepRunner;
 
 /// The maximum number of tasks or workers that are read or reclaimed concurrently.
 const MAX_IN_FLIGHT: usize = 64;
@@ -93,6 +95,10 @@ pub(super) struct Dispatcher {
     /// Whether the dispatcher has warned that it skips tasks with a limit.
     has_warned_of_limit: bool,
     backlog: Backlog,
+    graph: Graph,
+    /// Whether the dispatcher has read a task with inputs. It then watches the whole queue, because
+    /// the graph needs to know when tasks finish.
+    follows_results: bool,
     /// The abilities of all requests so far.
     abilities: AbilitySets,
     policy: ClaimPolicy,
@@ -134,6 +140,8 @@ impl Dispatcher {
             has_listed: false,
             has_warned_of_limit: false,
             backlog: Backlog::new(MAX_IN_FLIGHT, CACHE_BYTES, 0),
+            graph: Graph::default(),
+            follows_results: false,
             abilities: AbilitySets::new(),
             policy: ClaimPolicy::new(),
             batcher: Batcher::start(client),
@@ -230,7 +238,7 @@ impl Dispatcher {
             }
             if let Some(failing) = self.policy.unpublished_failing(worker, now) {
                 let abilities = abilities.clone();
-                let head = WorkerHead { abilities, failing, ..WorkerHead::default() };
+                let head = WorkerHead { abilities, failing, links: true, ..WorkerHead::default() };
                 none_if_unreadable(registration.write(encode(&head, b"")).await)?;
                 self.policy.mark_published(worker, failing);
             }
@@ -257,7 +265,8 @@ impl Dispatcher {
         let vanished = self.vanished.first().map(|(at, _)| *at);
         let resume = self.has_more_to_read.then(Instant::now);
         let timers = [self.backlog.next_timer(), vanished, self.policy.take_timer(), resume];
-        let timer = timers.into_iter().flatten().min().filter(|_| has_demand);
+        let timers = timers.into_iter().chain([self.graph.next_timer()]);
+        let timer = timers.flatten().min().filter(|_| has_demand);
         let needs_clock = self.backlog.needs_clock() && has_demand;
         tokio::select! {
             request = self.inbox.recv() => match request {
@@ -281,9 +290,7 @@ impl Dispatcher {
             self.stale = true;
         }
         loop {
-            while let Some(event) = self.watches.iter_mut().find_map(Watch::try_next) {
-                self.handle_event(event);
-            }
+            self.handle_queued_events();
             if !self.stale && !self.watches.is_empty() {
                 return self.reclaim().await;
             }
@@ -323,9 +330,15 @@ impl Dispatcher {
         }
         if self.watches.is_empty() {
             let tree = |path: String| client.add_watch(&path, AddWatchMode::PersistentRecursive);
-            let trees = [layout.tasks(), layout.workers(), layout.paused_workers()].map(tree);
-            let paused = client.add_watch(&layout.paused(), AddWatchMode::Persistent);
-            self.watches.extend(try_join_all(trees.into_iter().chain([paused])).await?);
+            let mut watches = Vec::new();
+            if self.follows_results {
+                watches.push(tree(layout.root().to_owned()));
+            } else {
+                watches
+                    .extend([layout.tasks(), layout.workers(), layout.paused_workers()].map(tree));
+                watches.push(client.add_watch(&layout.paused(), AddWatchMode::Persistent));
+            }
+            self.watches.extend(try_join_all(watches).await?);
         }
         let paused = client.exists(&layout.paused());
         let paused_workers = client.get_children(&layout.paused_workers());
@@ -336,6 +349,7 @@ impl Dispatcher {
         self.paused_workers = paused_workers.into_iter().map(|worker| (worker, false)).collect();
         let since_promotion = 1 + self.random() as u32 % PROMOTION_INTERVAL;
         self.backlog = Backlog::new(self.window(), CACHE_BYTES, since_promotion);
+        self.graph = Graph::default();
         self.backlog.insert_listing(&self.client, &self.layout).await?;
         let (parents, workers) = (parents.await?.0, BTreeSet::from_iter(workers.await?.0));
         let now = Instant::now();
@@ -345,8 +359,18 @@ impl Dispatcher {
         Ok(())
     }
 
+    fn handle_queued_events(&mut self) {
+        while let Some(event) = self.watches.iter_mut().find_map(Watch::try_next) {
+            self.handle_event(event);
+        }
+    }
+
     fn handle_event(&mut self, event: WatchEvent) {
-        match (self.layout.parse_path(&event.path), event.kind) {
+        let node = self.layout.parse_path(&event.path);
+        if let Some(node) = node.as_ref().filter(|_| self.follows_results) {
+            self.graph.on_event(node, event.kind, Instant::now());
+        }
+        match (node, event.kind) {
             // A watch has overflowed, so events are missing.
             (_, EventKind::PersistentWatchRemoved) => self.watches.clear(),
             (Some(QueueNode::Task(task)), EventKind::Created | EventKind::DataChanged) => {
@@ -387,9 +411,10 @@ impl Dispatcher {
     /// If a worker can run none of the tasks, the whole queue must be read. One pass reads only
     /// twice the lookahead, so that the other workers are served in the meantime.
     async fn read_ahead(&mut self) -> Result<(), Error> {
-        let (client, layout) = (&self.client, &self.layout);
         let mut read_count = 0;
         loop {
+            self.run_steps().await?;
+            let (client, layout) = (&self.client, &self.layout);
             for Expired { task, generation, version } in self.backlog.tick(Instant::now()) {
                 let expired = expire_waiting_task(client, layout, None, (&task, version)).await;
                 if self.skip_rejection(expired, task.as_str())?.is_some() {
@@ -406,6 +431,8 @@ impl Dispatcher {
             let wanted =
                 self.backlog.next_reads(if needs_more && may_read { CACHE_BYTES } else { 0 });
             if wanted.is_empty() {
+                // A watch may have overflowed during the steps.
+                self.has_more_to_read |= self.watches.is_empty();
                 return Ok(());
             }
             read_count += wanted.len();
@@ -425,9 +452,45 @@ impl Dispatcher {
                          them to a worker"
                     );
                 }
-                self.backlog.on_task_read(task, *generation, ready, Instant::now());
+                if !self.follows_results
+                    && ready.as_ref().is_some_and(|it| it.head.links.has_dependencies())
+                {
+                    // The next pass sets the new watch, and lists the queue again.
+                    self.watches.clear();
+                    (self.follows_results, self.has_more_to_read) = (true, true);
+                    return Ok(());
+                }
+                self.graph.on_task_read(
+                    &mut self.backlog,
+                    (task, *generation),
+                    ready,
+                    Instant::now(),
+                );
             }
         }
+    }
+
+    /// Looks up inputs and fails dependent tasks, until the graph needs no more requests.
+    async fn run_steps(&mut self) -> Result<(), Error> {
+        while self.follows_results && !self.watches.is_empty() {
+            let steps = self.graph.next_steps(&mut self.backlog, |_| false, Instant::now());
+            if steps.is_empty() {
+                break;
+            }
+            let (client, layout) = (self.client.clone(), self.layout.clone());
+            let runner = StepRunner { client, layout, check: None };
+            let mut runs = Vec::with_capacity(steps.len());
+            for step in &steps {
+                runs.push(runner.run(step));
+            }
+            let outcomes = join_all(runs).await;
+            self.handle_queued_events();
+            for (step, outcome) in steps.iter().zip(outcomes) {
+                let finding = self.skip_rejection(outcome, step.task.expand().as_str())?;
+                self.graph.on_step(step.task, finding, Instant::now());
+            }
+        }
+        Ok(())
     }
 
     /// Logs a rejected request and converts it to `None`, so that a single task or worker, which

@@ -41,7 +41,7 @@ impl ClaimTicket {
     pub(crate) fn record(&self, settlement: &Settlement) {
         if let Some(claim) = &mut *self.claim.lock().unwrap_or_else(PoisonError::into_inner) {
             claim.succeeded = match settlement {
-                Settlement::Done(_) => Some(true),
+                Settlement::Done(_) | Settlement::Forwarded(_) => Some(true),
                 Settlement::Failed(_) => Some(false),
                 Settlement::Returned | Settlement::Declined | Settlement::Unfit(_) => None,
             };

@@ -17,6 +17,7 @@ use crate::tasks::dead_letter::{DeadTask, read_dead};
 use crate::tasks::layout::Layout;
 use crate::tasks::record::{KeyHead, TaskHead, TaskId};
 use crate::tasks::submission::{Key, created_task, find, new_task_op, new_task_path};
+use crate::tasks::workflow::retry::Retry;
 
 /// The maximum number of dead letters that are replayed concurrently.
 const MAX_IN_FLIGHT: usize = 64;
@@ -102,6 +103,11 @@ impl Replay<'_> {
     ) -> Result<TaskId, Error> {
         let mut backoff = Backoff::new();
         loop {
+            // Other tasks know this one by its ID, so a new ID would cut the workflow in two.
+            if plan.dead.head.dependents.is_some() || plan.dead.head.failed_input.is_some() {
+                Box::pin(Retry::run(self.client, self.layout, self.task)).await?;
+                return Ok(self.task.clone());
+            }
             let error = match self.attempt(&plan).await {
                 Ok(task) => return Ok(task),
                 Err(error) => error,

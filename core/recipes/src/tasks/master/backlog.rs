@@ -12,6 +12,7 @@
 mod cache;
 mod gate;
 mod lanes;
+mod marks;
 mod ready;
 mod slot;
 pub(crate) mod unknown;
@@ -26,6 +27,8 @@ use tokio::time::Instant;
 use self::gate::Gate;
 use self::lanes::Lanes;
 pub(crate) use self::lanes::{AbilitySets, LaneId, Rank};
+pub(crate) use self::marks::ReadMarks;
+use self::marks::Rounds;
 use self::ready::size;
 pub(crate) use self::ready::{Ready, decode_ready};
 use self::slot::{Metadata, Profiles, Slot, Source};
@@ -68,6 +71,7 @@ pub(crate) struct Backlog {
     rereads: PackedMap<(Moment, CompactId)>,
     /// The number of tasks from a listing whose records have not arrived yet.
     unranked_listed: usize,
+    rounds: Rounds,
     /// The expected size in bytes of each read in flight, keyed by task and generation.
     reading: BTreeMap<(CompactId, u64), usize>,
     /// The sum of the sizes in `reading`.
@@ -104,6 +108,7 @@ impl Backlog {
             unread: PackedMap::default(),
             rereads: PackedMap::default(),
             unranked_listed: 0,
+            rounds: Rounds::default(),
             reading: BTreeMap::new(),
             bytes_in_flight: 0,
             average_size: MAX_PAYLOAD,
@@ -162,6 +167,9 @@ impl Backlog {
         self.remove_slot(task);
         self.generation = self.generation.checked_add(1).unwrap_or(1);
         self.unranked_listed += usize::from(source == Source::Listing);
+        if source.is_first_read() {
+            self.rounds.on_added();
+        }
         self.slots.insert(task, Slot::Unread { generation: self.generation, source });
         self.unread.add(task);
     }
@@ -194,8 +202,11 @@ impl Backlog {
 
     fn remove_slot(&mut self, task: CompactId) {
         match self.slots.remove(task) {
-            Some(Slot::Unread { source, .. }) => {
+            Some(Slot::Unread { generation, source }) => {
                 self.unread.remove(task);
+                if source.is_first_read() {
+                    self.rounds.on_read(generation);
+                }
                 self.unranked_listed -= usize::from(source == Source::Listing);
             }
             Some(Slot::Read(metadata)) => {
@@ -272,6 +283,9 @@ impl Backlog {
         };
         if let Slot::Unread { generation, source } = *slot {
             self.unranked_listed -= usize::from(source == Source::Listing);
+            if source.is_first_read() {
+                self.rounds.on_read(generation);
+            }
             let profile = self.profiles.acquire(&ready);
             *slot = Slot::Read(Metadata::new(&ready, (generation, source), profile, now));
         }
@@ -294,6 +308,27 @@ impl Backlog {
             self.unread.remove(task);
             self.rereads.add(((now + REREAD_DELAY).into(), task));
         }
+    }
+
+    /// Sets aside a task that waits for other tasks, and drops its record.
+    pub(crate) fn block(&mut self, ready: &Ready) {
+        self.average_size = (self.average_size + size(ready)) / 2;
+        if let Some(task) = self.finish_read(&ready.task, ready.generation) {
+            self.insert_unread(task, Source::Block);
+            self.unread.remove(task);
+        }
+    }
+
+    /// Reads a blocked task again.
+    pub(crate) fn unblock(&mut self, task: CompactId) {
+        if let Some(Slot::Unread { source: Source::Block, .. }) = self.slots.get(task) {
+            self.insert_unread(task, Source::Block);
+        }
+    }
+
+    /// Returns how far the tasks have been read.
+    pub(crate) fn read_marks(&mut self) -> ReadMarks {
+        self.rounds.advance(self.generation)
     }
 
     /// Restores a task that was taken from the backlog but could not be assigned.

@@ -3,6 +3,8 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tokio::time::Instant;
 
 use crate::tasks::record::TaskId;
@@ -15,6 +17,9 @@ const MAX_DIGITS: u32 = 19;
 pub(crate) struct CompactId(u64);
 
 impl CompactId {
+    /// A value that sorts before every task ID.
+    pub(crate) const LOWEST: CompactId = CompactId(0);
+
     /// Returns `None` unless `name` is `t-` followed by 1 to 19 digits.
     pub(crate) fn parse(name: &str) -> Option<CompactId> {
         let digits = name.strip_prefix("t-")?;
@@ -40,6 +45,19 @@ impl CompactId {
     }
 }
 
+impl Serialize for CompactId {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.expand().as_str())
+    }
+}
+
+impl<'de> Deserialize<'de> for CompactId {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<CompactId, D::Error> {
+        let name = String::deserialize(deserializer)?;
+        CompactId::parse(&name).ok_or_else(|| D::Error::custom(format!("invalid task ID {name:?}")))
+    }
+}
+
 /// The instant from which every [`Moment`] is measured. Its value has no effect on behavior.
 static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
 
@@ -48,6 +66,7 @@ static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
 pub(crate) struct Moment(i64);
 
 impl Moment {
+    pub(crate) const EARLIEST: Moment = Moment(i64::MIN);
     pub(crate) const NEVER: Moment = Moment(i64::MAX);
 
     pub(crate) fn instant(self) -> Instant {
@@ -58,6 +77,10 @@ impl Moment {
     /// Returns the time from `earlier` until this moment, or zero if `earlier` is later.
     pub(crate) fn since(self, earlier: Moment) -> Duration {
         Duration::from_nanos(u64::try_from(self.0.saturating_sub(earlier.0)).unwrap_or(0))
+    }
+
+    pub(crate) fn minus(self, duration: Duration) -> Moment {
+        Moment(self.0.saturating_sub(nanos(duration)))
     }
 
     pub(crate) fn plus(self, duration: Duration) -> Moment {

@@ -36,6 +36,7 @@ use crate::tasks::record::{DeadHead, TaskId};
 use crate::tasks::retention::expiry::{Expiry, Policy};
 use crate::tasks::retention::{RecordKind, RetentionSweep};
 use crate::tasks::schedule::submitter::Submitter;
+use crate::tasks::workflow::pins::Pins;
 
 /// The number of replies and actions after which the loop yields. Its thread may also have to send
 /// the heartbeats of every session in the process.
@@ -143,8 +144,9 @@ impl LeaderLoop<'_> {
                 *scheduler = Scheduler::from_scan(scan, scheduler, Instant::now(), &mut out);
                 // Retention relies on the watch, so it starts over after a disconnect too.
                 let sweep = self.sweep();
-                let results = Expiry::new(RecordKind::Done, self.retention);
-                let dead = Expiry::new(RecordKind::Dead, self.dead_retention);
+                let results =
+                    Expiry::new(RecordKind::Done, self.retention, scheduler.graph.pins().clone());
+                let dead = Expiry::new(RecordKind::Dead, self.dead_retention, Pins::default());
                 let expiries = Expiries { results, dead };
                 // A busy `follow` uses up the task's cooperative budget, so it is polled last.
                 tokio::select! {
@@ -296,6 +298,12 @@ impl LeaderLoop<'_> {
             Reply::StartsRead { worker, outcome } => {
                 let (found, disconnected) = self.classify_outcome(outcome, &worker)?;
                 scheduler.on_starts_read(&worker, found, out);
+                Ok(disconnected)
+            }
+            Reply::StepRun { task, outcome } => {
+                let (finding, disconnected) =
+                    self.classify_outcome(outcome, task.expand().as_str())?;
+                scheduler.graph.on_step(task, finding, Instant::now());
                 Ok(disconnected)
             }
             Reply::DeadRead { task, outcome } => self.handle_dead_letter(scheduler, task, outcome),

@@ -23,6 +23,7 @@ use crate::tasks::dead_letter::unreadable_letter_op;
 use crate::tasks::key_limit::KeyLimit;
 use crate::tasks::layout::Layout;
 use crate::tasks::master::backlog::{Expired, Ready, decode_ready};
+use crate::tasks::master::compact::CompactId;
 use crate::tasks::master::deadlines::{FoundStarts, Overdue};
 use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::limiter::{WindowWrite, WriteKind};
@@ -36,6 +37,7 @@ use crate::tasks::record::{
 use crate::tasks::settlement::{
     AttemptFailure, commit_settlement, expire_waiting_task, is_conflict_at,
 };
+use crate::tasks::workflow::step::{Finding, Step, StepRunner};
 
 /// The minimum delay before reassigning a task that a worker declined or failed. Without this
 /// delay, a queue with a single worker could reassign the same task to that worker in a tight loop.
@@ -78,6 +80,10 @@ pub(crate) enum Reply {
     DeadRead {
         task: TaskId,
         outcome: Result<Option<DeadHead>, Error>,
+    },
+    StepRun {
+        task: CompactId,
+        outcome: Result<Finding, Error>,
     },
     /// The result of reclaiming a task or withdrawing an offer.
     Reclaimed {
@@ -150,6 +156,7 @@ impl<'a> Requests<'a> {
             }
             Action::CheckProgress(overdue) => Some(self.check_progress(overdue)),
             Action::Expire(expired) => Some(self.expire_waiting_task(expired)),
+            Action::RunStep(step) => Some(self.run_step(step)),
             Action::ReadDead { task } => Some(self.read_dead(task)),
             Action::ReadOutcome { worker, task } => Some(self.read_outcome(worker, task)),
             Action::CreateAssignmentParent { worker } => {
@@ -165,11 +172,13 @@ impl<'a> Requests<'a> {
         let read = read_task(self.client, self.layout, Some(self.check.clone()), &task, generation);
         let max_attempts = self.max_attempts;
         let forgets_suspects = is_planted(self.client, Failpoint::RetryTogether);
+        let ignores_inputs = is_planted(self.client, Failpoint::IgnoreInputs);
         Box::pin(async move {
             let mut outcome = read.await;
             if let Ok(Some(ready)) = &mut outcome {
                 ready.limit = KeyLimit::take_from(&mut ready.head.needs).map(Arc::new);
                 ready.head.max.get_or_insert(max_attempts);
+                ready.head.turn = ready.head.turn.max(ignores_inputs.into());
                 if forgets_suspects {
                     ready.head.apart = 0;
                 }
@@ -321,6 +330,14 @@ impl<'a> Requests<'a> {
                     .map(|()| None),
             )
         })
+    }
+
+    fn run_step(&self, step: Step) -> Request {
+        let (client, layout) = (self.client.clone(), self.layout.clone());
+        let runner = StepRunner { client, layout, check: Some(self.check.clone()) };
+        Box::pin(
+            async move { Reply::StepRun { task: step.task, outcome: runner.run(&step).await } },
+        )
     }
 
     fn read_worker(&self, worker: String) -> Request {

@@ -29,6 +29,7 @@ use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::limiter::{Limiter, WindowWrite};
 use crate::tasks::master::workers::{AssignmentTerms, Workers};
 use crate::tasks::record::{Cause, TaskId, WorkerHead};
+use crate::tasks::workflow::graph::Graph;
 
 /// The maximum number of waiting tasks that are read concurrently.
 const FETCH_WINDOW: usize = 256;
@@ -48,6 +49,7 @@ pub(crate) struct Scheduler {
     /// The current time, as last set by the leader loop.
     now: Instant,
     backlog: Backlog,
+    pub(crate) graph: Graph,
     workers: Workers,
     /// Whether the workers' abilities have changed since the last plan.
     have_abilities_changed: bool,
@@ -109,6 +111,7 @@ impl Scheduler {
         Scheduler {
             now,
             backlog: Backlog::new(FETCH_WINDOW, READY_BYTES, 0),
+            graph: Graph::default(),
             workers: Workers::default(),
             have_abilities_changed: true,
             limiter: Limiter::new(now),
@@ -171,7 +174,7 @@ impl Scheduler {
         let orphan = self.reclaim_retries.first().map(|(at, ..)| *at);
         let timers = [self.backlog.next_timer(), self.deadlines.next_timer(), rejected, orphan];
         let more = [self.limiter.next_timer(), self.replan_at, self.unknown_functions.next_timer()];
-        timers.into_iter().chain(more).flatten().min()
+        timers.into_iter().chain(more).chain([self.graph.next_timer()]).flatten().min()
     }
 
     /// Returns `true` if a task waits for a time on the servers' clock.
@@ -237,6 +240,7 @@ impl Scheduler {
 
     /// Applies one watch event.
     pub(crate) fn on_event(&mut self, node: QueueNode, kind: EventKind, out: &mut Vec<Action>) {
+        self.graph.on_event(&node, kind, self.now);
         match (node, kind) {
             (QueueNode::Worker(worker), EventKind::Created) => {
                 // The scan may already have found this worker. Keep any existing entry, so that we
@@ -341,6 +345,7 @@ impl Scheduler {
             if let Some(limit) = &terms.key_limit {
                 self.limiter.adopt(task, worker, limit, true);
             }
+            self.graph.on_assigned(task, &terms.links, self.now);
             self.track(worker, task, &terms, Duration::ZERO);
             self.deadlines.mark_outdated(worker);
         }
@@ -440,7 +445,7 @@ impl Scheduler {
                 self.on_withdrawn(task);
             }
         }
-        self.backlog.on_task_read(task, generation, ready, self.now);
+        self.graph.on_task_read(&mut self.backlog, (task, generation), ready, self.now);
     }
 
     /// Handles a new dead letter.

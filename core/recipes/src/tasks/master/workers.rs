@@ -11,6 +11,7 @@ use crate::tasks::master::backlog::{AbilitySets, LaneId, Ready};
 use crate::tasks::master::isolation::{ISOLATION_PATIENCE, Suspects, Suspicion};
 use crate::tasks::master::strategy::{Strategy, WaitingTask, WorkerLoad};
 use crate::tasks::placement::{Objection, Throttle, acceptable, preferred};
+use crate::tasks::record::links::Links;
 use crate::tasks::record::{Limits, TaskHead, TaskId, WorkerHead};
 use crate::tasks::worker::needs::can_run;
 use crate::tasks::worker::prefetch::MAX_PREFETCHED_PAYLOAD;
@@ -26,6 +27,7 @@ pub(crate) struct AssignmentTerms {
     pub(crate) suspicion: Option<Suspicion>,
     /// The limit of an assignment that was read from its znode.
     pub(crate) key_limit: Option<Arc<KeyLimit>>,
+    pub(crate) links: Links,
 }
 
 impl From<&TaskHead> for AssignmentTerms {
@@ -36,6 +38,7 @@ impl From<&TaskHead> for AssignmentTerms {
             is_offer: head.offer,
             suspicion: Suspicion::of(head),
             key_limit,
+            links: head.links.clone(),
         }
     }
 }
@@ -82,8 +85,12 @@ impl WorkerState {
         self.head.as_ref().is_some_and(|head| head.isolates)
     }
 
-    fn is_capable(&self, needs: &[String]) -> bool {
-        self.head.as_ref().is_some_and(|head| head.capacity > 0 && can_run(&head.abilities, needs))
+    fn is_capable(&self, lane: &LaneId) -> bool {
+        self.head.as_ref().is_some_and(|head| {
+            head.capacity > 0
+                && (head.links || !lane.is_linked)
+                && can_run(&head.abilities, &lane.needs)
+        })
     }
 
     fn as_load<'a>(&'a self, worker: &'a str) -> Option<WorkerLoad<'a>> {
@@ -148,7 +155,7 @@ impl Workers {
         now: Instant,
     ) -> Eligible<'_> {
         let Workers { states, reservations, awaits_slot } = self;
-        let capable = states.iter().filter(|(_, state)| state.is_capable(&lane.needs));
+        let capable = states.iter().filter(|(_, state)| state.is_capable(lane));
         let may_change = lane.is_isolated() || capable.clone().any(|(_, state)| state.has_room());
         let capable = capable.map(|(id, state)| {
             (id.as_str(), state.throttle.health(state.load(), now), (id.as_str(), state))

@@ -15,6 +15,7 @@ use crate::tasks::layout::listing::Listing;
 use crate::tasks::queue::{Inner, TaskQueue};
 use crate::tasks::record::{Cause, TaskId};
 use crate::tasks::retention::{RecordKind, RetentionSweep};
+use crate::tasks::workflow::retry::Retry;
 
 /// The maximum number of tasks that are forgotten concurrently.
 const MAX_IN_FLIGHT: usize = 64;
@@ -89,12 +90,30 @@ impl TaskQueue {
         dead_letter(&inner.client, &inner.layout, task).await
     }
 
+    /// Runs a failed or cancelled task again under the same ID, starting at attempt 1. Returns
+    /// `false` if the task has no dead letter.
+    ///
+    /// All tasks that have failed because of this one, directly or through others, are waiting
+    /// again when the call returns. A task whose input still has a dead letter fails again. The
+    /// call retries after a disconnect.
+    ///
+    /// # Errors
+    /// Returns an error if the session ends or the server rejects a request. The outcome is
+    /// `MaybeApplied` if some tasks may have been revived. The others can be retried by their IDs.
+    pub async fn retry(&self, task: &TaskId) -> Result<bool, Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        Retry::run(client, layout, task).await
+    }
+
     /// Resubmits a dead letter as a new task and returns the new task's ID.
     ///
     /// The new task has the same payload and options, takes over the idempotence key, and starts at
     /// attempt 1. The dead letter is deleted in the same multi. The call retries after a
     /// disconnect, and only one task is created even if several clients replay the dead letter
     /// concurrently.
+    ///
+    /// A task that has failed because of an input, or has made other tasks fail, keeps its ID. The
+    /// call then acts like [`TaskQueue::retry`].
     ///
     /// # Errors
     /// Returns `NO_NODE` if the task has no dead letter. Also fails if the session ends or the

@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::records::{BATCH_LEN, Deleted, Record};
 use super::{RecordKind, RetentionSweep, millis};
+use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::packed_map::PackedMap;
 use crate::base::payload::encode;
 use crate::base::session::{ErrorClass, classify};
@@ -30,6 +31,7 @@ use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::Listing;
 use crate::tasks::master::compact::CompactId;
 use crate::tasks::record::{ResultHead, TaskId};
+use crate::tasks::workflow::pins::Pins;
 
 /// The interval at which the master checks whether a record has expired. A check that finds nothing
 /// sends no request.
@@ -70,13 +72,14 @@ pub(crate) struct Policy {
 pub(crate) struct Expiry {
     kind: RecordKind,
     policy: Policy,
+    pins: Pins,
     /// The records that were created or changed since the last step, and whether each was changed.
     written: Mutex<Vec<(TaskId, bool)>>,
 }
 
 impl Expiry {
-    pub(crate) fn new(kind: RecordKind, policy: Policy) -> Expiry {
-        Expiry { kind, policy, written: Mutex::default() }
+    pub(crate) fn new(kind: RecordKind, policy: Policy, pins: Pins) -> Expiry {
+        Expiry { kind, policy, pins, written: Mutex::default() }
     }
 
     fn written(&self) -> MutexGuard<'_, Vec<(TaskId, bool)>> {
@@ -105,7 +108,7 @@ impl Expiry {
     }
 
     async fn follow(&self, sweep: &RetentionSweep) -> Result<Infallible, Error> {
-        let mut state = Progress::start(sweep, self.kind, self.policy).await?;
+        let mut state = Progress::start(sweep, self.kind, self.policy, &self.pins).await?;
         loop {
             let written = std::mem::take(&mut *self.written());
             state.on_written(written);
@@ -119,6 +122,8 @@ struct Progress<'a> {
     sweep: &'a RetentionSweep,
     kind: RecordKind,
     policy: Policy,
+    /// The records that are kept beyond the policy, and do not count towards `max_count`.
+    pins: &'a Pins,
     walk: Listing,
     /// The last task that the walk has reviewed. The listing is further ahead if the server has
     /// returned all names at once.
@@ -144,6 +149,7 @@ impl<'a> Progress<'a> {
         sweep: &'a RetentionSweep,
         kind: RecordKind,
         policy: Policy,
+        pins: &'a Pins,
     ) -> Result<Progress<'a>, Error> {
         let parent = kind.parent_path(&sweep.layout);
         let stat = sweep.client.exists(&parent).await?.unwrap_or_default();
@@ -156,6 +162,7 @@ impl<'a> Progress<'a> {
             sweep,
             kind,
             policy,
+            pins,
             walk: Listing::ascending(parent.clone(), BATCH_LEN),
             walked: None,
             listed_ms: i64::MIN,
@@ -180,6 +187,13 @@ impl<'a> Progress<'a> {
 
     /// Handles a batch of each kind of work that is due, and returns the time of the next step.
     async fn step(&mut self) -> Result<Instant, Error> {
+        for (created_ms, task) in self.pins.take_released() {
+            self.by_expiry.add((i64::MIN, task));
+            if self.policy.max_count.is_some() {
+                self.by_age.add((created_ms, task));
+                self.may_exceed_count = true;
+            }
+        }
         let mut is_behind = self.review_due().await? == usize::from(BATCH_LEN);
         is_behind |= self.trim().await?;
         if Instant::now() >= self.paused_until {
@@ -265,7 +279,8 @@ impl<'a> Progress<'a> {
         };
         let parent = self.kind.parent_path(&self.sweep.layout);
         let count = self.sweep.client.exists(&parent).await?.map_or(0, |stat| stat.num_children);
-        let excess = u64::try_from(count).unwrap_or(0).saturating_sub(max_count);
+        let allowed = max_count.saturating_add(self.pins.deferred() as u64);
+        let excess = u64::try_from(count).unwrap_or(0).saturating_sub(allowed);
         let wanted = excess.min(BATCH_LEN.into()) as usize;
         let mut oldest = pop_until(&mut self.by_age, self.horizon_ms, wanted);
         if oldest.is_empty() && wanted > 0 {
@@ -327,13 +342,18 @@ impl<'a> Progress<'a> {
         Ok(kept.len())
     }
 
-    /// Deletes records, and drops them from the index even if the server rejects a deletion.
-    async fn delete(&mut self, records: Vec<Record>) -> Result<(), Error> {
+    /// Deletes the records that are not pinned, and drops all of them from the index, even if the
+    /// server rejects a deletion.
+    async fn delete(&mut self, mut records: Vec<Record>) -> Result<(), Error> {
         for record in &records {
             self.by_age.remove((record.stat.ctime, record.task));
             if let Some(expiry_ms) = self.expiry_ms(record) {
                 self.by_expiry.remove((expiry_ms, record.task));
             }
+        }
+        if !records.is_empty() && !is_planted(&self.sweep.client, Failpoint::IgnorePins) {
+            self.pins.catch_up().await;
+            records.retain(|record| !self.pins.defer(record.task, record.stat.ctime));
         }
         let mut deleted = Deleted::default();
         self.sweep.delete(records, self.kind, &mut deleted).await?;

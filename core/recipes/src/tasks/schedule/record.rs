@@ -88,10 +88,13 @@ impl ScheduleRecord {
                            tasks is submitted once, when it is due";
             return Err(invalid_argument(message));
         }
+        if options.has_inputs() {
+            return Err(invalid_argument("a schedule cannot set after or inputs"));
+        }
         check_size_limit("the payload of a schedule", &payload, MAX_SCHEDULED_PAYLOAD)?;
         timing.check(now(client))?;
         let id = if overlap == Overlap::Skip { SKIP_OVERLAP } else { "" }.to_owned();
-        let task = TaskHead { id, ..options.head(client)? };
+        let task = TaskHead { id, ..options.head(client, &payload)? };
         let (since, last, offset, unknown) = (0, 0, None, UnknownFields::new());
         let head =
             ScheduleHead { timing, missed, task, since, last, offset, paused: false, unknown };

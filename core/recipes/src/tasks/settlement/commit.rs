@@ -11,8 +11,10 @@ use crate::tasks::clock::now;
 use crate::tasks::dead_letter::{NewDeadLetter, last_trace};
 use crate::tasks::layout::Layout;
 use crate::tasks::record::{Cause, DeadHead, TaskHead, TaskId};
+use crate::tasks::workflow::failure_task::failure_task_op;
 
-/// Runs a multi that settles a task.
+/// Runs a multi that settles a task. Every dead letter is created here, so this function also adds
+/// the submission of the task's `on_failure` task.
 ///
 /// If the task's progress znode has been deleted manually, the multi is repeated without it, so
 /// that the task can still finish.
@@ -20,9 +22,12 @@ pub(crate) async fn commit_settlement(
     client: &Client,
     layout: &Layout,
     task: &TaskId,
-    ops: Vec<MultiOp>,
+    mut ops: Vec<MultiOp>,
 ) -> Result<Vec<MultiResult>, Error> {
     let (progress, letter) = (layout.progress_of(task), find_dead_letter(layout, task, &ops));
+    if let Some(letter) = &letter {
+        ops.extend(failure_task_op(client, layout, task, letter).await?);
+    }
     let rest = ops
         .iter()
         .any(|op| op.path() == progress)

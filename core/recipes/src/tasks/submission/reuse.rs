@@ -154,7 +154,7 @@ impl Duplicate<'_> {
 }
 
 fn is_first_attempt(head: &TaskHead) -> bool {
-    head.attempt == 1
+    head.attempt == 1 && head.links.forward().is_none()
 }
 
 /// Returns `true` if a multi failed because a znode has changed since it was read.

@@ -96,9 +96,9 @@ impl Worker {
                 },
                 Some(started) = starts.next() => {
                     // The task may have been revoked since its start was recorded.
-                    let is_held = |slot: &TakenSlot<'_>| self.is_assigned(&slot.assignment);
-                    let Some(slot) = started.filter(is_held) else { continue };
-                    let (handler, task) = (Arc::clone(&handler), slot.assignment.clone());
+                    let Some(slot) = started else { continue };
+                    let Some(task) = self.resolved(&slot.assignment) else { continue };
+                    let handler = Arc::clone(&handler);
                     // Call the handler inside the spawned task, so that a panic before its first
                     // `.await` is also caught.
                     let abort = handlers.spawn(async move { handler.handle(task).await });

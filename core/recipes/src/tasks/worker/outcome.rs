@@ -5,6 +5,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_client::Error;
 
+use crate::tasks::master::compact::CompactId;
+use crate::tasks::record::TaskId;
+use crate::tasks::settlement::Settlement;
 use crate::tasks::worker::assignment::{Failure, TaskRef};
 use crate::tasks::worker::worker::Worker;
 
@@ -15,6 +18,9 @@ use crate::tasks::worker::worker::Worker;
 pub enum HandlerOutcome {
     /// The handler returned this result.
     Done(Bytes),
+    /// The handler returned the output of this task. Its own task waits without a slot, and ends as
+    /// that task ends.
+    Forwarded(TaskId),
     /// The handler failed.
     Failed {
         /// The reason, and whether another attempt could succeed.
@@ -44,6 +50,10 @@ impl Worker {
     pub async fn finish(&self, held: impl TaskRef, outcome: HandlerOutcome) -> Result<(), Error> {
         match outcome {
             HandlerOutcome::Done(result) => self.report(held, Ok(result)).await,
+            HandlerOutcome::Forwarded(task) => match CompactId::of(&task) {
+                Some(other) => self.settle(&held, Settlement::Forwarded(other)).await,
+                None => self.fail(&held, Failure::fatal(format!("invalid output {task}"))).await,
+            },
             HandlerOutcome::Failed { failure, trace, delay: Some(delay) } if failure.retryable => {
                 self.retry_after(&held, delay, failure.reason, trace).await
             }

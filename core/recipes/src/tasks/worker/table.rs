@@ -6,13 +6,15 @@
 //!    '-----------------next----------------> Starting --> Recorded --next--> Running
 //! ```
 //!
-//! A running task can also be interrupted, after which it waits for its handler to return.
+//! A task that receives the results of other tasks is `Resolving` between `Starting` and the next
+//! stage. A running task can also be interrupted, after which it waits for its handler to return.
 
 mod interruption;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use pinfold_client::Client;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -33,6 +35,8 @@ enum Stage {
     Offered,
     /// The start is being recorded. The sender, if any, tells `Worker::begin` when it is durable.
     Starting(Option<oneshot::Sender<()>>),
+    /// The start is durable, and the results of the task's inputs are being read.
+    Resolving(Option<oneshot::Sender<()>>),
     /// The start is durable, and the next call to `Worker::next` returns the task.
     Recorded,
     Running,
@@ -47,6 +51,8 @@ enum Stage {
 struct Entry {
     held_task: Arc<HeldTask>,
     client: Client,
+    /// The payload with the results of the task's inputs, once they have been read.
+    resolved: Option<Bytes>,
     stage: Stage,
     /// The time at which the entry reached its stage.
     since: Instant,
@@ -66,11 +72,15 @@ impl Entry {
     }
 
     fn is_started(&self) -> bool {
-        matches!(self.stage, Stage::Recorded | Stage::Running | Stage::Interrupted(_))
+        matches!(
+            self.stage,
+            Stage::Resolving(_) | Stage::Recorded | Stage::Running | Stage::Interrupted(_)
+        )
     }
 
     fn assignment(&self) -> Assignment {
         let HeldTask { task, head, payload, czxid, .. } = &*self.held_task;
+        let payload = self.resolved.as_ref().unwrap_or(payload);
         let (task, payload, name) = (task.clone(), payload.clone(), function_name(&head.needs));
         Assignment { task, payload, attempt: head.attempt, token: *czxid, name: name.to_owned() }
     }
@@ -116,7 +126,7 @@ impl TaskTable {
     /// Adapts prefetching to the way in which an attempt has ended.
     pub(crate) fn record_outcome(&mut self, settlement: &Settlement) {
         match settlement {
-            Settlement::Done(_) => self.prefetch.record_finished(),
+            Settlement::Done(_) | Settlement::Forwarded(_) => self.prefetch.record_finished(),
             Settlement::Failed(_) if self.prefetch.record_failure() => self.stop_prefetching(),
             _ => {}
         }
@@ -211,7 +221,7 @@ impl TaskTable {
         match std::mem::replace(&mut entry.stage, stage) {
             Stage::Waiting => _ = self.waiting.remove(&key),
             Stage::Recorded => _ = self.recorded.remove(&key),
-            Stage::Starting(waiter) => {
+            Stage::Starting(waiter) | Stage::Resolving(waiter) => {
                 self.starting.remove(&key);
                 // In any other case, dropping the sender makes `begin` fail.
                 if let (Some(waiter), Stage::Running) = (waiter, &entry.stage) {
@@ -238,7 +248,9 @@ impl TaskTable {
         let Some(entry) = self.entries.get(task) else { return };
         match entry.stage {
             Stage::Running | Stage::Interrupted(_) => return,
-            Stage::Starting(_) | Stage::Recorded => self.slots.free(&entry.key()),
+            Stage::Starting(_) | Stage::Resolving(_) | Stage::Recorded => {
+                self.slots.free(&entry.key())
+            }
             Stage::Waiting | Stage::Offered | Stage::Refused => {}
         }
         self.advance(task, Stage::Refused);
@@ -253,7 +265,7 @@ impl TaskTable {
         }
         let revoked = self.remove(&task);
         let (held_task, stage, since) = (Arc::new(held_task), Stage::Waiting, Instant::now());
-        let entry = Entry { held_task, client, stage, since, settling: false };
+        let entry = Entry { held_task, client, resolved: None, stage, since, settling: false };
         self.waiting.insert(entry.key());
         self.entries.insert(task, entry);
         revoked
@@ -333,15 +345,35 @@ impl TaskTable {
         self.starting.iter().filter_map(|(_, task)| Some(&*self.entries.get(task)?.held_task))
     }
 
-    /// Lets the application run a task whose start has become durable.
-    pub(crate) fn confirm_start(&mut self, key: &AssignmentKey) {
-        let entry = self.entries.get(&key.1).filter(|_| self.starting.contains(key));
-        let stage = match entry.map(|entry| &entry.stage) {
-            Some(Stage::Starting(Some(_))) => Stage::Running,
-            Some(_) => Stage::Recorded,
-            None => return,
-        };
+    /// Lets the application run a task whose start has become durable. If the task first needs the
+    /// results of its inputs, returns it instead, and [`TaskTable::on_resolved`] must follow.
+    pub(crate) fn confirm_start(&mut self, key: &AssignmentKey) -> Option<Arc<HeldTask>> {
+        let entry = self.entries.get_mut(&key.1).filter(|_| self.starting.contains(key))?;
+        let Stage::Starting(waiter) = &mut entry.stage else { return None };
+        if entry.held_task.has_placeholders() {
+            let stage = Stage::Resolving(waiter.take());
+            return Some(Arc::clone(&self.advance(&key.1, stage)?.held_task));
+        }
+        let stage = if waiter.is_some() { Stage::Running } else { Stage::Recorded };
         self.advance(&key.1, stage);
+        None
+    }
+
+    /// Lets the application run a task with `payload`, unless the worker has lost the task.
+    pub(crate) fn on_resolved(&mut self, held_task: &HeldTask, payload: Bytes) {
+        let entry = self.entries.get_mut(&held_task.task);
+        if let Some(entry) = entry.filter(|entry| entry.is_open(Some(held_task.czxid)))
+            && let Stage::Resolving(waiter) = &entry.stage
+        {
+            let stage = if waiter.is_some() { Stage::Running } else { Stage::Recorded };
+            entry.resolved = Some(payload);
+            self.advance(&held_task.task, stage);
+        }
+    }
+
+    /// Returns an assignment if it is held and is not being settled.
+    pub(crate) fn assignment(&self, task: &TaskId, token: i64) -> Option<Assignment> {
+        self.entries.get(task).filter(|entry| entry.is_open(Some(token))).map(Entry::assignment)
     }
 
     /// Returns the key of the slot that the application means by `task` and `token`.
@@ -417,7 +449,9 @@ impl TaskTable {
             Stage::Waiting => self.is_stalled() || is_blocked,
             Stage::Offered | Stage::Recorded => self.is_stalled(),
             Stage::Refused => true,
-            Stage::Starting(_) | Stage::Running | Stage::Interrupted(_) => false,
+            Stage::Starting(_) | Stage::Resolving(_) | Stage::Running | Stage::Interrupted(_) => {
+                false
+            }
         };
         let surplus = self.entries.iter().filter(|(_, entry)| !entry.settling && is_surplus(entry));
         surplus.map(|(task, _)| task.clone()).collect()

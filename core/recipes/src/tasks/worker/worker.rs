@@ -168,7 +168,7 @@ impl Worker {
     }
 
     /// Starts the attempt of a task from [`Worker::next_offer`], and waits until the start is
-    /// durable. Only then may the handler run.
+    /// durable. Only then may the handler run, with the payload from [`Worker::resolved`].
     ///
     /// The start is queued before this method returns its future. Starts that are queued together
     /// share one write.
@@ -236,11 +236,6 @@ impl Worker {
     pub fn delivery_timeout(&self, held: &impl TaskRef) -> Duration {
         let limits = self.inspect(held, |held_task, _| held_task.head.limits);
         limits.map_or(OFFER_TIMEOUT, delivery_timeout)
-    }
-
-    /// Returns `true` if the task has been neither revoked nor settled.
-    pub(super) fn is_assigned(&self, held: &impl TaskRef) -> bool {
-        self.inspect(held, |_, _| ()).is_some()
     }
 
     /// Returns `true` once the worker has been asked to stop.
@@ -359,7 +354,11 @@ impl Worker {
         }
     }
 
-    async fn settle(&self, held: &impl TaskRef, settlement: Settlement) -> Result<(), Error> {
+    pub(super) async fn settle(
+        &self,
+        held: &impl TaskRef,
+        settlement: Settlement,
+    ) -> Result<(), Error> {
         let task = held.task();
         match self
             .spawn_settlement(held, settlement)

@@ -787,6 +787,18 @@ public class SubmitOptions internal constructor() {
      */
     public var replace: Boolean = false
 
+    /**
+     * The IDs of up to 10,000 tasks of the same queue that must be done before this task starts. If
+     * one of them fails or is cancelled, this task fails and names it.
+     */
+    public var after: List<String> = emptyList()
+
+    /**
+     * The name of a handler for which a task is submitted when this task becomes a dead letter,
+     * whatever the cause. Its payload describes the failure in JSON.
+     */
+    public var onFailure: String = ""
+
     /** Returns the options in the order of the API table. */
     internal fun values(): Array<Value> =
         arrayOf(
@@ -813,6 +825,8 @@ public class SubmitOptions internal constructor() {
             value(backoffJitter),
             value(keyUntil),
             value(replace),
+            values(after) { value(it) },
+            value(onFailure),
         )
 }
 

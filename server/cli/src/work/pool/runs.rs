@@ -58,7 +58,7 @@ impl Pool {
         child.responded_at = now;
         child.is_retiring |=
             resident.zip(self.settings.max_memory).is_some_and(|(it, max)| it > max);
-        if matches!(ending, Ending::Done(_)) {
+        if matches!(ending, Ending::Done(_) | Ending::Forwarded(_)) {
             self.pace.record_completed();
         }
         if slot.is_exclusive {

@@ -46,11 +46,17 @@ const RETRY_LOOKAHEAD: usize = 32;
 pub(crate) struct LaneKey {
     pub(crate) needs: Vec<String>,
     pub(crate) kind: TaskKind,
+    /// Whether the tasks have links to other tasks, which workers of earlier releases would ignore.
+    pub(crate) is_linked: bool,
 }
 
 impl LaneKey {
     pub(super) fn of(head: &TaskHead) -> LaneId {
-        Arc::new(LaneKey { needs: head.needs.clone(), kind: TaskKind::of(head) })
+        Arc::new(LaneKey {
+            needs: head.needs.clone(),
+            kind: TaskKind::of(head),
+            is_linked: !head.links.is_empty(),
+        })
     }
 
     /// Returns `true` if the lane's tasks may avoid some workers.

@@ -42,7 +42,7 @@ pub(crate) struct Ready {
 pub(super) fn size(ready: &Ready) -> usize {
     let last = ready.head.last.as_ref().map_or(0, |last| last.reason.len() + last.trace.len());
     let metadata = ready.head.metadata.iter().map(|(name, value)| name.len() + value.len());
-    ready.payload.len() + last + metadata.sum::<usize>() + HEADER_BYTES
+    ready.payload.len() + ready.head.links.memory() + last + metadata.sum::<usize>() + HEADER_BYTES
 }
 
 /// Decodes a waiting task that has just been read. If the data is not a task record, the error

@@ -36,6 +36,15 @@ pub(super) enum Source {
     Event(Moment),
     /// An earlier read of the task was rejected.
     Rejection,
+    /// An earlier read has shown that the task waits for other tasks.
+    Block,
+}
+
+impl Source {
+    /// Returns `true` unless an earlier read of the task has been answered.
+    pub(super) fn is_first_read(self) -> bool {
+        matches!(self, Source::Listing | Source::Event(_))
+    }
 }
 
 impl Slot {

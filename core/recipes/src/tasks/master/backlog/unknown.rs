@@ -65,7 +65,11 @@ mod tests {
         let (mut backlog, mut unknown) = (Backlog::new(16, 1_024, 0), UnknownFunctions::default());
         for needs in [&["typo()"][..], &["late()"], &["add()", "gpu"]] {
             let needs = needs.iter().map(|need| (*need).to_owned()).collect();
-            backlog.lanes.entry(&Arc::new(LaneKey { needs, kind: TaskKind::New }));
+            backlog.lanes.entry(&Arc::new(LaneKey {
+                needs,
+                kind: TaskKind::New,
+                is_linked: false,
+            }));
         }
         let start = Instant::now();
         assert!(unknown.check(&backlog, start).is_empty() && unknown.next_timer().is_none());

@@ -5,6 +5,7 @@ use crate::tasks::master::deadlines::Overdue;
 use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::limiter::WindowWrite;
 use crate::tasks::record::TaskId;
+use crate::tasks::workflow::step::Step;
 
 /// An action for the leader loop to execute.
 #[derive(Clone, Debug, PartialEq)]
@@ -57,6 +58,8 @@ pub(crate) enum Action {
     CheckProgress(Overdue),
     /// Creates a dead letter for a task that has missed its start deadline.
     Expire(Expired),
+    /// Looks up, completes or fails a task of a workflow.
+    RunStep(Step),
     ReadDead {
         task: TaskId,
     },

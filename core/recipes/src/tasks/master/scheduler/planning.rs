@@ -11,6 +11,7 @@ use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::strategy::Strategy;
 use crate::tasks::master::workers::{AssignmentTerms, Eligible, choose};
 use crate::tasks::placement::RECONSIDER_INTERVAL;
+use crate::tasks::record::TaskId;
 
 /// The longest time for which a new scheduler assigns nothing because it is still reading the
 /// priorities of the waiting tasks.
@@ -55,6 +56,10 @@ impl Scheduler {
         }
         let reads = self.deadlines.next_reads().into_iter();
         out.extend(reads.map(|(worker, tasks)| Action::ReadStarts { worker, tasks }));
+        let is_assigned = |task: &TaskId| self.owners.contains_key(task);
+        let steps = self.graph.next_steps(&mut self.backlog, is_assigned, self.now);
+        out.extend(steps.into_iter().map(Action::RunStep));
+        self.graph.pins().set_marks(self.backlog.read_marks());
         // Every waiting task must be read, because any of them could have the highest priority.
         let fetches = self.backlog.next_reads(READY_BYTES).into_iter();
         out.extend(fetches.map(|(task, generation)| Action::Fetch { task, generation }));

@@ -11,6 +11,7 @@ use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::workers::{AssignmentTerms, WorkerState};
 use crate::tasks::record::window::WindowRecord;
 use crate::tasks::record::{TaskId, WorkerHead};
+use crate::tasks::workflow::graph::Graph;
 
 /// The details of an assignment that a scan found.
 #[derive(Clone, Debug)]
@@ -56,6 +57,7 @@ impl Scheduler {
     /// Releases the memory of the waiting tasks, which the next scan reads again.
     pub(crate) fn clear_backlog(&mut self) {
         self.backlog.clear();
+        self.graph = Graph::default();
     }
 
     /// Reads a waiting task again after a delay, because the server has rejected a read.
@@ -76,10 +78,11 @@ impl Scheduler {
         let mut scheduler =
             Scheduler { backlog: scan.backlog, is_paused: scan.is_paused, ..Scheduler::new(now) };
         scheduler.backlog.resume_promotions(&before.backlog);
+        scheduler.graph.pins().set_marks(scheduler.backlog.read_marks());
         for (worker, task, found) in &scan.assignments {
-            if let Some(FoundAssignment { terms, .. }) = found
-                && let Some(limit) = &terms.key_limit
-            {
+            let Some(FoundAssignment { terms, .. }) = found else { continue };
+            scheduler.graph.on_assigned(task, &terms.links, now);
+            if let Some(limit) = &terms.key_limit {
                 scheduler.limiter.adopt(task, worker, limit, terms.is_offer);
             }
         }

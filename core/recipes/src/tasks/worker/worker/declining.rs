@@ -13,11 +13,12 @@ use pinfold_client::{Client, Error, MultiOp};
 
 use super::Worker;
 use crate::base::bulk::window;
+use crate::base::payload::max_payload;
 use crate::base::retry::retry_on_disconnect;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::key_limit::KeyLimit;
 use crate::tasks::master::requests::worker_head;
-use crate::tasks::record::{TaskHead, create_task_ops};
+use crate::tasks::record::{TaskHead, WorkerHead, create_task_ops};
 use crate::tasks::settlement::{HeldTask, Settlement};
 use crate::tasks::worker::assignment::{Failure, TaskRef};
 use crate::tasks::worker::needs::can_run;
@@ -54,6 +55,9 @@ impl Worker {
             return Err(self.not_held_error(held.task()));
         };
         let search = retry_on_disconnect(&client, || find_untried_worker(&client, &task)).await;
+        // A fallback contains the results of the task's inputs, so it may be too large to store.
+        let room = max_payload(&client).saturating_sub(task.head.links.stored_len());
+        let fallback = fallback.filter(|it| !task.has_placeholders() || it.len() <= room);
         let (declined_by, payload, is_delayed) = match (search, fallback) {
             (Ok(Some(all)), _) => (all, None, task.head.declined_by.contains_key(&self.id)),
             (Err(error), _) if !error.is(NoAuth) => (task.head.declined_by.clone(), None, true),
@@ -82,6 +86,9 @@ impl Misfit {
         if self.is_delayed {
             next.delay = REPEAT_DELAY_MS;
             next.not_before = now_ms.saturating_add_unsigned(REPEAT_DELAY_MS);
+        }
+        if self.payload.is_some() {
+            next.links = head.links.without_placeholders();
         }
         let payload = self.payload.as_ref().unwrap_or(&task.payload);
         create_task_ops(task.layout.task(&task.task), &next, payload)
@@ -115,7 +122,10 @@ async fn find_untried_worker(
             let Some((data, stat)) = none_if_unreadable(read)? else { continue };
             // A worker that has registered again under the same ID may run other code.
             let is_untried = declined_by.get(id).is_none_or(|token| *token < stat.czxid);
-            if is_untried && worker_head(&data).is_some_and(|it| can_run(&it.abilities, &needs)) {
+            let is_able = |it: WorkerHead| {
+                (it.links || task.head.links.is_empty()) && can_run(&it.abilities, &needs)
+            };
+            if is_untried && worker_head(&data).is_some_and(is_able) {
                 declined_by.remove(id);
                 return Ok(Some(declined_by));
             }

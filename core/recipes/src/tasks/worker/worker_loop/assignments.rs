@@ -3,12 +3,14 @@
 
 use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::pin::Pin;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::stream::{FuturesOrdered, FuturesUnordered, StreamExt};
 use pinfold_client::{
-    AddWatchMode, Error, EventKind, MultiOp, SessionState, Stat, Watch, WatchEvent,
+    AddWatchMode, Client, Error, ErrorKind, EventKind, MultiOp, SessionState, Stat, Watch,
+    WatchEvent,
 };
 use tokio::sync::watch;
 
@@ -27,8 +29,10 @@ use crate::tasks::record::{Cause, TaskHead, TaskId};
 use crate::tasks::settlement::batcher::Batcher;
 use crate::tasks::settlement::{HeldTask, Settlement, commit_settlement};
 use crate::tasks::worker::assignment::WorkerEvent;
+use crate::tasks::worker::held_tasks::HeldTasks;
 use crate::tasks::worker::needs::has_function;
 use crate::tasks::worker::table::TaskTable;
+use crate::tasks::workflow::inputs::Unresolved;
 
 impl WorkerLoop {
     /// Follows the worker's assignments until the session ends or the server rejects a request.
@@ -134,6 +138,27 @@ impl WorkerLoop {
     }
 }
 
+/// Reads the results that a started task receives, or fails the task if that is impossible. This
+/// outlasts a disconnect.
+async fn resolve_inputs(held_tasks: Arc<HeldTasks>, client: Client, held_task: Arc<HeldTask>) {
+    let failure = match held_task.resolve_payload(&client).await {
+        Ok(payload) => return held_tasks.update(|table| table.on_resolved(&held_task, payload)),
+        // The worker loop drops all tasks when the session ends.
+        Err(Unresolved::Interrupted(_)) => return,
+        Err(Unresolved::Failure(failure)) => failure.into_settlement(String::new()),
+    };
+    let (task, token) = (&held_task.task, Some(held_task.czxid));
+    if held_tasks.update(|table| table.begin_settlement(task, token)).is_none() {
+        return;
+    }
+    let outcome = held_task.settle(&client, &failure).await;
+    // A task that is kept returns to the queue, like any other that the worker does not run.
+    let is_kept = outcome.is_err_and(|error| {
+        classify(&error) == ErrorClass::Rejected && error.kind() != ErrorKind::ClaimLost
+    });
+    held_tasks.update(|table| table.finish_settlement(&held_task, is_kept));
+}
+
 /// The result of a background request. Results are processed in the order in which the requests
 /// were sent.
 enum Fetched {
@@ -201,7 +226,13 @@ impl PendingReads<'_> {
         let held_tasks = &self.worker.held_tasks;
         match outcome {
             StartOutcome::Recorded(keys) => {
-                held_tasks.update(|table| keys.iter().for_each(|key| table.confirm_start(key)));
+                let confirm = |table: &mut TaskTable| -> Vec<_> {
+                    keys.iter().filter_map(|key| table.confirm_start(key)).collect()
+                };
+                for held_task in held_tasks.update(confirm) {
+                    let client = self.worker.client.clone();
+                    tokio::spawn(resolve_inputs(Arc::clone(held_tasks), client, held_task));
+                }
             }
             // If the assignment still exists, the read offers it again at its new version.
             StartOutcome::Changed(task) => {

@@ -1,0 +1,200 @@
+//! The links from a task to other tasks, and the form in which a header stores them.
+//!
+//! Links are stored as one entry of the task's `needs`: the prefix `workflow:` followed by a JSON
+//! object. Programs of earlier releases keep the entry when they rewrite a record. They find no
+//! worker with that ability, so they leave the task waiting. Decoding a header moves the entry into
+//! [`TaskHead::links`], and encoding moves it back.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::TaskHead;
+use crate::tasks::master::compact::CompactId;
+
+pub(crate) const PREFIX: &str = "workflow:";
+
+/// The maximum number of distinct tasks that one task can name as inputs or wait for.
+pub const MAX_INPUTS: usize = 10_000;
+
+/// The links of one task. They take no allocation if there are none, and are cheap to clone.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Links(Option<Arc<Stored>>);
+
+/// The position of a `null` in a payload, in bytes, and the task whose result replaces it.
+pub(crate) type Placeholder = (usize, CompactId);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+// A task with an unknown kind of link must wait for a program that understands it.
+#[serde(default, deny_unknown_fields)]
+struct Stored {
+    /// The placeholders, in ascending order of position.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    outputs: Vec<Placeholder>,
+    /// The tasks that must be done first, and whose results are not passed on.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    after: Vec<CompactId>,
+    /// The task whose output the handler has returned, and the worker that ran the handler.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    forward: Option<(CompactId, String)>,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    on_failure: String,
+}
+
+impl Links {
+    pub(crate) fn new(outputs: Vec<Placeholder>, after: Vec<CompactId>, on_failure: &str) -> Links {
+        Stored { outputs, after, forward: None, on_failure: on_failure.to_owned() }.into()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_none()
+    }
+
+    pub(crate) fn placeholders(&self) -> &[Placeholder] {
+        self.0.as_ref().map_or(&[], |stored| &stored.outputs)
+    }
+
+    fn after(&self) -> &[CompactId] {
+        self.0.as_ref().map_or(&[], |stored| &stored.after)
+    }
+
+    /// Returns the distinct tasks whose results the handler receives, in ascending order.
+    pub(crate) fn outputs(&self) -> Vec<CompactId> {
+        distinct(self.placeholders().iter().map(|(_, task)| *task))
+    }
+
+    /// Returns the distinct tasks that must be done before the handler runs, in ascending order.
+    pub(crate) fn inputs(&self) -> Vec<CompactId> {
+        distinct(self.placeholders().iter().map(|(_, task)| task).chain(self.after()).copied())
+    }
+
+    /// Returns the task whose outcome becomes the outcome of this one.
+    pub(crate) fn forward(&self) -> Option<CompactId> {
+        Some(self.0.as_ref()?.forward.as_ref()?.0)
+    }
+
+    /// Returns the worker whose handler has returned an output, or an empty string.
+    pub(crate) fn forwarding_worker(&self) -> &str {
+        self.0.as_ref().and_then(|it| it.forward.as_ref()).map_or("", |(_, worker)| worker)
+    }
+
+    /// Returns the name of the task that is submitted with the dead letter, or an empty string.
+    pub(crate) fn on_failure(&self) -> &str {
+        self.0.as_ref().map_or("", |stored| &stored.on_failure)
+    }
+
+    /// Returns `true` if the task depends on any other task.
+    pub(crate) fn has_dependencies(&self) -> bool {
+        !self.placeholders().is_empty() || !self.after().is_empty() || self.forward().is_some()
+    }
+
+    fn to_stored(&self) -> Stored {
+        self.0.as_deref().cloned().unwrap_or_default()
+    }
+
+    pub(crate) fn with_forward(&self, forward: Option<(CompactId, String)>) -> Links {
+        Stored { forward, ..self.to_stored() }.into()
+    }
+
+    /// Returns the links for a payload in which the placeholders have been replaced.
+    pub(crate) fn without_placeholders(&self) -> Links {
+        Stored { outputs: Vec::new(), after: self.inputs(), ..self.to_stored() }.into()
+    }
+
+    /// Returns the memory that the links take, in bytes.
+    pub(crate) fn memory(&self) -> usize {
+        size_of_val(self.placeholders()) + size_of_val(self.after())
+    }
+
+    /// Returns the size of the links in a header, in bytes.
+    pub(crate) fn stored_len(&self) -> usize {
+        self.to_need().and_then(|need| serde_json::to_vec(&need).ok()).map_or(0, |json| json.len())
+    }
+
+    /// Parses an entry of a task's needs. Returns `None` if the entry is an ordinary ability.
+    pub(crate) fn from_need(need: &str) -> Option<Links> {
+        let json = need.strip_prefix(PREFIX).filter(|json| json.starts_with('{'))?;
+        serde_json::from_str::<Stored>(json).ok().map(Links::from)
+    }
+
+    fn to_need(&self) -> Option<String> {
+        // A struct of numbers and strings always serializes.
+        Some(format!("{PREFIX}{}", serde_json::to_string(self.0.as_deref()?).unwrap_or_default()))
+    }
+}
+
+impl From<Stored> for Links {
+    fn from(stored: Stored) -> Links {
+        Links((stored != Stored::default()).then(|| Arc::new(stored)))
+    }
+}
+
+fn distinct(tasks: impl Iterator<Item = CompactId>) -> Vec<CompactId> {
+    let mut tasks: Vec<_> = tasks.collect();
+    tasks.sort_unstable();
+    tasks.dedup();
+    tasks
+}
+
+impl TaskHead {
+    /// Returns the tasks that must have a result before this waiting task can continue.
+    ///
+    /// A task that has been assigned no longer waits for its inputs, because they were all done.
+    pub(crate) fn awaited(&self) -> Vec<CompactId> {
+        match self.links.forward() {
+            Some(task) => vec![task],
+            None if self.turn == 0 => self.links.inputs(),
+            None => Vec::new(),
+        }
+    }
+}
+
+// `TaskHead` derives inherent `serialize` and `deserialize` functions, which these wrap.
+impl Serialize for TaskHead {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Some(need) = self.links.to_need() else { return TaskHead::serialize(self, serializer) };
+        let mut head = self.clone();
+        head.needs.insert(head.needs.partition_point(|other| *other < need), need);
+        TaskHead::serialize(&head, serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for TaskHead {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<TaskHead, D::Error> {
+        let mut head = TaskHead::deserialize(deserializer)?;
+        let parse = |(index, need): (usize, &String)| Some((index, Links::from_need(need)?));
+        if let Some((index, links)) = head.needs.iter().enumerate().find_map(parse) {
+            head.needs.remove(index);
+            head.links = links;
+        }
+        Ok(head)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+    use crate::base::payload::{decode, encode};
+
+    #[test]
+    fn links_are_stored_as_a_need() {
+        let id = |name| CompactId::parse(name).expect("valid task ID");
+        let links = Links::new(vec![(9, id("t-07"))], vec![id("t-05")], "alert()");
+        let head =
+            TaskHead { attempt: 1, needs: vec!["sum()".into()], links, ..Default::default() };
+        let record = encode(&head, b"");
+        let stored: serde_json::Value = serde_json::from_slice(&record).expect("valid JSON");
+        let need = r#"workflow:{"outputs":[[9,"t-07"]],"after":["t-05"],"on_failure":"alert()"}"#;
+        assert_eq!(stored, serde_json::json!({ "attempt": 1, "needs": ["sum()", need] }));
+        assert_eq!(decode::<TaskHead>(&record).expect("valid record").0, head);
+    }
+
+    #[test]
+    fn unknown_link_remains_a_need() {
+        let record = r#"{"attempt":1,"needs":["workflow:{\"unless\":[\"t-1\"]}"]}"#;
+        let (head, _) = decode::<TaskHead>(&Bytes::from(format!("{record}\n"))).expect("a record");
+        assert!(head.links.is_empty() && head.needs.len() == 1);
+    }
+}

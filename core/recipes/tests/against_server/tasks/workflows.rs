@@ -1,0 +1,282 @@
+//! Tests of tasks that depend on other tasks.
+
+mod failures;
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use pinfold_client::{Acl, Client, CreateMode, ErrorKind, Options};
+use pinfold_recipes::{
+    Assignment, HandlerOutcome, MAX_INPUTS, MAX_PAYLOAD, Master, MasterBuilder, MasterOptions,
+    TaskId, TaskOptions, TaskQueue, TaskState, Worker, WorkerOptions, from_json,
+};
+
+use crate::fixture::{Fixture, next_assignment, wait_until_elected};
+
+/// A queue with a master and a worker whose tasks the test runs by hand.
+struct Flow {
+    fixture: Fixture,
+    client: Client,
+    root: String,
+    queue: TaskQueue,
+    master: Option<Master>,
+    worker: Worker,
+}
+
+impl Flow {
+    async fn start(capacity: u32) -> Flow {
+        let fixture = Fixture::start();
+        let client = Client::connect(Options::new(&fixture.hosts)).await.expect("connect");
+        let root = fixture.root("flow");
+        let options = WorkerOptions::new("w", capacity).with_functions(["", "alert"]);
+        let worker = Worker::start(&client, &root, options).await.expect("start a worker");
+        let queue = TaskQueue::new(client.clone(), &root);
+        let mut flow = Flow { fixture, client, root, queue, master: None, worker };
+        flow.change_master(MasterOptions::new("m").into()).await;
+        flow
+    }
+
+    async fn stop_master(&mut self) {
+        if let Some(master) = self.master.take() {
+            master.stop().await.expect("stop the master");
+        }
+    }
+
+    async fn change_master(&mut self, builder: MasterBuilder) {
+        self.stop_master().await;
+        let master = builder.start(&self.client, &self.root).await.expect("start a master");
+        wait_until_elected(&master).await;
+        self.master = Some(master);
+    }
+
+    async fn submit(&self, options: TaskOptions) -> TaskId {
+        self.queue.submit_with("0".into(), options).await.expect("submit")
+    }
+
+    /// Submits a task whose payload is the list of the results of `inputs`.
+    async fn gather(&self, inputs: &[TaskId], options: TaskOptions) -> TaskId {
+        let (payload, options) = gathering(inputs, options);
+        self.queue.submit_with(payload, options).await.expect("submit")
+    }
+
+    /// Receives the next task, which must be `task`.
+    async fn expect(&self, task: &TaskId) -> Assignment {
+        let next = next_assignment(&self.worker).await;
+        assert_eq!(next.task, *task);
+        next
+    }
+
+    /// Completes `task`, which must be the next one, and returns its payload.
+    async fn complete(&self, task: &TaskId, result: impl Into<Bytes>) -> Bytes {
+        let next = self.expect(task).await;
+        self.worker.complete(&next, result.into()).await.expect("commit the result");
+        next.payload
+    }
+
+    async fn forward(&self, held: Assignment, other: &TaskId) {
+        let outcome = HandlerOutcome::Forwarded(other.clone());
+        self.worker.finish(held, outcome).await.expect("return an output");
+    }
+
+    async fn outcome(&self, task: &TaskId) -> Result<Bytes, String> {
+        self.queue.result(task).await.expect("wait for the task").result
+    }
+
+    async fn waits_for(&self, task: &TaskId) -> String {
+        let status = self.queue.status(task).await.expect("status").expect("the task exists");
+        assert_eq!(status.state(), TaskState::Waiting);
+        status.waits_for
+    }
+
+    async fn wait_until_deleted(&self, task: &TaskId) {
+        let path = format!("{}/results/{task}", self.root);
+        while let (Some(_), mut watch) = self.client.exists_watch(&path).await.expect("watch") {
+            watch.next().await;
+        }
+    }
+}
+
+fn gathering(inputs: &[TaskId], options: TaskOptions) -> (Bytes, TaskOptions) {
+    let pointers = (0..).map(|index| format!("/{index}"));
+    let payload = format!("[{}]", vec!["null"; inputs.len()].join(","));
+    (payload.into(), options.inputs(pointers.zip(inputs.iter().cloned())))
+}
+
+fn plain() -> TaskOptions {
+    TaskOptions::new()
+}
+
+/// Returns the options of a task that no worker can run.
+fn stuck() -> TaskOptions {
+    plain().needs(["absent"])
+}
+
+fn id(number: usize) -> TaskId {
+    TaskId::parse(&format!("t-{number:010}")).expect("valid task ID")
+}
+
+#[tokio::test]
+async fn task_waits_for_its_inputs_across_a_change_of_master() {
+    let mut flow = Flow::start(1).await;
+    let (first, second) = (flow.submit(plain()).await, flow.submit(plain()).await);
+    let inputs = [second.clone(), first.clone(), second.clone()];
+    let total = flow.gather(&inputs, plain().priority(9)).await;
+    let last = flow.submit(plain().priority(9).after([&total])).await;
+    flow.complete(&first, "1").await;
+    let running = flow.expect(&second).await;
+    let expected = format!("the task waits for input {second}; 1 of 2 inputs are done");
+    assert_eq!(flow.waits_for(&total).await, expected);
+    flow.change_master(MasterOptions::new("next").into()).await;
+    flow.worker.complete(&running, r#"{"n": 2.50}"#.into()).await.unwrap();
+    assert_eq!(flow.complete(&total, "3").await, r#"[{"n": 2.50},1,{"n": 2.50}]"#);
+    assert_eq!(flow.complete(&last, "").await, "0");
+}
+
+#[tokio::test]
+async fn results_of_many_inputs_may_exceed_the_payload_limit() {
+    let flow = Flow::start(64).await;
+    let payloads = (0..600).map(|number| format!("\"{number:02000}\"").into()).collect();
+    let parts = flow.queue.submit_many(payloads).await.unwrap();
+    let total = flow.gather(&parts, plain()).await;
+    let handler = async |task: Assignment| match from_json::<Vec<String>>(&task.payload) {
+        Ok(parts) => {
+            assert!(task.payload.len() > MAX_PAYLOAD);
+            let is_ordered = parts.iter().map(|it| it.parse().unwrap_or(-1)).eq(0..600);
+            Ok(is_ordered.to_string().into())
+        }
+        Err(_) => Ok(task.payload),
+    };
+    tokio::select! {
+        () = flow.worker.serve(handler) => panic!("the worker stopped"),
+        outcome = flow.outcome(&total) => assert_eq!(outcome.unwrap(), "true"),
+    }
+}
+
+#[tokio::test]
+async fn returned_output_frees_the_only_slot_and_becomes_the_result() {
+    let mut flow = Flow::start(1).await;
+    let parent = flow.submit(plain()).await;
+    let running = flow.expect(&parent).await;
+    let child = flow.submit(plain()).await;
+    flow.forward(running, &child).await;
+    let running = flow.expect(&child).await;
+    assert!(flow.waits_for(&parent).await.contains(&format!("the output of {child}")));
+    let grandchild = flow.submit(plain()).await;
+    flow.forward(running, &grandchild).await;
+    let running = flow.expect(&grandchild).await;
+    flow.stop_master().await;
+    flow.worker.complete(&running, "7".into()).await.unwrap();
+    flow.change_master(MasterOptions::new("next").into()).await;
+    let done = flow.queue.result(&parent).await.unwrap();
+    assert_eq!((done.result.unwrap(), &*done.worker, done.attempt), ("7".into(), "w", 1));
+}
+
+#[tokio::test]
+async fn start_deadline_counts_from_the_last_input() {
+    let flow = Flow::start(1).await;
+    let limit = Duration::from_millis(400);
+    let input = flow.submit(plain()).await;
+    let dependent = flow.submit(stuck().after([&input]).schedule_to_start(limit)).await;
+    let independent = flow.submit(stuck().schedule_to_start(limit)).await;
+    assert!(flow.outcome(&independent).await.is_err());
+    let before = std::time::Instant::now();
+    flow.complete(&input, "").await;
+    assert_eq!(flow.outcome(&dependent).await.unwrap_err(), "no worker took it within 400 ms");
+    assert!(before.elapsed() >= limit);
+}
+
+#[tokio::test]
+async fn retention_keeps_a_result_until_its_dependent_has_finished() {
+    let by_age =
+        MasterOptions { retention: Some(Duration::from_millis(1)), ..MasterOptions::new("m") };
+    for is_by_count in [false, true] {
+        let builder = || match is_by_count {
+            true => MasterBuilder::from(MasterOptions::new("m")).max_results(1),
+            false => by_age.clone().into(),
+        };
+        let mut flow = Flow::start(2).await;
+        let input = flow.submit(plain()).await;
+        let dependent = flow.gather(std::slice::from_ref(&input), plain()).await;
+        flow.complete(&input, "1").await;
+        let running = flow.expect(&dependent).await;
+        // The new master only finds the dependent among the assignments.
+        flow.change_master(builder()).await;
+        let others = [flow.submit(plain()).await, flow.submit(plain()).await];
+        for other in &others {
+            flow.complete(other, "").await;
+        }
+        flow.wait_until_deleted(&others[0]).await;
+        flow.worker.release(&running).await.unwrap();
+        assert_eq!(flow.complete(&dependent, "").await, "[1]");
+        flow.wait_until_deleted(&input).await;
+    }
+}
+
+#[tokio::test]
+async fn claiming_workers_follow_a_workflow_without_a_master() {
+    let mut flow = Flow::start(0).await;
+    flow.stop_master().await;
+    let input = flow.submit(plain()).await;
+    let dependent = flow.gather(std::slice::from_ref(&input), plain().priority(9)).await;
+    let last = flow.submit(plain().after([&dependent])).await;
+    let other = flow.submit(plain()).await;
+    let held = flow.queue.claim("a").await.unwrap();
+    let elsewhere = TaskQueue::new(flow.fixture.client().await, &flow.root);
+    let claim = elsewhere.claim("b").await.unwrap();
+    assert_eq!((&held.task, &claim.task), (&input, &other));
+    claim.complete(Bytes::new()).await.unwrap();
+    held.complete("1".into()).await.unwrap();
+    let claim = elsewhere.claim("b").await.unwrap();
+    assert_eq!((&claim.task, &claim.payload), (&dependent, &Bytes::from("[1]")));
+    claim.fail(pinfold_recipes::Failure::fatal("broken")).await.unwrap();
+    tokio::select! {
+        claim = elsewhere.claim("b") => panic!("claimed {claim:?}"),
+        outcome = flow.outcome(&last) => {
+            assert_eq!(outcome.unwrap_err(), format!("input {dependent} failed: broken"));
+        }
+    }
+}
+
+#[tokio::test]
+async fn worker_of_an_earlier_release_receives_only_unlinked_tasks() {
+    let flow = Flow::start(0).await;
+    let (path, acl) = (format!("{}/workers/old", flow.root), Acl::open_unsafe());
+    flow.client.create(&path, "{\"capacity\":9}\n", CreateMode::Ephemeral, &acl).await.unwrap();
+    let linked = flow.submit(plain().on_failure("alert")).await;
+    let unlinked = flow.submit(plain()).await;
+    let path = format!("{}/assign/old/{unlinked}", flow.root);
+    while let (None, mut watch) = flow.client.exists_watch(&path).await.unwrap() {
+        watch.next().await;
+    }
+    flow.worker.drain().await;
+    assert!(flow.waits_for(&linked).await.contains("a release without workflows"));
+}
+
+#[tokio::test]
+async fn invalid_inputs_are_rejected_and_leave_no_task() {
+    let flow = Flow::start(1).await;
+    let expired = flow.submit(plain()).await;
+    let keyed = || plain().after([&expired]).key("k");
+    let first = flow.submit(keyed()).await;
+    flow.complete(&expired, "").await;
+    flow.complete(&first, "").await;
+    flow.queue.forget(&expired).await.unwrap();
+    assert_eq!(flow.submit(keyed()).await, first);
+    let too_many: Vec<_> = (0..=MAX_INPUTS).map(id).collect();
+    let large = Bytes::from(vec![b' '; MAX_PAYLOAD]);
+    for ((payload, options), expected) in [
+        (gathering(&[id(77)], plain()), "input t-0000000077 does not exist or has expired"),
+        (gathering(std::slice::from_ref(&expired), plain()), "does not exist or has expired"),
+        (gathering(&too_many, plain()), "the task has 10001 inputs, but the limit is 10000"),
+        ((Bytes::new(), plain().after(["job-1"])), "invalid input \"job-1\""),
+        (("[1]".into(), plain().inputs([("/0", first.clone())])), "must have null at \"/0\""),
+        ((large, plain().after([&first])), "the payload and the IDs of its 1 inputs"),
+        ((Bytes::new(), plain().needs(["workflow:{}"])), "reserved"),
+        ((Bytes::new(), keyed().replace(true)), "replace cannot be combined"),
+    ] {
+        let error = flow.queue.submit_with(payload, options).await.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::InvalidArgument);
+        assert!(error.message().contains(expected), "{error}");
+    }
+    assert_eq!(flow.queue.counts().await.unwrap().waiting, 0);
+}
