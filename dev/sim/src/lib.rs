@@ -78,6 +78,10 @@
 //! In [`Scenario::Capacity`], submitters fill a znode quota, a byte quota or the servers. Every
 //! accepted task must finish, and in a run without faults no handler may run twice.
 //!
+//! In [`Scenario::Workflows`], tasks form random graphs and are failed, cancelled and retried while
+//! the masters keep resigning. `checks/recipes/workflows` checks that no task starts before its
+//! inputs are done or waits for one that has ended, and that each receives the right values.
+//!
 //! To show that the checks are able to fail, a run can enable a deliberate [`Bug`]. These bugs are
 //! off by default and are only compiled in for the simulation. The tests verify that each one is
 //! caught.

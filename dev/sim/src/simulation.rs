@@ -15,7 +15,7 @@ use crate::faults::schedule::{ScheduledFault, is_calm};
 use crate::run::{CLIENTS, CLOSING_MS, RunConfig, SPARES, Scenario};
 use crate::workload::operator::{self, Reconfiguration};
 use crate::workload::recipes::unreliable::{self, Script};
-use crate::workload::recipes::{capacity, limits};
+use crate::workload::recipes::{capacity, limits, workflows};
 use crate::workload::{recipes, requests};
 use crate::world::actor::{Actor, STEP_MS};
 use crate::world::network::{Host, HostId, Network};
@@ -157,6 +157,10 @@ impl Simulation {
                 let (run_seed, bug) = (self.config.seed, self.config.bug);
                 actor.spawn(capacity::run(servers, host, (seed, number), (phase, run_seed), bug))
             }
+            Scenario::Workflows => {
+                let (run_seed, bug) = (self.config.seed, self.config.bug);
+                actor.spawn(workflows::run(servers, host, (seed, number), (phase, run_seed), bug))
+            }
         };
         (actor, id)
     }
@@ -195,11 +199,14 @@ impl Simulation {
     /// Returns `true` if the scenario only runs tasks and all of them have finished, so that the
     /// run can end early. This is checked once per second.
     fn are_workers_idle(&self) -> bool {
-        matches!(self.config.scenario, Scenario::Workers | Scenario::Limits | Scenario::Capacity)
-            && self.now_ms.is_multiple_of(1000)
+        matches!(
+            self.config.scenario,
+            Scenario::Workers | Scenario::Limits | Scenario::Capacity | Scenario::Workflows
+        ) && self.now_ms.is_multiple_of(1000)
             && self.recorder.with(|checks| {
                 checks.recipes.waiting.values().all(|count| *count == 0)
                     && checks.recipes.tasks.check_end().is_ok()
+                    && checks.recipes.workflows.check_end().is_ok()
             })
     }
 
@@ -241,6 +248,7 @@ impl Simulation {
                         members.keys()
                     )
                 }
+                Scenario::Workflows => checks.recipes.workflows.check_end(),
                 Scenario::Recipes => checks.recipes.check_end(self.config.closing_ms()),
                 Scenario::Workers | Scenario::Limits | Scenario::Capacity => {
                     checks.recipes.tasks.check_end()

@@ -14,6 +14,7 @@ const DAMAGE: RunConfig = RunConfig { scenario: Scenario::Damage, seconds: 45, .
 const WORKERS: RunConfig = RunConfig { scenario: Scenario::Workers, ..REQUESTS };
 const LIMITS: RunConfig = RunConfig { scenario: Scenario::Limits, ..REQUESTS };
 const CAPACITY: RunConfig = RunConfig { scenario: Scenario::Capacity, ..REQUESTS };
+const WORKFLOWS: RunConfig = RunConfig { scenario: Scenario::Workflows, ..REQUESTS };
 const STORAGE: RunConfig = RunConfig { scenario: Scenario::Storage, servers: 1, ..REQUESTS };
 
 /// Asserts that the first `seeds` seeds pass, and returns their combined report.
@@ -118,6 +119,22 @@ fn accepted_tasks_finish_at_a_quota_and_on_full_servers() {
 fn planted_capacity_bugs_are_caught() {
     assert_caught(CAPACITY, 200, "fill-quota", "never finished");
     assert_caught(CAPACITY, 200, "hide-ended-attempt", "ran again");
+}
+
+#[test]
+fn random_graphs_of_tasks_finish_with_the_right_values() {
+    let report = assert_passes(WORKFLOWS, 3);
+    assert!(report.tasks > 300 && report.faults > 0, "{report:?}");
+}
+
+#[test]
+fn planted_workflow_bugs_are_caught() {
+    assert_caught(WORKFLOWS, 200, "ignore-inputs", "was assigned before its input");
+    assert_caught(WORKFLOWS, 200, "ignore-failed-input", "which has ended");
+    assert_caught(WORKFLOWS, 200, "sort-inputs", "received the values");
+    assert_caught(WORKFLOWS, 200, "ignore-pins", "was deleted while");
+    assert_caught(WORKFLOWS, 200, "retry-alone", "was not revived");
+    assert_caught(WORKFLOWS, 200, "skip-failure-task", "on_failure was called for");
 }
 
 #[test]

@@ -13,6 +13,7 @@ mod queue_items;
 pub(crate) mod schedules;
 pub(crate) mod tasks;
 pub(crate) mod workers;
+pub(crate) mod workflows;
 
 use std::collections::BTreeMap;
 
@@ -27,6 +28,7 @@ use queue_items::QueueItems;
 use schedules::{SCHEDULED, Schedules};
 use tasks::Tasks;
 use workers::WorkerChecks;
+use workflows::WorkflowChecks;
 
 /// The path prefix of the guarded znodes. Only the holder of a resource is allowed to write the
 /// resource's guarded znode.
@@ -62,6 +64,7 @@ pub(crate) struct RecipeChecks {
     pub(crate) schedules: Schedules,
     pub(crate) workers: WorkerChecks,
     pub(crate) limits: LimitChecks,
+    pub(crate) workflows: WorkflowChecks,
     /// The number of blocked callers for each awaited event. The key is a description of the event.
     pub(crate) waiting: BTreeMap<&'static str, u64>,
 }
@@ -103,6 +106,7 @@ impl RecipeChecks {
         }
         self.items.on_change(entry, &applied.events, applied.zxid, state)?;
         self.schedules.on_change(entry, &applied.events, self.leader(SCHEDULED), state)?;
+        self.workflows.on_change(&applied.events, applied.zxid, state)?;
         self.tasks.on_change(&applied.events, applied.zxid, state)
     }
 

@@ -21,11 +21,13 @@ enum Planted {
     Limits(&'static str),
     /// A failpoint in `core/recipes` that only affects a full queue.
     Capacity(&'static str),
+    /// A failpoint in `core/recipes` that only affects tasks with links to other tasks.
+    Workflows(&'static str),
 }
 
 impl Bug {
     /// All available bugs, each with its command-line name and a description.
-    pub const ALL: [(&'static str, Bug, &'static str); 30] = [
+    pub const ALL: [(&'static str, Bug, &'static str); 36] = [
         (
             "ack-before-fsync",
             server(Fault::AckBeforeFsync),
@@ -176,6 +178,36 @@ impl Bug {
             Bug(Planted::Capacity("hide-ended-attempt")),
             "a worker does not tell the master that an outcome is waiting for room",
         ),
+        (
+            "ignore-inputs",
+            workflows("ignore-inputs"),
+            "the master assigns a task without waiting for its inputs",
+        ),
+        (
+            "ignore-failed-input",
+            workflows("ignore-failed-input"),
+            "an input that has a dead letter is treated as unfinished",
+        ),
+        (
+            "sort-inputs",
+            workflows("sort-inputs"),
+            "a worker passes the results of the inputs in the order of their IDs",
+        ),
+        (
+            "ignore-pins",
+            workflows("ignore-pins"),
+            "retention deletes a result that an unfinished task needs",
+        ),
+        (
+            "retry-alone",
+            workflows("retry-alone"),
+            "a retry does not revive the tasks that failed because of its task",
+        ),
+        (
+            "skip-failure-task",
+            workflows("skip-failure-task"),
+            "a dead letter is created without its on_failure task",
+        ),
     ];
 
     /// Returns the bug called `name`, or `None` if there is no such bug.
@@ -197,6 +229,7 @@ impl Bug {
             Planted::Workers(_) => Scenario::Workers,
             Planted::Limits(_) => Scenario::Limits,
             Planted::Capacity(_) => Scenario::Capacity,
+            Planted::Workflows(_) => Scenario::Workflows,
         }
     }
 
@@ -219,7 +252,8 @@ impl Bug {
             Planted::Recipes(own)
             | Planted::Workers(own)
             | Planted::Limits(own)
-            | Planted::Capacity(own) => own == name,
+            | Planted::Capacity(own)
+            | Planted::Workflows(own) => own == name,
             Planted::Server(_) | Planted::Disk(_) => false,
         }
     }
@@ -239,6 +273,10 @@ const fn recipes(name: &'static str) -> Bug {
 
 const fn workers(name: &'static str) -> Bug {
     Bug(Planted::Workers(name))
+}
+
+const fn workflows(name: &'static str) -> Bug {
+    Bug(Planted::Workflows(name))
 }
 
 const fn limits(name: &'static str) -> Bug {

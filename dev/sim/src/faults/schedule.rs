@@ -121,7 +121,9 @@ pub(crate) fn plan(
     servers: u64,
     until_ms: u64,
 ) -> Vec<ScheduledFault> {
-    if matches!(scenario, Scenario::Limits | Scenario::Capacity) && is_calm(seed) {
+    if matches!(scenario, Scenario::Limits | Scenario::Capacity | Scenario::Workflows)
+        && is_calm(seed)
+    {
         return Vec::new();
     }
     let mut random = Random::new(seed ^ 0xfa017);
@@ -146,7 +148,9 @@ pub(crate) fn plan(
             Scenario::Recipes if !random.one_in(3) => client_fault(&mut random),
             Scenario::Requests | Scenario::Recipes => general_fault(&mut random, servers),
             Scenario::Workers => worker_fault(&mut random, servers),
-            Scenario::Limits | Scenario::Capacity => limit_fault(&mut random, servers),
+            Scenario::Limits | Scenario::Capacity | Scenario::Workflows => {
+                limit_fault(&mut random, servers)
+            }
             Scenario::Storage => disk_fault(&mut random, 1),
             Scenario::Lifecycle if random.one_in(2) => general_fault(&mut random, servers),
             Scenario::Lifecycle => {
@@ -192,7 +196,7 @@ fn worker_fault(random: &mut Random, servers: u64) -> Fault {
     }
 }
 
-/// Returns `true` if this seed of [`Scenario::Limits`] or [`Scenario::Capacity`] has no faults.
+/// Returns `true` if this seed has no faults in the scenarios of limits, capacity and workflows.
 pub(crate) fn is_calm(seed: u64) -> bool {
     seed.is_multiple_of(4)
 }

@@ -12,6 +12,7 @@ mod queues;
 mod schedules;
 mod tasks;
 pub(crate) mod unreliable;
+pub(crate) mod workflows;
 
 use std::sync::Arc;
 use std::time::Duration;

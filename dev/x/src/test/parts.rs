@@ -184,6 +184,9 @@ const COMPUTE_LANE: &[Part] = &[
     Part::new("sim-damage", "Simulate damaged, truncated and deleted files")
         .runs("sim --scenario damage")
         .options("--quick-build --seeds 2..5", "--seeds 0..1000"),
+    Part::new("sim-workflows", "Simulate random graphs of tasks that fail and are retried")
+        .runs("sim --scenario workflows")
+        .options("--quick-build --seeds 3..5", "--seeds 0..1000"),
     Part::new("sim-lifecycle", "Simulate staggered starts, lost disks and membership changes")
         .runs("sim --scenario lifecycle")
         .options("--quick-build --seeds 4..12", "--seeds 0..1000"),

@@ -47,7 +47,8 @@ pub(crate) async fn run(
 ) {
     let mut random = Random::new(seed);
     let mut user = User::connect(servers, host, (seed, number), phase, bug, &mut random).await;
-    tokio::spawn(lead_and_resign(user.clone(), Random::new(random.next_u64())));
+    let options = MasterOptions::new(format!("m{number}"));
+    tokio::spawn(lead_and_resign((user.clone(), Random::new(random.next_u64())), LIMITED, options));
     if number == 0 {
         tokio::spawn(submit(user.clone(), random));
         return user.write_heartbeats().await;
@@ -61,11 +62,15 @@ pub(crate) async fn run(
     std::future::pending().await
 }
 
-async fn lead_and_resign(mut user: User, mut random: Random) {
+/// Runs a master candidate that resigns after a few seconds of leadership, and starts again.
+pub(super) async fn lead_and_resign(
+    (mut user, mut random): (User, Random),
+    root: &str,
+    options: MasterOptions,
+) {
     while !user.phase.is_closing() {
-        let options = MasterOptions::new(format!("m{}", user.number));
         let term = async {
-            let master = Master::start(&user.client, LIMITED, options).await?;
+            let master = Master::start(&user.client, root, options.clone()).await?;
             while master.next().await.is_some_and(|it| !matches!(it, MasterEvent::Elected { .. })) {
             }
             sleep(Duration::from_millis(200 + random.below(6_000))).await;
