@@ -85,11 +85,21 @@ def on_page_markdown(markdown: str, page: Page, **_: object) -> str:
         r"(?m)^\d\. .*\n(?:\n|   .*\n)*", lambda item: item[0].replace("\n   ", "\n    "), markdown
     )
     markdown = re.sub(r"(?m)^\|.*", lambda row: row[0].replace("\\|", "|"), markdown)
+    # It also drops the indentation of the code in a table's cell.
+    markdown = re.sub(r"<br>`( +)", lambda line: f"<br>{'&ensp;' * len(line[1])}`", markdown)
     if "```mermaid" in markdown:
         # Without this script, the theme would download Mermaid from another site.
         script = posixpath.relpath("assets/mermaid.js", posixpath.dirname(page.url) or ".")
         markdown += f'\n<script src="{script}"></script>\n'
     return link_references(markdown, page.file.src_uri)
+
+
+def on_page_content(html: str, page: Page, **_: object) -> str:
+    """Removes the reStructuredText markup of docstrings that Markdown does not know."""
+    if not page.file.src_uri.startswith("api/"):
+        return html
+    html = re.sub(r":(?:attr|class|data|exc|func|meth|mod):(?=<code>)", "", html)
+    return html.replace(" ::</p>", "</p>").replace("::</p>", ":</p>")
 
 
 def site_path(path: str) -> str:

@@ -11,9 +11,15 @@ use fs_err as fs;
 use std::path::Path;
 use std::process::Command;
 
-/// The Python reference uses Black to format signatures.
-const MKDOCS: &[&str] =
-    &["mkdocs==1.6.1", "mkdocs-material==9.8.3", "mkdocstrings-python==2.0.12", "black==26.12.0"];
+/// The Python reference uses Black to format signatures, and gives the methods of the stubs the
+/// docstrings of their base classes.
+const MKDOCS: &[&str] = &[
+    "mkdocs==1.6.1",
+    "mkdocs-material==9.8.3",
+    "mkdocstrings-python==2.0.12",
+    "black==26.12.0",
+    "griffe-inherited-docstrings==1.1.4",
+];
 
 /// TypeDoc needs the compiler API, which the package's own TypeScript 7 does not have.
 const NPM_TOOLS: &[&str] = &["typedoc@0.28.20", "typescript@6.0.3", "@mermaid-js/tiny@11.17.2"];
@@ -73,7 +79,10 @@ fn pages(site: &Path, modules: &Path) -> Result<()> {
 fn node_reference(out: &Path, modules: &Path, scratch: &Path) -> Result<()> {
     node::dependencies()?;
     let front_page = scratch.join("node.md");
-    fs::write(&front_page, most_used_names("node", |name| format!("{{@link {name}}}"))?)?;
+    fs::write(
+        &front_page,
+        most_used_names("node", |name| format!("{{@link index!{name} {name}}}"))?,
+    )?;
     let mut typedoc = tool(&modules.join(".bin/typedoc"));
     typedoc.args(["--options", "dev/site/typedoc.json", "--readme"]).arg(front_page);
     step::run(typedoc.arg("--out").arg(out))
