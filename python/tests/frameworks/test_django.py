@@ -3,6 +3,8 @@
 import asyncio
 import decimal
 import os
+import subprocess
+import sys
 from contextlib import suppress
 from datetime import timedelta
 
@@ -192,3 +194,11 @@ def test_app_submits_only_for_committed_transactions(work, until, postgres):
                 assert pinfold.TaskQueue(client, shipping.app.root).drain().done == count
             postgres.restart()
             connection.close()
+
+
+def test_attribute_error_in_the_settings_is_reported(tmp_path):
+    (tmp_path / "faulty.py").write_text("import os\nos.enviorn\n")
+    command = [sys.executable, "-c", "from pinfold.django import app"]
+    variables = os.environ | {"DJANGO_SETTINGS_MODULE": "faulty"}
+    process = subprocess.run(command, cwd=tmp_path, env=variables, capture_output=True, text=True)
+    assert "enviorn" in process.stderr.splitlines()[-1]

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from django.core.exceptions import ImproperlyConfigured
+
 from ._backend import Backend, configured_app
 from ._project import setup
 from ._transactions import submit_on_commit
@@ -24,5 +26,9 @@ app: App
 def __getattr__(name: str) -> App:
     # The settings cannot be read while Django imports this module for them.
     if name == "app":
-        return configured_app()
+        try:
+            return configured_app()
+        except AttributeError as error:
+            # Python would take this error to mean that the module has no `app`.
+            raise ImproperlyConfigured(f"Django cannot be set up: {error!r}") from error
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
