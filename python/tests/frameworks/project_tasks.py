@@ -1,6 +1,7 @@
 """Django tasks that are outside any `tasks` module."""
 
 import decimal
+import functools
 import os
 import time
 from pathlib import Path
@@ -77,6 +78,20 @@ async def count_orders(context):
 def attempt_of_query(context):
     Order.objects.count()
     return context.attempt
+
+
+def with_currency(function):
+    @functools.wraps(function)
+    async def wrapper(*args, currency="EUR", **kwargs):
+        return await function(currency, *args, **kwargs)
+
+    return wrapper
+
+
+@task
+@with_currency
+async def label(unit, amount):
+    return f"{amount} {unit}"
 
 
 @receiver([task_started, task_finished])

@@ -96,6 +96,12 @@ class TestWithWorker:
         found = asyncio.run(tasks.count_orders.aget_result(result.id))
         assert found.return_value == [1, Order.objects.count()]
 
+    def test_decorator_may_supply_a_parameter(self, finish):
+        assert finish(tasks.label.enqueue(3)).return_value == "3 EUR"
+        assert finish(tasks.label.enqueue(amount=3, currency="CHF")).return_value == "3 CHF"
+        with pytest.raises(TypeError, match="amuont"):
+            tasks.label.enqueue(amuont=3)
+
     def test_task_of_another_backend_can_be_sent_here(self, finish):
         result = finish(tasks.immediate_by_default.using(backend="default").enqueue())
         assert result.return_value != os.getpid()

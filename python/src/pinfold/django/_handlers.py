@@ -17,6 +17,7 @@ from django.utils import timezone
 from django.utils.json import normalize_json
 
 from .._app.attempt import current_task
+from .._app.json_form.parameters import find_layouts
 from .._recipes.tasks.failure import ending_of
 from ._results import AnyResult, AnyTask, record_attempts, restore, to_datetime, update
 
@@ -50,13 +51,22 @@ def handler_of(task: AnyTask, backend: str) -> Callable[..., Any]:
                 await task_finished.asend_robust(sender, task_result=result)
 
     handler = run_async if inspect.iscoroutinefunction(task.func) else run
-    # Django passes plain JSON data, so the annotations must not convert anything. The parameters
-    # still matter: a worker leaves a job that does not fit them to a newer worker.
-    parameters = list(inspect.signature(task.func).parameters.values())[int(task.takes_context) :]
-    plain = [each.replace(annotation=inspect.Parameter.empty) for each in parameters]
-    vars(handler)["__signature__"] = inspect.Signature(plain)
-    handler.__annotations__ = {}
+    _copy_parameters(task, handler)
     return handler
+
+
+def _copy_parameters(task: AnyTask, handler: Callable[..., Any]) -> None:
+    """Gives ``handler`` the parameters of ``task``, so that it declines a job that does not fit."""
+    layouts = find_layouts(task.func, rank=lambda _: 0)
+    layout = next((each for each in layouts if each.is_partial), layouts[-1])
+    parameters = list(layout.signature.parameters.values())[int(task.takes_context) :]
+    # Django passes plain JSON data, so the annotations must not convert anything.
+    plain = [each.replace(annotation=inspect.Parameter.empty) for each in parameters]
+    handler.__annotations__ = {}
+    if layout.is_partial:
+        # A decorator may supply parameters, so the handler must look like a wrapper too.
+        vars(handler)["__wrapped__"] = lambda: None
+    vars(inspect.unwrap(handler))["__signature__"] = inspect.Signature(plain)
 
 
 def _start(task: AnyTask, backend: str, args: Any, kwargs: Any) -> AnyResult:
