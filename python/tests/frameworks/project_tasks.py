@@ -1,9 +1,11 @@
 """Django tasks that are outside any `tasks` module."""
 
+import asyncio
 import decimal
 import functools
 import os
 import time
+from contextlib import suppress
 from pathlib import Path
 
 from django.dispatch import receiver
@@ -78,6 +80,20 @@ async def count_orders(context):
 def attempt_of_query(context):
     Order.objects.count()
     return context.attempt
+
+
+@task
+def repeat(count):
+    return "x" * count
+
+
+@task
+async def outlast_worker(fails):
+    if "SIGNAL_DIRECTORY" in os.environ:
+        with suppress(asyncio.CancelledError):
+            await asyncio.Event().wait()
+        if fails:
+            raise pinfold.Fatal("stopped")
 
 
 def with_currency(function):

@@ -87,6 +87,11 @@ class TestWithWorker:
         assert (signals / result.id).read_text().split() == ["RUNNING"] * 5 + ["FAILED"]
         assert finish(tasks.return_object.enqueue()).errors[-1].exception_class is TypeError
 
+    def test_result_that_cannot_be_stored_is_signalled_as_a_failure(self, finish, signals):
+        result = finish(tasks.repeat.enqueue(1_000_000))
+        assert result.status == TaskResultStatus.FAILED
+        assert (signals / result.id).read_text().split() == ["RUNNING", "FAILED"]
+
     def test_job_does_not_start_before_run_after(self, finish):
         due = timezone.now() + timedelta(seconds=0.5)
         assert finish(tasks.now.using(run_after=due).enqueue()).return_value >= due.timestamp()
@@ -163,6 +168,16 @@ def test_worker_runs_its_own_queues_in_order_of_priority(work, finish):
     assert mail.status == TaskResultStatus.READY
     with work(APP, WORKER_QUEUES="mail"):
         assert finish(mail).return_value == "sent"
+
+
+def test_stopped_attempt_is_not_signalled_as_finished(work, until, finish, tmp_path):
+    results = [tasks.outlast_worker.enqueue(fails) for fails in (False, True)]
+    files = [tmp_path / result.id for result in results]
+    with work(APP, "--concurrency", "2", "--grace", "10ms", SIGNAL_DIRECTORY=str(tmp_path)):
+        until(lambda: all(file.exists() for file in files))
+    assert [file.read_text().split() for file in files] == [["RUNNING"]] * 2
+    with work(APP):
+        assert {finish(result).status for result in results} == {TaskResultStatus.SUCCESSFUL}
 
 
 def test_every_job_completes_although_the_database_restarts(work, postgres, finish, until):

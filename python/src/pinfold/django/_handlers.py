@@ -18,19 +18,20 @@ from django.utils.json import normalize_json
 
 from .._app.attempt import current_task
 from .._app.json_form.parameters import find_layouts
+from .._app.json_form.signature import Signature, any_call
 from .._recipes.tasks.failure import ending_of
 from ._results import AnyResult, AnyTask, record_attempts, restore, to_datetime, update
 
 
 def handler_of(task: AnyTask, backend: str) -> Callable[..., Any]:
     """Returns a function that has the parameters of ``task`` and runs one attempt of it."""
-    sender = type(task_backends[backend])
+    sender, signature = type(task_backends[backend]), Signature(task.module_path, any_call)
 
     def run(*args: Any, **kwargs: Any) -> object:
         result = _start(task, backend, args, kwargs)
         task_started.send(sender, task_result=result)
         try:
-            return _succeed(result, _call(result))
+            return _succeed(result, _call(result), signature)
         except BaseException as error:
             _fail(result, error)
             raise
@@ -42,7 +43,7 @@ def handler_of(task: AnyTask, backend: str) -> Callable[..., Any]:
         result = _start(task, backend, args, kwargs)
         await task_started.asend(sender, task_result=result)
         try:
-            return _succeed(result, await _call(result))
+            return _succeed(result, await _call(result), signature)
         except BaseException as error:
             _fail(result, error)
             raise
@@ -86,12 +87,16 @@ def _call(result: AnyResult) -> Any:
     return result.task.func(*context, *args, **kwargs)
 
 
-def _succeed(result: AnyResult, value: object) -> object:
+def _succeed(result: AnyResult, value: object, signature: Signature) -> object:
     """Marks the result as successful, and returns what Pinfold stores for it."""
     value = normalize_json(value)
-    status = TaskResultStatus.SUCCESSFUL
-    update(result, status=status, finished_at=timezone.now(), _return_value=value)
-    return {"value": value, "args": result.args, "kwargs": result.kwargs}
+    stored = {"value": value, "args": result.args, "kwargs": result.kwargs}
+    # A value that cannot be stored must fail the job before `task_finished` reports its status.
+    signature.encode_result(stored)
+    if not current_task().is_cancelled:
+        status = TaskResultStatus.SUCCESSFUL
+        update(result, status=status, finished_at=timezone.now(), _return_value=value)
+    return stored
 
 
 def _fail(result: AnyResult, error: BaseException) -> None:
@@ -99,6 +104,9 @@ def _fail(result: AnyResult, error: BaseException) -> None:
     path = f"{type(error).__module__}.{type(error).__qualname__}"
     traceback = "".join(format_exception(error))
     result.errors.append(TaskError(exception_class_path=path, traceback=traceback))
-    ending = ending_of(error)
-    if ending["type"] == "failed" and (current_task().is_last_attempt or not ending["retryable"]):
+    running, ending = current_task(), ending_of(error)
+    if running.is_cancelled:
+        # The outcome is discarded, and the job may run again even after its last attempt.
+        return
+    if ending["type"] == "failed" and (running.is_last_attempt or not ending["retryable"]):
         update(result, status=TaskResultStatus.FAILED, finished_at=timezone.now())
