@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager, suppress
 from contextvars import ContextVar
 from datetime import datetime, timedelta, timezone
+from functools import partial
 from typing import Any
 
 import pytest
@@ -159,6 +160,22 @@ def test_lifespans_surround_the_worker(
     assert events == ["flushing", ("closed", True)]
     assert "the clean-up of lifespan cache failed" in caplog.text
     assert "disk full" in caplog.text
+
+
+def test_wrapped_asynchronous_lifespan_runs_or_is_rejected(app: pinfold.App) -> None:
+    opened = []
+
+    @asynccontextmanager
+    async def pool(name: str) -> AsyncIterator[None]:
+        opened.append(name)
+        yield
+
+    define(app, "def", list)
+    app.lifespan(partial(pool, "partial"))
+    app.lifespan(lambda: pool("lambda"))
+    with pytest.raises(TypeError, match="lifespan <lambda> returned an asynchronous object"):
+        app.worker().start()
+    assert opened == ["partial"]
 
 
 def test_failing_lifespan_uses_no_attempt(app: pinfold.App) -> None:

@@ -18,6 +18,7 @@ from contextlib import (
     contextmanager,
 )
 from contextvars import Context, copy_context
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from .._dispatcher import logger
@@ -106,6 +107,8 @@ def _clean_up(hook: _Hook, manager: AbstractContextManager[None]) -> None:
 
 def _is(predicate: Callable[[object], bool], function: Callable[..., object]) -> bool:
     """Tests a function, the function that it decorates, and the method of a callable object."""
+    while isinstance(function, partial):
+        function = function.func
     return any(map(predicate, (function, inspect.unwrap(function), type(function).__call__)))
 
 
@@ -129,6 +132,13 @@ class _Hook:
     @contextmanager
     def drive(self, *args: object) -> Iterator[None]:
         made = self._function(*args)
+        if _is_asynchronous(made):
+            if inspect.iscoroutine(made):
+                made.close()
+            raise TypeError(
+                f"{self} returned an asynchronous object, which would never run; "
+                "define the hook with async def"
+            )
         generator = made if inspect.isgenerator(made) else _as_generator(made)
         if next(generator, _ENDED) is _ENDED:
             raise self._miscounted("returned without yielding")
@@ -170,6 +180,14 @@ class _Hook:
 
     def _miscounted(self, problem: str) -> RuntimeError:
         return RuntimeError(f"{self} {problem}, but must yield exactly once")
+
+
+def _is_asynchronous(made: object) -> bool:
+    if isinstance(made, AbstractContextManager):
+        return False
+    return inspect.iscoroutine(made) or isinstance(
+        made, AbstractAsyncContextManager | AsyncGenerator
+    )
 
 
 def _as_generator(made: object) -> Generator[None, None, None]:
