@@ -18,8 +18,11 @@ export type Lifespan = () => unknown;
  */
 export type Middleware = (task: CurrentTask, next: () => Promise<unknown>) => unknown;
 
-/** Runs in the caller before a job of the task `name` is stored, and may change `metadata`. */
-export type SubmitHook = (name: string, metadata: Record<string, string>) => void;
+/**
+ * Runs in the caller before a job of the task `name` is stored, and may change `metadata`. An entry
+ * that it sets to `undefined` is left out.
+ */
+export type SubmitHook = (name: string, metadata: Record<string, string | undefined>) => void;
 
 /** @internal The hooks of one App, each kind in the order of registration. */
 export class Hooks {
@@ -44,13 +47,14 @@ export class Hooks {
     task: string,
     given: Readonly<Record<string, string>> | undefined,
   ): Record<string, string> {
-    const metadata = { ...given };
+    const metadata: Record<string, string> = { ...given };
     for (const hook of this.onSubmit) {
       const returned: unknown = hook(task, metadata);
       if (returned instanceof Promise) {
         returned.catch(() => {});
         throw argument.invalid(`${describe("onSubmit hook", hook)} must not be asynchronous`);
       }
+      for (const name in metadata) if (metadata[name] === undefined) delete metadata[name];
     }
     // Invalid metadata in one call of `submitMany` must keep the other calls from being sent.
     checkMetadata(metadata);

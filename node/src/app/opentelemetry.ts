@@ -89,7 +89,7 @@ export function instrument(app: App, options?: InstrumentOptions): void {
 }
 
 /** Adds the context of `span`, except for fields that would make the metadata too large. */
-function inject(span: Span, metadata: Record<string, string>): void {
+function inject(span: Span, metadata: Record<string, string | undefined>): void {
   const fields: Record<string, string> = {};
   propagation.inject(trace.setSpan(context.active(), span), fields);
   // The smallest fields go first, so that large baggage cannot displace the trace's ID.

@@ -96,6 +96,7 @@ test("onSubmit sets the metadata of each job, and invalid metadata is refused", 
   let number = 0;
   app.onSubmit((name, entries) => {
     entries[name] = String(number++);
+    entries.request = undefined;
   });
   const jobs = [await task.submit(), ...(await task.submitMany([[], []]))];
   await assert.rejects(oversized.submit(), /but the limit is 4096/);

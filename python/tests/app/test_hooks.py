@@ -202,6 +202,7 @@ def test_on_submit_sets_the_metadata_of_each_job(app: pinfold.App) -> None:
     @app.on_submit
     def tag(name: str, metadata: dict[str, str]) -> None:
         metadata[name] = str(next(numbers))
+        metadata["request"] = None  # type: ignore[assignment]
 
     given = {"tenant": "acme"}
     task = define(app, "def", lambda: dict(pinfold.current_task().metadata), metadata=given)

@@ -63,7 +63,8 @@ class Hooks:
         metadata = dict(given or {})
         for hook in self.on_submit:
             hook(task, metadata)
-        return metadata
+        # A hook may copy an optional value, such as the ID of the current request.
+        return {name: value for name, value in metadata.items() if value is not None}
 
     @contextmanager
     def during_lifespans(self, run: RunCoroutine) -> Iterator[None]:
