@@ -1,5 +1,6 @@
 // Runs the tasks of an App inside the calling process.
 
+import { performance } from "node:perf_hooks";
 import type { Client } from "../client";
 import { currentTask } from "../recipes/tasks/context";
 import { EndingError, GiveBackError } from "../recipes/tasks/failure";
@@ -19,6 +20,9 @@ export interface Manifest {
   readonly definitions: readonly Definition[];
   readonly hooks: Hooks;
 }
+
+/** How long a retry waits for the handler of an earlier attempt, which cannot be killed. */
+const RETURN_TIMEOUT_MS = 8_000;
 
 type Options = { readonly id: string | undefined; readonly capacity: number };
 type Started = { readonly worker: Worker; readonly ended: Promise<void> };
@@ -74,12 +78,27 @@ async function stopTogether(worker: Worker, master: Master): Promise<void> {
   }
 }
 
+/** A running attempt. If its job has been assigned again, `deadline` ends the wait for it. */
+type Running = { deadline?: number };
+
+/** Returns whether `earlier` still has time to return. A job that hangs must be retried too. */
+function mustWait(id: string, earlier: Running | undefined): boolean {
+  if (!earlier) return false;
+  earlier.deadline ??= performance.now() + RETURN_TIMEOUT_MS;
+  if (performance.now() < earlier.deadline) return true;
+  console.error(`pinfold: job ${id} starts again, although its stopped handler has not returned`);
+  return false;
+}
+
 function asFunction(definition: Definition, hooks: Hooks): TaskFunction {
+  const running = new Map<string, Running>();
   return async (assignment: Assignment) => {
     const { task: id, name, attempt, token, signal, payload } = assignment;
     const context = currentTask.getStore();
     const details = context?.inbox.native.taskDetails(context.recipe, id, token);
-    if (!details) throw new GiveBackError();
+    if (!details || mustWait(id, running.get(id))) throw new GiveBackError();
+    const own: Running = {};
+    running.set(id, own);
     const [entries, maxAttempts, submittedAtMs] = details;
     const metadata = Object.fromEntries(entries);
     const outcome = await runAttempt(
@@ -89,6 +108,7 @@ function asFunction(definition: Definition, hooks: Hooks): TaskFunction {
       { id, name, attempt, token, signal, metadata, maxAttempts, submittedAtMs },
       (progress) => void assignment.progress(progress),
     );
+    if (running.get(id) === own) running.delete(id);
     if (outcome.type === "done") return outcome.result;
     throw new EndingError(outcome);
   };

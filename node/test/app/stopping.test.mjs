@@ -47,3 +47,25 @@ test("an outage uses no attempt, and does not stop a last attempt", async (t) =>
   assert.deepEqual(await Promise.all(jobs.map((job) => job.result())), [1, 1]);
   assert.deepEqual(starts.sort(), ["first", "first", "last"]);
 });
+
+test("a retry waits for the handler that timed out, but not forever", async (t) => {
+  const app = new App(`/overlap-${process.pid}`, { hosts });
+  t.after(() => app.close({ graceMs: 0 }));
+  const logged = t.mock.method(console, "error", () => {});
+  const handler = async (hangs) => {
+    const { attempt, signal } = currentTask();
+    if (attempt > 1) return hasReturned;
+    await once(signal, "abort");
+    if (hangs) t.mock.method(performance, "now", () => Date.now() * 100);
+    await (hangs ? once(t.signal, "abort") : sleep(500));
+    hasReturned = true;
+  };
+  let hasReturned;
+  const task = app.task("export", handler, { timeLimitMs: 300, initialBackoffMs: 0 });
+  await app.worker();
+  for (const hangs of [false, true]) {
+    hasReturned = false;
+    assert.equal(await (await task.submit(hangs)).result(), !hangs);
+  }
+  assert.match(logged.mock.calls.at(-1).arguments[0], /stopped handler has not returned/);
+});

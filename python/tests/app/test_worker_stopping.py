@@ -7,7 +7,10 @@ import queue
 import threading
 import time
 
+import pytest
+
 import pinfold
+from pinfold._app import local_worker
 
 PATIENCE = 60.0
 
@@ -62,3 +65,25 @@ def test_outage_uses_no_attempt_and_does_not_stop_a_last_attempt() -> None:
             assert [job.result(PATIENCE) for job in jobs] == [1, 1]
         assert (events.get_nowait(), events.empty()) == ("start first", True)
         app.close()
+
+
+@pytest.mark.parametrize("hangs", [False, True])
+def test_retry_waits_for_the_handler_that_timed_out(
+    hosts: str, monkeypatch: pytest.MonkeyPatch, hangs: bool
+) -> None:
+    app, released, returned = pinfold.App("/overlap", hosts), threading.Event(), []
+    monkeypatch.setattr(local_worker, "SHUTDOWN_GRACE_SECONDS", 0.1 if hangs else PATIENCE)
+
+    @app.task(time_limit=0.3, initial_backoff=0)
+    def export() -> list[int]:
+        task = pinfold.current_task()
+        if task.attempt == 1:
+            task.wait_cancelled()
+            released.wait(PATIENCE if hangs else 0.5)
+        returned.append(task.attempt)
+        return returned
+
+    with app.worker():
+        assert export.submit().result(PATIENCE) == ([2] if hangs else [1, 2])
+        released.set()
+    app.close()
