@@ -63,6 +63,10 @@ class Parcel:
     patches: tuple[Patch, ...]
 
 
+class Event(BaseModel):
+    details: dict[str, Any]
+
+
 def signature_for(annotation: Any, serializer: Serializer | None = None) -> Signature:
     def echo(value: Any) -> Any: ...
 
@@ -176,6 +180,12 @@ def test_model_that_would_change_is_rejected(value: Any, problem: str, is_annota
 def test_result_may_omit_an_excluded_field(annotation: Any) -> None:
     result = signature_for(annotation).encode_result(Batch(discount=30))
     assert "discount" not in json.loads(result)
+
+
+@pytest.mark.parametrize("annotation", [Event, Any])
+def test_nan_in_an_untyped_field_is_rejected(annotation: Any) -> None:
+    with pytest.raises(TypeError, match=r"value\.details\['mean'\] is nan"):
+        deliver(signature_for(annotation), Event(details={"mean": float("nan")}))
 
 
 def test_validator_that_would_change_a_value_again_is_detected() -> None:

@@ -9,11 +9,11 @@ from __future__ import annotations
 import dataclasses
 from collections import deque
 from collections.abc import Iterator, Mapping
-from datetime import datetime
+from datetime import datetime, time
 from typing import Any, TypeVar, get_args, get_origin
 
 from .unset import UnsetKey
-from .values import MismatchError, OmittedFieldError, at, is_model, may_omit_fields, show
+from .values import MismatchError, OmittedFieldError, at, is_model, may_omit_fields, show, to_plain
 
 _SCALARS = (type(None), bool, int, float, str)
 _SEQUENCES = (list, tuple, deque)
@@ -65,6 +65,9 @@ def check_complete(value: Any, data: Any) -> None:
                 f"contains a secret{place}, which Pydantic replaces with asterisks; "
                 "pass get_secret_value(), or a reference to the secret"
             )
+        if isinstance(part, time) or (isinstance(part, float) and stored is None):
+            # Pydantic silently drops what this conversion rejects, such as NaN.
+            at("{}", location, to_plain, part)
         if not _is_record(part) or not isinstance(stored, dict) or _has_own_form(part):
             continue
         if may_omit_fields.get():
