@@ -178,6 +178,20 @@ export function taskTests() {
     await tab(`Waiting ${count(WAITING + retried)}`).waitFor();
   });
 
+  test("a task's page shows its inputs and dependents", async () => {
+    const add = (...args) => pinfold("queue", "submit", "/flows", ...args);
+    const [ready, pending] = [add("1"), add("--name", "absent", "2")];
+    const total = add("--name", "total", "--after", ready, "--after", pending, "3");
+    startPinfold(["queue", "work", "/flows", "--", "cat"]);
+    await open(`board/flows?task=${total}`);
+    await waitForText(`the task waits for input ${pending}; 1 of 2 inputs are done`);
+    await waitForText("1 of 2 done.");
+    assert.deepEqual(await rowIds(), [pending, ready]);
+    await checkAndCapture("task-blocked");
+    await region("Inputs").getByRole("link", { name: pending }).click();
+    await region("Dependents").getByText(total).waitFor();
+  });
+
   test("a failed task is retried from its page, and a result is deleted", async () => {
     await open(`board/shop?task=${declined}`);
     await logIn();

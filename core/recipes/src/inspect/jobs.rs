@@ -23,6 +23,7 @@ use crate::tasks::record::metadata::Metadata;
 use crate::tasks::record::starts::StartRecord;
 use crate::tasks::record::{Cause, TaskId};
 use crate::tasks::status::{TaskState, wait_reason};
+use crate::tasks::workflow::inputs::without_result;
 
 /// The maximum number of jobs on a page.
 const MAX_PAGE: u16 = 1_000;
@@ -96,6 +97,8 @@ pub struct JobView {
     id: String,
     name: String,
     state: JobState,
+    /// The jobs that this one depends on. A result does not keep them.
+    inputs: Vec<String>,
     /// The number of attempts that have started.
     attempts: u32,
     worker: String,
@@ -115,9 +118,11 @@ pub struct JobView {
 impl JobView {
     fn new(found: FoundTask, state: JobState) -> JobView {
         let (name, due_ms) = (found.function().to_owned(), found.due_ms().unwrap_or(0));
+        let inputs = found.dependencies().iter().map(|it| it.expand().to_string()).collect();
         let FoundTask { id, head, worker, payload, ended_ms, .. } = found;
         // The header counts the next attempt, unless a worker has started the current one.
-        let is_counted = !worker.is_empty() && state != JobState::Waiting;
+        let is_counted =
+            (!worker.is_empty() && state != JobState::Waiting) || head.links.forward().is_some();
         let attempts = if is_counted { head.attempt } else { head.attempt.saturating_sub(1) };
         let cause = head.last.as_ref().map(|last| last.cause);
         let (reason, trace) = head.last.map(|last| (last.reason, last.trace)).unwrap_or_default();
@@ -126,6 +131,7 @@ impl JobView {
             id: id.to_string(),
             name,
             state,
+            inputs,
             attempts,
             worker,
             submitted_ms: head.submitted,
@@ -412,6 +418,7 @@ impl JobReader {
         let is_cancelled =
             || found.head.last.as_ref().is_some_and(|it| it.cause == Cause::Cancelled);
         Ok(match found.state {
+            TaskState::Waiting if self.is_blocked(found).await? => JobState::Blocked,
             TaskState::Waiting if found.due_ms().is_some_and(|due| due > now(&self.client)) => {
                 JobState::Delayed
             }
@@ -422,6 +429,18 @@ impl JobReader {
             TaskState::Dead if is_cancelled() => JobState::Cancelled,
             TaskState::Dead => JobState::Failed,
         })
+    }
+
+    async fn is_blocked(&self, found: &FoundTask) -> Result<bool, Error> {
+        let JobReader { client, layout, .. } = self;
+        // The newest inputs tend to finish last.
+        for inputs in found.head.awaited().rchunks(MAX_IN_FLIGHT) {
+            let read = || without_result(client, layout, inputs);
+            if !retry_on_disconnect(client, read).await?.is_empty() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     async fn has_started(&mut self, found: &FoundTask) -> Result<bool, Error> {

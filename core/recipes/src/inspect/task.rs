@@ -1,9 +1,12 @@
 //! Finds a task and describes it, in whichever state it is.
 
+mod related;
+
 use bytes::Bytes;
 use pinfold_client::{Error, ErrorCode, Stat};
 use serde::Serialize;
 
+use self::related::Relations;
 use super::excerpt::{Excerpt, FULL, label, labels, shorten};
 use super::waiting::WaitContext;
 use super::{Inspector, StoredZnode};
@@ -174,6 +177,8 @@ pub struct TaskDetails {
     start_to_close_ms: u64,
     heartbeat_ms: u64,
     metadata: Metadata,
+    #[serde(flatten)]
+    relations: Relations,
 }
 
 /// Returns the entries that fit into the size limit, which a foreign record can exceed.
@@ -208,6 +213,7 @@ impl Inspector<'_> {
             start_to_close_ms: head.limits.close,
             heartbeat_ms: head.limits.beat,
             metadata: shown_metadata(&head.metadata),
+            relations: self.relations(&found),
         })
     }
 
@@ -238,8 +244,8 @@ impl Inspector<'_> {
                 cause: last.cause,
                 reason: shorten(&last.reason, max_bytes),
             }),
-            payload: (found.payload.as_ref())
-                .map(|(prefix, bytes)| Excerpt::of_prefix(prefix, *bytes, max_bytes)),
+            payload: (found.shown_payload())
+                .map(|(prefix, bytes)| Excerpt::of_prefix(&prefix, bytes, max_bytes)),
             result: found.result.as_ref().map(excerpt),
             progress: progress.as_ref().map(|(_, data)| excerpt(data)),
             progress_ms: progress.map(|(report, _)| report.at),

@@ -17,6 +17,7 @@ use crate::tasks::record::window::WindowRecord;
 use crate::tasks::status::limit::{LimitUsage, MAX_ASSIGNMENTS_READ};
 use crate::tasks::status::{
     MAX_WORKERS_READ, NOT_DUE, NOT_STARTED, QUEUE_PAUSED, TaskState, WaitReason, Workforce,
+    awaited_reason,
 };
 use crate::tasks::worker::needs::can_run;
 
@@ -87,6 +88,10 @@ impl Inspector<'_> {
     }
 
     fn explain_waiting(&self, task: &FoundTask, context: &WaitContext) -> WaitReason {
+        let (done, pending) = self.split_by_result(task.head.awaited());
+        if let Some(input) = pending.first() {
+            return awaited_reason(&task.head, *input, done.len(), done.len() + pending.len());
+        }
         if task.due_ms().is_some_and(|due_ms| due_ms > self.tree.now_ms()) {
             return WaitReason::expected(NOT_DUE);
         }
@@ -106,7 +111,13 @@ impl Inspector<'_> {
             return WaitReason::unserved("every worker that can run the task is paused");
         }
         let usage = limit.as_ref().map(|limit| (limit, self.limit_usage(limit, context)));
-        match context.workforce.explain(&needs, usage) {
+        let wait = context.workforce.explain(&needs, usage);
+        match context
+            .workforce
+            .explain_links(&task.head)
+            .filter(|_| !wait.is_unserved)
+            .unwrap_or(wait)
+        {
             wait if !wait.reason.is_empty() => wait,
             _ if knows_all && !capable.contains(&Occupation::Unknown) => {
                 WaitReason::expected("every worker that can run the task is busy")

@@ -123,7 +123,9 @@ export function Report({ result }) {
   let success = created && html`Submitted ${taskLink(request.path, created)}.`;
   if (changed.length === 1) {
     const [{ task, new_task: retried }] = changed;
-    success = html`${task} was ${past}${retried && html` as ${taskLink(request.path, retried)}`}.`;
+    // A task in a workflow keeps its ID.
+    const renamed = retried && retried !== task && html` as ${taskLink(request.path, retried)}`;
+    success = html`${task} was ${past}${renamed}.`;
   } else if (changed.length > 1) {
     success = `${plural(changed.length, "task")} were ${past}.`;
   }

@@ -3,12 +3,12 @@
 import { get, link, useLive } from "../api.js";
 import { date, duration, relative } from "../format.js";
 import { LoginHint } from "../login.js";
-import { badge, Facts, Loaded } from "../parts.js";
+import { badge, Facts, Loaded, Table } from "../parts.js";
 import { html, useState } from "../preact.js";
 import { Report, TaskActions } from "./actions.js";
 import { Arguments, Data, fraction, ProgressBar } from "./data.js";
 import { attempts, runTime } from "./list.js";
-import { queueLink, STATES } from "./place.js";
+import { queueLink, STATES, taskLink } from "./place.js";
 
 const CAUSES = {
   failed: "The handler failed",
@@ -67,6 +67,7 @@ function Details({ task, now }) {
     "Time limit": limit(task.start_to_close_ms),
     "Must start within": limit(task.schedule_to_start_ms),
     Heartbeat: limit(task.heartbeat_ms),
+    "On failure": task.on_failure,
     "Idempotence key": task.key,
     Znode: html`<a href=${link("tree", task.path)}>${task.path}</a>`,
   };
@@ -76,7 +77,39 @@ function Details({ task, now }) {
   ${hasMetadata && card("Metadata", html`<${Facts} facts=${task.metadata} />`)}`;
 }
 
-function draw({ task, now_ms: now }) {
+function Section({ title, note, path, tasks }) {
+  const row = ({ id, function: name, state }) => [
+    taskLink(path, id),
+    name,
+    state ? badge(state, STATES[state]) : html`<span class="quiet">not available</span>`,
+  ];
+  return html`<section>
+    <h2>${title}</h2>
+    ${note && html`<p class="quiet">${note}</p>`}
+    <${Table} label=${title} heads=${["Task", "Function", "State"]} rows=${tasks.map(row)} />
+  </section>`;
+}
+
+/** Renders the inputs of a task, and the tasks that depend on it. */
+function Related({ path, task }) {
+  const { inputs, input_count: count, inputs_done: done, forward, dependents } = task;
+  const shown = count > inputs.length ? ` ${inputs.length} are shown, unfinished ones first.` : "";
+  const total = `${done.toLocaleString()} of ${count.toLocaleString()} done.${shown}`;
+  const more = task.has_more_dependents && "There may be more.";
+  const sections = [
+    ["Inputs", inputs, total],
+    ["Returned output", forward ? [forward] : [], "The task ends as this one ends."],
+    ["Dependents", dependents, more],
+  ];
+  return sections
+    .filter(([, tasks]) => tasks.length > 0)
+    .map(
+      ([title, tasks, note]) =>
+        html`<${Section} key=${title} ...${{ title, note, path, tasks }} />`,
+    );
+}
+
+function draw({ task, now_ms: now }, path) {
   const { wait, payload, result } = task;
   const due = task.due_ms > now && html` It is due ${relative(task.due_ms, now)}.`;
   const notice = () => html`<p class="notice ${wait.is_unserved ? "dead" : "waiting"}">
@@ -92,6 +125,7 @@ function draw({ task, now_ms: now }) {
         ${task.progress && progress(task, now)}
         ${result && card("Result", html`<${Data} label="Result" excerpt=${result} />`)}
         ${task.failure && html`<${Failure} task=${task} />`}
+        <div><${Related} path=${path} task=${task} /></div>
       </div>
       <div><${Details} task=${task} now=${now} /></div>
     </div>
@@ -117,5 +151,5 @@ export function Task({ path, id }) {
       ${task && controls()}
     </div>
     <${Report} result=${result} />
-    ${!isRemoved && html`<${Loaded} state=${state} draw=${draw} />`}`;
+    ${!isRemoved && html`<${Loaded} state=${state} draw=${(value) => draw(value, path)} />`}`;
 }

@@ -1,0 +1,155 @@
+//! Describes the inputs of a task and the tasks that depend on it.
+
+use bytes::Bytes;
+use serde::Serialize;
+
+use super::FoundTask;
+use crate::inspect::excerpt::label;
+use crate::inspect::{BATCH, Inspector};
+use crate::tasks::master::compact::CompactId;
+use crate::tasks::record::TaskId;
+use crate::tasks::record::links::PREFIX as LINKS_PREFIX;
+use crate::tasks::status::TaskState;
+
+/// The maximum number of inputs, and of dependents, that are shown.
+const MAX_SHOWN: usize = 50;
+/// The maximum number of tasks under one parent znode that a search for dependents examines.
+const MAX_EXAMINED: usize = 20_000;
+
+/// The place of a task in a workflow. A result keeps no links, so a task that is done has no
+/// inputs here and is nobody's dependent.
+#[derive(Debug, Serialize)]
+pub(in crate::inspect) struct Relations {
+    input_count: usize,
+    inputs_done: usize,
+    /// The first inputs, starting with those that are not done.
+    inputs: Vec<RelatedTask>,
+    /// The task whose output the handler has returned.
+    forward: Option<RelatedTask>,
+    /// The newest dependents in each state.
+    dependents: Vec<RelatedTask>,
+    /// Whether there may be further dependents.
+    has_more_dependents: bool,
+    on_failure: String,
+}
+
+#[derive(Debug, Serialize)]
+struct RelatedTask {
+    id: String,
+    function: String,
+    /// The state, or `None` if the task does not exist or the user may not read it.
+    state: Option<&'static str>,
+}
+
+impl From<&FoundTask> for RelatedTask {
+    fn from(task: &FoundTask) -> RelatedTask {
+        let (id, function) = (task.id.to_string(), label(task.function()));
+        RelatedTask { id, function, state: Some(task.state.as_str()) }
+    }
+}
+
+impl Inspector<'_> {
+    pub(in crate::inspect) fn relations(&self, task: &FoundTask) -> Relations {
+        let links = &task.head.links;
+        let (done, pending) = self.split_by_result(links.inputs());
+        let (dependents, has_more_dependents) = self.dependents(&task.id);
+        Relations {
+            input_count: done.len() + pending.len(),
+            inputs_done: done.len(),
+            inputs: pending
+                .iter()
+                .chain(&done)
+                .take(MAX_SHOWN)
+                .map(|it| self.related(*it))
+                .collect(),
+            forward: links.forward().map(|it| self.related(it)),
+            dependents,
+            has_more_dependents,
+            on_failure: label(links.on_failure()),
+        }
+    }
+
+    /// Returns the tasks that have a result, and the others.
+    pub(in crate::inspect) fn split_by_result(
+        &self,
+        tasks: Vec<CompactId>,
+    ) -> (Vec<CompactId>, Vec<CompactId>) {
+        tasks.into_iter().partition(|task| self.has_marker(&self.layout.result(&task.expand())))
+    }
+
+    fn related(&self, task: CompactId) -> RelatedTask {
+        let id = task.expand();
+        match self.locate(&id) {
+            Ok(found) => RelatedTask::from(&found),
+            Err(_) => RelatedTask { id: id.to_string(), function: String::new(), state: None },
+        }
+    }
+
+    /// Searches for the tasks that name `task`, because no index lists them. Also returns whether
+    /// the search has stopped early.
+    fn dependents(&self, task: &TaskId) -> (Vec<RelatedTask>, bool) {
+        let layout = &self.layout;
+        let workers = self.all_children(&layout.assign()).unwrap_or_default().into_iter();
+        let parents = [(TaskState::Waiting, layout.tasks(), String::new())]
+            .into_iter()
+            .chain(workers.map(|(it, _)| (TaskState::Assigned, layout.assignments(&it), it)))
+            .chain([(TaskState::Dead, layout.dead(), String::new())]);
+        let (mut found, mut has_more, wanted) = (Vec::new(), false, CompactId::of(task));
+        for (state, parent, worker) in parents {
+            let (mut after, mut examined) = (None::<String>, 0);
+            while examined < MAX_EXAMINED {
+                let batch = self.tree.children(&parent, after.as_deref(), true, BATCH);
+                let batch = batch.unwrap_or_default();
+                let Some((last, _)) = batch.last() else { break };
+                (after, examined) = (Some(last.clone()), examined + batch.len());
+                for (name, znode) in batch {
+                    let znode = znode.filter(|znode| may_have_links(&znode.data));
+                    let Some((znode, id)) = znode.zip(TaskId::parse(&name)) else { continue };
+                    let other = FoundTask::new(id, state, worker.clone(), znode);
+                    if wanted.is_some_and(|wanted| other.dependencies().contains(&wanted)) {
+                        if found.len() == MAX_SHOWN {
+                            return (found, true);
+                        }
+                        found.push(RelatedTask::from(&other));
+                    }
+                }
+            }
+            has_more |= examined >= MAX_EXAMINED;
+        }
+        (found, has_more)
+    }
+}
+
+/// Returns `false` for most records without links, at less cost than decoding them.
+fn may_have_links(record: &[u8]) -> bool {
+    let header = record.split(|byte| *byte == b'\n').next().unwrap_or_default();
+    str::from_utf8(header).is_ok_and(|header| header.contains(LINKS_PREFIX))
+}
+
+impl FoundTask {
+    /// Returns the task's inputs, followed by the task whose output its handler has returned.
+    pub(in crate::inspect) fn dependencies(&self) -> Vec<CompactId> {
+        let mut tasks = self.head.links.inputs();
+        tasks.extend(self.head.links.forward());
+        tasks
+    }
+
+    /// Returns the payload with a description in place of each `null` that stands for an input,
+    /// and its size.
+    pub(in crate::inspect) fn shown_payload(&self) -> Option<(Bytes, usize)> {
+        let (payload, placeholders) = (&self.payload.as_ref()?.0, self.head.links.placeholders());
+        if placeholders.is_empty() {
+            return self.payload.clone();
+        }
+        let (mut shown, mut copied) = (Vec::new(), 0);
+        for (at, input) in placeholders {
+            let Some(before) = payload.get(copied..*at) else { break };
+            shown.extend_from_slice(before);
+            shown.extend_from_slice(format!("\"<output of {}>\"", input.expand()).as_bytes());
+            copied = at + "null".len();
+        }
+        shown.extend_from_slice(payload.get(copied..).unwrap_or_default());
+        let bytes = shown.len();
+        Some((shown.into(), bytes))
+    }
+}
