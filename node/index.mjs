@@ -28,6 +28,7 @@ export const {
   Held,
   Hold,
   Job,
+  JobFailedError,
   LeaderElection,
   Leadership,
   Lock,

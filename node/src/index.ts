@@ -13,7 +13,13 @@ export {
 } from "./app/app";
 export { type CurrentTask, currentTask, currentTaskOrNull, type RunningTask } from "./app/current";
 export type { Lifespan, Middleware, SubmitHook } from "./app/hooks";
-export { Job, type ResultOptions, TaskFailedError } from "./app/job";
+export type { JobCounts, JobFailure, JobInfo, JobQuery, JobState } from "./app/info";
+export {
+  Job,
+  JobFailedError,
+  JobFailedError as TaskFailedError,
+  type ResultOptions,
+} from "./app/job";
 export type { CallOptions, JobOptions, TaskKey } from "./app/options";
 export type { ScheduleTiming, TaskSchedule } from "./app/schedule";
 export type { Serializer, TypeConversion } from "./app/serializer";

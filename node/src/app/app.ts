@@ -2,12 +2,23 @@ import * as argument from "../argument";
 import { optionFields } from "../client";
 import { PinfoldError } from "../error";
 import { runUntilSignal } from "../host/signals";
+import type { NativeValue } from "../native";
+import type { WaitOptions } from "../recipes/hold";
+import * as record from "../record";
 import { CLIENT_DEFAULTS, type ClientOptions } from "../vocabulary";
 import { Connection } from "./connection";
 import { runDirectly } from "./current";
 import { Definition, type Handler } from "./definition";
 import { Hooks, type Lifespan, type Middleware, type SubmitHook } from "./hooks";
-import { Job } from "./job";
+import {
+  JOB_STATES,
+  type JobCounts,
+  type JobInfo,
+  type JobQuery,
+  type Page,
+  toJobInfo,
+} from "./info";
+import { checkId, Job } from "./job";
 import { onAppCreated, refuseWhileLoading } from "./loading";
 import { checkJobOptions, checkSubmitTimeout, type JobOptions } from "./options";
 import type { IfUntyped, Open } from "./parameters";
@@ -73,6 +84,8 @@ export interface AppWorker {
 
 const CONCURRENCY = 8;
 const MAX_NAME_BYTES = 255;
+const [PAGE, MAX_PAGE] = [100, 1_000];
+const QUERY_NAMES = { state: 1, task: 1, after: 1, limit: 1, newestFirst: 1, signal: 1 };
 const { renewSession: _renewSession, ...CLIENT_NAMES } = CLIENT_DEFAULTS;
 const RETENTION_NAMES = { keepResultsMs: 1, keepFailedMs: 1, maxResults: 1 };
 const APP_NAMES = {
@@ -174,7 +187,7 @@ export class App {
       const own = one === name ? schedules : [];
       this.#definitions.set(
         one,
-        new Definition(one, handler as Handler, own, isExclusive, this.#conversions),
+        new Definition(one, handler as Handler, own, isExclusive, this.#route(names)),
       );
     }
     const call = (...args: Args): Returned => runDirectly(name, () => handler(...args));
@@ -226,6 +239,46 @@ export class App {
   job<Result = unknown>(id: string): Job<Result> {
     const [connection, conversions] = [this.connection, this.#conversions];
     return connection.testQueue?.job(id, conversions) ?? new Job(connection, id, conversions);
+  }
+
+  /** Resolves to a page of jobs in the order of submission. Only the last page is short. */
+  async jobs(query?: JobQuery): Promise<JobInfo[]> {
+    const { signal, ...filter } = argument.options("query", query, QUERY_NAMES);
+    const [page, conversions] = [this.#toPage(filter), this.#conversions];
+    const decode = (value: NativeValue): JobInfo[] =>
+      (value[1] as NativeValue[]).map((job) => toJobInfo(job[1] as string, job[2], conversions));
+    return (
+      this.connection.testQueue?.jobs(page, conversions) ??
+      this.connection.request("task_queue_jobs", page, decode, { signal })
+    );
+  }
+
+  /** Resolves to the number of jobs in each state. This reads the unfinished and failed jobs. */
+  async counts(options?: WaitOptions): Promise<JobCounts> {
+    const decode = (value: NativeValue): JobCounts => {
+      const { is_paused, is_estimate, ...counts } = JSON.parse(value[1] as string);
+      return { ...counts, isPaused: is_paused, isEstimate: is_estimate };
+    };
+    return (
+      this.connection.testQueue?.counts() ??
+      this.connection.request("task_queue_job_counts", [], decode, options)
+    );
+  }
+
+  /** Stops giving jobs to all workers. Running jobs continue, and new jobs are accepted. */
+  pause(options?: WaitOptions): Promise<void> {
+    return (
+      this.connection.testQueue?.setPaused(true) ??
+      this.connection.request("task_queue_pause", [], record.done, options)
+    );
+  }
+
+  /** Gives jobs to workers again after `pause`. */
+  resume(options?: WaitOptions): Promise<void> {
+    return (
+      this.connection.testQueue?.setPaused(false) ??
+      this.connection.request("task_queue_resume", [], record.done, options)
+    );
   }
 
   /**
@@ -293,6 +346,22 @@ export class App {
     }
     const settings = { retention: this.#retention, abilities: this.#abilities };
     return { root: this.root, ...settings, definitions, hooks: this.#hooks };
+  }
+
+  #toPage({ state, task, after, limit = PAGE, newestFirst = false }: JobQuery): Page {
+    if (state !== undefined && !JOB_STATES.includes(state)) {
+      throw argument.invalid(`query.state must be one of ${JOB_STATES.join(", ")}`);
+    }
+    if (!Number.isInteger(limit) || limit < 1 || limit > MAX_PAGE) {
+      throw argument.invalid(`query.limit must be from 1 to ${MAX_PAGE}, not ${limit}`);
+    }
+    const given = typeof task === "string" || task === undefined ? task : (task?.name ?? null);
+    const names = given === undefined ? [] : [argument.text("query.task", given)];
+    for (const { name, aliasOf } of this.#definitions.values()) {
+      if (aliasOf !== undefined && aliasOf === given) names.push(name);
+    }
+    const isReversed = argument.bool("query.newestFirst", newestFirst);
+    return [state ?? "", names, after === undefined ? "" : checkId(after), limit, isReversed];
   }
 
   #route(names: Route["names"]): Route {

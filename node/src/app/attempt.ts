@@ -7,6 +7,8 @@ import { type Ending, endingOf, failed } from "../recipes/tasks/failure";
 import { type Attempt, runAs } from "./current";
 import type { Definition } from "./definition";
 import type { Hooks } from "./hooks";
+import { checkOrigin } from "./job";
+import { jobOfOutput } from "./output";
 import { decodeCall, encodeValue } from "./values";
 
 /** How an attempt ended, with the fields of the frame that reports it to `pinfold work`. */
@@ -30,18 +32,14 @@ export async function runAttempt(
     return isJson ? { ...fatal(error), declined: true } : fatal(error);
   }
   const { handler } = definition;
-  let encoded = "";
+  let outcome: AttemptOutcome = { type: "give_back" };
   let invalid: { readonly error: unknown } | undefined;
   const call = async (): Promise<unknown> => {
     // A thenable, such as a query builder, starts its work in `then`, which needs the context too.
     const result = await handler(...args);
     // Middleware must see an invalid result as a failure, for example to roll a transaction back.
     try {
-      encoded = encodeValue(
-        `the result of task ${JSON.stringify(definition.name)}`,
-        result,
-        definition.conversions,
-      );
+      outcome = outcomeOf(definition, result);
     } catch (error) {
       invalid = { error };
       throw error;
@@ -51,16 +49,31 @@ export async function runAttempt(
   try {
     const hasMiddleware = hooks.middleware.length > 0;
     await runAs(attempt, publish, hasMiddleware ? (task) => hooks.around(task, call) : call);
-    return { type: "done", result: encoded };
+    return outcome;
   } catch (error) {
     return invalid ? fatal(invalid.error) : endingOf(error, describeThrown);
   }
 }
 
+/** Returns the outcome of a handler that has returned `result`. Throws if that is invalid. */
+function outcomeOf({ name, conversions, connection }: Definition, result: unknown): AttemptOutcome {
+  const [subject, job] = [`the result of task ${JSON.stringify(name)}`, jobOfOutput(result)];
+  if (!job) return { type: "done", result: encodeValue(subject, result, conversions) };
+  checkOrigin(subject, job, connection);
+  return { type: "forward", task: job.id, reason: job.id };
+}
+
 /** Describes a thrown value as Node does in the first line of a stack trace. */
 export function describeThrown(thrown: unknown): string {
   const isError = thrown instanceof Error || types.isNativeError(thrown);
-  if (isError || typeof thrown === "string") return String(thrown).toWellFormed();
+  if (typeof thrown === "string") return thrown.toWellFormed();
+  if (isError) {
+    // A subclass that does not set `name` would be reported as a plain Error.
+    const type = (thrown.name === "Error" && thrown.constructor?.name) || "Error";
+    return String(thrown)
+      .replace(/^Error\b/, () => type)
+      .toWellFormed();
+  }
   // Other properties are left out, because they may contain secrets.
   const { message } = Object(thrown) as { message?: unknown };
   if (typeof message === "string") return message.toWellFormed();

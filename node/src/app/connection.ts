@@ -2,9 +2,11 @@
 
 import { Client, optionFields } from "../client";
 import { PinfoldError } from "../error";
-import { native } from "../native";
+import { SIGNAL } from "../inbox";
+import { type NativeValue, native } from "../native";
+import type { WaitOptions } from "../recipes/hold";
 import type { ClientOptions } from "../vocabulary";
-import type { TestQueue } from "./test-queue";
+import type { TestQueue } from "./testing/queue";
 
 /** The servers to connect to, and the options of the client. */
 export interface Target {
@@ -44,6 +46,33 @@ export class Connection {
       // A client that is closing must keep the process alive until it has closed.
       if (--session.users === 0 && session === this.#session) session.client.unref();
     }
+  }
+
+  /** Runs an operation of the queue that is safe to repeat, again if the session expires. */
+  request<Value>(
+    operation: string,
+    args: readonly unknown[],
+    decode: (value: NativeValue) => Value,
+    options: WaitOptions | undefined,
+  ): Promise<Value> {
+    return this.use(async ({ inbox }) => {
+      const send = (): Promise<Value> =>
+        inbox.recipe(operation, () => [this.root, ...args], decode, options, SIGNAL);
+      try {
+        return await send();
+      } catch (error) {
+        if (!(error instanceof PinfoldError) || error.codeName !== "SESSION_EXPIRED") throw error;
+        return await send();
+      }
+    });
+  }
+
+  /** Returns the servers and the absolute path of the queue, in a form that can be compared. */
+  identify(): string {
+    const hosts = (this.override ?? this.configured).hosts || process.env.PINFOLD_HOSTS;
+    const [servers = "", ...prefix] = (hosts || "127.0.0.1:2181").split("/");
+    const addresses = servers.replaceAll(" ", "").replaceAll("localhost", "127.0.0.1").split(",");
+    return [addresses.sort(), ...prefix, ...this.root.split("/")].filter(Boolean).join("/");
   }
 
   /** Calls `operation` with a new client, and closes that client afterwards. */

@@ -1,19 +1,24 @@
 // A task that has a handler in this program.
 
 import * as argument from "../argument";
+import type { Connection } from "./connection";
 import { maxArguments } from "./parameters";
 import type { Declaration } from "./schedule";
 import type { Conversions } from "./serializer";
+import type { Route } from "./task";
 
 export type Handler = (...args: unknown[]) => unknown;
 
 export class Definition {
   readonly name: string;
+  /** The current name of the task, if `name` is a former one. */
+  readonly aliasOf: string | undefined;
   readonly handler: Handler;
   readonly schedules: readonly Declaration[];
   /** Whether a child of `pinfold work` runs no other task at the same time. */
   readonly isExclusive: boolean;
   readonly conversions: Conversions;
+  readonly connection: Connection;
   readonly #maxArguments: number;
 
   constructor(
@@ -21,13 +26,15 @@ export class Definition {
     handler: Handler,
     schedules: Declaration[],
     isExclusive: boolean,
-    conversions: Conversions,
+    { conversions, connection, names }: Route,
   ) {
     this.name = name;
+    this.aliasOf = name === names[0] ? undefined : names[0];
     this.handler = handler;
     this.schedules = schedules;
     this.isExclusive = isExclusive;
     this.conversions = conversions;
+    this.connection = connection;
     this.#maxArguments = maxArguments(handler);
   }
 

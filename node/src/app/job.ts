@@ -1,14 +1,14 @@
 import * as argument from "../argument";
-import type { Client } from "../client";
 import { PinfoldError } from "../error";
-import { SIGNAL } from "../inbox";
+import type { NativeValue } from "../native";
 import type { WaitOptions } from "../recipes/hold";
-import { TaskQueue } from "../recipes/tasks/queue";
 import * as record from "../record";
 import type { DeadLetter, RecipeEvent, TaskStatus } from "../vocabulary";
 import type { Connection } from "./connection";
+import { errorTypeOf, type JobInfo, toJobInfo } from "./info";
 import { refuseWhileLoading } from "./loading";
 import { roundUp } from "./options";
+import { createOutput } from "./output";
 import type { Conversions } from "./serializer";
 import { within } from "./timeout";
 import { decodeValue } from "./values";
@@ -22,11 +22,15 @@ export interface ResultOptions extends WaitOptions {
 /** How long a call that has timed out may take to find out why, in milliseconds. */
 const DIAGNOSIS_MS = 500;
 
+const fields = (value: NativeValue): unknown[] => value;
+
 /** The error for a job that failed permanently. Its `stack` ends with the handler's stack. */
-export class TaskFailedError extends PinfoldError {
+export class JobFailedError extends PinfoldError {
   declare readonly cause: DeadLetter["cause"];
   /** The reason why the last attempt failed, such as `TypeError: x is not a function`. */
   readonly reason: string;
+  /** The name of the exception's class, such as `TypeError`. Empty if there was no exception. */
+  readonly errorType: string;
   /** The stack trace of the handler's last exception. Empty if there is none. */
   readonly trace: string;
 
@@ -37,6 +41,7 @@ export class TaskFailedError extends PinfoldError {
     const message = `job ${task}${name && ` (${name})`} ${what}${reason && `: ${reason}`}`;
     super("TASK_FAILED", message, { path }, { cause });
     this.reason = reason;
+    this.errorType = errorTypeOf(cause, reason);
     // Not enumerable, because `console.log` would print the trace a second time.
     this.trace = trace;
     Object.defineProperty(this, "trace", { enumerable: false });
@@ -55,6 +60,7 @@ export class Job<Result = unknown> {
   readonly #conversions: Conversions;
   /** The name and aliases of the task that the job must belong to, until that is verified. */
   #uncheckedNames: readonly string[];
+  #output: unknown;
 
   /** @internal */
   constructor(
@@ -63,19 +69,28 @@ export class Job<Result = unknown> {
     conversions: Conversions,
     names: readonly string[] = [],
   ) {
-    if (!/^t-\d+$/.test(argument.text("the job ID", id))) {
-      throw argument.invalid(`invalid job ID ${JSON.stringify(id)}: it must be "t-" and digits`);
-    }
-    this.id = id;
+    this.id = checkId(id);
     this.#connection = connection;
     this.#conversions = conversions;
     this.#uncheckedNames = names;
   }
 
   /**
+   * A placeholder for the job's result, which has the type of the result.
+   *
+   * Pass it to `submit`, also inside arrays and objects: the new job waits for this one, and
+   * receives the value. If a handler returns it, the handler's job ends as this one ends. Using it
+   * as a value throws a `TypeError`, except in a test for truth or strict equality.
+   */
+  get output(): Result {
+    this.#output ??= createOutput(this);
+    return this.#output as Result;
+  }
+
+  /**
    * Waits until the job has finished and resolves to its result.
    *
-   * Rejects with a `TaskFailedError` if the job has run out of attempts or was cancelled, with
+   * Rejects with a `JobFailedError` if the job has run out of attempts or was cancelled, with
    * NO_NODE if it does not exist or has expired, and with TIMEOUT after `timeoutMs`.
    */
   async result(options?: ResultOptions): Promise<Result> {
@@ -102,8 +117,8 @@ export class Job<Result = unknown> {
    * with NO_NODE if the job does not exist or has expired.
    */
   async status(options?: WaitOptions): Promise<TaskStatus> {
-    await this.#checkTask(options);
-    const status = await this.#call((queue) => queue.status(this.id, options));
+    await this.checkTask(options);
+    const status = await this.#request("task_queue_status", record.taskStatus, options);
     if (status) return status;
     throw this.#missing();
   }
@@ -113,13 +128,10 @@ export class Job<Result = unknown> {
    * Rejects with NO_NODE if the job does not exist or has expired.
    */
   async progress<Progress = unknown>(options?: WaitOptions): Promise<Progress | null> {
-    await this.#checkTask(options);
-    const args = (): unknown[] => [this.#connection.root, this.id];
+    await this.checkTask(options);
     const decode = (value: unknown[]): RecipeEvent | null =>
       value[1] === null ? null : record.recipeEvent(value);
-    const report = await this.#call((_, { inbox }) =>
-      inbox.recipe("task_queue_last_progress", args, decode, options, SIGNAL),
-    );
+    const report = await this.#request("task_queue_last_progress", decode, options);
     const subject = `the progress of job ${this.id}`;
     if (report) return decodeValue(subject, report.payload.toString()) as Progress;
     await this.status(options);
@@ -127,24 +139,74 @@ export class Job<Result = unknown> {
   }
 
   /**
+   * Yields the latest progress report and then each new one, until the job has finished. A report
+   * that is replaced before it is read is skipped.
+   */
+  async *watchProgress<Progress = unknown>(
+    options?: WaitOptions,
+  ): AsyncGenerator<Progress, void, undefined> {
+    await this.checkTask(options);
+    for (let after: unknown = ""; ; ) {
+      const [, position, data] = await this.#request(
+        "task_queue_next_progress",
+        fields,
+        options,
+        after,
+      ).catch((error: unknown) =>
+        Promise.reject(hasCode(error, "NO_NODE") ? this.#missing() : error),
+      );
+      if (position === null) return;
+      after = position;
+      yield decodeValue(`the progress of job ${this.id}`, String(data)) as Progress;
+    }
+  }
+
+  /**
+   * Resolves to the job's task, arguments, state, times, attempts and last failure. Rejects with
+   * NO_NODE if the job does not exist or has expired.
+   */
+  async info(options?: WaitOptions): Promise<JobInfo> {
+    await this.checkTask(options);
+    const [, description, payload] = await this.#request("task_queue_job", fields, options);
+    if (description === null) throw this.#missing();
+    return toJobInfo(description as string, payload, this.#conversions);
+  }
+
+  /**
    * Cancels the job. If it is running, its `signal` aborts and its result is discarded. Resolves to
    * `false` if the job had already finished, and rejects with NO_NODE if it does not exist.
    */
   async cancel(reason = "", options?: WaitOptions): Promise<boolean> {
-    await this.#checkTask(options);
-    if (await this.#call((queue) => queue.cancel(this.id, reason, options))) return true;
-    await this.status(options);
-    return false;
+    return this.#change("task_queue_cancel", [argument.text("reason", reason)], options);
   }
 
-  /** Rejects with NO_NODE if the job belongs to another task than the caller named. */
-  async #checkTask(options: WaitOptions | undefined): Promise<void> {
+  /**
+   * Runs a failed or cancelled job again, with the same ID and all of its attempts. The jobs that
+   * failed because of this one wait for it again. Resolves to `false` if it is unfinished or done.
+   */
+  retry(options?: WaitOptions): Promise<boolean> {
+    return this.#change("task_queue_retry", [], options);
+  }
+
+  /** Deletes a finished job and frees its key. Resolves to `false` if the job is unfinished. */
+  forget(options?: WaitOptions): Promise<boolean> {
+    return this.#change("task_queue_forget", [], options);
+  }
+
+  /** @internal Returns whether the job's ID is valid in the queue of `connection`. */
+  isIn(connection: Connection): boolean {
+    const own = this.#connection;
+    return (
+      !connection.testQueue && (connection === own || connection.identify() === own.identify())
+    );
+  }
+
+  /** @internal Rejects with NO_NODE if the job belongs to another task than the caller named. */
+  async checkTask(options: WaitOptions | undefined): Promise<void> {
     const [names, { root }] = [this.#uncheckedNames, this.#connection];
     if (names.length === 0) return;
     const decode = (value: unknown[]): string | null => value[1] as string | null;
-    const name = await this.#call((_, { inbox }) =>
-      inbox.recipe("task_queue_name_of", () => [root, this.id], decode, options, SIGNAL),
-    );
+    const name = await this.#request("task_queue_name_of", decode, options);
     if (name === null) throw this.#missing();
     if (!names.includes(name)) {
       // The message does not name the other task, because a web application may pass it on.
@@ -155,9 +217,9 @@ export class Job<Result = unknown> {
   }
 
   async #read(signal: AbortSignal | undefined): Promise<Result> {
-    await this.#checkTask({ signal });
+    await this.checkTask({ signal });
     try {
-      const { result } = await this.#call((queue) => queue.result(this.id, { signal }));
+      const { result } = await this.#request("task_queue_result", record.taskResult, { signal });
       return decodeValue(
         `the result of job ${this.id}`,
         result.toString(),
@@ -166,26 +228,34 @@ export class Job<Result = unknown> {
     } catch (error) {
       if (hasCode(error, "NO_NODE")) throw this.#missing();
       if (!hasCode(error, "TASK_FAILED")) throw error;
-      const args = (): unknown[] => [this.#connection.root, [this.id]];
-      const [letter] = await this.#call((_, { inbox }) =>
-        inbox.recipe("task_queue_dead_letters_of", args, record.deadLetters, { signal }, SIGNAL),
-      );
+      const [operation, args] = ["task_queue_dead_letters_of", [[this.id]]];
+      const [letter] = await this.#connection.request(operation, args, record.deadLetters, {
+        signal,
+      });
       // The dead letter may have been replayed or deleted in the meantime.
-      throw letter ? new TaskFailedError(letter, error.path) : error;
+      throw letter ? new JobFailedError(letter, error.path) : error;
     }
   }
 
-  /** Runs an operation that is safe to repeat, and repeats it once if the session has expired. */
-  #call<Value>(operation: (queue: TaskQueue, client: Client) => Promise<Value>): Promise<Value> {
-    return this.#connection.use(async (client) => {
-      const queue = new TaskQueue(client, this.#connection.root);
-      try {
-        return await operation(queue, client);
-      } catch (error) {
-        if (!hasCode(error, "SESSION_EXPIRED")) throw error;
-        return await operation(queue, client);
-      }
-    });
+  /** Runs an operation that only applies to jobs in some states. Resolves to whether it did. */
+  async #change(
+    operation: string,
+    args: unknown[],
+    options: WaitOptions | undefined,
+  ): Promise<boolean> {
+    await this.checkTask(options);
+    if (await this.#request(operation, record.truth, options, ...args)) return true;
+    await this.status(options);
+    return false;
+  }
+
+  #request<Value>(
+    operation: string,
+    decode: (value: NativeValue) => Value,
+    options: WaitOptions | undefined,
+    ...args: unknown[]
+  ): Promise<Value> {
+    return this.#connection.request(operation, [this.id, ...args], decode, options);
   }
 
   #missing(): PinfoldError {
@@ -193,6 +263,21 @@ export class Job<Result = unknown> {
     const message = `job ${this.id} does not exist in ${root}, or its result has expired`;
     return new PinfoldError("NO_NODE", message);
   }
+}
+
+/** @internal Returns `id` if it has the form of a job ID. */
+export function checkId(id: string): string {
+  if (/^t-\d+$/.test(argument.text("the job ID", id))) return id;
+  throw argument.invalid(`invalid job ID ${JSON.stringify(id)}: it must be "t-" and digits`);
+}
+
+/** @internal Rejects a job of another queue, whose ID would name an unrelated job in this one. */
+export function checkOrigin(subject: string, job: Job, connection: Connection): void {
+  if (job.isIn(connection)) return;
+  throw argument.invalid(
+    `${subject}: job ${job.id} belongs to another App's queue; a job can only depend on jobs in ` +
+      `${connection.root} on the same servers`,
+  );
 }
 
 function hasCode(error: unknown, codeName: PinfoldError["codeName"]): error is PinfoldError {

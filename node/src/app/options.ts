@@ -3,6 +3,9 @@
 import { types } from "node:util";
 import * as argument from "../argument";
 import { SUBMIT_OPTIONS, type SubmitOptions } from "../vocabulary";
+import type { JobFailure } from "./info";
+import type { Job } from "./job";
+import { jobOfOutput } from "./output";
 import { toKeepResultMs } from "./retention";
 
 /** A key, or a function that computes it from the arguments of the task. */
@@ -10,7 +13,17 @@ export type TaskKey<Args extends unknown[]> = string | ((...args: Args) => strin
 
 /** The options of a job. A task defines their defaults, and `Task.options` overrides them. */
 export interface JobOptions<Args extends unknown[] = unknown[]>
-  extends Omit<SubmitOptions, "name" | "startToCloseMs" | "key" | "limitKey" | "keepResultMs"> {
+  extends Omit<
+    SubmitOptions,
+    | "name"
+    | "startToCloseMs"
+    | "key"
+    | "limitKey"
+    | "keepResultMs"
+    | "keyUntil"
+    | "after"
+    | "onFailure"
+  > {
   /**
    * How long `submit` waits for the servers, in milliseconds. It then rejects with TIMEOUT, and the
    * job may exist or not. Default: the App's `submitTimeoutMs`.
@@ -26,6 +39,18 @@ export interface JobOptions<Args extends unknown[] = unknown[]>
    * dead letter is kept, `submit` returns that job. Default: none.
    */
   readonly key?: TaskKey<Args> | undefined;
+  /**
+   * How long an earlier job with the same key prevents a new one. Default: `deleted`, or `started`
+   * with `replace`.
+   */
+  readonly keyUntil?: "started" | "finished" | "deleted" | undefined;
+  /** Jobs, or their IDs, that must be done before the job starts. */
+  readonly after?: readonly (Job | string)[] | undefined;
+  /** A task, or its name, that is submitted when the job fails permanently or is cancelled. */
+  readonly onFailure?:
+    | { readonly name: string; readonly submit: (failure: JobFailure) => unknown }
+    | string
+    | undefined;
   /** The key that `maxRunning` and `maxStarts` apply to. Default: the name of the task. */
   readonly limitKey?: TaskKey<Args> | undefined;
   /**
@@ -86,12 +111,45 @@ export function checkJobOptions<Options extends object>(
     (name === "key" || name === "limitKey") && typeof value === "function";
   const plain: JobOptions = Object.fromEntries(defined.filter((entry) => !isComputedKey(entry)));
   const keepResultMs = toKeepResultMs(`${subject}.keepResultMs`, plain.keepResultMs);
-  argument.inOrder(`${subject}.`, { ...plain, keepResultMs }, JOB_OPTIONS);
+  argument.inOrder(
+    `${subject}.`,
+    { ...plain, keepResultMs, ...toLinks(`${subject}.`, plain) },
+    JOB_OPTIONS,
+  );
+  if (![undefined, "started", "finished", "deleted"].includes(plain.keyUntil)) {
+    throw argument.invalid(`${subject}.keyUntil must be "started", "finished" or "deleted"`);
+  }
+  if (
+    plain.backoffJitter !== undefined &&
+    !(plain.backoffJitter >= 0 && plain.backoffJitter <= 1)
+  ) {
+    throw argument.invalid(`${subject}.backoffJitter must be from 0 to 1`);
+  }
   if ((plain.timeLimitMs ?? 0) < 0) {
     throw argument.invalid(`${subject}.timeLimitMs must not be negative`);
   }
   checkSubmitTimeout(`${subject}.submitTimeoutMs`, plain.submitTimeoutMs);
   return Object.fromEntries(defined) as Partial<Options>;
+}
+
+/** Replaces the jobs and the task in the options that name others with their IDs and its name. */
+function toLinks(
+  prefix: string,
+  { after, onFailure }: Pick<JobOptions, "after" | "onFailure">,
+): Pick<SubmitOptions, "after" | "onFailure"> {
+  const toId = (job: unknown, index: number): string => {
+    const id = typeof job === "string" || jobOfOutput(job) ? job : (job as Job | null)?.id;
+    if (typeof id === "string") return id;
+    throw argument.invalid(`${prefix}after[${index}] must be a job or its ID`);
+  };
+  const isTask = typeof onFailure !== "string" && typeof onFailure?.submit === "function";
+  if (onFailure !== undefined && !isTask && typeof onFailure !== "string") {
+    throw argument.invalid(`${prefix}onFailure must be a task or its name`);
+  }
+  return {
+    after: after === undefined ? after : argument.list(`${prefix}after`, after).map(toId),
+    onFailure: typeof onFailure === "string" ? onFailure : onFailure?.name,
+  };
 }
 
 /** @internal Returns the submit options for one call of the task `name`. */
@@ -119,5 +177,6 @@ export function toSubmitOptions<Args extends unknown[]>(
   // All tasks of a queue share its keys, so two tasks could otherwise return each other's jobs.
   const keys = { key: ownKey && `${name}:${ownKey}`, limitKey: compute("limitKey", limitKey) };
   const keepResultMs = toKeepResultMs("keepResultMs", keep);
-  return { ...shared, ...keys, keepResultMs, name, startToCloseMs: timeLimitMs };
+  const own = { ...keys, ...toLinks("", shared), keepResultMs, name, startToCloseMs: timeLimitMs };
+  return { ...shared, ...own } as SubmitOptions;
 }

@@ -55,8 +55,10 @@ export function declare<Args extends unknown[]>(
   }
   argument.member(`${subject}.missed`, missed, MISSED_TIMES_VALUES);
   const args = argument.list(`${subject}.args`, given.args ?? []) as Args;
-  // These three options describe a single submission, so they do not apply to scheduled jobs.
-  const { key: _key, delayMs: _delay, notBeforeMs: _notBefore, ...recurring } = options;
+  if (options.after?.length) throw argument.invalid(`${subject} cannot depend on another job`);
+  // These options describe a single submission, so they do not apply to scheduled jobs.
+  const { key: _key, keyUntil: _until, replace: _replace, ...timed } = options;
+  const { delayMs: _delay, notBeforeMs: _notBefore, ...recurring } = timed;
   return {
     ...toTableNames({ cron, everyMs, missed }),
     name: argument.text(`${subject}.name`, name),

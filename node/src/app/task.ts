@@ -1,20 +1,23 @@
 // The objects that `App.task` and `App.remote` return.
 
 import * as argument from "../argument";
+import type { Client } from "../client";
 import { PinfoldError } from "../error";
 import { SIGNAL } from "../inbox";
-import { TaskQueue } from "../recipes/tasks/queue";
+import { submitOptions, TaskQueue } from "../recipes/tasks/queue";
+import * as record from "../record";
 import type { SubmitOptions } from "../vocabulary";
 import type { Connection } from "./connection";
 import type { Definition } from "./definition";
 import type { Hooks } from "./hooks";
-import { Job } from "./job";
+import { checkOrigin, Job } from "./job";
 import {
   type CallOptions,
   checkJobOptions,
   type DatedCallOptions,
   toSubmitOptions,
 } from "./options";
+import type { Input } from "./output";
 import type { Conversions } from "./serializer";
 import { within } from "./timeout";
 import { encodeCall } from "./values";
@@ -30,7 +33,8 @@ export interface RemoteTask<Args extends unknown[] = unknown[], Result = unknown
   readonly name: string;
   /**
    * Creates a job that runs the task with these arguments, and resolves once the servers have
-   * stored it. Rejects with INVALID_ARGUMENT if JSON cannot represent an argument.
+   * stored it. Rejects with INVALID_ARGUMENT if JSON cannot represent an argument. If the
+   * arguments contain the `output` of other jobs, the job waits for those.
    */
   submit(...args: Args): Promise<Job<Result>>;
   /**
@@ -54,9 +58,11 @@ export interface Task<Args extends unknown[] = unknown[], Returned = unknown>
   (...args: Args): Returned;
 }
 
-/** A call of a task that is ready to be sent. */
-interface Call {
+/** @internal A call of a task that is ready to be sent. */
+export interface Call {
   readonly payload: string;
+  /** The outputs among the arguments. */
+  readonly inputs: readonly Input[];
   readonly options: SubmitOptions & Pick<CallOptions, "signal">;
 }
 
@@ -79,20 +85,22 @@ export function submitter<Args extends unknown[], Result>(
   const [name] = names;
   const timeoutMs = defaults.submitTimeoutMs;
   const subject = `task ${JSON.stringify(name)}`;
+  const after = (defaults.after ?? []).filter((job) => job instanceof Job);
+  const awaited = (inputs: readonly Input[]): Job[] => [...after, ...inputs.map(({ job }) => job)];
   const prepare = (args: Args): Call => {
     definition?.checkCount(args);
-    const [payload, options] = [
-      encodeCall(name, args, conversions),
-      toSubmitOptions(name, defaults, args),
-    ];
-    if (hooks.onSubmit.length === 0) return { payload, options };
-    return { payload, options: { ...options, metadata: hooks.metadataOf(name, options.metadata) } };
+    const inputs: Input[] = [];
+    const payload = encodeCall(name, args, conversions, inputs);
+    const options = toSubmitOptions(name, defaults, args);
+    for (const job of awaited(inputs)) checkOrigin(subject, job, connection);
+    if (hooks.onSubmit.length === 0) return { payload, inputs, options };
+    const metadata = hooks.metadataOf(name, options.metadata);
+    return { payload, inputs, options: { ...options, metadata } };
   };
-  const store = async ({ payload, options }: Call): Promise<Job<Result>> => {
+  const store = async (call: Call): Promise<Job<Result>> => {
+    for (const job of awaited(call.inputs)) await job.checkTask({ signal: call.options.signal });
     try {
-      const id = await connection.use((client) =>
-        new TaskQueue(client, connection.root).submit(payload, options),
-      );
+      const id = await connection.use((client) => submitCall(client, connection.root, call));
       return new Job(connection, id, conversions);
     } catch (error) {
       // The queue does not say which task has the invalid option or the oversized payload.
@@ -102,7 +110,7 @@ export function submitter<Args extends unknown[], Result>(
   };
   const send = async (call: Call): Promise<Job<Result>> => {
     const { testQueue } = connection;
-    if (testQueue) return testQueue.submit(call.payload, call.options, defaults, conversions);
+    if (testQueue) return testQueue.submit(call, defaults, conversions);
     if (timeoutMs === undefined) return store(call);
     const stored = await within(Number(timeoutMs), defaults.signal, (signal) =>
       store({ ...call, options: { ...call.options, signal } }),
@@ -135,4 +143,22 @@ export function submitter<Args extends unknown[], Result>(
       return submitter(route, { ...defaults, ...overrides }, definition);
     },
   };
+}
+
+/** Stores a call, and resolves to the ID of its job. */
+async function submitCall(client: Client, root: string, call: Call): Promise<string> {
+  const { payload, inputs, options } = call;
+  if (inputs.length === 0) return new TaskQueue(client, root).submit(payload, options);
+  const places = JSON.stringify(Object.fromEntries(inputs.map((it) => [it.pointer, it.job.id])));
+  const own = [[Buffer.from(payload)], [], [], [], [places]];
+  const args = (): unknown[] => [root, ...own, ...submitOptions(options)];
+  const { signal } = options;
+  const ids = await client.inbox.recipe(
+    "task_queue_submit_each",
+    args,
+    record.paths,
+    { signal },
+    SIGNAL,
+  );
+  return ids[0] as string;
 }

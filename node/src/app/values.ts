@@ -4,12 +4,21 @@
 // and a Map into `{}`, and the inferred types would then describe a value that never arrives.
 
 import * as argument from "../argument";
+import { type Input, jobOfOutput, nestInputs } from "./output";
 import type { Conversions } from "./serializer";
 
 /** A value that JSON cannot represent, and the keys that lead to it. */
 interface Mismatch {
   readonly path: string;
   readonly problem: string;
+}
+
+/** The state of one call to `encodeValue`. */
+interface Writer {
+  readonly ancestors: Set<unknown>;
+  readonly conversions: Conversions;
+  /** Receives the outputs in the value. Without it, an output is a mismatch. */
+  readonly inputs: Input[] | undefined;
 }
 
 const TYPE_MARK = "$pinfold.type";
@@ -21,16 +30,25 @@ const REMEDIES: Readonly<Record<string, string>> = {
   Set: "use [...set]",
   Buffer: 'use toString("base64")',
   Promise: "await it first",
+  Job: "use job.output or job.id",
 };
 
 /** Matches a string or a number in JSON text. */
 const LITERAL = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
-/** Returns `value` as JSON text. `undefined` becomes null. `subject` names the value in errors. */
-export function encodeValue(subject: string, value: unknown, conversions = NO_CONVERSIONS): string {
+/**
+ * Returns `value` as JSON text. `undefined` becomes null, and so does each output, which is added
+ * to `inputs`. `subject` names the value in errors.
+ */
+export function encodeValue(
+  subject: string,
+  value: unknown,
+  conversions = NO_CONVERSIONS,
+  inputs?: Input[],
+): string {
   let mismatch: Mismatch;
   try {
-    const text = write(value ?? null, new Set(), conversions);
+    const text = write(value ?? null, { ancestors: new Set(), conversions, inputs });
     if (typeof text === "string") return text;
     mismatch = text;
   } catch (cause) {
@@ -46,13 +64,20 @@ export function encodeCall(
   task: string,
   args: readonly unknown[],
   conversions: Conversions,
+  inputs?: Input[],
 ): string {
   const count = args.findLastIndex((value) => value !== undefined) + 1;
   const encoded = Array.from(args.slice(0, count), (value, index) => {
     const subject = `argument ${index + 1} of task ${JSON.stringify(task)}`;
-    if (value !== undefined) return encodeValue(subject, value, conversions);
-    throw argument.invalid(`${subject} is undefined, but a later one is not; pass null instead`);
+    if (value === undefined) {
+      throw argument.invalid(`${subject} is undefined, but a later one is not; pass null instead`);
+    }
+    const first = inputs?.length ?? 0;
+    const text = encodeValue(subject, value, conversions, inputs);
+    if (inputs && inputs.length > first) nestInputs(inputs, first, index);
+    return text;
   });
+  if (inputs?.length) nestInputs(inputs, 0, "args");
   return `{"args":[${encoded.join(",")}]}`;
 }
 
@@ -111,42 +136,43 @@ function isPlainObject(value: unknown): value is Record<string, unknown> {
 }
 
 /** Returns `value` as JSON text, or the first part of it that cannot be represented. */
-function write(
-  value: unknown,
-  ancestors: Set<unknown>,
-  conversions: Conversions,
-): string | Mismatch {
+function write(value: unknown, writer: Writer): string | Mismatch {
+  const { ancestors, inputs } = writer;
+  const job = jobOfOutput(value);
+  if (job) {
+    inputs?.push({ pointer: "", job });
+    const allowed = "can only be an argument of submit() or the whole result of a task";
+    return inputs ? "null" : { path: "", problem: `the output of job ${job.id}, which ${allowed}` };
+  }
   if (ancestors.has(value)) return { path: "", problem: "a circular reference" };
   const problem = describeProblem(value);
   if (!problem && (typeof value !== "object" || value === null)) {
     return Object.is(value, -0) ? "-0.0" : JSON.stringify(value);
   }
   ancestors.add(value);
-  const text = problem
-    ? writeAdded(value, problem, ancestors, conversions)
-    : writeParts(value as object, ancestors, conversions);
+  const text = problem ? writeAdded(value, problem, writer) : writeParts(value as object, writer);
   ancestors.delete(value);
   return text;
 }
 
-function writeAdded(
-  value: unknown,
-  problem: string,
-  ancestors: Set<unknown>,
-  conversions: Conversions,
-): string | Mismatch {
-  const [name, conversion] = [...conversions].find(([, one]) => one.matches(value)) ?? [];
+/** Writes the part of a value that is stored under `key`. */
+function writeAt(key: string | number, part: unknown, writer: Writer): string | Mismatch {
+  const { inputs } = writer;
+  const first = inputs?.length ?? 0;
+  const text = write(part, writer);
+  if (inputs && inputs.length > first) nestInputs(inputs, first, key);
+  return text;
+}
+
+function writeAdded(value: unknown, problem: string, writer: Writer): string | Mismatch {
+  const [name, conversion] = [...writer.conversions].find(([, one]) => one.matches(value)) ?? [];
   if (!conversion) return { path: "", problem };
-  const text = write(conversion.encode(value) ?? null, ancestors, conversions);
+  const text = writeAt("value", conversion.encode(value) ?? null, writer);
   if (typeof text !== "string") return text;
   return `{"${TYPE_MARK}":${JSON.stringify(name)},"value":${text}}`;
 }
 
-function writeParts(
-  value: object,
-  ancestors: Set<unknown>,
-  conversions: Conversions,
-): string | Mismatch {
+function writeParts(value: object, writer: Writer): string | Mismatch {
   const isArray = Array.isArray(value);
   const parts: string[] = [];
   for (const [key, item] of isArray ? value.entries() : Object.entries(value)) {
@@ -155,7 +181,7 @@ function writeParts(
     if (key === TYPE_MARK) {
       return { path: "", problem: `an object with the reserved key ${key}` };
     }
-    const text = write(item, ancestors, conversions);
+    const text = writeAt(key, item, writer);
     if (typeof text !== "string") {
       return { ...text, path: `${isArray ? `[${key}]` : `.${key}`}${text.path}` };
     }
@@ -165,7 +191,7 @@ function writeParts(
 }
 
 /** Rebuilds the values of added types. */
-function revive(data: unknown, conversions: Conversions): unknown {
+export function revive(data: unknown, conversions: Conversions): unknown {
   if (Array.isArray(data)) return data.map((item) => revive(item, conversions));
   if (!isPlainObject(data)) return data;
   const name = data[TYPE_MARK];

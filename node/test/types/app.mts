@@ -1,6 +1,14 @@
 // This file is compiled but never run. It checks the types that App infers, and each marked line is
 // a mistake that the types must reject.
-import { App, currentTask, type Job, RetryError, type Task, TaskFailedError } from "pinfold";
+import {
+  App,
+  currentTask,
+  type Job,
+  type JobFailure,
+  RetryError,
+  type Task,
+  TaskFailedError,
+} from "pinfold";
 import { withApp } from "pinfold/testing";
 
 export const app = new App("/shop", { hosts: "localhost:2181", sessionTimeoutMs: 5_000 });
@@ -35,6 +43,10 @@ export const dated = new App("/dated", {
   },
 });
 export const resize = app.remote<(path: string) => Promise<{ width: number }>>("resize");
+export const total = app.task("total", async (numbers: number[]): Promise<number> => {
+  return (await add.submit(numbers.length, 1)).output;
+});
+export const alert = app.task("alert", (failure: JobFailure) => failure.reason);
 export const adds = withApp(app, ({ worker }) => worker.stop());
 
 export async function accepted(error: unknown): Promise<unknown[]> {
@@ -42,7 +54,9 @@ export async function accepted(error: unknown): Promise<unknown[]> {
   const direct: Promise<number> = add(1, 2);
   const found: Job<string | null> = await find.options({ priority: 5 }).submit("ann");
   const { width } = await (await resize.submit("cat.png")).result({ timeoutMs: 1_000 });
-  await add.submitMany([[1, 2]]);
+  const parts = await add.submitMany([[1, 2]]);
+  await total.options({ after: parts, onFailure: alert }).submit(parts.map((part) => part.output));
+  await app.jobs({ state: "failed", task: add });
   await scale.options({ notBeforeMs: new Date() }).submit(1);
   await log.submit({ any: "value" });
   await app.remote("untyped").submit(1, "two");
@@ -68,6 +82,10 @@ export async function refused(): Promise<unknown> {
   app.task("b", (id: number) => id, { limitKey: (id: string) => id });
   // @ts-expect-error the schedule must pass the task's arguments
   app.task("c", (id: number) => id, { schedule: { cron: "@daily" } });
+  // @ts-expect-error an output has the type of the result
+  await total.submit([(await find.submit("ann")).output]);
+  // @ts-expect-error the task of onFailure receives a JobFailure
+  add.options({ onFailure: total });
   // @ts-expect-error the result is a number
   const text: string = await (await add.submit(1, 2)).result();
   return text;

@@ -24,6 +24,10 @@ from ._app.attempt import current_task as current_task
 from ._app.attempt import current_task_or_none as current_task_or_none
 from ._app.job import Job as Job
 from ._app.job import JobFailedError as JobFailedError
+from ._app.job_info import JobCounts as JobCounts
+from ._app.job_info import JobFailure as JobFailure
+from ._app.job_info import JobInfo as JobInfo
+from ._app.job_info import JobState as JobState
 from ._app.local_worker import LocalWorker as LocalWorker
 from ._app.task import AsyncTask as AsyncTask
 from ._app.task import RemoteTask as RemoteTask

@@ -39,6 +39,16 @@ def resize(width: int) -> bytes:
     raise NotImplementedError
 
 
+@app.task
+def total(numbers: list[int]) -> int:
+    return add.submit(sum(numbers)).output
+
+
+@app.task
+def alert(failure: pinfold.JobFailure) -> str:
+    return add.submit(failure.attempts).output  # type: ignore[return-value]
+
+
 async def accepted() -> None:
     assert_type(add(1, 2), int)
     assert_type(add.submit(1, y=2).result(timeout=10), int)
@@ -52,9 +62,16 @@ async def accepted() -> None:
     assert_type(echo({}), dict[str, Any])
     assert_type(resize.submit(1).result(), bytes)
     assert_type(app.remote("other").submit(1, a=2).result(), Any)
+    parts = add.submit_many([(1, 2)])
+    total.options(after=parts, on_failure=alert).submit([part.output for part in parts])
+    assert_type(app.jobs("failed", add)[0].state, pinfold.JobState)
 
 
 async def rejected() -> None:
+    total.submit([fetch.submit("a").output])  # type: ignore[list-item]
+    bill.submit(add.submit(1).output)  # type: ignore[arg-type]
+    add.options(on_failure=bill)  # type: ignore[arg-type]
+    app.jobs("dead")  # type: ignore[arg-type]
     add.submit("1", 2)  # type: ignore[arg-type]
     add.submit()  # type: ignore[call-arg]
     add.options(priority=5).submit(1, z=2)  # type: ignore[call-arg]

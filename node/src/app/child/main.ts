@@ -91,7 +91,11 @@ function describeApp(app: App): Record<string, unknown> {
     keep_failed_ms: retention.keepDeadMs,
     max_results: retention.maxResults,
     abilities,
-    tasks: definitions.map(({ name, isExclusive }) => ({ name, is_async: !isExclusive })),
+    tasks: definitions.map(({ name, isExclusive, aliasOf }) => ({
+      name,
+      is_async: !isExclusive,
+      alias_of: aliasOf,
+    })),
     schedules: definitions.flatMap(({ schedules }) => schedules),
   };
 }

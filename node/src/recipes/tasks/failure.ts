@@ -40,7 +40,9 @@ export class RetryError extends Error {
  * fields, which are also those of a child's frame.
  */
 export interface Ending {
-  readonly type: "failed" | "give_back";
+  readonly type: "failed" | "give_back" | "forward";
+  /** The task whose output the handler has returned. `worker_settle` takes it as the reason. */
+  readonly task?: string;
   readonly reason?: string;
   readonly trace?: string;
   readonly retryable?: boolean;

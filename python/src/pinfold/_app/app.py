@@ -20,6 +20,7 @@ from .job import Job, JsonData
 from .json_form.serializer import Conversions, Serializer
 from .json_form.signature import Signature, any_call
 from .local_worker import LocalWorker
+from .management import Management
 from .options import TaskOptions, timeout_seconds
 from .retention import Retention
 from .task import AsyncTask, DefinedTask, RemoteTask, Task
@@ -50,7 +51,7 @@ class TaskDecorator(Protocol):
     def __call__(self, function: Callable[P, R], /) -> Task[P, R]: ...
 
 
-class App:
+class App(Management):
     """A set of tasks that share the queue at ``root``.
 
     Creating an application opens no connection. It connects on first use, once per process and
@@ -270,6 +271,11 @@ class App:
         A program need not call this method before it exits.
         """
         self._connection.close()
+
+    @property
+    def _origin(self) -> object:
+        """Identifies the queue in which the IDs of this application's jobs are valid."""
+        return self._test_queue or self._connection.identify(self.root)
 
     @property
     def _needs_event_loop(self) -> bool:

@@ -14,9 +14,10 @@ from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from .._client.limit import seconds
-from .._recipes.tasks.failure import GiveBack, trace
+from .._recipes.tasks.failure import Fatal, Forward, GiveBack, trace
 from .._vocabulary import ClaimLostError, ForkedError
 from .event_loop import RunCoroutine
+from .json_form.output import Output
 from .json_form.values import MismatchError, checked, dump, to_plain
 
 if TYPE_CHECKING:
@@ -154,19 +155,20 @@ def run(
     """Runs a ``def`` handler in the calling thread, and returns its result as JSON."""
     args, kwargs = task._signature.decode_call(payload)
 
-    def call() -> bytes:
+    def call() -> bytes | Output:
         with _entered(running):
             result = task._function(*args, **kwargs)
             if inspect.isawaitable(result):
                 # A decorator has hidden that the function is a coroutine function.
                 result = run_coroutine(_cancellable(running, lambda: result))
-        return task._signature.encode_result(result)
+        return _encode(task, result)
 
     if not (hooks := task._app._hooks).middleware:
-        return call()
+        return _conclude(call())
     # `call` enters the task again, so that a forked process ends before it reaches the middleware.
     with _entered(running), hooks.around(running, run_coroutine):
-        return call()
+        result = call()
+    return _conclude(result)
 
 
 async def run_async(
@@ -175,16 +177,34 @@ async def run_async(
     """Runs an ``async def`` handler in the current asyncio task, and returns its result as JSON."""
     args, kwargs = task._signature.decode_call(payload)
 
-    async def call() -> bytes:
+    async def call() -> bytes | Output:
         with _entered(running):
             result = await _cancellable(running, lambda: task._function(*args, **kwargs))
-        return task._signature.encode_result(result)
+        return _encode(task, result)
 
     if not (hooks := task._app._hooks).middleware:
-        return await call()
+        return _conclude(await call())
     with _entered(running):
         async with hooks.around_async(running):
-            return await call()
+            result = await call()
+    return _conclude(result)
+
+
+def _encode(task: DefinedTask[..., Any], result: object) -> bytes | Output:
+    if type(result) is not Output:
+        return task._signature.encode_result(result)
+    try:
+        task._check_origin([result._job])
+    except ValueError as error:
+        raise Fatal(str(error)) from None
+    return result
+
+
+def _conclude(result: bytes | Output) -> bytes:
+    """Raises :class:`Forward` for an output. By now, middleware has seen the attempt succeed."""
+    if isinstance(result, Output):
+        raise Forward(result._job.id)
+    return result
 
 
 async def _cancellable(running: RunningTask, start: Callable[[], Any]) -> Any:

@@ -254,7 +254,14 @@ def _ready(app: App) -> Frame:
         **app._connection.describe(),
         **asdict(app._retention),
         "abilities": app._abilities,
-        "tasks": [{"name": name, "is_async": isinstance(task, AsyncTask)} for name, task in tasks],
+        "tasks": [
+            {
+                "name": name,
+                "is_async": isinstance(task, AsyncTask),
+                **({} if name == task.name else {"alias_of": task.name}),
+            }
+            for name, task in tasks
+        ],
         "schedules": list(app._schedules.values()),
     }
 

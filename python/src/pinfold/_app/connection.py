@@ -17,7 +17,7 @@ from typing import Any, TypeVar
 from .._client.limit import LATE, seconds
 from .._client.table import ClientOptions
 from .._native import Op, describe_options
-from .._vocabulary import CallTimeoutError, CancelledError, SessionState
+from .._vocabulary import CallTimeoutError, CancelledError, SessionExpiredError, SessionState
 from ..client import Client
 
 T = TypeVar("T")
@@ -62,6 +62,13 @@ class Connection:
     def describe(self) -> dict[str, Any]:
         """Returns the servers and the client options, in the form that ``pinfold work`` reads."""
         return dict(json.loads(describe_options(self._options, os.environ)))
+
+    def identify(self, root: str) -> tuple[frozenset[str], str]:
+        """Returns the servers and the absolute path of a queue."""
+        hosts = self.test_hosts or self._options["hosts"] or os.environ.get("PINFOLD_HOSTS")
+        servers, slash, prefix = (hosts or "127.0.0.1:2181").partition("/")
+        addresses = servers.replace(" ", "").replace("localhost", "127.0.0.1").split(",")
+        return frozenset(addresses), f"{slash}{prefix}".rstrip("/") + root.rstrip("/")
 
     def client(self) -> Client:
         """Returns this process's client. Does not wait for the connection."""
@@ -173,6 +180,13 @@ def within(call: Call, timeout: float | None) -> TimedCall:
         return lambda op: call(op, None)
     deadline = time.monotonic() + limit
     return lambda op: call(op, max(0.0, deadline - time.monotonic()))
+
+
+async def in_any_session(call: TimedCall, op: Op) -> Any:
+    """Runs an idempotent operation, and repeats it in the new session if the session expires."""
+    with suppress(SessionExpiredError):
+        return await call(op)
+    return await call(op)
 
 
 def complete(coroutine: Coroutine[Any, Any, T]) -> T:

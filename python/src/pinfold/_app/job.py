@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import re
+from collections.abc import AsyncIterator, Iterator
 from contextlib import suppress
-from typing import Any, Generic, TypeAlias, TypeVar
+from functools import cached_property
+from typing import Any, Generic, TypeAlias, TypeVar, cast
 
 from .._client.limit import seconds
 from .._native import Op
@@ -21,8 +23,10 @@ from .._vocabulary import (
     TaskStatus,
 )
 from ..errors import Error
-from .connection import Call, Connection, TimedCall, complete, within
+from .connection import Call, Connection, TimedCall, complete, in_any_session, within
 from .importing import refuse_during_import
+from .job_info import JobInfo, error_type_of, to_job_info
+from .json_form.output import Output
 from .json_form.signature import Signature
 from .json_form.values import MismatchError, load
 
@@ -44,9 +48,21 @@ class JobFailedError(TaskFailedError):
     trace = ""
     """The traceback from the worker, or an empty string if none was recorded."""
 
+    @property
+    def error_type(self) -> str:
+        """The name of the exception's class, or an empty string if there was no exception."""
+        return error_type_of(self.cause, self.reason)
+
 
 class WorkerTraceback(Exception):  # noqa: N818 - it is never raised
     """Shows the traceback from a worker as the cause of a :class:`JobFailedError`."""
+
+
+def check_id(id: str) -> str:
+    """Returns ``id`` if it has the form of a job ID."""
+    if not isinstance(id, str) or not _ID.fullmatch(id):
+        raise InvalidArgumentError(f"invalid job ID {id!r}: IDs have the form t-0000000001")
+    return id
 
 
 class Job(Generic[R_co]):
@@ -65,16 +81,24 @@ class Job(Generic[R_co]):
         signature: Signature,
         names: tuple[str, ...] = (),
     ) -> None:
-        if not isinstance(id, str) or not _ID.fullmatch(id):
-            raise InvalidArgumentError(f"invalid job ID {id!r}: IDs have the form t-0000000001")
         self._connection, self._root, self._signature = connection, root, signature
         # The name and aliases of the task that the job must belong to, until that is verified.
         self._unchecked_names = names
-        self.id = id
+        self.id = check_id(id)
         """The ID of the job. :meth:`App.job` finds the job by this ID, in any process.
 
         IDs are consecutive, so an ID does not prove that a user may see or cancel the job.
         """
+
+    @property
+    def output(self) -> R_co:
+        """A placeholder for the job's result, which a type checker treats as the result.
+
+        Pass it to ``submit``, also inside lists, dictionaries and dataclasses: the new job waits
+        for this one, and receives the value. If a handler returns it, the handler's job ends as
+        this one ends. Using it as a value raises an error.
+        """
+        return cast(R_co, self._output)
 
     def result(self, timeout: float | None = None) -> R_co:
         """Waits for the job to finish, and returns the task's return value.
@@ -106,11 +130,65 @@ class Job(Generic[R_co]):
 
     def cancel(self, reason: str = "", timeout: float | None = None) -> bool:
         """Cancels the job and notifies its handler. Returns ``False`` if it had finished."""
-        return complete(self._cancel(within(self._connection.call_blocking, timeout), reason))
+        return complete(self._change(self._connection.call_blocking, timeout, "cancel", reason))
 
     async def cancel_async(self, reason: str = "", timeout: float | None = None) -> bool:
         """Cancels the job. See :meth:`cancel`."""
-        return await self._cancel(within(self._connection.call_async, timeout), reason)
+        return await self._change(self._connection.call_async, timeout, "cancel", reason)
+
+    def retry(self, timeout: float | None = None) -> bool:
+        """Runs a failed or cancelled job again, with the same ID and all of its attempts.
+
+        The jobs that failed because of this one wait for it again. Returns ``False`` if the job is
+        unfinished or done.
+        """
+        return complete(self._change(self._connection.call_blocking, timeout, "retry"))
+
+    async def retry_async(self, timeout: float | None = None) -> bool:
+        """Runs a failed or cancelled job again. See :meth:`retry`."""
+        return await self._change(self._connection.call_async, timeout, "retry")
+
+    def forget(self, timeout: float | None = None) -> bool:
+        """Deletes a finished job and frees its key. Returns ``False`` if the job is unfinished."""
+        return complete(self._change(self._connection.call_blocking, timeout, "forget"))
+
+    async def forget_async(self, timeout: float | None = None) -> bool:
+        """Deletes a finished job. See :meth:`forget`."""
+        return await self._change(self._connection.call_async, timeout, "forget")
+
+    def info(self, timeout: float | None = None) -> JobInfo:
+        """Returns the job's task, arguments, state, times, attempts and last failure."""
+        return complete(self._info(within(self._connection.call_blocking, timeout)))
+
+    async def info_async(self, timeout: float | None = None) -> JobInfo:
+        """Describes the job. See :meth:`info`."""
+        return await self._info(within(self._connection.call_async, timeout))
+
+    def watch_progress(self, timeout: float | None = None) -> Iterator[JsonData]:
+        """Yields the latest progress report and then each new one, until the job has finished.
+
+        A report that is replaced before it is read is skipped. ``timeout`` limits the whole loop.
+        """
+        call, position = within(self._connection.call_blocking, timeout), ""
+        while report := complete(self._next_progress(call, position)):
+            position = report[0]
+            yield report[1]
+
+    async def watch_progress_async(self, timeout: float | None = None) -> AsyncIterator[JsonData]:
+        """Yields progress reports like :meth:`watch_progress`, for ``async for``."""
+        call, position = within(self._connection.call_async, timeout), ""
+        while report := await self._next_progress(call, position):
+            position = report[0]
+            yield report[1]
+
+    @cached_property
+    def _output(self) -> Output:
+        return Output(self)
+
+    @property
+    def _origin(self) -> object:
+        """Identifies the queue in which the job's ID is valid."""
+        return self._connection.identify(self._root)
 
     def _op(self, verb: str, *arguments: Any) -> Op:
         return Op.recipe(verb, self._root, self.id, *arguments)
@@ -119,7 +197,7 @@ class Job(Generic[R_co]):
         """Raises :class:`NoNodeError` if the job belongs to another task than the caller named."""
         if not (names := self._unchecked_names):
             return
-        name = await _in_any_session(call, self._op("task_queue_name_of"))
+        name = await in_any_session(call, self._op("task_queue_name_of"))
         if name is None:
             raise self._missing()
         # The message does not name the other task, because a web application may pass it on.
@@ -173,27 +251,46 @@ class Job(Generic[R_co]):
 
     async def _status(self, call: TimedCall) -> TaskStatus:
         await self._check_task(call)
-        reply = await _in_any_session(call, self._op("task_queue_status"))
+        reply = await in_any_session(call, self._op("task_queue_status"))
         if reply is None:
             raise self._missing()
         return TaskStatus.of(reply)
 
     async def _progress(self, call: TimedCall) -> JsonData:
         await self._check_task(call)
-        report = await _in_any_session(call, self._op("task_queue_last_progress"))
+        report = await in_any_session(call, self._op("task_queue_last_progress"))
         if report is None:
             await self._status(call)
             return None
+        return self._decode_progress(recipe_event(report).data)
+
+    async def _next_progress(self, call: TimedCall, after: str) -> tuple[str, JsonData] | None:
+        await self._check_task(call)
         try:
-            return load(recipe_event(report).data or b"null")
+            report = await call(self._op("task_queue_next_progress", after))
+        except NoNodeError:
+            raise self._missing() from None
+        return None if report is None else (report[0], self._decode_progress(report[1]))
+
+    def _decode_progress(self, data: bytes | None) -> JsonData:
+        try:
+            return load(data or b"null")
         except MismatchError as error:
             raise TypeError(error.describe(f"the progress of job {self.id}")) from None
 
-    async def _cancel(self, call: TimedCall, reason: str) -> bool:
+    async def _info(self, call: TimedCall) -> JobInfo:
         await self._check_task(call)
-        if await _in_any_session(call, self._op("task_queue_cancel", reason)):
+        if (reply := await in_any_session(call, self._op("task_queue_job"))) is None:
+            raise self._missing()
+        return to_job_info(reply)
+
+    async def _change(self, call: Call, timeout: float | None, verb: str, *arguments: str) -> bool:
+        """Runs an operation that only applies to jobs in some states. Returns whether it did."""
+        timed = within(call, timeout)
+        await self._check_task(timed)
+        if await in_any_session(timed, self._op(f"task_queue_{verb}", *arguments)):
             return True
-        await self._status(call)
+        await self._status(timed)
         return False
 
     def _missing(self) -> NoNodeError:
@@ -215,10 +312,3 @@ def _describe_unfinished(status: TaskStatus) -> str | None:
     else:
         state = "it is waiting for a free worker"
     return f"{state}; the previous attempt failed: {status.reason}" if status.reason else state
-
-
-async def _in_any_session(call: TimedCall, op: Op) -> Any:
-    """Runs an idempotent operation, and repeats it in the new session if the session expires."""
-    with suppress(SessionExpiredError):
-        return await call(op)
-    return await call(op)

@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from datetime import datetime, timedelta, timezone, tzinfo
 from functools import partial
-from typing import Any, Literal, SupportsIndex
+from typing import TYPE_CHECKING, Any, Literal, SupportsIndex
 
 from .. import _conversion as to
 from .._client.duration import Duration, to_milliseconds
 from .._client.table import PLAIN_TASK_OPTIONS, PlainTaskOptions
+from .job import Job, check_id
 from .retention import keep_result_ms
+
+if TYPE_CHECKING:
+    from .job_info import JobFailure
+    from .task import RemoteTask
 
 
 class TaskOptions(PlainTaskOptions, total=False):
@@ -29,6 +34,19 @@ class TaskOptions(PlainTaskOptions, total=False):
     key: str | Callable[..., object] | None
     """An idempotency key, or a function that computes it from the task's arguments. While a job of
     this task with the same key exists, submitting returns that job."""
+    key_until: Literal["started", "finished", "deleted"] | None
+    """How long an earlier job with the same key prevents a new one. The default is ``deleted``, or
+    ``started`` with ``replace``."""
+    replace: bool | None
+    """Whether to replace the arguments, the delay and the other options of the job with the same
+    key, if that job has not started. Together with ``delay``, this debounces a task."""
+    backoff_jitter: float | None
+    """The largest fraction by which each retry delay is shortened at random, from 0 to 1."""
+    after: Collection[Job[Any] | str] | None
+    """Jobs, or their IDs, that must be done before the job starts."""
+    on_failure: RemoteTask[[JobFailure], Any] | str | None
+    """A task, or its name, that is submitted with a :class:`JobFailure` when the job fails
+    permanently or is cancelled."""
     limit_key: str | Callable[..., object] | None
     """The key that the limits count by, or a function that computes it from the task's arguments.
     The default is the task's name."""
@@ -43,7 +61,8 @@ class TaskOptions(PlainTaskOptions, total=False):
 def queue_options(task: str, options: Mapping[str, Any]) -> dict[str, Any]:
     """Checks a task's options and converts them to those of :meth:`TaskQueue.submit`.
 
-    The values of ``key`` and ``limit_key`` can still be functions. ``submit_timeout`` is left out.
+    The values of ``key`` and ``limit_key`` can still be functions, and ``after`` can contain jobs.
+    ``submit_timeout`` is left out.
     """
     converted: dict[str, Any] = {"name": task}
     for name, value in options.items():
@@ -100,6 +119,42 @@ def _factor(name: str, value: object) -> float:
     return value
 
 
+def _fraction(name: str, value: object) -> float:
+    if not isinstance(value, (int, float)):
+        raise TypeError(f"{name} must be a number, not {type(value).__name__}")
+    if not 0 <= value <= 1:
+        raise ValueError(f"{name} is {value}, but must be between 0 and 1")
+    return float(value)
+
+
+def _flag(name: str, value: object) -> bool:
+    if not isinstance(value, bool):
+        raise TypeError(f"{name} must be a bool, not {type(value).__name__}")
+    return value
+
+
+def _lifetime(name: str, value: object) -> object:
+    if value not in ("started", "finished", "deleted"):
+        raise ValueError(f"{name} is {value!r}, but must be 'started', 'finished' or 'deleted'")
+    return value
+
+
+def _jobs(name: str, value: object) -> list[Job[Any] | str]:
+    if not isinstance(value, Collection) or isinstance(value, str):
+        raise TypeError(f"{name} must be a list of jobs, not {type(value).__name__}")
+    for item in value:
+        if not isinstance(item, Job | str):
+            raise TypeError(f"{name} must contain jobs or their IDs, not {item!r}")
+    return [item if isinstance(item, Job) else check_id(item) for item in value]
+
+
+def _task_name(name: str, value: object) -> str:
+    names = getattr(value, "_names", [value])
+    if not isinstance(names[0], str) or not names[0]:
+        raise TypeError(f"{name} must be a task or its name, not {value!r}")
+    return names[0]
+
+
 def _instant(name: str, value: object) -> int:
     if not isinstance(value, datetime):
         raise TypeError(f"{name} must be a datetime, not {type(value).__name__}")
@@ -129,6 +184,11 @@ _OPTIONS: dict[str, tuple[str, Callable[[str, Any], object]]] = {
     "time_limit": ("start_to_close_ms", to_milliseconds),
     "not_before": ("not_before_ms", _instant),
     "key": ("key", _key),
+    "key_until": ("key_until", _lifetime),
+    "replace": ("replace", _flag),
+    "backoff_jitter": ("backoff_jitter", _fraction),
+    "after": ("after", _jobs),
+    "on_failure": ("on_failure", _task_name),
     "limit_key": ("limit_key", _key),
     "keep_result": ("keep_result_ms", keep_result_ms),
     **{

@@ -11,8 +11,9 @@ from .._client.duration import Duration, to_milliseconds
 from .._native import Op, check_metadata
 from .._recipes.tasks.queue import submit_options
 from .._vocabulary import MissedTimes
-from .connection import Call, complete
+from .connection import Call, complete, within
 from .job import Job
+from .json_form.output import Output
 from .json_form.signature import Signature
 from .json_form.values import dump
 from .options import TaskOptions, queue_options, timeout_seconds, zone_name
@@ -53,6 +54,9 @@ class RemoteTask(Generic[P, R]):
         self._queue_options = queue_options(
             self.name, {"max_waiting": self._app._max_waiting, **options}
         )
+        handler = options.get("on_failure")
+        if isinstance(handler, RemoteTask) and handler._app.root != self._app.root:
+            raise ValueError(f"task {self.name}: on_failure is {handler!r}, a task of another App")
         own = timeout_seconds(f"task {self.name}: submit_timeout", options.get("submit_timeout"))
         self._submit_timeout = own or self._app._submit_timeout
 
@@ -71,7 +75,8 @@ class RemoteTask(Generic[P, R]):
         """Submits a call of the task, and returns once the servers have stored it.
 
         Raises :class:`TypeError` before anything is sent if an argument does not fit the function's
-        signature or JSON. A lost response never causes a duplicate job.
+        signature or JSON. A lost response never causes a duplicate job. If the arguments contain
+        the :attr:`Job.output` of other jobs, the job waits for those.
         """
         return complete(self._submit(self._app._connection.call_blocking, args, kwargs))
 
@@ -107,8 +112,12 @@ class RemoteTask(Generic[P, R]):
     def _prepare(
         self, args: tuple[Any, ...], kwargs: Mapping[str, Any]
     ) -> tuple[bytes, dict[str, Any]]:
-        """Returns the payload and the queue's options for a call."""
-        payload, options = self._signature.encode_call(args, kwargs), dict(self._queue_options)
+        """Returns the payload and the options for a call, with its outputs as ``inputs``."""
+        outputs: dict[str, Output] = {}
+        payload = self._signature.encode_call(args, kwargs, outputs)
+        options = dict(self._queue_options)
+        if outputs:
+            options["inputs"] = outputs
         for name in ("key", "limit_key"):
             if callable(function := options.get(name)):
                 bound = self._signature.bind(args, kwargs)
@@ -132,13 +141,37 @@ class RemoteTask(Generic[P, R]):
             check_metadata(options["metadata"])
         return payload, options
 
+    def _check_origin(self, jobs: Iterable[Job[Any]]) -> None:
+        """Rejects a job of another queue, whose ID would name an unrelated job in this one."""
+        app = self._app
+        own = None if app._test_queue else (Job, app._connection, app.root)
+        for job in jobs:
+            if (type(job), job._connection, job._root) != own and job._origin != app._origin:
+                raise ValueError(
+                    f"task {self.name}: job {job.id} in {job._root} belongs to another App's "
+                    f"queue; a job can only depend on jobs in {app.root} on the same servers"
+                )
+
+    async def _link(self, call: Call, each: Sequence[dict[str, Any]]) -> None:
+        """Checks the jobs that some calls depend on, and replaces those in ``after`` with IDs."""
+        after = each[0].get("after", ())
+        jobs = [it for it in after if isinstance(it, Job)]
+        jobs += [it._job for options in each for it in options.get("inputs", {}).values()]
+        self._check_origin(jobs)
+        timed = within(call, self._submit_timeout)
+        for job in jobs:
+            await job._check_task(timed)
+        ids = [it.id if isinstance(it, Job) else it for it in after]
+        for options in each:
+            options["after"] = ids
+
     async def _submit(self, call: Call, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Job[R]:
         return await self._send(call, *self._prepare_job(args, kwargs))
 
     async def _send(self, call: Call, payload: bytes, options: dict[str, Any]) -> Job[R]:
         """Stores a job that :meth:`_prepare_job` has prepared."""
-        if (queue := self._app._test_queue) is not None:
-            return await queue.submit(call, self, payload, options)
+        if self._app._test_queue is not None or "inputs" in options or "after" in options:
+            return (await self._send_many(call, [payload], [dict(options)]))[0]
         op = Op.recipe("task_queue_submit", self._app.root, payload, *submit_options(options))
         return self._own_job(await call(op, self._submit_timeout))
 
@@ -153,18 +186,32 @@ class RemoteTask(Generic[P, R]):
             payload, options = self._prepare_job(args, {})
             payloads.append(payload)
             each.append(options)
-        if not each or self._app._test_queue is not None:
-            return [await self._send(call, *job) for job in zip(payloads, each, strict=True)]
-        keys = [options.pop("key") for options in each if "key" in options]
+        return await self._send_many(call, payloads, each) if each else []
+
+    async def _send_many(
+        self, call: Call, payloads: list[bytes], each: list[dict[str, Any]]
+    ) -> list[Job[R]]:
+        has_inputs = any("inputs" in options for options in each)
+        if has_inputs or "after" in each[0]:
+            await self._link(call, each)
+        if (queue := self._app._test_queue) is not None:
+            calls = zip(payloads, each, strict=True)
+            return [await queue.submit(call, self, *job) for job in calls]
+        inputs = [_encode_inputs(options.pop("inputs", {})) for options in each if has_inputs]
+        keys = [key for options in each if (key := options.pop("key", None))]
         limit_keys = [options["limit_key"] for options in each if "limit_key" in options]
         has_hooks = bool(self._app._hooks.on_submit)
         metadata = [dump(options["metadata"]).decode() for options in each if has_hooks]
-        arguments = (payloads, keys, metadata, limit_keys, [], *submit_options(each[0]))
+        arguments = (payloads, keys, metadata, limit_keys, inputs, *submit_options(each[0]))
         op = Op.recipe("task_queue_submit_each", self._app.root, *arguments)
         return [self._own_job(id) for id in await call(op, self._submit_timeout)]
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.name} in {self._app.root}>"
+
+
+def _encode_inputs(outputs: Mapping[str, Output]) -> str:
+    return dump({pointer: output._job.id for pointer, output in outputs.items()}).decode()
 
 
 class DefinedTask(RemoteTask[P, R]):
@@ -227,8 +274,10 @@ class DefinedTask(RemoteTask[P, R]):
         if name in self._app._schedules:
             raise ValueError(f"schedule {name} is already declared; give this one another name")
         payload, options = self._prepare(tuple(args), kwargs or {})
+        if "inputs" in options or options.get("after"):
+            raise ValueError(f"schedule {name}: its jobs cannot depend on another job")
         # These options apply to a single submission.
-        omitted = ("name", "key", "delay_ms", "not_before_ms")
+        omitted = ("name", "key", "key_until", "replace", "delay_ms", "not_before_ms")
         self._app._schedules[name] = {
             "name": name,
             "task": self.name,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import threading
-import time
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from contextvars import Context, ContextVar, copy_context
@@ -22,10 +21,11 @@ from .._app.event_loop import (
     run_in_other_thread,
     run_in_this_thread,
 )
+from .._app.json_form.unset import dump_marked
 from .._app.task import AsyncTask, DefinedTask
 from .._dispatcher import logger
-from .._recipes.tasks.failure import ending_of, log_failure
-from ._job import JobState
+from .._recipes.tasks.failure import Forward, ending_of, log_failure
+from ._job import StoredJob, now_ms
 from ._queue import RecordingQueue
 
 _DEFAULT_ATTEMPTS = 3
@@ -50,11 +50,11 @@ class EagerQueue(RecordingQueue):
             stack.callback(self._close_idle_loop)
             stack.enter_context(super().installed(callers_loop))
             run: RunCoroutine = asyncio.run
-            if any(hook.is_async for hook in self._app._hooks.lifespans):
+            if any(hook.is_async for hook in self.app._hooks.lifespans):
                 self._lifespan_loop = callers_loop or stack.enter_context(LoopThread(None))
                 run = partial(run_in_other_thread, self._lifespan_loop)
             context, lifespans = copy_context(), ExitStack()
-            context.run(lifespans.enter_context, self._app._hooks.during_lifespans(run))
+            context.run(lifespans.enter_context, self.app._hooks.during_lifespans(run))
             stack.callback(context.run, lifespans.close)
             self._variables = _changes(copy_context(), context)
             yield
@@ -66,18 +66,19 @@ class EagerQueue(RecordingQueue):
             run_in_this_thread(self._idle_loop, self._idle_loop.shutdown_asyncgens())
         self._idle_loop.close()
 
-    async def _process(
-        self, call: Call, job: JobState, payload: bytes, options: Mapping[str, Any]
-    ) -> None:
-        if (task := self._app._tasks.get(job.name)) is None:
+    async def _process(self, call: Call, job: StoredJob) -> None:
+        if (task := self.app._tasks.get(job.name)) is None:
             job.waits_for = f"the application has no task named {job.name}"
             return
-        may_suspend = call != self._app._connection.call_blocking
+        may_suspend = call != self.app._connection.call_blocking
+        options = job.options
+        payload = dump_marked(job.fill_in()) if job.inputs else job.payload
         limit = options.get("max_attempts", _DEFAULT_ATTEMPTS)
-        details = dict(options.get("metadata", {})), limit, time.time_ns() // 1_000_000
+        details = dict(options.get("metadata", {})), limit, job.submitted_ms
         while job.state == "waiting" and job.attempt <= _MAX_ATTEMPTS:
             running = RunningTask(job.id, job.name, job.attempt, job.attempt, job.report, *details)
             job.state, job.running, job.waits_for = "assigned", running, "it is still running"
+            job.started_ms = now_ms()
             try:
                 with _set(self._variables):
                     job.result = await self._attempt(task, running, payload, may_suspend)
@@ -87,6 +88,9 @@ class EagerQueue(RecordingQueue):
                 # This cancellation is meant for the caller.
                 if may_suspend and isinstance(error, asyncio.CancelledError):
                     raise
+                if isinstance(error, Forward):
+                    _forward(job, self._jobs.get(error.task), error.task)
+                    return
                 if not _prepare_retry(job, running, error):
                     return
             else:
@@ -125,7 +129,24 @@ class EagerQueue(RecordingQueue):
                 yield partial(run_in_other_thread, loop)
 
 
-def _prepare_retry(job: JobState, running: RunningTask, error: BaseException) -> bool:
+def _forward(job: StoredJob, target: StoredJob | None, id: str) -> None:
+    """Makes a job wait for the job whose output its handler has returned."""
+    unfinished, todo = set(), [target] if target else []
+    while todo:
+        if (each := todo.pop()) not in unfinished and each.state != "done":
+            unfinished.add(each)
+            todo += each.awaited
+    if target and job not in unfinished:
+        job.state, job.forward = "waiting", target
+        target.dependents.append(job)
+        return
+    job.state, job.cause = "dead", "failed"
+    job.reason = f"input {id} does not exist or has expired"
+    if target:
+        job.reason = f"the returned output of {id} would close a cycle"
+
+
+def _prepare_retry(job: StoredJob, running: RunningTask, error: BaseException) -> bool:
     """Records a failed attempt, and returns whether another one follows."""
     log_failure(logger, error, running.attempt, job.id, "in eager mode")
     ending = ending_of(error)

@@ -122,7 +122,10 @@ class Scope:
             return Model(name, annotation, sys.modules["pydantic"], self.form)
         scope = self._inside(cls, getattr(cls, "__parameters__", ()), arguments)
         if dataclasses.is_dataclass(cls) and isinstance(cls, type):
-            return Dataclass(name, cls, lambda: scope._dataclass_fields(cls), self.form)
+            # A later release can add fields to the records that Pinfold itself submits.
+            is_tolerant = self.form.is_tolerant or hasattr(cls, "_skips_unknown_fields")
+            form = self.form._replace(is_tolerant=is_tolerant)
+            return Dataclass(name, cls, lambda: scope._dataclass_fields(cls), form)
         if issubclass(cls, dict) and hasattr(cls, "__required_keys__"):
             return Record(name, dict, lambda: scope._dictionary_fields(cls), self.form)
         if issubclass(cls, tuple) and hasattr(cls, "_fields"):

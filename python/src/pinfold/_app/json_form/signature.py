@@ -14,11 +14,12 @@ from typing import Any, NamedTuple
 from ..._recipes.tasks.failure import Declined, Fatal
 from .codec import Codec, Form, Unsupported, Untyped
 from .fidelity import find_ignored_field
+from .output import Output, take_outputs
 from .parameters import POSITIONAL, Layout, accepts_keywords, find_layouts
 from .reflection import read_signature
 from .serializer import NO_CONVERSIONS, Serializer
 from .unset import dump_marked, load_marked
-from .values import MismatchError, OmittedFieldError, at, checked, may_omit_fields
+from .values import MismatchError, OmittedFieldError, OutputError, at, checked, may_omit_fields
 
 MAX_PAYLOAD_BYTES = 1_000_000
 """The size limit of the queue for a payload or a result."""
@@ -110,14 +111,25 @@ class Signature:
             layout = self._fit(args, kwargs, "encode").layout
         return self._bind(layout, args, kwargs)
 
-    def encode_call(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> bytes:
-        """Returns the payload for a call.
+    def encode_call(
+        self,
+        args: tuple[Any, ...],
+        kwargs: Mapping[str, Any],
+        outputs: dict[str, Output] | None = None,
+    ) -> bytes:
+        """Returns the payload for a call, and adds its outputs to ``outputs`` by JSON pointer.
 
         Raises :class:`TypeError` if an argument does not fit, and :class:`ValueError` if the
         payload is too large.
         """
         args, kwargs = self._convert(args, kwargs, "encode")
-        payload = dump_marked({"args": args, "kwargs": kwargs} if kwargs else {"args": args})
+        call = {"args": args, "kwargs": kwargs} if kwargs else {"args": args}
+        try:
+            payload = dump_marked(call)
+        except OutputError as error:
+            if outputs is None:
+                raise TypeError(self._describe(error, "the call")) from None
+            payload = dump_marked(take_outputs(call, outputs))
         if len(payload) > MAX_PAYLOAD_BYTES:
             raise ValueError(self._too_large("the arguments take", payload))
         return payload
@@ -128,6 +140,10 @@ class Signature:
             call = checked(load_marked, payload)
         except MismatchError as error:
             raise Fatal(self._describe(error, "the payload")) from None
+        return self.decode_arguments(call)
+
+    def decode_arguments(self, call: Any) -> Arguments:
+        """Returns the arguments in a parsed payload. See :meth:`decode_call`."""
         try:
             stored = _split_call(call)
             arguments = self._convert(*stored, "decode")
@@ -236,6 +252,8 @@ class Signature:
         if value is None and parameter.default is None:
             # A default of None makes a parameter optional, whatever its annotation says.
             return None
+        if type(value) is Output:
+            return value
         convert = getattr(self._parameters[parameter.name], direction)
         try:
             return checked(_for_kind(parameter, convert), value)

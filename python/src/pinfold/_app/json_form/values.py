@@ -16,6 +16,8 @@ from pathlib import PurePath
 from typing import Any, NoReturn
 from uuid import UUID
 
+from .output import Output
+
 MARK_PREFIX = "$pinfold."
 TYPE_MARK = f"{MARK_PREFIX}type"
 """The key that names the type of a value which the application's serializer has converted."""
@@ -43,6 +45,10 @@ may_omit_fields = ContextVar("pinfold_may_omit_fields", default=False)
 """Whether a value is stored although it raises :class:`OmittedFieldError`."""
 
 
+class OutputError(MismatchError):
+    """A value contains the output of a job, which has no JSON form of its own."""
+
+
 class WrongTypeError(MismatchError):
     """A value is not of the ``expected`` type."""
 
@@ -57,6 +63,9 @@ def show(value: object) -> str:
 
 def at(step: str, key: object, convert: Callable[[Any], Any], value: object) -> Any:
     """Converts part of a value. An error gets ``step``, formatted with ``key``, as its location."""
+    if type(value) is Output:
+        # The receiver checks the result that takes its place.
+        return value
     try:
         return convert(value)
     except MismatchError as error:
@@ -93,7 +102,7 @@ def to_plain(value: Any, each: Callable[[Any], Any] | None = None) -> Any:
     each = each or to_plain
     if isinstance(value, Enum):
         return to_plain(value.value)
-    if value is None or isinstance(value, (str, int)):
+    if value is None or isinstance(value, (str, int, Output)):
         return value
     if isinstance(value, float):
         return finite(value)
@@ -160,5 +169,16 @@ def _reject_constant(name: str) -> NoReturn:
     raise ValueError(f"{name} is not a JSON value")
 
 
-_ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+def _reject_object(value: object) -> NoReturn:
+    if type(value) is Output:
+        raise OutputError(
+            f"contains the output of job {value._job.id}, which can only be an argument of "
+            "submit() or the whole result of a task"
+        )
+    raise TypeError(f"{show(value)} is not plain JSON data")
+
+
+_ENCODER = json.JSONEncoder(
+    ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_reject_object
+)
 _DECODER = json.JSONDecoder(parse_constant=_reject_constant)

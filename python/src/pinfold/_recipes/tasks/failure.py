@@ -43,6 +43,14 @@ class GiveBack(Exception):  # noqa: N818 - the name is an instruction to the wor
     """
 
 
+class Forward(Exception):  # noqa: N818 - the name is an instruction to the worker
+    """Raised after a handler has returned the output of ``task``, with which its own task ends."""
+
+    def __init__(self, task: str) -> None:
+        super().__init__(task)
+        self.task = task
+
+
 class Retry(Exception):  # noqa: N818 - the name is an instruction to the worker
     """Raised by a handler to fail the attempt and set the delay before the next one.
 
@@ -65,6 +73,8 @@ def ending_of(error: BaseException) -> dict[str, object]:
     The items are the fields of a child's frame, and the last arguments of ``worker_settle``.
     """
     decisive = _decisive(error)
+    if isinstance(decisive, Forward):
+        return {"type": "forward", "task": decisive.task}
     if isinstance(decisive, GiveBack):
         return {"type": "give_back"}
     if isinstance(decisive, Declined):
@@ -89,7 +99,7 @@ def log_failure(
         logger.info("attempt %d of task %s asked for a retry %s", attempt, task, where)
     elif isinstance(decisive, Declined):
         logger.warning("task %s was declined %s: %s", task, where, decisive)
-    elif not isinstance(decisive, GiveBack):
+    elif not isinstance(decisive, GiveBack | Forward):
         logger.error("attempt %d of task %s failed %s", attempt, task, where, exc_info=error)
 
 

@@ -1,0 +1,28 @@
+// Counts the words of a site in parallel. Run it with `npx pinfold work workflow.mjs`.
+import { App } from "pinfold";
+
+export const app = new App("/crawler");
+const SITE = {
+  "a.example/": "one",
+  "a.example/about": "two words",
+  "b.example/": "three more words",
+};
+const pages = (site) => Object.keys(SITE).filter((url) => url.startsWith(site));
+const notify = app.task("notify", (message) => console.log(message));
+
+// [readme
+const countWords = app.task("count_words", (url) => SITE[url].split(" ").length);
+const total = app.task("total", (counts) => counts.reduce((sum, count) => sum + count, 0));
+
+export async function startReport(urls) {
+  const parts = await countWords.submitMany(urls.map((url) => [url]));
+  const report = await total.submit(parts.map((part) => part.output));
+  await notify.options({ after: [report] }).submit("done");
+  return report;
+}
+
+export const crawl = app.task("crawl", async (site) => {
+  const parts = await countWords.submitMany(pages(site).map((url) => [url]));
+  return (await total.submit(parts.map((part) => part.output))).output;
+});
+// readme]

@@ -1,0 +1,224 @@
+// Tests of jobs that depend on other jobs and of managing jobs, with a server and in the eager mode.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setTimeout } from "node:timers/promises";
+import { inspect } from "node:util";
+import * as search from "../../../examples/jobs/debounce.mjs";
+import * as billing from "../../../examples/jobs/failed-jobs.mjs";
+import * as crawler from "../../../examples/jobs/workflow.mjs";
+import { withApp, withEager, withRecording } from "../../dist/testing.js";
+import { App, currentTask, JobFailedError, TaskFailedError } from "../../index.mjs";
+import { failing, hosts } from "../fixtures.mjs";
+
+// The long form sets PINFOLD_FAN_OUTS=50, for 50 jobs with 200 parts each.
+const FAN_OUTS = Number(process.env.PINFOLD_FAN_OUTS ?? 5);
+const PARTS = 4 * FAN_OUTS;
+const HOUR_MS = 3_600_000;
+const invalid = (message) => failing("INVALID_ARGUMENT", { message });
+const ids = (jobs) => jobs.map(({ id }) => id);
+const range = (length) => Array.from({ length }, (_, index) => index);
+let count = 0;
+
+function newApp(t) {
+  const serializer = {
+    Map: { matches: (it) => it instanceof Map, encode: Array.from, decode: (it) => new Map(it) },
+  };
+  const app = new App(`/flows-${process.pid}-${count++}`, { hosts, serializer });
+  t.after(() => app.close({ graceMs: 0 }));
+  return [app, app.task("echo", (value) => value)];
+}
+
+async function eventually(read) {
+  while (!(await read())) await setTimeout(10);
+}
+
+/** Defines a test that runs on a single slot, and one in the eager mode. */
+function inBothModes(title, define) {
+  test(title, async (t) => {
+    const [app, echo] = newApp(t);
+    const body = define(app, echo, t);
+    await app.worker({ concurrency: 1 });
+    await body();
+  });
+  test(`${title}, in the eager mode`, async (t) => {
+    t.mock.method(console, "error", () => {});
+    const [app, echo] = newApp(t);
+    await withEager(app, define(app, echo, t))();
+  });
+}
+
+test(
+  "the workflow example counts words",
+  withApp(crawler.app, async () => {
+    const report = await crawler.startReport(["a.example/", "a.example/about", "b.example/"]);
+    assert.equal(await report.result(), 6);
+    assert.equal(await (await crawler.crawl.submit("a.example")).result(), 3);
+    await eventually(async () => (await crawler.app.jobs({ state: "done", task: "notify" }))[0]);
+  }),
+);
+
+test(
+  "the billing example retries after an outage",
+  withApp(billing.app, async () => {
+    const job = await billing.charge.submit(1);
+    await assert.rejects(job.result(), { errorType: "GatewayError", constructor: JobFailedError });
+    assert.equal(JobFailedError, TaskFailedError);
+    await eventually(async () => (await billing.app.jobs({ state: "done", task: "alert" }))[0]);
+    billing.gateway.isUp = true;
+    await billing.retryAfterOutage();
+    assert.equal(await job.result(), null);
+  }),
+);
+
+for (const mode of [withApp, withEager]) {
+  test(
+    `the search example debounces, ${mode.name}`,
+    mode(search.app, async () => {
+      await search.app.pause();
+      const first = await search.index.submit("a", "one");
+      assert.equal((await first.info()).state, "delayed");
+      const second = await search.index.options({ delayMs: 0 }).submit("a", "two words");
+      await search.app.resume();
+      assert.deepEqual([second.id, await first.result({ timeoutMs: 4_000 })], [first.id, 2]);
+      assert.notEqual((await search.index.submit("a", "later")).id, first.id);
+    }),
+  );
+}
+
+inBothModes("outputs are nested, and data cannot pose as one", (_, echo) => async () => {
+  const [one, secret] = [await echo.submit(1), await echo.submit("secret")];
+  const forged = [inspect(secret.output), { "/args/0": secret.id }, null];
+  const nest = (value) => ({ "a/b~0": [forged, value], "": new Map([["key", value]]) });
+  assert.deepEqual(await (await echo.submit(nest(one.output))).result(), nest(1));
+});
+
+inBothModes("fan-outs finish on one slot", (app, echo) => {
+  const add = app.task("add", (numbers) => numbers.reduce((sum, number) => sum + number));
+  const fanOut = app.task("fanOut", async (first) => {
+    const parts = await echo.submitMany(range(PARTS).map((index) => [first + index]));
+    return (await add.submit(parts.map((part) => part.output))).output;
+  });
+  return async () => {
+    const jobs = await fanOut.submitMany(range(FAN_OUTS).map((first) => [first]));
+    const expected = range(FAN_OUTS).map((first) => first * PARTS + (PARTS * (PARTS - 1)) / 2);
+    assert.deepEqual(await Promise.all(jobs.map((job) => job.result())), expected);
+  };
+});
+
+inBothModes("retry revives what failed because of the job", (app, echo) => {
+  let value = null;
+  const fragile = app.task("fragile", () => value.length, { maxAttempts: 1 });
+  const delegate = app.task("delegate", (id) => app.job(id).output);
+  const alerts = [];
+  const alert = app.task("alert", (failure) => alerts.push(failure));
+  return async () => {
+    const first = await fragile.submit();
+    const second = await echo.submit([first.output]);
+    const third = await echo.options({ after: [second], onFailure: alert }).submit(3);
+    const returned = await delegate.submit(second.id);
+    const reason = new RegExp(`^input ${first.id} failed: TypeError: `);
+    await assert.rejects(second.result(), { reason });
+    await assert.rejects(returned.result(), { errorType: "TypeError" });
+    await assert.rejects(third.result(), new RegExp(`input ${second.id} failed because input`));
+    await eventually(() => alerts.length > 0);
+    assert.deepEqual([alerts[0].id, alerts[0].name, alerts[0].cause], [third.id, "echo", "failed"]);
+    value = "ab";
+    assert.equal(await first.retry(), true);
+    const results = [first, second, third, returned].map((job) => job.result());
+    assert.deepEqual(await Promise.all(results), [2, [2], 3, [2]]);
+    assert.equal(await first.retry(), false);
+  };
+});
+
+inBothModes("bad inputs leave no job waiting", (app, echo, t) => {
+  const foreign = newApp(t)[0].job("t-0000000000");
+  const returns = {
+    "close a cycle": () => app.job(currentTask().id).output,
+    "another App's queue": () => foreign.output,
+    "or the whole result of a task": async () => [(await echo.submit(1)).output],
+  };
+  const tasks = Object.entries(returns).map(([it, handler]) => [it, app.task(it, handler)]);
+  const submitAfter = async (after) => echo.options({ after }).submit(1);
+  return async () => {
+    await assert.rejects(echo.submit(foreign.output), invalid(/belongs to another App/));
+    await assert.rejects(submitAfter([foreign]), invalid(/belongs to another App/));
+    await assert.rejects(submitAfter([foreign.output]), invalid(/after\[0\] must be a job/));
+    await assert.rejects(submitAfter(["t-0000009999"]), invalid(/t-0000009999 does not exist/));
+    const tooMany = range(10_001).map((number) => `t-${String(number).padStart(10, "0")}`);
+    await assert.rejects(submitAfter(tooMany), invalid(/10001 inputs, but the limit is/));
+    assert.deepEqual(await app.jobs(), []);
+    for (const [problem, task] of tasks) {
+      await assert.rejects((await task.submit()).result(), { reason: new RegExp(problem) });
+    }
+  };
+});
+
+test("an output cannot be used as a value", async (t) => {
+  const { output } = newApp(t)[0].job("t-0000000007");
+  const uses = [String, JSON.stringify, Object.keys, (it) => it + 1, (it) => [...it], (it) => it.a];
+  for (const use of uses) assert.throws(() => use(output), /t-0000000007 is a placeholder/);
+  assert.equal(inspect([await output]), "[ [output of job t-0000000007] ]");
+});
+
+test("the recording mode lists outputs as placeholders", async (t) => {
+  const [app, echo] = newApp(t);
+  await withRecording(app, async ({ jobs }) => {
+    const first = await echo.submit(1);
+    const second = await echo.submit([first.output]);
+    assert.equal(jobs[1].args[0][0], first.output);
+    await first.cancel("obsolete");
+    await assert.rejects(second.result(), { reason: `input ${first.id} was cancelled: obsolete` });
+  })();
+});
+
+inBothModes("jobs are described, listed, counted and forgotten", (app, echo) => async () => {
+  const waiting = await app.remote("absent").submit();
+  const blocked = await echo.submit(waiting.output);
+  const done = await echo.options({ metadata: { request: "r1" } }).submit(new Map([[1, 2]]));
+  await done.result();
+  await app.pause();
+  const [delayed, cancelled] = await echo.options({ delayMs: HOUR_MS }).submitMany([[1], [2]]);
+  await cancelled.cancel();
+  const jobs = { waiting, blocked, done, delayed, cancelled };
+  for (const [state, job] of Object.entries(jobs)) {
+    assert.equal((await job.info()).state, state);
+    assert.deepEqual(ids(await app.jobs({ state })), [job.id]);
+  }
+  const { workers: _workers, ...counts } = await app.counts();
+  const ones = Object.fromEntries(Object.keys(jobs).map((state) => [state, 1]));
+  assert.deepEqual(counts, { ...ones, running: 0, failed: 0, isPaused: true, isEstimate: false });
+  const query = { task: echo, after: cancelled.id, limit: 2, newestFirst: true };
+  assert.deepEqual(ids(await app.jobs(query)), ids([delayed, done]));
+  const { name, args, attempts, metadata, submittedAt, finishedAt } = await done.info();
+  assert.deepEqual([name, args, attempts], ["echo", [new Map([[1, 2]])], 1]);
+  assert.ok(metadata.request === "r1" && submittedAt <= finishedAt);
+  const { inputs, waitsFor } = await blocked.info();
+  assert.deepEqual([inputs, waitsFor], [[waiting.id], `the task waits for input ${waiting.id}`]);
+  assert.deepEqual([await delayed.forget(), await done.forget()], [false, true]);
+  await assert.rejects(done.info(), failing("NO_NODE"));
+  await assert.rejects(app.jobs({ state: "dead" }), invalid(/query.state must be one of/));
+});
+
+test("progress is streamed until the job ends", async (t) => {
+  const [app] = newApp(t);
+  let onSeen;
+  const steps = [0, null, { left: 1 }];
+  const task = app.task("count", async () => {
+    for (const step of steps) {
+      await new Promise((resolve) => {
+        onSeen = resolve;
+        void currentTask().report(step);
+      });
+    }
+  });
+  const job = await task.submit();
+  const aborted = job.watchProgress({ signal: AbortSignal.timeout(20) });
+  await assert.rejects(aborted.next(), failing("CANCELLED"));
+  await app.worker();
+  const seen = [];
+  for await (const report of job.watchProgress()) {
+    seen.push(report);
+    onSeen();
+  }
+  assert.deepEqual([seen, (await job.info()).state], [steps, "done"]);
+});

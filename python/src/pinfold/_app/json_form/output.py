@@ -1,0 +1,73 @@
+"""The placeholder for the result of a job, and its places in JSON data."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, NoReturn
+
+if TYPE_CHECKING:
+    from ..job import Job
+
+_ARITHMETIC = "add sub mul matmul truediv floordiv mod divmod pow lshift rshift and xor or"
+_PROTOCOLS = (
+    "bool str bytes format fspath hash eq ne lt le gt ge int float complex index round trunc neg "
+    "pos abs invert len iter contains getitem setitem delitem call reduce_ex"
+)
+
+
+class Output:
+    """Stands for the result of a job. :attr:`Job.output` returns one.
+
+    Its places are sent beside the payload, so no JSON data can be mistaken for an output.
+    """
+
+    __slots__ = ("_job",)
+
+    def __init__(self, job: Job[Any]) -> None:
+        self._job = job
+
+    def _describe_misuse(self) -> str:
+        return (
+            f"the output of job {self._job.id} is a placeholder, not a value: pass it to submit() "
+            "or return it from a task, or call job.result() to wait for the value"
+        )
+
+    def _refuse(self, *_: object, **__: object) -> NoReturn:
+        raise TypeError(self._describe_misuse())
+
+    def __getattr__(self, name: str) -> NoReturn:
+        # Any other class would break `hasattr`, with which libraries examine unknown objects.
+        raise AttributeError(f"cannot read .{name}: {self._describe_misuse()}")
+
+    def __copy__(self) -> Output:
+        return self
+
+    def __deepcopy__(self, _: object) -> Output:
+        return self
+
+    def __repr__(self) -> str:
+        return f"<output of job {self._job.id}>"
+
+
+for _name in (*_PROTOCOLS.split(), *(r + it for it in _ARITHMETIC.split() for r in ("", "r"))):
+    setattr(Output, f"__{_name}__", Output._refuse)
+
+
+def take_outputs(data: Any, found: dict[str, Output], pointer: str = "") -> Any:
+    """Returns plain data with ``None`` for each output, and adds those to ``found`` by pointer."""
+    if type(data) is Output:
+        found[pointer] = data
+        return None
+    if isinstance(data, list | tuple):
+        return [take_outputs(item, found, f"{pointer}/{at}") for at, item in enumerate(data)]
+    if isinstance(data, dict):
+        steps = ((key, key.replace("~", "~0").replace("/", "~1")) for key in data)
+        return {key: take_outputs(data[key], found, f"{pointer}/{step}") for key, step in steps}
+    return data
+
+
+def put_at(data: Any, pointer: str, value: object) -> None:
+    """Stores ``value`` at a JSON pointer from :func:`take_outputs`."""
+    *path, last = (it.replace("~1", "/").replace("~0", "~") for it in pointer.split("/")[1:])
+    for step in path:
+        data = data[int(step) if isinstance(data, list) else step]
+    data[int(last) if isinstance(data, list) else last] = value

@@ -1,0 +1,127 @@
+"""The methods of an application that list, count, pause and resume its jobs."""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING, Any, NamedTuple, get_args
+
+from .._native import Op
+from .connection import Call, Connection, complete, in_any_session, within
+from .job import check_id
+from .job_info import JobCounts, JobInfo, JobState, to_job_info
+from .task import RemoteTask
+
+if TYPE_CHECKING:
+    from ..testing._queue import RecordingQueue
+
+_PAGE = 100
+_MAX_PAGE = 1_000
+
+
+class Query(NamedTuple):
+    """Selects a page of jobs. The fields are the arguments of ``task_queue_jobs``."""
+
+    state: str
+    names: list[str]
+    after: str
+    limit: int
+    newest_first: bool
+
+
+class Management:
+    """The part of :class:`App` that manages jobs. Each method has a form for asyncio."""
+
+    root: str
+    _connection: Connection
+    _test_queue: RecordingQueue | None
+
+    def jobs(
+        self,
+        state: JobState | None = None,
+        task: RemoteTask[..., Any] | str | None = None,
+        *,
+        after: str | None = None,
+        limit: int = _PAGE,
+        newest_first: bool = False,
+        timeout: float | None = None,
+    ) -> list[JobInfo]:
+        """Returns a page of jobs in the order of submission. Only the last page is short.
+
+        :param state: Selects the jobs in this state.
+        :param task: Selects the jobs of this task, or of the task with this name.
+        :param after: The ID of the last job on the previous page.
+        :param limit: The size of the page, at most 1,000.
+        :param newest_first: Whether to reverse the order.
+        """
+        query = _query(state, task, after, limit, newest_first)
+        return complete(self._jobs(self._connection.call_blocking, query, timeout))
+
+    async def jobs_async(
+        self,
+        state: JobState | None = None,
+        task: RemoteTask[..., Any] | str | None = None,
+        *,
+        after: str | None = None,
+        limit: int = _PAGE,
+        newest_first: bool = False,
+        timeout: float | None = None,
+    ) -> list[JobInfo]:
+        """Returns a page of jobs. See :meth:`jobs`."""
+        query = _query(state, task, after, limit, newest_first)
+        return await self._jobs(self._connection.call_async, query, timeout)
+
+    def counts(self, timeout: float | None = None) -> JobCounts:
+        """Returns the number of jobs in each state. This reads the unfinished and failed jobs."""
+        return complete(self._counts(self._connection.call_blocking, timeout))
+
+    async def counts_async(self, timeout: float | None = None) -> JobCounts:
+        """Returns the number of jobs in each state. See :meth:`counts`."""
+        return await self._counts(self._connection.call_async, timeout)
+
+    def pause(self, timeout: float | None = None) -> None:
+        """Stops giving jobs to all workers. Running jobs continue, and new jobs are accepted."""
+        complete(self._set_paused(self._connection.call_blocking, True, timeout))
+
+    async def pause_async(self, timeout: float | None = None) -> None:
+        """Pauses the application. See :meth:`pause`."""
+        await self._set_paused(self._connection.call_async, True, timeout)
+
+    def resume(self, timeout: float | None = None) -> None:
+        """Gives jobs to workers again after :meth:`pause`."""
+        complete(self._set_paused(self._connection.call_blocking, False, timeout))
+
+    async def resume_async(self, timeout: float | None = None) -> None:
+        """Resumes the application. See :meth:`resume`."""
+        await self._set_paused(self._connection.call_async, False, timeout)
+
+    async def _run(self, call: Call, timeout: float | None, verb: str, *arguments: Any) -> Any:
+        return await in_any_session(within(call, timeout), Op.recipe(verb, self.root, *arguments))
+
+    async def _jobs(self, call: Call, query: Query, timeout: float | None) -> list[JobInfo]:
+        if self._test_queue is not None:
+            return self._test_queue.jobs(query)
+        return [to_job_info(it) for it in await self._run(call, timeout, "task_queue_jobs", *query)]
+
+    async def _counts(self, call: Call, timeout: float | None) -> JobCounts:
+        if self._test_queue is not None:
+            return self._test_queue.counts()
+        [description] = await self._run(call, timeout, "task_queue_job_counts")
+        return JobCounts(**json.loads(description))
+
+    async def _set_paused(self, call: Call, is_paused: bool, timeout: float | None) -> None:
+        if self._test_queue is not None:
+            await self._test_queue.set_paused(call, is_paused)
+        else:
+            await self._run(call, timeout, "task_queue_pause" if is_paused else "task_queue_resume")
+
+
+def _query(state: Any, task: object, after: str | None, limit: int, newest_first: bool) -> Query:
+    if state not in (None, *(states := get_args(JobState))):
+        raise ValueError(f"state is {state!r}, but must be one of {', '.join(states)}")
+    if not isinstance(task, RemoteTask | str | None):
+        raise TypeError(f"task must be a task or its name, not {type(task).__name__}")
+    if not isinstance(limit, int) or not 1 <= limit <= _MAX_PAGE:
+        raise ValueError(f"limit is {limit!r}, but must be between 1 and {_MAX_PAGE}")
+    names = task._names if isinstance(task, RemoteTask) else () if task is None else (task,)
+    start = "" if after is None else check_id(after)
+    return Query(state or "", list(names), start, limit, bool(newest_first))
