@@ -19,9 +19,13 @@ use super::rows::Row;
 
 /// The warm-up time for interpreters and JIT compilers.
 const WARMUP_SECONDS: f64 = 1.0;
+/// The number of jobs in a workflow of a quick run, which cannot stop in the middle of one.
+const QUICK_WORKFLOW: usize = 10;
 
 impl Harness<'_> {
     pub(super) fn measure_clients(&self, row: &Row, ours: Library) -> Result<Vec<Series>> {
+        let is_shortened = self.quick && matches!(ours, Library::Workflow(..));
+        let row = &Row { window: if is_shortened { QUICK_WORKFLOW } else { row.window }, ..*row };
         let mut libraries = vec![ours];
         libraries.extend(row.baselines().filter_map(|baseline| baseline.library()));
         libraries.dedup();
@@ -31,6 +35,7 @@ impl Harness<'_> {
         let clusters = self.kinds(row).into_iter().map(start).collect::<Result<Vec<_>>>()?;
         create_znode(&clusters[0], row.bytes)?;
         let warmup = if self.quick { 0.0 } else { WARMUP_SECONDS };
+        let dir = tempfile::tempdir_in(self.dir)?;
         let mut redis = None;
         let mut prepare = |library: Library| -> Result<(Command, Series)> {
             let mut command = library.command(self)?;
@@ -44,7 +49,8 @@ impl Harness<'_> {
                     None => {
                         let program = Redis::newest()?;
                         series.version = Some(format!("Redis {}", program.version()?));
-                        redis.insert(program.start(self.dir, library.redis_options())?).address()
+                        let server = program.start(dir.path(), library.redis_options())?;
+                        redis.insert(server).address()
                     }
                 };
             self.add_client_args(&mut command, address, row, warmup);

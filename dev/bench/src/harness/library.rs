@@ -11,6 +11,8 @@ use super::cluster::Kind;
 
 /// The pip requirement for Celery.
 const CELERY: &str = "celery[redis]==5.7.0";
+/// The npm packages for BullMQ.
+const BULLMQ: &[&str] = &["bullmq@6.9.0", "ioredis@6.2.0"];
 
 /// A client library and the workload to benchmark it with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +43,24 @@ pub(super) enum Library {
     KazooLock,
     RustLock,
     EtcdLock,
+    Workflow(Engine, Shape),
+}
+
+/// A task queue that runs workflows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Engine {
+    Node,
+    Python,
+    BullMq,
+    Celery,
+}
+
+/// The way in which the jobs of a workflow depend on each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Shape {
+    FanIn,
+    Chain,
+    Independent,
 }
 
 impl Library {
@@ -68,6 +88,11 @@ impl Library {
             Library::PythonLock => "Pinfold, Python, lock",
             Library::RustLock => "Pinfold, Rust, lock",
             Library::EtcdLock => "etcd, crate etcd-client",
+            Library::Workflow(_, Shape::Independent) => "Pinfold, independent jobs",
+            Library::Workflow(Engine::Node, _) => "Pinfold, Node, App",
+            Library::Workflow(Engine::Python, _) => Library::PythonWork.name(),
+            Library::Workflow(Engine::BullMq, _) => Library::DurableBullMq.name(),
+            Library::Workflow(Engine::Celery, _) => "Celery prefork, Redis with fsync",
         }
     }
 
@@ -76,6 +101,7 @@ impl Library {
         match self {
             Library::Celery | Library::SoloCelery | Library::CeleryWork => None,
             Library::BullMq | Library::DurableBullMq => None,
+            Library::Workflow(Engine::BullMq | Engine::Celery, _) => None,
             Library::EtcdLock => Some(Kind::Etcd),
             _ => Some(Kind::Pinfold),
         }
@@ -84,7 +110,7 @@ impl Library {
     /// Returns the persistence options of the Redis server that the library connects to.
     pub(super) fn redis_options(self) -> &'static [&'static str] {
         match self {
-            Library::DurableBullMq => {
+            Library::DurableBullMq | Library::Workflow(..) => {
                 &["--save", "", "--appendonly", "yes", "--appendfsync", "always"]
             }
             _ => &["--save", ""],
@@ -108,16 +134,17 @@ impl Library {
         };
         let kazoo = || cache::venv("kazoo", &[third_party::KAZOO]);
         let celery = || cache::venv("bench-celery", &[CELERY, "hiredis==3.5.0"]);
+        let bullmq = || third_party::node_modules("bench-bullmq", BULLMQ);
+        let with_program = |mut command: Command| {
+            command.env("PINFOLD_PROGRAM", programs.own.join("pinfold"));
+            command
+        };
         Ok(match self {
             Library::Asyncio => python_script(our_python()?, "pinfold_asyncio.py"),
             Library::Pipeline => python_script(our_python()?, "pinfold_pipelined.py"),
             Library::Python => python_script(our_python()?, "pinfold_sync.py"),
             Library::PythonTasks => python_script(our_python()?, "tasks_pinfold.py"),
-            Library::PythonWork => {
-                let mut command = python_script(our_python()?, "work_pinfold.py");
-                command.env("PINFOLD_PROGRAM", programs.own.join("pinfold"));
-                command
-            }
+            Library::PythonWork => with_program(python_script(our_python()?, "work_pinfold.py")),
             Library::PythonLock => python_script(our_python()?, "lock_pinfold.py"),
             Library::KazooAsync => python_script(kazoo()?, "kazoo_async.py"),
             Library::KazooSync => python_script(kazoo()?, "kazoo_sync.py"),
@@ -138,10 +165,16 @@ impl Library {
                 )?,
                 "node_zookeeper_client.mjs",
             ),
-            Library::BullMq | Library::DurableBullMq => node_script(
-                third_party::node_modules("bench-bullmq", &["bullmq@6.9.0", "ioredis@6.2.0"])?,
-                "tasks_bullmq.mjs",
-            ),
+            Library::BullMq | Library::DurableBullMq => node_script(bullmq()?, "tasks_bullmq.mjs"),
+            Library::Workflow(engine, shape) => {
+                let command = match engine {
+                    Engine::Node => node_script(our_node()?, "workflow_pinfold.mjs"),
+                    Engine::Python => python_script(our_python()?, "workflow_pinfold.py"),
+                    Engine::BullMq => node_script(bullmq()?, "workflow_bullmq.mjs"),
+                    Engine::Celery => python_script(celery()?, "workflow_celery.py"),
+                };
+                with_program(with_shape(command, shape))
+            }
             Library::C if *quick => Command::new(capi::compile(&source("pinfold.c"))?),
             Library::C => Command::new(capi::compile_optimised(&source("pinfold.c"))?),
             Library::ZookeeperMt => {
@@ -168,6 +201,16 @@ pub(super) fn source(name: &str) -> PathBuf {
 fn with_mode(program: PathBuf, mode: &str) -> Command {
     let mut command = Command::new(program);
     command.arg(mode);
+    command
+}
+
+fn with_shape(mut command: Command, shape: Shape) -> Command {
+    let name = match shape {
+        Shape::FanIn => "fan-in",
+        Shape::Chain => "chain",
+        Shape::Independent => "independent",
+    };
+    command.env("WORKFLOW", name);
     command
 }
 

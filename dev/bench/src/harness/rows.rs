@@ -3,7 +3,9 @@
 use pinfold_bench::{Burst, Workload};
 
 use super::cluster::Kind;
-use super::library::Library;
+use super::library::Engine;
+use super::library::Library::{self, Workflow};
+use super::library::Shape::{Chain, FanIn, Independent};
 use super::target::Baseline::{self, *};
 use super::target::Bound::{Any, AtLeast, AtMost, MaxOverhead};
 use super::target::Metric::*;
@@ -459,6 +461,44 @@ pub(super) const ROWS: &[Row] = &[
         description: "`pinfold work` and a prefork pool, 100 tasks in flight, 4 processes",
         method: Method::Client(Library::PythonWork),
         targets: &[(Client(Library::CeleryWork), Throughput, AtLeast(5.0))],
+        ..QUEUE
+    },
+    Row {
+        name: "fan-in-node",
+        description: "Node, a fan-in of 10,000 parts, one worker with concurrency 100",
+        method: Method::Client(Workflow(Engine::Node, FanIn)),
+        window: 10_000,
+        targets: &[
+            (Client(Workflow(Engine::Node, Independent)), Throughput, AtLeast(0.9)),
+            (Client(Workflow(Engine::BullMq, FanIn)), Throughput, AtLeast(1.0)),
+        ],
+        ..QUEUE
+    },
+    Row {
+        name: "chain-node",
+        description: "Node, a chain of 1,000 steps, one worker with concurrency 100",
+        method: Method::Client(Workflow(Engine::Node, Chain)),
+        window: 1_000,
+        targets: &[(Client(Workflow(Engine::BullMq, Chain)), Throughput, AtLeast(1.0))],
+        ..QUEUE
+    },
+    Row {
+        name: "fan-in-python",
+        description: "Python, a fan-in of 10,000 parts, `pinfold work` with 4 processes",
+        method: Method::Client(Workflow(Engine::Python, FanIn)),
+        window: 10_000,
+        targets: &[
+            (Client(Workflow(Engine::Python, Independent)), Throughput, AtLeast(0.9)),
+            (Client(Workflow(Engine::Celery, FanIn)), Throughput, AtLeast(1.0)),
+        ],
+        ..QUEUE
+    },
+    Row {
+        name: "chain-python",
+        description: "Python, a chain of 1,000 steps, `pinfold work` with 4 processes",
+        method: Method::Client(Workflow(Engine::Python, Chain)),
+        window: 1_000,
+        targets: &[(Client(Workflow(Engine::Celery, Chain)), Throughput, AtLeast(1.0))],
         ..QUEUE
     },
     Row {

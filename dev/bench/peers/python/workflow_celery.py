@@ -1,0 +1,58 @@
+"""Measures Celery's chord or chain of WINDOW tasks, on a prefork pool of four processes.
+
+The variable WORKFLOW selects the shape: `fan-in` or `chain`.
+"""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import celery
+from recorder import Recorder
+
+# The worker imports this module, and reads the server's address from its environment.
+app = celery.Celery("workflow_celery")
+
+
+@app.task(name="upper")
+def upper(payload: str) -> str:
+    return payload.upper()
+
+
+@app.task(name="combine")
+def combine(parts: list[str], count: int) -> str:
+    return parts[-1] if len(parts) == count else ""
+
+
+def fan_in(payload: str, count: int) -> str:
+    return celery.chord([upper.s(payload) for _ in range(count)])(combine.s(count)).get()
+
+
+def chain(payload: str, count: int) -> str:
+    return celery.chain(upper.s(payload), *(upper.s() for _ in range(count - 1)))().get()
+
+
+def main() -> None:
+    recorder, source = Recorder(), Path(__file__)
+    run = {"fan-in": fan_in, "chain": chain}[os.environ["WORKFLOW"]]
+    # Celery's client follows the links of a chain recursively.
+    sys.setrecursionlimit(20 * recorder.window + 1000)
+    broker, results = (f"redis://{recorder.address}/{database}" for database in range(2))
+    app.conf.update(broker_url=broker, result_backend=results)
+    command = [sys.executable, "-m", "celery", "--quiet", f"--app={source.stem}", "worker"]
+    command += ["--concurrency=4", "--prefetch-multiplier=100", "--loglevel=ERROR"]
+    command += ["--without-gossip", "--without-mingle", "--without-heartbeat"]
+    environment = {**os.environ, "CELERY_BROKER_URL": broker, "CELERY_RESULT_BACKEND": results}
+    with subprocess.Popen(command, cwd=source.parent, env=environment, stdout=sys.stderr) as worker:
+        try:
+            while recorder.goes_on():
+                result = run(recorder.payload.decode(), recorder.window).encode()
+                for _ in range(recorder.window):
+                    recorder.count(result)
+        finally:
+            worker.terminate()
+
+
+if __name__ == "__main__":
+    main()
