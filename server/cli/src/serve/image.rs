@@ -36,8 +36,13 @@ const SETTINGS: [(&str, &str); 12] = [
 const LISTS: [(&str, &str); 2] =
     [(SERVERS, "server.1=zoo1:2888:3888;2181"), ("ZOO_CFG_EXTRA", "snapCount=50000")];
 
-/// The `ZOO_*` variables that are not empty and have not been used yet.
-pub(super) struct ImageVariables(BTreeMap<String, String>);
+/// The `ZOO_*` variables of this process.
+pub(super) struct ImageVariables {
+    /// The variables that are not empty and have had no effect yet.
+    unused: BTreeMap<String, String>,
+    /// Whether the members of the ensemble come from `ZOO_SERVERS`.
+    lists_servers: bool,
+}
 
 impl ImageVariables {
     pub(super) fn from_environment() -> ImageVariables {
@@ -49,31 +54,32 @@ impl ImageVariables {
         // Kubernetes sets ZOO_PORT=tcp://ADDRESS in every pod if a service is named `zoo`.
         let is_setting = |value: &str| !value.is_empty() && !value.starts_with("tcp://");
         let ours = variables.filter(|(name, value)| name.starts_with("ZOO_") && is_setting(value));
-        ImageVariables(ours.collect())
+        ImageVariables { unused: ours.collect(), lists_servers: false }
     }
 
     /// Returns the zoo.cfg in `ZOO_CONF_DIR`, if there is one.
     pub(super) fn config_file(&mut self) -> Option<PathBuf> {
-        let path = Path::new(&self.0.remove(CONF_DIR)?).join("zoo.cfg");
+        let path = Path::new(&self.unused.remove(CONF_DIR)?).join("zoo.cfg");
         // A file that cannot be read must cause an error, not a server with other settings.
         (path.is_symlink() || !matches!(path.try_exists(), Ok(false))).then_some(path)
     }
 
     /// Returns `true` if any variable stands for a setting.
     pub(super) fn has_settings(&self) -> bool {
-        SETTINGS.iter().chain(&LISTS).any(|(name, _)| self.0.contains_key(*name))
+        SETTINGS.iter().chain(&LISTS).any(|(name, _)| self.unused.contains_key(*name))
     }
 
     /// Builds the configuration. `ZOO_DATA_DIR` stays unused unless `sets_data_dir` is `true`.
     pub(super) fn config(&mut self, sets_data_dir: bool) -> Result<Config, ServerError> {
+        self.lists_servers = self.unused.contains_key(SERVERS);
         let mut lines = vec![(PLACE, "tickTime=2000".to_owned())];
         lines.push((PLACE, format!("dataDir={}", Config::default().data_dir.display())));
         for (name, key) in SETTINGS.into_iter().filter(|it| sets_data_dir || it.0 != DATA_DIR) {
-            let value = self.0.remove(name);
+            let value = self.unused.remove(name);
             lines.extend(value.map(|value| (name, format!("{key}={}", value.replace('\n', " ")))));
         }
         for (name, example) in LISTS {
-            for entry in self.0.remove(name).unwrap_or_default().split_whitespace() {
+            for entry in self.unused.remove(name).unwrap_or_default().split_whitespace() {
                 check_entry(name, entry, example)?;
                 lines.push((name, entry.to_owned()));
             }
@@ -91,26 +97,30 @@ impl ImageVariables {
     /// Writes `ZOO_MY_ID` to the `myid` file of an ensemble's member. As in the official image, an
     /// existing file takes precedence.
     pub(super) fn write_id(&mut self, config: &Config) -> Result<(), ServerError> {
-        let Some(value) = self.0.get(MY_ID).filter(|_| config.ensemble.has_peers()) else {
+        if !config.ensemble.has_peers() {
             return Ok(());
-        };
+        }
         let stored = std::fs::read_to_string(config.data_dir.join("myid")).unwrap_or_default();
+        let reason = "must be the N of this server's server.N entry";
+        let Some(value) = self.unused.get(MY_ID) else {
+            let is_required = self.lists_servers && stored.is_empty();
+            return if is_required { Err(invalid(MY_ID, "", reason)) } else { Ok(()) };
+        };
         if stored.trim().is_empty() {
             let id = value.parse().ok().filter(|id| config.ensemble.member(*id).is_some());
-            let reason = "must be the N of this server's server.N entry";
             pod::write_id(&config.data_dir, id.ok_or_else(|| invalid(MY_ID, value, reason))?)?;
         } else if stored.trim() != value {
             return Ok(());
         }
-        self.0.remove(MY_ID);
+        self.unused.remove(MY_ID);
         Ok(())
     }
 
     /// Logs the names of the variables that have had no effect. Their values may be passwords.
     pub(super) fn warn_if_unused(mut self, config: &Config) {
-        self.0.retain(|name, value| name != DATA_DIR || Path::new(value) != config.data_dir);
+        self.unused.retain(|name, value| name != DATA_DIR || Path::new(value) != config.data_dir);
         let mut by_reason = BTreeMap::<_, Vec<_>>::new();
-        for name in self.0.into_keys() {
+        for name in self.unused.into_keys() {
             let reason = match &*name {
                 MY_ID if config.ensemble.has_peers() => "the file myid or --pod-name sets the ID",
                 MY_ID => "no other server is listed in ZOO_SERVERS, so this server runs alone",
@@ -171,7 +181,7 @@ mod tests {
         assert_eq!((&*config.listen, config.tick_time_ms), ("0.0.0.0:2181", 2000));
         assert_eq!((config.snapshot_every, config.limits.connections_per_address), (7, 9));
         assert_eq!(config.data_dir, Path::new("/data"));
-        assert_eq!(variables.0.into_keys().collect::<Vec<_>>(), ["ZOO_LOG4J_PROP"]);
+        assert_eq!(variables.unused.into_keys().collect::<Vec<_>>(), ["ZOO_LOG4J_PROP"]);
     }
 
     #[test]
@@ -191,11 +201,13 @@ mod tests {
     #[test]
     fn only_a_listed_id_is_written_and_never_replaced() {
         let dir = tempfile::tempdir().unwrap();
-        let config = variables(&[(SERVERS, THREE)]).config(true).unwrap();
+        let mut without_id = variables(&[(SERVERS, THREE)]);
+        let config = without_id.config(true).unwrap();
         let config = Config { data_dir: dir.path().join("data"), ..config };
+        assert!(without_id.write_id(&config).unwrap_err().to_string().contains(MY_ID));
         let is_used = |id| {
             let mut variables = variables(&[(MY_ID, id)]);
-            variables.write_id(&config).map(|()| variables.0.is_empty()).ok()
+            variables.write_id(&config).map(|()| variables.unused.is_empty()).ok()
         };
         let outcomes = ["4", "two", "2", "2", "3"].map(is_used);
         assert_eq!(outcomes, [None, None, Some(true), Some(true), Some(false)]);
