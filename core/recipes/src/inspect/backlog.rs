@@ -98,7 +98,16 @@ impl Inspector<'_> {
     ) -> usize {
         // A master has yet to turn an invalid record into a dead letter, so it counts as due.
         let head = decode::<TaskHead>(data).map(|(head, _)| head).unwrap_or_default();
-        let due_ms = due_since_ms(&head, stat);
+        let (mut due_ms, mut reads) = (due_since_ms(&head, stat), 1);
+        // The newest input is the most likely to be unfinished.
+        for input in head.awaited().into_iter().rev() {
+            reads += 1;
+            let Ok(Some(result)) = self.tree.get(&self.layout.result(&input.expand())) else {
+                count.blocked += 1;
+                return reads;
+            };
+            due_ms = due_ms.max(result.stat.ctime);
+        }
         if DueTime::of(&head, stat).is_some_and(|due| due.at_ms > now_ms) {
             count.delayed += 1;
             count.next_due_ms = Some(count.next_due_ms.map_or(due_ms, |next| next.min(due_ms)));
@@ -106,7 +115,7 @@ impl Inspector<'_> {
             let (name, czxid) = (name.to_owned(), stat.czxid);
             count.oldest = Some(OldestTask { name, czxid, due_ms, seen_ms: now_ms });
         }
-        1
+        reads
     }
 
     /// Returns `true` if another count would have the same result as the complete `count`.

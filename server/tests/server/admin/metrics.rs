@@ -87,6 +87,24 @@ async fn queue_metrics_follow_the_jobs_with_and_without_workers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn job_is_blocked_until_its_input_has_a_result() {
+    let (server, client) = serve(&[]).await;
+    let queue = TaskQueue::new(client, "/q");
+    let input = queue.submit_with("".into(), TaskOptions::new()).await.unwrap();
+    let claim = queue.claim("w").await.unwrap();
+    // This many need the count in the background.
+    let submit = |_| queue.submit_with("".into(), TaskOptions::new().after([input.as_str()]));
+    try_join_all((0..300).map(submit)).await.unwrap();
+    let blocked = [("blocked_jobs", 300), ("due_jobs", 0), ("oldest_due_job_age_seconds", 0)];
+    wait_for(&server, &blocked).await;
+    let finished = Instant::now();
+    claim.complete("".into()).await.unwrap();
+    let text = wait_for(&server, &[("blocked_jobs", 0), ("due_jobs", 300)]).await;
+    let age = of_queue(&text, "oldest_due_job_age_seconds").unwrap();
+    assert!(age < finished.elapsed().as_secs_f64() + 0.01, "{age} s includes the blocked time");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn long_backlog_is_counted_exactly_in_the_background() {
     let (server, client) = serve(&[]).await;
     let queue = TaskQueue::new(client, "/q");
