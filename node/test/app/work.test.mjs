@@ -53,6 +53,25 @@ test("a task that exits, throws later or spins costs only its own attempt", asyn
   assert.equal(await (await app.remote("add").submit(text, "!")).result(), `${text}!`);
 });
 
+test("a worker runs the selected tasks with their aliases, and returns an output", async (t) => {
+  const root = `/selected-${process.pid}`;
+  const dir = project({
+    "tasks.js": `
+      const app = new (require("pinfold").App)("${root}");
+      const double = app.task("double", (x) => 2 * x, { aliases: ["twice"] });
+      app.task("delegate", async (x) => (await double.submit(x)).output);
+      app.task("other", () => {});`,
+  });
+  const app = new App(root, { hosts });
+  t.after(() => app.close());
+  const other = await app.remote("other").submit();
+  const twice = await app.remote("twice").submit(1);
+  const delegate = await app.remote("delegate").submit(twice.output);
+  start(t, dir, program, ["work", "tasks.js", "--processes", "1", "--only", "double,delegate"]);
+  assert.equal(await delegate.result(), 4);
+  assert.equal((await other.info()).waitsFor, "no worker has the function other");
+});
+
 test("the web example shows the progress and the result of a report", async (t) => {
   const dir = fileURLToPath(new URL("../../../examples/web", import.meta.url));
   start(t, dir, program, ["work", "reports.mjs", "--processes", "1"]);

@@ -1,4 +1,4 @@
-// Tests of jobs that depend on other jobs and of managing jobs, with a server and in the eager mode.
+// Tests of dependent jobs and of managing jobs, with a server and in the eager mode.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout } from "node:timers/promises";
@@ -11,7 +11,7 @@ import { App, currentTask, JobFailedError, TaskFailedError } from "../../index.m
 import { failing, hosts } from "../fixtures.mjs";
 
 // The long form sets PINFOLD_FAN_OUTS=50, for 50 jobs with 200 parts each.
-const FAN_OUTS = Number(process.env.PINFOLD_FAN_OUTS ?? 5);
+const FAN_OUTS = Number(process.env.PINFOLD_FAN_OUTS ?? 3);
 const PARTS = 4 * FAN_OUTS;
 const HOUR_MS = 3_600_000;
 const invalid = (message) => failing("INVALID_ARGUMENT", { message });

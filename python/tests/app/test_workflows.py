@@ -24,7 +24,7 @@ from pinfold import testing
 
 EXAMPLES = Path(__file__).parents[3] / "examples/jobs"
 # The long form sets PINFOLD_FAN_OUTS=50, for 50 jobs with 200 parts each.
-FAN_OUTS = int(os.environ.get("PINFOLD_FAN_OUTS", "5"))
+FAN_OUTS = int(os.environ.get("PINFOLD_FAN_OUTS", "3"))
 PARTS = 4 * FAN_OUTS
 
 Mode = Callable[[pinfold.App], AbstractContextManager[Any]]

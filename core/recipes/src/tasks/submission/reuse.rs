@@ -119,7 +119,7 @@ impl Duplicate<'_> {
         let first_attempt =
             |data| decode::<TaskHead>(data).ok().map(|(head, _)| head).filter(is_first_attempt);
         Ok(match found {
-            // The znode stays, because a recreated one could have the version that a master expects.
+            // The znode stays, because a new one could have the version that a master expects.
             Location::Waiting(data, stat) => first_attempt(data).map(|old| {
                 let data = Some(encode(&self.head_in(stat, old.turn), payload));
                 vec![MultiOp::SetData { path: layout.task(task), data, version: stat.version }]

@@ -1,9 +1,12 @@
 //! Tests that an idempotence key maps to one task, even if replies are lost.
 
-use bytes::Bytes;
-use pinfold_recipes::{SubmitOptions, TaskQueue};
+use std::time::Duration;
 
-use crate::fixture::{Fixture, MULTI, children, connect};
+use bytes::Bytes;
+use futures::future::try_join_all;
+use pinfold_recipes::{KeyUntil, SubmitOptions, TaskOptions, TaskQueue, WorkerEvent};
+
+use crate::fixture::{Fixture, MULTI, children, connect, start_master, start_worker};
 
 fn keyed(key: &str) -> SubmitOptions {
     SubmitOptions { key: Some(key.to_owned()), ..SubmitOptions::default() }
@@ -93,4 +96,90 @@ async fn incomplete_key_is_repaired() {
     client.set(&key, "{\"id\":\"nobody\"}\n", -1).await.expect("overwrite the znode");
     let next = queue.submit(Bytes::new(), keyed("k")).await.expect("submit");
     assert!(next > task);
+}
+
+fn replacing() -> TaskOptions {
+    TaskOptions::new().key("k").replace(true)
+}
+
+#[tokio::test]
+async fn concurrent_submissions_take_an_expired_key_over_once() {
+    let fixture = Fixture::start();
+    let root = fixture.root("queue");
+    let mut queues = Vec::new();
+    for _ in 0..4 {
+        queues.push(TaskQueue::new(fixture.client().await, &root));
+    }
+    for options in [TaskOptions::new().key("k").key_until(KeyUntil::Started), replacing()] {
+        for _ in 0..5 {
+            let submits = queues.iter().map(|it| it.submit_with(Bytes::new(), options.clone()));
+            let tasks = try_join_all(submits).await.expect("submit");
+            assert!(tasks.iter().all(|task| *task == tasks[0]), "{tasks:?}");
+            assert_eq!(queues[0].counts().await.expect("get the counts").waiting, 1);
+            let claim = queues[0].claim("w").await.expect("claim the task");
+            claim.complete(Bytes::new()).await.expect("commit the result");
+        }
+    }
+}
+
+#[tokio::test]
+async fn key_outlives_the_task_that_it_was_taken_from() {
+    let fixture = Fixture::start();
+    let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
+    let options = TaskOptions::new().key("k").key_until(KeyUntil::Finished);
+    let submit = |options: TaskOptions| queue.submit_with(Bytes::new(), options);
+    let first = submit(options.clone()).await.expect("submit");
+    assert!(queue.cancel(&first, "").await.expect("cancel"));
+    queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
+    let error = submit(options.clone().max_waiting(1)).await.expect_err("the queue is full");
+    assert_eq!(error.name(), "QUEUE_FULL");
+    let second = submit(options.clone()).await.expect("submit");
+    assert!(second > first && queue.forget(&first).await.expect("forget"));
+    assert_eq!(submit(options).await.expect("resubmit"), second);
+}
+
+#[tokio::test]
+async fn lost_reply_does_not_duplicate_a_replacement_that_has_run_since() {
+    let fixture = Fixture::start();
+    let (root, proxy) = (fixture.root("queue"), fixture.proxy());
+    let direct = TaskQueue::new(fixture.client().await, &root);
+    let task = direct.submit_with("old".into(), replacing()).await.expect("submit");
+    let queue = TaskQueue::new(connect(proxy.address()).await, &root);
+    proxy.close_after(MULTI);
+    // On a full queue, the submission sends no multi before the one that replaces the task.
+    let replace = queue.submit_with("new".into(), replacing().max_waiting(1));
+    let run = async {
+        while !proxy.was_cut() {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        let claim = direct.claim("w").await.expect("claim the task");
+        assert_eq!(&claim.payload[..], b"new");
+        claim.complete(Bytes::new()).await.expect("commit the result");
+        proxy.open();
+    };
+    assert_eq!(tokio::join!(replace, run).0.expect("replace"), task);
+    assert_eq!(direct.counts().await.expect("get the counts").waiting, 0);
+}
+
+#[tokio::test]
+async fn replacement_withdraws_an_offer_that_has_not_started() {
+    let fixture = Fixture::start();
+    let (root, client) = (fixture.root("queue"), fixture.client().await);
+    let queue = TaskQueue::new(client.clone(), &root);
+    let _master = start_master(&client, &root, "m").await;
+    let worker = start_worker(&client, &root, "w", 1).await;
+    let task = queue.submit_with("old".into(), replacing()).await.expect("submit");
+    let Some(WorkerEvent::Assigned(offer)) = worker.next_offer().await else {
+        panic!("the worker should receive an offer");
+    };
+    assert_eq!(queue.submit_with("new".into(), replacing()).await.expect("replace"), task);
+    worker.begin(&offer).await.expect_err("the offer has been withdrawn");
+    worker.free_slot(&offer);
+    let started = loop {
+        if let Some(WorkerEvent::Assigned(started)) = worker.next().await {
+            break started;
+        }
+    };
+    assert_eq!((&started.task, &started.payload[..], started.attempt), (&task, &b"new"[..], 1));
+    assert_ne!(queue.submit_with("next".into(), replacing()).await.expect("submit"), task);
 }
