@@ -257,8 +257,9 @@ impl TaskOptions {
     /// payload, and the task whose result the worker puts there. The payload can grow to 256 MiB.
     ///
     /// ```no_run
+    /// # use pinfold_client::Error;
     /// # use pinfold_recipes::{TaskId, TaskOptions, TaskQueue};
-    /// # async fn doc(queue: TaskQueue, a: TaskId, b: TaskId) -> Result<(), pinfold_client::Error> {
+    /// # async fn doc(queue: TaskQueue, a: TaskId, b: TaskId) -> Result<(), Error> {
     /// let options = TaskOptions::new().name("sum").inputs([("/0", a), ("/1", b)]);
     /// queue.submit_with("[null, null]".into(), options).await?;
     /// # Ok(())
@@ -412,7 +413,8 @@ impl TaskOptions {
         let (bytes, limit) = (payload.len() + links.stored_len(), max_payload(client));
         if self.has_inputs() && bytes > limit {
             return Err(invalid_argument(format!(
-                "the payload and the IDs of its {count} inputs have {bytes} bytes, the limit is {limit}"
+                "the payload and the IDs of its {count} inputs have {bytes} bytes, the limit is \
+                 {limit}"
             )));
         }
         Ok(links)

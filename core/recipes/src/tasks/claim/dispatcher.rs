@@ -208,6 +208,10 @@ impl Dispatcher {
         // Read the waiting tasks even if the queue is paused. We still have to enforce their start
         // deadlines.
         self.read_ahead().await?;
+        if self.watches.is_empty() {
+            // The next pass follows at once, and also considers the tasks that have inputs.
+            return Ok(());
+        }
         self.policy.begin_pass(&self.backlog, Instant::now());
         self.exchange_registrations().await?;
         // Start no claim for a cancelled call, because its caller may already be in `settled`.

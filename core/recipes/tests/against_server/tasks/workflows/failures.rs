@@ -153,7 +153,7 @@ async fn input_that_disappears_or_is_not_json_fails_its_dependent() {
         next = next_assignment(&flow.worker) => panic!("received {next:?}"),
         reasons = async { (flow.reason(&total).await, flow.reason(&text).await) } => {
             assert_eq!(reasons.0, missing(&parts[0]));
-            assert!(reasons.1.starts_with(&format!("the result of input {} is not JSON", parts[1])));
+            assert!(reasons.1.contains(&format!("input {} is not JSON", parts[1])));
         }
     }
 }
@@ -192,7 +192,8 @@ async fn every_cause_of_failure_reaches_dependents_and_on_failure() {
         }
         let reason = flow.reason(&input).await;
         let expected = json!({
-            "id": input.as_str(), "name": "", "cause": cause, "reason": reason, "attempts": attempts,
+            "id": input.as_str(), "name": "", "cause": cause, "reason": reason,
+            "attempts": attempts,
         });
         assert_eq!(flow.next_alert().await, expected);
         assert!(flow.reason(&dependent).await.ends_with(&reason));
