@@ -14,6 +14,7 @@ mod options;
 mod screen;
 mod submission;
 mod task_limits;
+mod workflows;
 // These tests need `/proc`, GNU env and the script program of util-linux.
 #[cfg(target_os = "linux")]
 mod terminal;

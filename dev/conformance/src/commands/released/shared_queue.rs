@@ -2,13 +2,16 @@
 //!
 //! Each version runs a master, a worker and a claiming worker. The masters take turns to lead,
 //! while processes are killed in the middle of their work. Every task must end with its own result,
-//! and both masters must run the schedules that either version has stored.
+//! and both masters must run the schedules that either version has stored. Only a current worker
+//! may run a task with inputs.
 
 use super::{Comparison, RELEASES, Release, read, run_cargo};
 use anyhow::{Context, Result, anyhow, ensure};
 use bytes::Bytes;
 use pinfold_client::{Client, Options};
-use pinfold_recipes::{Overlap, Schedule, Schedules, SubmitOptions, TaskId, TaskQueue};
+use pinfold_recipes::{
+    Overlap, Schedule, Schedules, SubmitOptions, TaskId, TaskOptions, TaskQueue,
+};
 use pinfold_server::embedded::Server;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -140,6 +143,7 @@ impl SharedQueue {
             self.pairs.insert((leader.clone(), worker));
         }
         self.wait_for_schedules().await?;
+        let (linked, expected) = self.submit_linked().await?;
         let batch = self.submit_batch().await?;
         self.check_result(batch.start + 1).await?;
         self.workers[round / 2].kill_and_restart()?;
@@ -148,6 +152,11 @@ impl SharedQueue {
         for task in batch {
             self.check_result(task).await?;
         }
+        let finished = self.queue.result(&linked).await?;
+        ensure!(
+            finished.result == Ok(expected),
+            "{linked} did not receive its input: {finished:?}"
+        );
         while self.leader().await?.as_ref() == Some(&leader) {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -188,6 +197,15 @@ impl SharedQueue {
         let tasks = self.queue.submit_batch(batch.clone()).await?;
         self.submitted.extend(tasks.into_iter().zip(batch.into_iter().map(|(payload, _)| payload)));
         Ok(indices)
+    }
+
+    /// Submits a task that receives the result of a delayed one. Returns it and its own result.
+    async fn submit_linked(&self) -> Result<(TaskId, Bytes)> {
+        let options = TaskOptions::new().max_attempts(10);
+        let delayed = options.clone().delay(Duration::from_millis(300));
+        let input = self.queue.submit_with("7".into(), delayed).await?;
+        let linked = self.queue.submit_with("[null]".into(), options.inputs([("/0", input)]));
+        Ok((linked.await?, "[7]".into()))
     }
 
     /// Waits for the result of a submitted task, and returns the worker that completed it.
