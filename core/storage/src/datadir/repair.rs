@@ -1,20 +1,22 @@
 //! Claims a damaged data directory, and replaces its files.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use super::purpose::{self, Purpose, VOTE_REGISTER};
 use super::{
-    Claim, DataDir, IDENTITY_FILE, Identity, LOG_SUBDIR, Quarantine, RESTORING_FILE,
+    Claim, DataDir, IDENTITY_FILE, Identity, LOCK_FILE, LOG_SUBDIR, Quarantine, RESTORING_FILE,
     SNAPSHOTS_SUBDIR, create_subdirs, has_valid_checksum, lock, log_location, read_identity,
     read_text, write_identity,
 };
 use crate::error::{Context, Error, Result};
-use crate::filesystem::FileSystem;
+use crate::filesystem::{FileSystem, Lock};
 use crate::mark::Marked;
 use crate::register::Register;
 use crate::segment::Segment;
 use crate::snapshot::SnapshotId;
+
+const MYID_FILE: &str = "myid";
 
 impl DataDir {
     /// Locks the directory like [`DataDir::claim_with_log`], even if its identity file or its `log`
@@ -71,7 +73,10 @@ impl DataDir {
     pub fn upkeep(&self) -> Upkeep {
         let DataDir { fs, path, identity, log_dir, .. } = self;
         let (identity, log_dir) = (identity.clone(), log_dir.clone());
-        Upkeep { fs: fs.clone(), path: path.clone(), identity, log_dir }
+        let myid = read_text(&**fs, &path.join(MYID_FILE)).ok();
+        let has_lock_file = fs.list(path).is_ok_and(|names| names.contains(&LOCK_FILE.into()));
+        let (fs, path, new_lock) = (fs.clone(), path.clone(), Arc::default());
+        Upkeep { fs, path, identity, log_dir, myid, has_lock_file, new_lock }
     }
 }
 
@@ -125,8 +130,9 @@ impl Claim {
         let directory = DataDir { fs, path, identity, log_dir, fresh: false, _locks: locks };
         let DataDir { fs, path, identity, log_dir, .. } = &directory;
         let mut quarantine = directory.upkeep().quarantine();
-        quarantine.take(path, |name| name == IDENTITY_FILE)?;
+        // The copy needs space, so on a full disk it fails before anything has been moved.
         quarantine.copy(VOTE_REGISTER)?;
+        quarantine.take(path, |name| name == IDENTITY_FILE)?;
         directory.mark(mark)?;
         directory.register(VOTE_REGISTER).write(register)?;
         for log in external_log.iter().chain([&path.join(LOG_SUBDIR)]) {
@@ -148,6 +154,12 @@ pub struct Upkeep {
     path: PathBuf,
     identity: Identity,
     log_dir: Option<PathBuf>,
+    /// The contents of `myid` at startup, if the file existed.
+    myid: Option<String>,
+    /// Whether the file system represents the lock by a file.
+    has_lock_file: bool,
+    /// The lock that has replaced one whose file was deleted.
+    new_lock: Arc<Mutex<Option<Box<dyn Lock>>>>,
 }
 
 impl Upkeep {
@@ -165,13 +177,24 @@ impl Upkeep {
         self.fs.list(&self.path).map(drop).context("list", &self.path)
     }
 
-    /// Checks that the identity file is intact.
+    /// Returns those of `myid` and the lock file that have been deleted since startup.
+    fn deleted_files(&self) -> Result<Vec<&'static str>> {
+        let names = self.fs.list(&self.path).context("list", &self.path)?;
+        let files = [(LOCK_FILE, self.has_lock_file), (MYID_FILE, self.myid.is_some())];
+        let is_missing = |name| !names.iter().any(|it| it == name);
+        Ok(files.into_iter().filter(|it| it.1 && is_missing(it.0)).map(|it| it.0).collect())
+    }
+
+    /// Checks that the identity file is intact, and that `myid` and the lock file still exist.
     ///
     /// # Errors
     ///
     /// Returns an error for which [`Error::is_unreadable`] holds if it is not, and [`Error::Io`] if
     /// it cannot be checked.
     pub fn verify_identity(&self) -> Result<()> {
+        if let Some(name) = self.deleted_files()?.first() {
+            return Err(Error::incomplete(&self.path, format!("{name} is missing")));
+        }
         match read_identity(&*self.fs, &self.path) {
             Ok((identity, _)) if identity == self.identity => Ok(()),
             Ok(_) | Err(Error::Format { .. }) => {
@@ -192,12 +215,25 @@ impl Upkeep {
         value.map(drop).ok_or_else(missing)
     }
 
-    /// Keeps a copy of the identity file in `quarantine`, and writes the file again.
+    /// Keeps a copy of the identity file in `quarantine`, and writes the file again. Also restores
+    /// `myid` and the lock if their files have been deleted.
     ///
     /// # Errors
     ///
-    /// Returns [`Error::Unwritable`] or [`Error::Io`] if a file operation fails.
+    /// Returns [`Error::Locked`] if another process has taken over the directory, and
+    /// [`Error::Unwritable`] or [`Error::Io`] if a file operation fails.
     pub fn rewrite_identity(&self, quarantine: &mut Quarantine) -> Result<()> {
+        let deleted = self.deleted_files()?;
+        if deleted.contains(&LOCK_FILE) {
+            let lock = lock(&*self.fs, &self.path)?;
+            *self.new_lock.lock().unwrap_or_else(PoisonError::into_inner) = Some(lock);
+        }
+        if let Some(id) = self.myid.as_ref().filter(|_| deleted.contains(&MYID_FILE)) {
+            let path = self.path.join(MYID_FILE);
+            let file = self.fs.create(&path).context("create", &path)?;
+            file.write_at(id.as_bytes(), 0).context("write", &path)?;
+            file.sync().context("sync", &path)?;
+        }
         quarantine.copy(IDENTITY_FILE)?;
         write_identity(&*self.fs, &self.path, &self.identity, self.log_dir.as_deref())
     }

@@ -147,6 +147,7 @@ fn repair_can_be_turned_off() {
 #[test]
 fn running_server_rewrites_deleted_files_from_memory() {
     let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("myid"), "1\n").unwrap();
     let mut server = standalone(dir.path(), &[]);
     let mut client = RawClient::connect(&server.address());
     client.create("/before", "");
@@ -157,6 +158,13 @@ fn running_server_rewrites_deleted_files_from_memory() {
     }
     client.create("/during", "");
     wait_until("all files are back", || repairs(&server.address()) >= 5);
+    for name in ["myid", "pinfold.lock"] {
+        let count = repairs(&server.address());
+        fs::remove_file(dir.path().join(name)).unwrap();
+        wait_until(name, || repairs(&server.address()) > count && dir.path().join(name).exists());
+    }
+    assert_eq!(fs::read_to_string(dir.path().join("myid")).unwrap(), "1\n");
+    assert!(Server::builder().data_dir(dir.path()).start().is_err(), "the lock is held again");
     client.create("/after", "");
     server.crash();
     server.restart().unwrap();
