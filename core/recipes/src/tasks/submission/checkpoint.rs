@@ -25,6 +25,7 @@ pub(super) struct Checkpoint {
     pub(super) tasks: Stat,
     results: Stat,
     dead: Stat,
+    assign: Stat,
     /// Whether the server reported that the `tasks` znode does not exist.
     pub(super) is_queue_missing: bool,
 }
@@ -36,8 +37,8 @@ impl Checkpoint {
         client: &Client,
         layout: &Layout,
     ) -> impl Future<Output = Result<Checkpoint, Error>> + Send + use<> {
-        let [tasks, results, dead] =
-            [layout.tasks(), layout.results(), layout.dead()].map(|path| client.exists(&path));
+        let paths = [layout.tasks(), layout.results(), layout.dead(), layout.assign()];
+        let [tasks, results, dead, assign] = paths.map(|path| client.exists(&path));
         // A client may have permission to submit tasks without permission to read the queue.
         let stat = |read: Result<Option<Stat>, Error>| match read {
             Err(error) if classify(&error) == ErrorClass::Rejected => Ok(Some(Stat::default())),
@@ -49,13 +50,14 @@ impl Checkpoint {
                 tasks: tasks.unwrap_or_default(),
                 results: stat(results.await)?.unwrap_or_default(),
                 dead: stat(dead.await)?.unwrap_or_default(),
+                assign: stat(assign.await)?.unwrap_or_default(),
                 is_queue_missing: tasks.is_none(),
             })
         }
     }
 
     pub(super) fn numbering(&self) -> Numbering {
-        Numbering::of(&self.tasks, [&self.results, &self.dead])
+        Numbering::of(&self.tasks, [&self.assign, &self.results, &self.dead])
     }
 
     /// Returns a lower bound on the numbers of the tasks that are created after this checkpoint.

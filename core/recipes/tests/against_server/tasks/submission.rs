@@ -218,7 +218,10 @@ async fn ids_do_not_repeat_after_the_tasks_znode_is_deleted() {
         assert!(first.cancel(&cancelled, "unwanted").await.expect("cancel"));
         let replayed = second.replay(&cancelled).await.expect("replay");
         tasks.extend([cancelled, other, replayed]);
-        delete_tree(&client, &format!("{root}/tasks")).await.expect("delete the backlog");
+        let parents = if tasks.len() > 3 { &["tasks"][..] } else { &["results", "dead", "tasks"] };
+        for parent in parents {
+            delete_tree(&client, &format!("{root}/{parent}")).await.expect("delete the records");
+        }
     }
     assert!(tasks.is_sorted_by(|a, b| a < b), "{tasks:?}");
 }
