@@ -26,12 +26,15 @@ pub(crate) fn missing_log(data_dir: &Path) -> StoreError {
 
 /// Returns the error with which a server stops instead of repairing `damage`.
 pub(crate) fn refusal(damage: &StoreError, has_peers: bool) -> StoreError {
-    let section = if has_peers { "A damaged file" } else { "A damaged standalone server" };
-    StoreError::message(format!(
-        "{damage}; no file was deleted or overwritten; if the rest of the ensemble is running, \
-         delete this server's data except myid and let it catch up; otherwise use `pinfold \
-         restore`; see \"{section}\" in the runbook"
-    ))
+    let remedy = match has_peers {
+        true => {
+            "if the rest of the ensemble is running, delete this server's data except myid and let \
+             it catch up; otherwise use `pinfold restore`; see \"A damaged file\""
+        }
+        false => "keep the files and use `pinfold restore`; see \"A damaged standalone server\"",
+    };
+    let kept = "no file was deleted or overwritten";
+    StoreError::message(format!("{damage}; {kept}; {remedy} in the runbook"))
 }
 
 /// Sets all files of the damaged directory at `path` aside, so that the server can catch up from

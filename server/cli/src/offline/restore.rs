@@ -105,7 +105,8 @@ impl fmt::Display for RestoreSummary {
         write!(f, "{directory}: {from}, {znodes} znodes, {sessions} sessions, ")?;
         writeln!(f, "zxid {zxid}, time {time}")?;
         writeln!(f, "Any write after zxid {zxid} is lost, even if it was acknowledged.")?;
-        writeln!(f, "Sequence numbers and task IDs skip {skipped_sequences} values.")?;
+        write!(f, "Sequence numbers and task IDs skip {skipped_sequences} values, ")?;
+        writeln!(f, "or half of what a counter has left below 2^31 if that is less.")?;
         if let (Some(committed), Some(index)) = (point.committed, point.index) {
             writeln!(
                 f,
