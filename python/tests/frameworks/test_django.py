@@ -21,6 +21,7 @@ from shop.models import Order
 from shop.tasks import charge, place_order
 
 import pinfold.django
+from pinfold.testing import eager, recording
 
 APP = "pinfold.django:app"
 
@@ -223,3 +224,17 @@ def test_attribute_error_in_the_settings_is_reported(tmp_path):
     variables = os.environ | {"DJANGO_SETTINGS_MODULE": "faulty"}
     process = subprocess.run(command, cwd=tmp_path, env=variables, capture_output=True, text=True)
     assert "enviorn" in process.stderr.splitlines()[-1]
+
+
+def test_results_can_be_read_in_the_test_modes():
+    with recording(pinfold.django.app):
+        waiting = tasks.echo.enqueue(1)
+        assert tasks.echo.get_result(waiting.id).status == TaskResultStatus.READY
+    with eager(pinfold.django.app):
+        done, failed = tasks.echo.enqueue(1), tasks.fail.enqueue()
+        done.refresh()
+        failed.refresh()
+        with pytest.raises(TaskResultDoesNotExist):
+            waiting.refresh()
+    assert (done.return_value, done.attempts) == ([[1], {}], 1)
+    assert (failed.attempts, failed.errors[0].exception_class) == (5, decimal.DivisionByZero)

@@ -136,14 +136,19 @@ class Backend(BaseTaskBackend):
 
     def get_result(self, result_id: str) -> AnyResult:
         """Returns the current state of a job, until ``keep_results`` has passed after its end."""
-        found = None
-        if isinstance(result_id, str) and _ID.fullmatch(result_id):
-            op = Op.recipe("task_queue_find", self.app.root, result_id)
-            found = complete(self.app._connection.call_blocking(op, None))
-        if found is None:
+        is_valid = isinstance(result_id, str) and _ID.fullmatch(result_id)
+        if not is_valid or (found := self._find(result_id)) is None:
             raise TaskResultDoesNotExist(result_id)
-        job = json.loads(found[0])
-        return from_job(import_string(job["name"]), self.alias, job, found[1])
+        job, data = found
+        return from_job(import_string(job["name"]), self.alias, job, data)
+
+    def _find(self, key: str) -> tuple[dict[str, Any], bytes] | None:
+        if (queue := self.app._test_queue) is not None:
+            job = queue.find_by_key(key)
+            return None if job is None else job.describe()
+        op = Op.recipe("task_queue_find", self.app.root, key)
+        found = complete(self.app._connection.call_blocking(op, None))
+        return None if found is None else (json.loads(found[0]), found[1])
 
 
 def _ability(queue: str) -> str:

@@ -92,6 +92,23 @@ class StoredJob:
         delay = self.options.get("delay_ms", 0)
         return int(max(delay and self.submitted_ms + delay, self.options.get("not_before_ms", 0)))
 
+    def describe(self) -> tuple[dict[str, Any], bytes]:
+        """Returns what ``task_queue_find`` returns for a job on the servers."""
+        is_done = self.state == "done"
+        details = {
+            "name": self.name,
+            "state": self.state,
+            "metadata": self.options.get("metadata", {}),
+            "attempts": self.attempts,
+            "worker": "eager",
+            "reason": "" if is_done else self.reason,
+            "trace": self.trace,
+            "submitted_ms": self.submitted_ms,
+            "started_ms": self.started_ms,
+            "ended_ms": self.finished_ms,
+        }
+        return details, self.result if is_done else self.payload
+
     def info(self) -> JobInfo:
         is_waiting, has_failure = self.state == "waiting", self.state != "done"
         description = {

@@ -217,6 +217,10 @@ class RecordingQueue:
             raise NoNodeError(f"job {id} does not exist: it was not submitted during this test")
         return self._jobs[id]
 
+    def find_by_key(self, key: str) -> StoredJob | None:
+        """Returns the job that has ``key``, if there is one."""
+        return self._jobs.get(self._by_key.get(key, ""))
+
     def job(self, id: str, signature: Signature, names: Sequence[str] = ()) -> Job[Any]:
         """Returns a job of this test, which must have one of ``names`` if there are any."""
         if self.find(id).name not in names and names:
