@@ -15,9 +15,11 @@ from django.db import connection, transaction
 from django.tasks import TaskResultStatus, default_task_backend
 from django.tasks.exceptions import TaskResultDoesNotExist, TaskResultMismatch
 from django.tasks.signals import task_enqueued
+from django.test import TestCase
 from django.utils import timezone
 from shipping import tasks as shipping
 from shop.models import Order
+from shop import tests as shop_tests
 from shop.tasks import charge, place_order
 
 import pinfold.django
@@ -238,3 +240,19 @@ def test_results_can_be_read_in_the_test_modes():
             waiting.refresh()
     assert (done.return_value, done.attempts) == ([[1], {}], 1)
     assert (failed.attempts, failed.errors[0].exception_class) == (5, decimal.DivisionByZero)
+
+
+def test_eager_async_task_runs_in_the_transaction_of_the_test():
+    # A worker in the test's process would add the middleware for asynchronous tasks like this.
+    pinfold.django.app._load_tasks()
+    with transaction.atomic(), eager(pinfold.django.app):
+        Order.objects.create()
+        with TestCase.captureOnCommitCallbacks(execute=True):
+            result = tasks.count_orders.enqueue()
+        result.refresh()
+        assert result.return_value == [1, Order.objects.count()]
+        transaction.set_rollback(True)
+
+
+class TestExample(shop_tests.OrderTests):
+    pass

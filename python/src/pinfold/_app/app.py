@@ -14,6 +14,7 @@ from .._client.table import ClientOptions
 from .._recipes.tasks.shutdown import SHUTDOWN_GRACE_SECONDS
 from .attempt import RunningTask
 from .connection import Connection
+from .event_loop import RunCoroutine
 from .hooks import Hooks
 from .importing import refuse_during_import
 from .job import Job, JsonData
@@ -117,6 +118,8 @@ class App(Management):
         # Functions that define further tasks. Only a process that runs a worker calls them.
         self._loaders: list[Callable[[], None]] = []
         self._test_queue: RecordingQueue | None = None
+        # A framework's way to run an `async def` task for a blocking caller in eager mode.
+        self._run_eagerly: RunCoroutine | None = None
 
     @overload
     def task(  # type: ignore[overload-overlap]

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Coroutine, Iterator
 from functools import partial
+from typing import Any
 
 import django
-from asgiref.sync import ThreadSensitiveContext, sync_to_async
+from asgiref.sync import ThreadSensitiveContext, async_to_sync, sync_to_async
 from django.apps import apps
 from django.db import connections, reset_queries
 from django.utils.module_loading import autodiscover_modules
@@ -45,6 +46,16 @@ def manage_connections(app: App) -> None:
 
     app.middleware(_connections_of_thread)
     app._loaders.append(cover_async_tasks)
+    app._run_eagerly = _run_with_callers_connections
+
+
+def _run_with_callers_connections(coroutine: Coroutine[Any, Any, Any]) -> Any:
+    """Runs a coroutine whose queries use the calling thread, and thus its transaction."""
+
+    async def run() -> Any:
+        return await coroutine
+
+    return async_to_sync(run)()
 
 
 def _connections_of_thread(_task: RunningTask) -> Iterator[None]:
@@ -65,7 +76,14 @@ async def _connections_of_coroutine(_task: RunningTask) -> AsyncIterator[None]:
         try:
             yield
         finally:
-            await sync_to_async(connections.close_all)()
+            await sync_to_async(_close_connections)()
+
+
+def _close_connections() -> None:
+    for connection in connections.all(initialized_only=True):
+        # In eager mode, the job runs inside the transaction of its caller.
+        if not connection.in_atomic_block:
+            connection.close()
 
 
 def _close_stale_connections(*, check: bool) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from contextvars import Context, ContextVar, copy_context
 from functools import partial
@@ -106,6 +106,10 @@ class EagerQueue(RecordingQueue):
         if may_suspend and loop is not None and isinstance(task, AsyncTask):
             coroutine = captured(attempt.run_async(task, running, payload))
             return (await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(coroutine, loop)))()
+        has_loop = loop is not None or asyncio._get_running_loop() is not None
+        if isinstance(task, AsyncTask) and not has_loop and (own := self.app._run_eagerly):
+            outcome: Callable[[], bytes] = own(captured(attempt.run_async(task, running, payload)))
+            return outcome()
         with self._blocking_runner() as run:
             if not isinstance(task, AsyncTask):
                 return attempt.run(task, running, payload, run)
