@@ -153,7 +153,7 @@ function withTestQueue(
       await leaveLifespans();
       app.connection.testQueue = undefined;
     });
-    if (isEager) leaveLifespans = await app.manifest().hooks.enterLifespans();
+    if (isEager) leaveLifespans = await app.manifest({ mayBeEmpty: true }).hooks.enterLifespans();
     await test({ jobs: queue.submitted });
   });
 }

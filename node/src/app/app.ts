@@ -337,10 +337,10 @@ export class App {
     return this.close();
   }
 
-  /** @internal Returns what a worker needs. Throws if there is no task to run. */
-  manifest(): Manifest {
+  /** @internal Returns what a worker needs. Throws if there is no task, unless `mayBeEmpty`. */
+  manifest({ mayBeEmpty = false } = {}): Manifest {
     const definitions = [...this.#definitions.values()];
-    if (definitions.length === 0) {
+    if (definitions.length === 0 && !mayBeEmpty) {
       const message = `the App ${this.root} has no tasks; define them with app.task(name, handler)`;
       throw new PinfoldError("INVALID_STATE", message);
     }

@@ -95,3 +95,11 @@ test("recording lists the jobs and runs nothing", async (t) => {
   })(t);
   assert.deepEqual(events, []);
 });
+
+test("eager mode records the jobs of an App that has only remote tasks", async (t) => {
+  const caller = new App("/offline", { hosts: "127.0.0.1:1" });
+  await withEager(caller, async ({ jobs }) => {
+    await caller.remote("resize").submit(7);
+    assert.deepEqual(jobs[0].args, [7]);
+  })(t);
+});

@@ -199,7 +199,7 @@ export class TestQueue {
 
   async #run(job: StoredJob): Promise<void> {
     const { id, name, options, abort } = job;
-    const { definitions, hooks } = this.#app.manifest();
+    const { definitions, hooks } = this.#app.manifest({ mayBeEmpty: true });
     const definition = definitions.find((one) => one.name === name);
     job.waitsFor = `the App has no task named ${JSON.stringify(name)}`;
     if (!definition) return;
