@@ -9,7 +9,7 @@ import type { Definition } from "./definition";
 import type { Hooks } from "./hooks";
 import { checkOrigin } from "./job";
 import { jobOfOutput } from "./output";
-import { decodeCall, encodeValue } from "./values";
+import { decodeCall, encodeValue, MAX_PAYLOAD_BYTES } from "./values";
 
 /** How an attempt ended, with the fields of the frame that reports it to `pinfold work`. */
 export type AttemptOutcome = { readonly type: "done"; readonly result: string } | Ending;
@@ -58,9 +58,14 @@ export async function runAttempt(
 /** Returns the outcome of a handler that has returned `result`. Throws if that is invalid. */
 function outcomeOf({ name, conversions, connection }: Definition, result: unknown): AttemptOutcome {
   const [subject, job] = [`the result of task ${JSON.stringify(name)}`, jobOfOutput(result)];
-  if (!job) return { type: "done", result: encodeValue(subject, result, conversions) };
-  checkOrigin(subject, job, connection);
-  return { type: "forward", task: job.id, reason: job.id };
+  if (job) {
+    checkOrigin(subject, job, connection);
+    return { type: "forward", task: job.id, reason: job.id };
+  }
+  const encoded = encodeValue(subject, result, conversions);
+  const bytes = Buffer.byteLength(encoded);
+  if (bytes <= MAX_PAYLOAD_BYTES) return { type: "done", result: encoded };
+  throw argument.invalid(`${subject} has ${bytes} bytes, the limit is ${MAX_PAYLOAD_BYTES}`);
 }
 
 /** Describes a thrown value as Node does in the first line of a stack trace. */

@@ -21,6 +21,9 @@ interface Writer {
   readonly inputs: Input[] | undefined;
 }
 
+/** The size limit of the queue for a payload or a result. */
+export const MAX_PAYLOAD_BYTES = 1_000_000;
+
 const TYPE_MARK = "$pinfold.type";
 const NO_CONVERSIONS: Conversions = new Map();
 

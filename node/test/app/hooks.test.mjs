@@ -61,6 +61,19 @@ test("faulty middleware fails the attempt", async (t) => {
   assert.throws(() => app.lifespan(function* () {}), /must not be a generator/);
 });
 
+test("middleware sees a result that is too large as a failure", async (t) => {
+  const app = newApp(t);
+  let isCommitted = false;
+  app.middleware(async (_task, next) => {
+    await next();
+    isCommitted = true;
+  });
+  const job = await app.task("large", () => "é".repeat(500_000)).submit();
+  await app.worker();
+  await assert.rejects(job.result(), /attempt 1: .*1000002 bytes, the limit is 1000000/);
+  assert.equal(isCommitted, false);
+});
+
 test("lifespans surround the worker, and a failing one uses no attempt", async (t) => {
   const [app, events] = [newApp(t), []];
   const logged = t.mock.method(console, "error", () => {});

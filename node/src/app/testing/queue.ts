@@ -10,7 +10,7 @@ import type { Job } from "../job";
 import type { JobOptions } from "../options";
 import type { Conversions } from "../serializer";
 import type { Call } from "../task";
-import { decodeValue, revive } from "../values";
+import { decodeValue, MAX_PAYLOAD_BYTES, revive } from "../values";
 import { MemoryJob, StoredJob } from "./job";
 
 /** One job that an App has submitted during a test. */
@@ -30,7 +30,6 @@ export interface SubmittedJob {
 const DEFAULT_ATTEMPTS = 3;
 /** The attempt after which a job stays waiting, so that endless retries cannot hang a test. */
 const MAX_ATTEMPTS = 100;
-const MAX_PAYLOAD_BYTES = 1_000_000;
 const MAX_INPUTS = 10_000;
 
 /** @internal Keeps the jobs of an App. An eager queue also runs each job inside `submit`. */
