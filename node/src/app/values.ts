@@ -13,12 +13,14 @@ interface Mismatch {
   readonly problem: string;
 }
 
-/** The state of one call to `encodeValue`. */
+/** The state of one call to `encodeValue` or `encodeCall`. */
 interface Writer {
   readonly ancestors: Set<unknown>;
   readonly conversions: Conversions;
   /** Receives the outputs in the value. Without it, an output is a mismatch. */
   readonly inputs: Input[] | undefined;
+  /** Whether to reject what `describeLoss` finds. A result is stored anyway: its work is done. */
+  readonly isArgument: boolean;
 }
 
 /** The size limit of the queue for a payload or a result. */
@@ -39,19 +41,20 @@ const REMEDIES: Readonly<Record<string, string>> = {
 /** Matches a string or a number in JSON text. */
 const LITERAL = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
-/**
- * Returns `value` as JSON text. `undefined` becomes null, and so does each output, which is added
- * to `inputs`. `subject` names the value in errors.
- */
-export function encodeValue(
-  subject: string,
-  value: unknown,
-  conversions = NO_CONVERSIONS,
-  inputs?: Input[],
-): string {
+/** Returns `value` as JSON text. `undefined` becomes null. `subject` names the value in errors. */
+export function encodeValue(subject: string, value: unknown, conversions = NO_CONVERSIONS): string {
+  return encode(subject, value, {
+    ancestors: new Set(),
+    conversions,
+    inputs: undefined,
+    isArgument: false,
+  });
+}
+
+function encode(subject: string, value: unknown, writer: Writer): string {
   let mismatch: Mismatch;
   try {
-    const text = write(value ?? null, { ancestors: new Set(), conversions, inputs });
+    const text = write(value ?? null, writer);
     if (typeof text === "string") return text;
     mismatch = text;
   } catch (cause) {
@@ -69,6 +72,7 @@ export function encodeCall(
   conversions: Conversions,
   inputs?: Input[],
 ): string {
+  const writer = { ancestors: new Set(), conversions, inputs, isArgument: true };
   const count = args.findLastIndex((value) => value !== undefined) + 1;
   const encoded = Array.from(args.slice(0, count), (value, index) => {
     const subject = `argument ${index + 1} of task ${JSON.stringify(task)}`;
@@ -76,7 +80,7 @@ export function encodeCall(
       throw argument.invalid(`${subject} is undefined, but a later one is not; pass null instead`);
     }
     const first = inputs?.length ?? 0;
-    const text = encodeValue(subject, value, conversions, inputs);
+    const text = encode(subject, value, writer);
     if (inputs && inputs.length > first) nestInputs(inputs, first, index);
     return text;
   });
@@ -148,7 +152,7 @@ function write(value: unknown, writer: Writer): string | Mismatch {
     return inputs ? "null" : { path: "", problem: `the output of job ${job.id}, which ${allowed}` };
   }
   if (ancestors.has(value)) return { path: "", problem: "a circular reference" };
-  const problem = describeProblem(value);
+  const problem = describeProblem(value) ?? describeLoss(value, writer);
   if (!problem && (typeof value !== "object" || value === null)) {
     return Object.is(value, -0) ? "-0.0" : JSON.stringify(value);
   }
@@ -205,6 +209,24 @@ export function revive(data: unknown, conversions: Conversions): unknown {
   const conversion = conversions.get(String(name));
   if (!conversion) throw new Error(`the App's serializer does not define the type ${name}`);
   return conversion.decode(revive(data.value, conversions));
+}
+
+/** Describes what JSON would drop from an array or a plain object, unless that is acceptable. */
+function describeLoss(value: unknown, { isArgument, conversions }: Writer): string | undefined {
+  if (typeof value !== "object" || value === null) return undefined;
+  if (Array.isArray(value)) {
+    // `Array.prototype` is itself an array in every realm, and the prototype of a subclass is not.
+    const isSubclass = !Array.isArray(Object.getPrototypeOf(value));
+    if (isSubclass && (isArgument || [...conversions.values()].some((it) => it.matches(value)))) {
+      return `an instance of ${value.constructor?.name || "a class"}; use [...array]`;
+    }
+    const name = isArgument ? Object.keys(value)[value.length] : undefined;
+    if (name !== undefined) return `an array with the property ${name}; use [...array]`;
+  }
+  if (!isArgument) return undefined;
+  const isListed = (key: symbol): boolean => ({}).propertyIsEnumerable.call(value, key);
+  const symbol = Object.getOwnPropertySymbols(value).find(isListed);
+  return symbol && `an object with the key ${String(symbol)}; use string keys`;
 }
 
 function describeProblem(value: unknown): string | undefined {

@@ -67,6 +67,17 @@ test("a generated value arrives unchanged, or submit rejects it", async (t) => {
   assert.ok(delivered > 150 && delivered < 300, `${delivered} of 300 values were delivered`);
 });
 
+test("an argument that JSON would truncate is rejected, but a result is stored", async (t) => {
+  class Rows extends Array {}
+  const app = newApp(t);
+  const query = app.task("query", (_value) => Object.assign(Rows.of(1), { count: 1 }));
+  await assert.rejects(query.submit({ [Symbol("or")]: 1 }), /the key Symbol\(or\)/);
+  await assert.rejects(query.submit({ rows: Rows.of(1) }), /at \.rows is an instance of Rows/);
+  await assert.rejects(query.submit(/a/.exec("a")), /an array with the property index/);
+  await app.worker();
+  assert.deepEqual(await (await query.submit(null)).result(), [1]);
+});
+
 test("options take a Date and fractions of a millisecond", async (t) => {
   const app = newApp(t);
   const task = app.task("task", () => 1, { schedule: { everyMs: HOUR_MS + 0.5 } });
