@@ -5,12 +5,13 @@ import functools
 import inspect
 import json
 from collections.abc import Callable
-from datetime import date, timedelta
+from datetime import date, time, timedelta
 from decimal import Decimal
 from fractions import Fraction
 from pathlib import Path
 from typing import Any, Literal
 from uuid import UUID, uuid4
+from zoneinfo import ZoneInfo
 
 import pydantic
 import pytest
@@ -186,6 +187,12 @@ def test_result_may_omit_an_excluded_field(annotation: Any) -> None:
 def test_nan_in_an_untyped_field_is_rejected(annotation: Any) -> None:
     with pytest.raises(TypeError, match=r"value\.details\['mean'\] is nan"):
         deliver(signature_for(annotation), Event(details={"mean": float("nan")}))
+
+
+@pytest.mark.parametrize("annotation", [time, Any])
+def test_time_that_would_lose_its_zone_is_rejected(annotation: Any) -> None:
+    with pytest.raises(TypeError, match="offset depends on the date"):
+        deliver(signature_for(annotation), time(9, tzinfo=ZoneInfo("Europe/Berlin")))
 
 
 def test_validator_that_would_change_a_value_again_is_detected() -> None:

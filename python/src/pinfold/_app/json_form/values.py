@@ -127,6 +127,8 @@ def _object_to_plain(value: Any, each: Callable[[Any], Any]) -> Any:
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
         names = (field.name for field in dataclasses.fields(value))
         return {name: at(".{}", name, each, getattr(value, name)) for name in names}
+    if isinstance(value, time) and value.tzinfo is not None and value.utcoffset() is None:
+        raise MismatchError("has a time zone whose offset depends on the date; pass it separately")
     if isinstance(value, (date, time)):
         return value.isoformat()
     if isinstance(value, timedelta):
