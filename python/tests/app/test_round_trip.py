@@ -195,6 +195,33 @@ def test_time_that_would_lose_its_zone_is_rejected(annotation: Any) -> None:
         deliver(signature_for(annotation), time(9, tzinfo=ZoneInfo("Europe/Berlin")))
 
 
+class RenamedPatch(Patch):
+    pass
+
+
+class ExpressParcel(Parcel):
+    pass
+
+
+@pytest.mark.parametrize(
+    ("annotation", "value", "change"),
+    [
+        (Any, Patch(name="Ann"), "argument value will arrive as a dict that includes the unset"),
+        (Patch, RenamedPatch(), "RenamedPatch will arrive as its base class Patch"),
+        (Batch, Batch(first=RenamedPatch()), "RenamedPatch will arrive as its base class Patch"),
+        (Parcel, ExpressParcel(date.min, ()), "ExpressParcel will arrive as its base class"),
+        (Event, Event(details={"tags": {1}}), "a set .* will arrive as list"),
+        (Event, Event(details={"body": [b"a"]}), "a bytes .* will arrive as str"),
+    ],
+)
+def test_change_of_type_is_delivered_with_a_warning(
+    annotation: Any, value: Any, change: str
+) -> None:
+    with pytest.warns(RuntimeWarning, match=change) as caught:
+        deliver(signature_for(annotation), value)
+    assert [warning.filename for warning in caught] == [__file__]
+
+
 def test_validator_that_would_change_a_value_again_is_detected() -> None:
     class Price(BaseModel):
         cents: int

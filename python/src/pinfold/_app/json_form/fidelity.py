@@ -10,10 +10,19 @@ import dataclasses
 from collections import deque
 from collections.abc import Iterator, Mapping
 from datetime import datetime, time
-from typing import Any, TypeVar, get_args, get_origin
+from typing import Any, TypeVar, cast, get_args, get_origin
 
 from .unset import UnsetKey
-from .values import MismatchError, OmittedFieldError, at, is_model, may_omit_fields, show, to_plain
+from .values import (
+    MismatchError,
+    OmittedFieldError,
+    at,
+    is_model,
+    may_omit_fields,
+    show,
+    to_plain,
+    warn_of_change,
+)
 
 _SCALARS = (type(None), bool, int, float, str)
 _SEQUENCES = (list, tuple, deque)
@@ -136,6 +145,11 @@ def check_unchanged(sent: Any, received: Any, is_untyped: bool = False) -> None:
         return
     is_plain = type(received) in (*_SCALARS, list, dict)
     if sent is received or (is_untyped and is_plain and type(sent) is not type(received)):
+        if sent is not received and isinstance(sent, set | frozenset | bytes):
+            warn_of_change(
+                f"a {type(sent).__name__} in a field without a specific type will arrive as "
+                f"{type(received).__name__}; annotate the field, or convert the value"
+            )
         return
     before, after = parts_of(sent), parts_of(received)
     if is_untyped and isinstance(sent, Mapping) and before.keys() != after.keys():
@@ -150,6 +164,8 @@ def check_unchanged(sent: Any, received: Any, is_untyped: bool = False) -> None:
         is_alike = before.keys() == after.keys() if before else _is_equal(sent, received)
     if not is_alike:
         raise MismatchError(f"is {show(sent)}, but would arrive as {show(received)}")
+    if is_record:
+        warn_of_subclass(sent, type(received))
     fields = fields_of(sent)
     for key, item in before.items():
         field = fields.get(key)
@@ -158,6 +174,26 @@ def check_unchanged(sent: Any, received: Any, is_untyped: bool = False) -> None:
             is_any = _has_any(field.annotation) if field else is_untyped or is_record
             step = ".{}" if is_record else "[{!r}]"
             at(step, key, _check_pair, (item, after[key], is_any))
+
+
+def warn_of_subclass(value: object, cls: type) -> None:
+    """Warns if ``value``, which will arrive as ``cls``, is an instance of a subclass."""
+    actual, cls = generic_origin(type(value)), generic_origin(cls)
+    if actual is not cls:
+        warn_of_change(
+            f"{actual.__name__} will arrive as its base class {cls.__name__}; "
+            f"use the annotation {actual.__name__}"
+        )
+
+
+def warn_of_unset_fields(value: object, subject: str) -> None:
+    """Warns if ``value``, which will arrive as plain data, is a model with unset fields."""
+    if is_model(value) and fields_of(value).keys() - cast(Any, value).model_fields_set:
+        name = type(value).__name__
+        warn_of_change(
+            f"{subject} will arrive as a dict that includes the unset fields of {name}; "
+            f"use the annotation {name}, or pass the result of model_dump()"
+        )
 
 
 def generic_origin(cls: type) -> type:

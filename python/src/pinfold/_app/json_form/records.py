@@ -9,7 +9,7 @@ from functools import cached_property
 from typing import Any, NamedTuple
 
 from .codec import Codec, Form
-from .fidelity import check_unchanged
+from .fidelity import check_unchanged, warn_of_subclass
 from .unset import UnsetKey
 from .values import MismatchError, WrongTypeError, at
 
@@ -96,6 +96,8 @@ class Dataclass(Record):
         data = super().encode({name: getattr(value, name) for name in self._fields})
         if self._runs_own_code:
             check_unchanged(value, self.decode(data))
+        elif type(value) is not self.cls:
+            warn_of_subclass(value, self.cls)
         return data
 
     def decode(self, data: Any) -> Any:

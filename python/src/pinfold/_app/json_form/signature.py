@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 from ..._recipes.tasks.failure import Declined, Fatal
 from .codec import Codec, Form, Unsupported, Untyped
-from .fidelity import find_ignored_field
+from .fidelity import find_ignored_field, warn_of_unset_fields
 from .output import Output, take_outputs
 from .parameters import POSITIONAL, Layout, accepts_keywords, find_layouts
 from .reflection import read_signature
@@ -254,11 +254,16 @@ class Signature:
             return None
         if type(value) is Output:
             return value
-        convert = getattr(self._parameters[parameter.name], direction)
+        codec = self._parameters[parameter.name]
         try:
-            return checked(_for_kind(parameter, convert), value)
+            converted = checked(_for_kind(parameter, getattr(codec, direction)), value)
         except MismatchError as error:
             raise TypeError(self._describe(error, f"argument {parameter.name}")) from None
+        # The handler of a remote task may have an annotation that this program does not know.
+        is_plain_object = type(converted) is dict and type(codec) is Untyped and self._is_defined
+        if is_plain_object and self._serializer.find(type(value)) is None:
+            warn_of_unset_fields(value, f"task {self._task}: argument {parameter.name}")
+        return converted
 
     def _describe(self, error: MismatchError, subject: str) -> str:
         return f"task {self._task}: {error.describe(subject)}"

@@ -7,12 +7,14 @@ import json
 import math
 import reprlib
 import sys
+import warnings
 from collections.abc import Callable, Mapping
 from contextvars import ContextVar
 from datetime import date, time, timedelta
 from decimal import Decimal
 from enum import Enum
 from pathlib import PurePath
+from types import FrameType
 from typing import Any, NoReturn
 from uuid import UUID
 
@@ -59,6 +61,15 @@ class WrongTypeError(MismatchError):
 def show(value: object) -> str:
     """Describes a value briefly, for a message."""
     return "None" if value is None else f"{type(value).__name__} {reprlib.repr(value)}"
+
+
+def warn_of_change(message: str) -> None:
+    """Warns of a change that many handlers do not notice, at the application's innermost frame."""
+    package, level = __name__.partition(".")[0], 1
+    frame: FrameType | None = sys._getframe()
+    while frame and str(frame.f_globals.get("__name__")).partition(".")[0] == package:
+        frame, level = frame.f_back, level + 1
+    warnings.warn(message, RuntimeWarning, stacklevel=level)
 
 
 def at(step: str, key: object, convert: Callable[[Any], Any], value: object) -> Any:
