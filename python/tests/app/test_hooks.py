@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import sys
+import threading
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager, suppress
 from contextvars import ContextVar
@@ -114,6 +115,27 @@ def test_faulty_middleware_fails_the_attempt(app: pinfold.App, kind: str, is_asy
         assert run(yields="2") == (f"{subject} yielded twice, {rule}", 1)
         assert run(yields="0", error="before") == ("Fatal: before", 0)
         assert run(yields="1", error="after") == ("Fatal: after", 1)
+
+
+@pytest.mark.parametrize("kind", ["def", "async"])
+def test_waiting_middleware_is_cancelled_with_its_attempt(app: pinfold.App, kind: str) -> None:
+    waiting, cancelled = threading.Event(), threading.Event()
+
+    @app.middleware
+    async def acquire(task: RunningTask) -> AsyncIterator[None]:
+        waiting.set()
+        try:
+            await asyncio.sleep(1000)
+        except asyncio.CancelledError:
+            cancelled.set()
+            raise
+        yield
+
+    job = define(app, kind, list).submit()
+    with app.worker():
+        assert waiting.wait(60)
+        job.cancel()
+        assert cancelled.wait(60)
 
 
 def test_hooks_of_the_wrong_kind_are_rejected(app: pinfold.App) -> None:

@@ -160,7 +160,7 @@ def run(
             result = task._function(*args, **kwargs)
             if inspect.isawaitable(result):
                 # A decorator has hidden that the function is a coroutine function.
-                result = run_coroutine(_cancellable(running, lambda: result))
+                result = run_coroutine(cancellable(running, lambda: result))
         return _encode(task, result)
 
     if not (hooks := task._app._hooks).middleware:
@@ -179,7 +179,7 @@ async def run_async(
 
     async def call() -> bytes | Output:
         with _entered(running):
-            result = await _cancellable(running, lambda: task._function(*args, **kwargs))
+            result = await cancellable(running, lambda: task._function(*args, **kwargs))
         return _encode(task, result)
 
     if not (hooks := task._app._hooks).middleware:
@@ -207,7 +207,8 @@ def _conclude(result: bytes | Output) -> bytes:
     return result
 
 
-async def _cancellable(running: RunningTask, start: Callable[[], Any]) -> Any:
+async def cancellable(running: RunningTask, start: Callable[[], Any]) -> Any:
+    """Awaits the result of ``start``, and is cancelled if the attempt is cancelled meanwhile."""
     running._coroutine = asyncio.current_task()
     try:
         if running._is_cancelled:

@@ -19,13 +19,11 @@ from contextlib import (
 )
 from contextvars import Context, copy_context
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .._dispatcher import logger
+from .attempt import RunningTask, cancellable
 from .event_loop import RunCoroutine, captured
-
-if TYPE_CHECKING:
-    from .attempt import RunningTask
 
 _ENDED = object()
 
@@ -126,13 +124,15 @@ class _Hook:
     def __str__(self) -> str:
         return f"{self._kind} {getattr(self._function, '__name__', self._function)}"
 
-    def blocking(self, run: RunCoroutine, *args: object) -> AbstractContextManager[None]:
+    def blocking(
+        self, run: RunCoroutine, task: RunningTask | None = None
+    ) -> AbstractContextManager[None]:
         """Returns a context manager for code that runs outside the event loop."""
-        return _held_open(self.drive_async(*args), run) if self.is_async else self.drive(*args)
+        return _held_open(self.drive_async(task), run) if self.is_async else self.drive(task)
 
     @contextmanager
-    def drive(self, *args: object) -> Iterator[None]:
-        made = self._function(*args)
+    def drive(self, task: RunningTask | None) -> Iterator[None]:
+        made = self._function() if task is None else self._function(task)
         if _is_asynchronous(made):
             if inspect.iscoroutine(made):
                 made.close()
@@ -159,10 +159,12 @@ class _Hook:
             raise self._miscounted("yielded twice")
 
     @asynccontextmanager
-    async def drive_async(self, *args: object) -> AsyncIterator[None]:
-        made = self._function(*args)
+    async def drive_async(self, task: RunningTask | None) -> AsyncIterator[None]:
+        made = self._function() if task is None else self._function(task)
         generator = made if inspect.isasyncgen(made) else _as_async_generator(made)
-        if await anext(generator, _ENDED) is _ENDED:
+        start = partial(anext, generator, _ENDED)
+        # A middleware is cancelled while it waits before its `yield`, but not while it cleans up.
+        if await (start() if task is None else cancellable(task, start)) is _ENDED:
             raise self._miscounted("returned without yielding")
         try:
             yield
