@@ -38,8 +38,8 @@ export interface RemoteTask<Args extends unknown[] = unknown[], Result = unknown
    */
   submit(...args: Args): Promise<Job<Result>>;
   /**
-   * Creates one job for each list of arguments, with pipelined requests. Nothing is sent if JSON
-   * cannot represent an argument. After any other error, some of the jobs may exist.
+   * Creates one job for each list of arguments, as one batch. After an error, no job has been
+   * stored, unless its `outcome` is `maybe_applied`.
    */
   submitMany(calls: readonly Readonly<Args>[]): Promise<Job<Result>[]>;
   /**
@@ -63,7 +63,7 @@ export interface Call {
   readonly payload: string;
   /** The outputs among the arguments. */
   readonly inputs: readonly Input[];
-  readonly options: SubmitOptions & Pick<CallOptions, "signal">;
+  readonly options: SubmitOptions;
 }
 
 /** @internal What a task needs to submit and find its jobs, apart from their options. */
@@ -97,23 +97,26 @@ export function submitter<Args extends unknown[], Result>(
     const metadata = hooks.metadataOf(name, options.metadata);
     return { payload, inputs, options: { ...options, metadata } };
   };
-  const store = async (call: Call): Promise<Job<Result>> => {
-    for (const job of awaited(call.inputs)) await job.checkTask({ signal: call.options.signal });
+  const store = async (calls: readonly Call[], signal?: AbortSignal): Promise<Job<Result>[]> => {
+    for (const job of awaited(calls.flatMap(({ inputs }) => inputs)))
+      await job.checkTask({ signal });
     try {
-      const id = await connection.use((client) => submitCall(client, connection.root, call));
-      return new Job(connection, id, conversions);
+      const ids = await connection.use((client) =>
+        submitCalls(client, connection.root, calls, signal),
+      );
+      return ids.map((id) => new Job(connection, id, conversions));
     } catch (error) {
       // The queue does not say which task has the invalid option or the oversized payload.
       if (!(error instanceof PinfoldError) || error.codeName !== "INVALID_ARGUMENT") throw error;
       throw argument.invalid(`cannot submit ${subject}: ${error.message}`);
     }
   };
-  const send = async (call: Call): Promise<Job<Result>> => {
+  const send = async (calls: readonly Call[]): Promise<Job<Result>[]> => {
     const { testQueue } = connection;
-    if (testQueue) return testQueue.submit(call, defaults, conversions);
-    if (timeoutMs === undefined) return store(call);
+    if (testQueue) return testQueue.submit(calls, defaults, conversions);
+    if (timeoutMs === undefined) return store(calls, defaults.signal);
     const stored = await within(Number(timeoutMs), defaults.signal, (signal) =>
-      store({ ...call, options: { ...call.options, signal } }),
+      store(calls, signal),
     );
     if (stored) return stored.value;
     const message = `cannot submit ${subject}: the servers did not respond within ${timeoutMs} ms`;
@@ -121,16 +124,12 @@ export function submitter<Args extends unknown[], Result>(
   };
   return {
     name,
-    submit: async (...args) => send(prepare(args)),
+    submit: async (...args) => (await send([prepare(args)]))[0] as Job<Result>,
     async submitMany(calls) {
       const prepared = Array.from(argument.list(`${subject}: calls`, calls), (args, index) =>
         prepare(argument.list(`${subject}: calls[${index}]`, args) as Args),
       );
-      if (!connection.testQueue) return Promise.all(prepared.map(send));
-      // Eager jobs may share the caller's transaction, so they must not overlap.
-      const jobs: Job<Result>[] = [];
-      for (const call of prepared) jobs.push(await send(call));
-      return jobs;
+      return prepared.length === 0 ? [] : send(prepared);
     },
     job: (id) =>
       connection.testQueue?.job(id, conversions, names) ??
@@ -145,14 +144,35 @@ export function submitter<Args extends unknown[], Result>(
   };
 }
 
-/** Stores a call, and resolves to the ID of its job. */
-async function submitCall(client: Client, root: string, call: Call): Promise<string> {
-  const { payload, inputs, options } = call;
-  if (inputs.length === 0) return new TaskQueue(client, root).submit(payload, options);
-  const places = JSON.stringify(Object.fromEntries(inputs.map((it) => [it.pointer, it.job.id])));
-  const own = [[Buffer.from(payload)], [], [], [], [places]];
-  const args = (): unknown[] => [root, ...own, ...submitOptions(options)];
-  const { signal } = options;
+/** Stores calls of one task as a batch, and resolves to the ID of each call's job. */
+async function submitCalls(
+  client: Client,
+  root: string,
+  calls: readonly Call[],
+  signal: AbortSignal | undefined,
+): Promise<string[]> {
+  const { payload, inputs, options } = calls[0] as Call;
+  if (calls.length === 1 && inputs.length === 0) {
+    return [await new TaskQueue(client, root).submit(payload, { ...options, signal })];
+  }
+  // A batch cannot have two payloads for a key. Separate submits would keep the same one.
+  const byKey = new Map<unknown, Call>();
+  const keyOf = (call: Call): unknown => call.options.key || call;
+  for (const call of calls) {
+    if (options.replace || !byKey.has(keyOf(call))) byKey.set(keyOf(call), call);
+  }
+  const batch = [...byKey.values()];
+  const places = (call: Call): object =>
+    Object.fromEntries(call.inputs.map(({ pointer, job }) => [pointer, job.id]));
+  const args = (): unknown[] => [
+    root,
+    batch.map((call) => Buffer.from(call.payload)),
+    options.key ? batch.map((call) => call.options.key) : [],
+    options.metadata ? batch.map((call) => JSON.stringify(call.options.metadata)) : [],
+    options.limitKey ? batch.map((call) => call.options.limitKey) : [],
+    batch.map((call) => JSON.stringify(places(call))),
+    ...submitOptions({ ...options, key: undefined }),
+  ];
   const ids = await client.inbox.recipe(
     "task_queue_submit_each",
     args,
@@ -160,5 +180,6 @@ async function submitCall(client: Client, root: string, call: Call): Promise<str
     { signal },
     SIGNAL,
   );
-  return ids[0] as string;
+  const idOfKey = new Map(batch.map((call, index) => [keyOf(call), ids[index]]));
+  return calls.map((call) => idOfKey.get(keyOf(call)) as string);
 }

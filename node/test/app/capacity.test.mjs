@@ -26,3 +26,26 @@ test(
     assert.throws(() => new App("/shop", { maxWaiting: -1 }), /maxWaiting/);
   }),
 );
+
+test(
+  "submitMany stores a whole batch or nothing",
+  withServer(async ({ server }) => {
+    const app = new App("/shop", { hosts: server.address, maxWaiting: 10 });
+    try {
+      const send = app.remote("send", { key: (user) => String(user).slice(0, 9) });
+      const calls = Array.from({ length: 15 }, (_, user) => [user]);
+      await assert.rejects(send.submitMany(calls), {
+        codeName: "QUEUE_FULL",
+        outcome: "not_applied",
+      });
+      await assert.rejects(send.submitMany([[1], ["x".repeat(1e6)]]), failing("INVALID_ARGUMENT"));
+      assert.equal((await app.counts()).waiting, 0);
+      const [first, other, repeated] = await send.submitMany([[1, "a"], [2], [1, "b"]]);
+      assert.deepEqual([repeated.id === first.id, other.id === first.id], [true, false]);
+      assert.deepEqual((await first.info()).args, [1, "a"]);
+      assert.deepEqual(await send.submitMany([]), []);
+    } finally {
+      await app.close();
+    }
+  }),
+);

@@ -47,11 +47,25 @@ export class TestQueue {
     this.#isEager = isEager;
   }
 
-  /** Stores a job unless its key is in use. `given` holds the options as the user passed them. */
-  async submit<Result>(call: Call, given: object, conversions: Conversions): Promise<Job<Result>> {
-    const { job, isNew } = this.#store(call, given, conversions);
-    if (isNew) await this.#advance([job]);
-    return new MemoryJob(this.#app.connection, this, job.id, conversions);
+  /** Stores each job unless its key is in use. `given` holds the options as the user passed them. */
+  async submit<Result>(
+    calls: readonly Call[],
+    given: object,
+    conversions: Conversions,
+  ): Promise<Job<Result>[]> {
+    // The servers accept or refuse a batch as a whole.
+    for (const call of calls) {
+      checkMetadata(call.options.metadata);
+      this.#inputsOf(call);
+    }
+    const jobs: Job<Result>[] = [];
+    // Eager jobs may share the caller's transaction, so they must not overlap.
+    for (const call of calls) {
+      const { job, isNew } = this.#store(call, given, conversions);
+      if (isNew) await this.#advance([job]);
+      jobs.push(new MemoryJob(this.#app.connection, this, job.id, conversions));
+    }
+    return jobs;
   }
 
   /** Returns the state of a job of this test. */
@@ -128,7 +142,6 @@ export class TestQueue {
   #store(call: Call, given: object, conversions: Conversions): { job: StoredJob; isNew: boolean } {
     const { payload, options, inputs: places } = call;
     const { name = "", key, metadata = {}, replace } = options;
-    checkMetadata(metadata);
     const inputs = this.#inputsOf(call);
     const holder = this.#jobs.get(this.#byKey.get(key ?? "") ?? "");
     const isUnstarted = holder?.state === "waiting" && holder.attempts === 0;
