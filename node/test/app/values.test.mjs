@@ -1,6 +1,7 @@
 // Tests that a handler receives the value that was submitted, and that callers are protected.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { withRecording } from "../../dist/testing.js";
 import { App, Client, LeaderElection, Server, TaskQueue } from "../../index.mjs";
 import { connect, failing, hosts } from "../fixtures.mjs";
 
@@ -139,4 +140,42 @@ test("a leader's signal aborts with isHeld, although the event loop was blocked"
   assert.throws(() => signal.throwIfAborted(), failing("CLAIM_LOST"));
   assert.deepEqual([signal.aborted, events], [true, 1]);
   server.restoreLink();
+});
+
+test("the test modes accept the same options as the servers", async (t) => {
+  const app = newApp(t);
+  const durations = [
+    "delay",
+    "notBefore",
+    "heartbeat",
+    "initialBackoff",
+    "maxBackoff",
+    "scheduleToStart",
+  ];
+  const valid = [
+    { maxAttempts: 0, backoffFactor: 1, key: "k".repeat(250), needs: ["n".repeat(2048)] },
+    { limitKey: "k".repeat(255), maxStarts: 1, periodMs: 366 * 24 * HOUR_MS },
+    { key: "", limitKey: "", maxRunning: 0, maxStarts: 0, periodMs: 0, priority: -1 },
+  ];
+  const invalid = [
+    ...durations.map((name) => ({ [`${name}Ms`]: -1 })),
+    ...[0.5, Infinity, NaN].map((backoffFactor) => ({ backoffFactor })),
+    { key: "k".repeat(251) },
+    { needs: [""] },
+    { needs: ["n".repeat(2049)] },
+    { limitKey: "a" },
+    { limitKey: "é".repeat(128), maxRunning: 1 },
+    { maxStarts: 1 },
+    { periodMs: 1 },
+    { maxStarts: 1, periodMs: 367 * 24 * HOUR_MS },
+  ];
+  const check = async () => {
+    const submit = async (options) => app.remote("send", options).submit();
+    for (const options of valid) await submit(options);
+    for (const options of invalid) {
+      await assert.rejects(submit(options), failing("INVALID_ARGUMENT"), JSON.stringify(options));
+    }
+  };
+  await check();
+  await withRecording(app, check)(t);
 });

@@ -4,7 +4,6 @@ import * as argument from "../../argument";
 import { lost, PinfoldError } from "../../error";
 import type { App } from "../app";
 import { runAttempt } from "../attempt";
-import { checkMetadata } from "../hooks";
 import { JOB_STATES, type JobCounts, type JobInfo, type JobState, type Page } from "../info";
 import type { Job } from "../job";
 import type { JobOptions } from "../options";
@@ -12,6 +11,7 @@ import type { Conversions } from "../serializer";
 import type { Call } from "../task";
 import { decodeValue, MAX_PAYLOAD_BYTES, revive } from "../values";
 import { MemoryJob, StoredJob } from "./job";
+import { checkSubmitOptions } from "./options";
 
 /** One job that an App has submitted during a test. */
 export interface SubmittedJob {
@@ -55,7 +55,7 @@ export class TestQueue {
   ): Promise<Job<Result>[]> {
     // The servers accept or refuse a batch as a whole.
     for (const call of calls) {
-      checkMetadata(call.options.metadata);
+      checkSubmitOptions(call.options);
       this.#inputsOf(call);
     }
     const jobs: Job<Result>[] = [];
@@ -216,7 +216,7 @@ export class TestQueue {
     job.waitsFor = `the App has no task named ${JSON.stringify(name)}`;
     if (!definition) return;
     const payload = job.places.length > 0 ? JSON.stringify(job.fillIn()) : job.payload;
-    const maxAttempts = options.maxAttempts ?? DEFAULT_ATTEMPTS;
+    const maxAttempts = options.maxAttempts || DEFAULT_ATTEMPTS;
     const details = { id, name, signal: abort.signal, maxAttempts, submittedAtMs: job.submittedMs };
     const publish = (progress: Buffer): void => {
       job.progress = progress.toString();
