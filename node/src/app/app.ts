@@ -9,7 +9,7 @@ import { CLIENT_DEFAULTS, type ClientOptions } from "../vocabulary";
 import { Connection } from "./connection";
 import { runDirectly } from "./current";
 import { Definition, type Handler } from "./definition";
-import { Hooks, type Lifespan, type Middleware, type SubmitHook } from "./hooks";
+import { Hooks, type Lifespan, type Middleware, StoppedError, type SubmitHook } from "./hooks";
 import {
   JOB_STATES,
   type JobCounts,
@@ -288,7 +288,10 @@ export class App {
    * Unlike `pinfold work`, this cannot kill a handler that hangs, and does not survive a crash.
    */
   async work(options?: WorkOptions): Promise<void> {
-    const worker = await this.worker(options);
+    const worker = await this.#startWorker(options, true).catch((error: unknown) => {
+      if (!(error instanceof StoppedError)) throw error;
+    });
+    if (!worker) return;
     await runUntilSignal(worker.ended, (isRepeated) =>
       worker.stop(isRepeated ? { graceMs: 0 } : {}),
     );
@@ -298,7 +301,14 @@ export class App {
    * Starts a worker and a master candidate inside this process, and resolves once they are
    * registered. The worker runs the tasks that have been defined so far.
    */
-  async worker(options?: WorkOptions): Promise<AppWorker> {
+  worker(options?: WorkOptions): Promise<AppWorker> {
+    return this.#startWorker(options, false);
+  }
+
+  async #startWorker(
+    options: WorkOptions | undefined,
+    handlesSignals: boolean,
+  ): Promise<AppWorker> {
     refuseWhileLoading("app.work() or app.worker()");
     const given = argument.options("options", options, { concurrency: 1, id: 1, graceMs: 1 });
     const capacity = argument.uint32("options.concurrency", given.concurrency ?? CONCURRENCY);
@@ -307,7 +317,12 @@ export class App {
     const manifest = this.manifest();
     const started = new Promise<AppWorker>((resolve, reject) => {
       const running = this.connection.useSeparate(async (client) => {
-        const { worker, ended } = await startWorker(client, manifest, { id: given.id, capacity });
+        const { worker, ended } = await startWorker(
+          client,
+          manifest,
+          { id: given.id, capacity },
+          handlesSignals,
+        );
         const stop: AppWorker["stop"] = async (stopOptions) => {
           const { graceMs } = argument.options("options", stopOptions, { graceMs: 1 });
           await worker.stop({ timeoutMs: graceMs ?? given.graceMs });

@@ -24,6 +24,18 @@ export type Middleware = (task: CurrentTask, next: () => Promise<unknown>) => un
  */
 export type SubmitHook = (name: string, metadata: Record<string, string | undefined>) => void;
 
+/** @internal Ends the start of the lifespans, because the worker has to stop. */
+export class StoppedError extends Error {}
+
+/** @internal Returns the argument for `Hooks.enterLifespans`, and a function that rejects it. */
+export function stopper(): [stopped: Promise<never>, stop: () => void] {
+  let stop = (): void => {};
+  const stopped = new Promise<never>((_, reject) => {
+    stop = () => reject(new StoppedError("the worker is stopping"));
+  });
+  return [handled(stopped), stop];
+}
+
 /** @internal The hooks of one App, each kind in the order of registration. */
 export class Hooks {
   readonly lifespans: Lifespan[] = [];
@@ -63,9 +75,10 @@ export class Hooks {
 
   /**
    * Runs the lifespans, and resolves to a function that cleans up in reverse order and never
-   * rejects. If a lifespan fails, the earlier ones are cleaned up.
+   * rejects. If a lifespan fails, or `stopped` rejects before it has started, the earlier ones are
+   * cleaned up.
    */
-  async enterLifespans(): Promise<() => Promise<void>> {
+  async enterLifespans(stopped?: Promise<never>): Promise<() => Promise<void>> {
     const steps: [Lifespan, () => unknown][] = [];
     const leave = async (): Promise<void> => {
       for (const [lifespan, cleanUp] of steps.splice(0).reverse()) {
@@ -81,7 +94,7 @@ export class Hooks {
     };
     try {
       for (const lifespan of this.lifespans) {
-        const cleanUp = await lifespan();
+        const cleanUp = await (stopped ? Promise.race([stopped, lifespan()]) : lifespan());
         if (typeof cleanUp === "function") steps.push([lifespan, () => cleanUp()]);
       }
     } catch (error) {

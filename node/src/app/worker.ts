@@ -2,6 +2,7 @@
 
 import { performance } from "node:perf_hooks";
 import type { Client } from "../client";
+import { runUntilSignal } from "../host/signals";
 import { currentTask } from "../recipes/tasks/context";
 import { EndingError, GiveBackError } from "../recipes/tasks/failure";
 import { Master } from "../recipes/tasks/master";
@@ -9,7 +10,7 @@ import { type Assignment, type TaskFunction, Worker } from "../recipes/tasks/wor
 import * as record from "../record";
 import { runAttempt } from "./attempt";
 import type { Definition } from "./definition";
-import type { Hooks } from "./hooks";
+import { type Hooks, stopper } from "./hooks";
 import type { Retention } from "./retention";
 
 /** The settings and tasks of an App that its workers use. */
@@ -32,8 +33,10 @@ export async function startWorker(
   client: Client,
   manifest: Manifest,
   options: Options,
+  handlesSignals: boolean,
 ): Promise<Started> {
-  const leave = await manifest.hooks.enterLifespans();
+  const { hooks } = manifest;
+  const leave = await (handlesSignals ? enterUntilSignal(hooks) : hooks.enterLifespans());
   try {
     const { worker, ended } = await register(client, manifest, options);
     return { worker, ended: ended.finally(leave) };
@@ -41,6 +44,18 @@ export async function startWorker(
     await leave();
     throw error;
   }
+}
+
+/** Enters the lifespans. After SIGTERM or SIGINT, cleans up and rejects with `StoppedError`. */
+async function enterUntilSignal(hooks: Hooks): Promise<() => Promise<void>> {
+  const [stopped, stop] = stopper();
+  // The signal handlers must be installed before the first lifespan runs.
+  const entering = Promise.resolve().then(() => hooks.enterLifespans(stopped));
+  await runUntilSignal(
+    entering.then(() => {}),
+    async () => stop(),
+  );
+  return entering;
 }
 
 /**

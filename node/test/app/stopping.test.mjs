@@ -1,10 +1,15 @@
 // Tests how `app.worker()` stops its handlers at shutdown and during an outage.
 import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
 import { EventEmitter, once } from "node:events";
+import { createRequire } from "node:module";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { App, currentTask, Server } from "../../index.mjs";
 import { hosts } from "../fixtures.mjs";
+import { project } from "./project.mjs";
 
 test("a handler cleans up before its job returns to the queue", async (t) => {
   const [app, events] = [new App(`/stopping-${process.pid}`, { hosts }), new EventEmitter()];
@@ -69,3 +74,36 @@ test("a retry waits for the handler that timed out, but not forever", async (t) 
   }
   assert.match(logged.mock.calls.at(-1).arguments[0], /stopped handler has not returned/);
 });
+
+const dir = project({
+  "tasks.mjs": `import { App } from "pinfold";
+    const app = new App("/startup", { hosts: "${hosts}" });
+    app.task("one", () => 1);
+    app.lifespan(() => async () => console.log("closed"));
+    app.lifespan(() => new Promise(() => console.log("starting")));
+    if (process.argv[2] === "work") await app.work();`,
+});
+
+for (const isChild of [false, true]) {
+  const worker = isChild ? "a child" : "app.work()";
+  test(`${worker} that is stopped during a lifespan cleans up the earlier ones`, async (t) => {
+    const main = createRequire(join(dir, "tasks.mjs")).resolve("pinfold/child");
+    const args = isChild ? [main, "tasks.mjs"] : ["tasks.mjs", "work"];
+    const stdio = ["ignore", "pipe", "inherit", "pipe"];
+    const child = spawn(process.execPath, args, { cwd: dir, stdio, env: {} });
+    t.after(() => child.kill("SIGKILL"));
+    const [lines, exited] = [[], once(child, "exit")];
+    for await (const line of createInterface({ input: child.stdout })) {
+      if (lines.push(line) > 1) continue;
+      if (isChild) child.stdio[3].destroy();
+      else child.kill("SIGTERM");
+    }
+    assert.deepEqual(
+      [lines, await exited],
+      [
+        ["starting", "closed"],
+        [0, null],
+      ],
+    );
+  });
+}

@@ -4,6 +4,7 @@ import { syncBuiltinESMExports } from "node:module";
 import { LONGEST_MS } from "../../anchor";
 import { setTimeout } from "../../host/timers";
 import type { App } from "../app";
+import { stopper } from "../hooks";
 import { Channel } from "./channel";
 import { describeLoadError, loadApp, settleImport } from "./load";
 import { Runner } from "./runner";
@@ -24,14 +25,29 @@ async function main(target: string): Promise<void> {
   makeOutputBlocking();
   let runner: Runner | undefined;
   let leaveLifespans = (): Promise<void> => Promise.resolve();
-  // A running handler must stop at once, because another worker may soon repeat its job.
-  const channel = new Channel(() => (runner?.isIdle ? shutdown(leaveLifespans) : exit(0)));
+  let isImported = false;
+  const [stopped, stop] = stopper();
+  const channel = new Channel(() => {
+    // A running handler must stop at once, because another worker may soon repeat its job.
+    if (runner ? !runner.isIdle : !isImported) exit(0);
+    shutdown(leaveLifespans);
+  });
   channel.listen((frame) => runner?.receive(frame));
   interceptExit(() => runner);
   try {
     const [ready, manifest] = await rejectOnUncaughtError(async () => {
       const app = await loadApp(target);
-      leaveLifespans = await app.manifest().hooks.enterLifespans();
+      const entering = app.manifest().hooks.enterLifespans(stopped);
+      // If the start fails, `entering` has cleaned up by the time that it rejects.
+      const leaving = entering.catch(() => async () => {});
+      let left: Promise<void> | undefined;
+      leaveLifespans = () => {
+        stop();
+        left ??= leaving.then((leave) => leave());
+        return left;
+      };
+      isImported = true;
+      await entering;
       const loaded = [describeApp(app), app.manifest()] as const;
       await settleImport();
       return loaded;

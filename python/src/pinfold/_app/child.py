@@ -42,6 +42,8 @@ from .task import AsyncTask
 _SOCKET = 3
 _PROTOCOL = 1
 _DETAILS = ("metadata", "max_attempts", "submitted_at_ms")
+_STARTUP = -1
+"""Stands for the start of the lifespans where a run is expected."""
 _PAUSE_SECONDS = 0.05
 """How long the second thread pauses between reads, and so how late it can see a cancellation."""
 
@@ -102,6 +104,7 @@ class _Child:
         self._channel = channel
         self._reading = threading.Lock()
         self._app: App | None = None
+        self._is_imported = False
         self._running: dict[int, RunningTask] = {}
         # The starts of `def` handlers. `None` ends the process.
         self._starts: queue.SimpleQueue[Frame | None] = queue.SimpleQueue()
@@ -130,10 +133,11 @@ class _Child:
         except BaseException as error:
             print(trace(error), file=sys.stderr, flush=True)
             os._exit(1)
-        if self._app is None or self._running:
+        if not self._is_imported or self._running:
             os._exit(0)
         # The supervisor kills the process if its clean-up takes too long.
         self._wake_main_thread(None)
+        self._interrupter.interrupt(_STARTUP, "the worker is stopping")
 
     def _handle_frames(self) -> bool:
         """Waits for frames and handles them. Returns ``False`` if the socket has closed."""
@@ -146,6 +150,14 @@ class _Child:
                 if (kill_in_ms := frame.get("kill_in_ms")) is not None:
                     self._interrupter.schedule(frame["run"], running, kill_in_ms / 1000)
         return frames is not None
+
+    def enter_lifespans(self, app: App, stack: ExitStack) -> None:
+        """Adds the lifespans to ``stack``. If the socket closes meanwhile, they are interrupted."""
+        try:
+            self._interrupter.run, self._is_imported = _STARTUP, True
+            stack.enter_context(app._hooks.during_lifespans(self.run_coroutine))
+        finally:
+            self._interrupter.run = None
 
     def serve(self, app: App, ready: Frame) -> None:
         """Sends the ``ready`` frame, and runs handlers until the socket closes."""
@@ -330,7 +342,7 @@ def main() -> int:
     with ExitStack() as lifespans:
         try:
             app = load_app(sys.argv[1])
-            lifespans.enter_context(app._hooks.during_lifespans(child.run_coroutine))
+            child.enter_lifespans(app, lifespans)
             ready = _ready(app)
         except BaseException as error:
             _flush()

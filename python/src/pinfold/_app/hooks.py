@@ -218,6 +218,8 @@ def _held_open(manager: AbstractAsyncContextManager[None], run: RunCoroutine) ->
     A single asyncio task enters and leaves the manager, as task groups and context variables need.
     """
 
+    holders: list[asyncio.Task[Callable[[], None]]] = []
+
     async def hold(entered: asyncio.Future[Context], ended: asyncio.Future[Any]) -> None:
         async with manager:
             entered.set_result(copy_context())
@@ -227,7 +229,7 @@ def _held_open(manager: AbstractAsyncContextManager[None], run: RunCoroutine) ->
     async def enter() -> tuple[Context, asyncio.Future[Any], asyncio.Task[Callable[[], None]]]:
         loop = asyncio.get_running_loop()
         entered, ended = loop.create_future(), loop.create_future()
-        holder = loop.create_task(captured(hold(entered, ended)))
+        holders.append(holder := loop.create_task(captured(hold(entered, ended))))
         await asyncio.wait([entered, holder], return_when=asyncio.FIRST_COMPLETED)
         if not entered.done():
             holder.result()()
@@ -239,7 +241,17 @@ def _held_open(manager: AbstractAsyncContextManager[None], run: RunCoroutine) ->
             ended.set_result(error)
         (await holder)()
 
-    context, ended, holder = run(enter())
+    async def abandon() -> None:
+        holders[0].cancel()
+        await asyncio.wait(holders)
+
+    try:
+        context, ended, holder = run(enter())
+    except BaseException:
+        # A signal has interrupted this thread, but the manager is still being entered.
+        if holders and not holders[0].done():
+            run(abandon())
+        raise
     for variable, value in context.items():
         variable.set(value)
     try:

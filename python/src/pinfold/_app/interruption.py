@@ -42,14 +42,18 @@ class Interrupter:
 
         def interrupt() -> None:
             self._sleep(max(seconds_left / 2, seconds_left - _CLEANUP_SECONDS))
-            is_oblivious = self.run == run and not task._is_stopping
-            if is_oblivious and signal.getsignal(_SIGNAL) == self._raise:
-                self._on_interrupt()
-                self._due = run, task._reason
-                signal.pthread_kill(self._main_thread, _SIGNAL)
+            if not task._is_stopping:
+                self.interrupt(run, task._reason)
 
         if self.run == run:
             self._start_thread(interrupt, ())
+
+    def interrupt(self, run: int, reason: str) -> None:
+        """Interrupts the main thread now, if it is executing ``run``."""
+        if self.run == run and signal.getsignal(_SIGNAL) == self._raise:
+            self._on_interrupt()
+            self._due = run, reason
+            signal.pthread_kill(self._main_thread, _SIGNAL)
 
     def _raise(self, *_: object) -> None:
         due, self._due = self._due, None

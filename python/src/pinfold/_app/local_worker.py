@@ -16,6 +16,7 @@ from .._dispatcher import logger
 from .._native import Op
 from .._recipes.tasks.failure import GiveBack
 from .._recipes.tasks.shutdown import SHUTDOWN_GRACE_SECONDS
+from .._recipes.tasks.signals import on_signal
 from .._vocabulary import ClosedError, InvalidHandleError
 from ..client import Client
 from ..errors import Error
@@ -97,12 +98,20 @@ class LocalWorker:
 
     def _run(self, grace: float) -> None:
         """Runs the worker until SIGTERM or SIGINT arrives."""
+
+        def interrupt() -> None:
+            raise KeyboardInterrupt
+
         seconds(grace)
-        # This thread only waits for a signal, so the handlers can use the loop of the import.
-        self._start(loop_of_thread() if self._app._needs_event_loop else None)
+        is_started = False
         try:
-            assert self._worker is not None
-            self._worker.run(grace)
+            # The exception unwinds the lifespans that have started.
+            with suppress(KeyboardInterrupt), on_signal(interrupt):
+                # This thread only waits, so the handlers can use the loop of the import.
+                self._start(loop_of_thread() if self._app._needs_event_loop else None)
+                is_started = True
+            if is_started and self._worker is not None:
+                self._worker.run(grace)
         finally:
             self.stop(0)
 
