@@ -78,7 +78,7 @@ export class Hooks {
    * rejects. If a lifespan fails, or `stopped` rejects before it has started, the earlier ones are
    * cleaned up.
    */
-  async enterLifespans(stopped?: Promise<never>): Promise<() => Promise<void>> {
+  async enterLifespans(stopped = new Promise<never>(() => {})): Promise<() => Promise<void>> {
     const steps: [Lifespan, () => unknown][] = [];
     const leave = async (): Promise<void> => {
       for (const [lifespan, cleanUp] of steps.splice(0).reverse()) {
@@ -94,7 +94,7 @@ export class Hooks {
     };
     try {
       for (const lifespan of this.lifespans) {
-        const cleanUp = await (stopped ? Promise.race([stopped, lifespan()]) : lifespan());
+        const cleanUp = await Promise.race([stopped, lifespan()]);
         if (typeof cleanUp === "function") steps.push([lifespan, () => cleanUp()]);
       }
     } catch (error) {

@@ -117,7 +117,7 @@ test("onSubmit sets the metadata of each job, and invalid metadata is refused", 
   const expected = ["0", "1", "2"].map((read) => ({ tenant: "acme", read }));
   assert.deepEqual(await Promise.all(jobs.map((job) => job.result())), expected);
   assert.deepEqual(metadata, { tenant: "acme" });
-  app.onSubmit(async () => {});
+  app.onSubmit(t.mock.fn(async () => {}));
   await assert.rejects(task.submit(), /onSubmit hook must not be asynchronous/);
 });
 

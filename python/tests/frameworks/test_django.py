@@ -18,8 +18,8 @@ from django.tasks.signals import task_enqueued
 from django.test import TestCase
 from django.utils import timezone
 from shipping import tasks as shipping
-from shop.models import Order
 from shop import tests as shop_tests
+from shop.models import Order
 from shop.tasks import charge, place_order
 
 import pinfold.django

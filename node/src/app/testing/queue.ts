@@ -47,7 +47,7 @@ export class TestQueue {
     this.#isEager = isEager;
   }
 
-  /** Stores each job unless its key is in use. `given` holds the options as the user passed them. */
+  /** Stores each job unless its key is in use. `given` holds the user's own options. */
   async submit<Result>(
     calls: readonly Call[],
     given: object,
@@ -270,7 +270,7 @@ export class TestQueue {
   }
 }
 
-/** Ends a waiting job if an input has failed, or if the job behind its returned output has ended. */
+/** Ends a waiting job if an input has failed, or if its returned output has ended. */
 function follow(job: StoredJob): void {
   if (job.forward?.state === "done") {
     Object.assign(job, { state: "done", result: job.forward.result });
