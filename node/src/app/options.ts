@@ -15,14 +15,7 @@ export type TaskKey<Args extends unknown[]> = string | ((...args: Args) => strin
 export interface JobOptions<Args extends unknown[] = unknown[]>
   extends Omit<
     SubmitOptions,
-    | "name"
-    | "startToCloseMs"
-    | "key"
-    | "limitKey"
-    | "keepResultMs"
-    | "keyUntil"
-    | "after"
-    | "onFailure"
+    "name" | "startToCloseMs" | "key" | "limitKey" | "keepResultMs" | "after" | "onFailure"
   > {
   /**
    * How long `submit` waits for the servers, in milliseconds. It then rejects with TIMEOUT, and the
@@ -39,11 +32,6 @@ export interface JobOptions<Args extends unknown[] = unknown[]>
    * dead letter is kept, `submit` returns that job. Default: none.
    */
   readonly key?: TaskKey<Args> | undefined;
-  /**
-   * How long an earlier job with the same key prevents a new one. Default: `deleted`, or `started`
-   * with `replace`.
-   */
-  readonly keyUntil?: "started" | "finished" | "deleted" | undefined;
   /** Jobs, or their IDs, that must be done before the job starts. */
   readonly after?: readonly (Job | string)[] | undefined;
   /** A task, or its name, that is submitted when the job fails permanently or is cancelled. */
@@ -57,7 +45,7 @@ export interface JobOptions<Args extends unknown[] = unknown[]>
    * How long the job's result is kept, in milliseconds. With `false`, it is deleted within a
    * second, and `Infinity` keeps it forever. Default: the App's `keepResultsMs`.
    */
-  readonly keepResultMs?: number | false | undefined;
+  readonly keepResultMs?: SubmitOptions["keepResultMs"] | false;
 }
 
 /** The options of `Task.options`. */

@@ -84,7 +84,8 @@ class Job(Generic[R_co]):
         self._connection, self._root, self._signature = connection, root, signature
         # The name and aliases of the task that the job must belong to, until that is verified.
         self._unchecked_names = names
-        self.id = check_id(id)
+        id = check_id(id)
+        self.id = id
         """The ID of the job. :meth:`App.job` finds the job by this ID, in any process.
 
         IDs are consecutive, so an ID does not prove that a user may see or cancel the job.
