@@ -114,10 +114,12 @@ export function znodeTests() {
     });
     await once(proxy.listen(0, "127.0.0.1"), "listening");
     t.after(() => proxy.close().closeAllConnections());
+    pinfold("create", "/app/proxied", "seen through the proxy");
+    const prefix = `http://127.0.0.1:${proxy.address().port}/tools/pinfold`;
     for (const path of ["console", "console/"]) {
-      await page.goto(`http://127.0.0.1:${proxy.address().port}/tools/pinfold/${path}#tree/app`);
+      await page.goto(`${prefix}/${path}#tree/app/proxied`);
       await logIn();
-      await waitForText("colour");
+      await waitForText("seen through the proxy");
       assert.ok(await page.evaluate("document.styleSheets[0].cssRules.length"), "no style sheet");
     }
     await open("tree");

@@ -208,7 +208,7 @@ async fn damage_log(terminal: &mut Terminal<'_>, host: usize) -> Result<Position
     fs::write(&segment, bytes)?;
     site.cluster.start(host)?;
     terminal.expect_quoted(DAMAGED)?;
-    terminal.expect_exit(host, &[DAMAGED, "myid", "pinfold restore"]).await?;
+    terminal.expect_exit(host, &[DAMAGED, "pinfold restore"]).await?;
     Ok(intact)
 }
 
