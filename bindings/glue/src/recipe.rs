@@ -26,11 +26,12 @@ mod worker;
 
 use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::{BoxFuture, join_all, ready};
+use futures::future::{BoxFuture, Either, join_all, ready, select};
 use futures::stream::{FuturesUnordered, StreamExt};
 use pinfold_client as core;
 use pinfold_recipes::{Counter, LockingQueue, PriorityQueue, TaskQueue};
@@ -213,21 +214,7 @@ impl Recipes {
 
     async fn execute(self: &Arc<Self>, submission: Submission) {
         let Submission { ticket, work, cancelled } = submission;
-        let mut closing = self.closing.subscribe();
-        let result = tokio::select! {
-            biased;
-            // Poll the operation before checking whether the client is closing. This ensures that
-            // every operation starts. For example, an operation might return an item to its queue.
-            // If that operation never started, the item could be lost.
-            result = work => result,
-            // The server might still apply this operation. The operation has already submitted its
-            // first requests, and the session waits for submitted requests before it closes.
-            _ = closing.wait_for(|closing| *closing) => {
-                Err(Error { outcome: Outcome::MaybeApplied, ..Error::closed() })
-            }
-            // Dropping `work` releases anything it had started to acquire.
-            Ok(()) = cancelled => Err(Error::cancelled()),
-        };
+        let result = run_until_interrupted(work, self.closing.subscribe(), cancelled).await;
         self.deliver(ticket, result);
         lock(&self.cancels).remove(&ticket);
         // Deliver the completion before we start to forward the recipe's events. The completion
@@ -441,4 +428,45 @@ impl Recipes {
 /// a bug in this crate.
 fn not_implemented(call: &RecipeCall) -> Error {
     Error::panic(format!("recipe operation {} is not implemented", call.operation().name))
+}
+
+/// Runs `work` until it finishes, the client closes or the caller cancels it.
+///
+/// The first poll always starts `work`, so that operations start in order, and none is skipped. For
+/// example, an operation might return an item to its queue. `tokio::select!` would not do that: it
+/// yields before it polls any branch if the task has used up its cooperative budget.
+async fn run_until_interrupted(
+    work: BoxFuture<'static, Result<Value, Error>>,
+    mut closing: watch::Receiver<bool>,
+    cancelled: oneshot::Receiver<()>,
+) -> Result<Value, Error> {
+    let interruption = pin!(async {
+        tokio::select! {
+            biased;
+            // The server might still apply this operation. The operation has already submitted its
+            // first requests, and the session waits for submitted requests before it closes.
+            _ = closing.wait_for(|closing| *closing) => {
+                Error { outcome: Outcome::MaybeApplied, ..Error::closed() }
+            }
+            Ok(()) = cancelled => Error::cancelled(),
+        }
+    });
+    match select(work, interruption).await {
+        Either::Left((result, _)) => result,
+        // Dropping `work` releases anything it had started to acquire.
+        Either::Right((error, _work)) => Err(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn operation_starts_although_the_cooperative_budget_is_used_up() {
+        let ((_close, closing), (_cancel, cancelled)) = (watch::channel(false), oneshot::channel());
+        while tokio::task::coop::consume_budget().now_or_never().is_some() {}
+        let operation = run_until_interrupted(ready(Ok(Value::Null)).boxed(), closing, cancelled);
+        assert!(operation.now_or_never().is_some());
+    }
 }
