@@ -42,6 +42,9 @@ pub(super) struct ImageVariables {
     unused: BTreeMap<String, String>,
     /// Whether the members of the ensemble come from `ZOO_SERVERS`.
     lists_servers: bool,
+    /// Whether the environment is that of a server's container. Elsewhere, a stray variable such as
+    /// `ZOO_PORT` must not expose the server or move its data.
+    is_container: bool,
 }
 
 impl ImageVariables {
@@ -54,7 +57,9 @@ impl ImageVariables {
         // Kubernetes sets ZOO_PORT=tcp://ADDRESS in every pod if a service is named `zoo`.
         let is_setting = |value: &str| !value.is_empty() && !value.starts_with("tcp://");
         let ours = variables.filter(|(name, value)| name.starts_with("ZOO_") && is_setting(value));
-        ImageVariables { unused: ours.collect(), lists_servers: false }
+        let unused: BTreeMap<_, _> = ours.collect();
+        let is_container = [CONF_DIR, MY_ID, SERVERS].iter().any(|name| unused.contains_key(*name));
+        ImageVariables { unused, lists_servers: false, is_container }
     }
 
     /// Returns the zoo.cfg in `ZOO_CONF_DIR`, if there is one.
@@ -64,9 +69,10 @@ impl ImageVariables {
         (path.is_symlink() || !matches!(path.try_exists(), Ok(false))).then_some(path)
     }
 
-    /// Returns `true` if any variable stands for a setting.
+    /// Returns `true` if the variables are meant for this server, and any of them is a setting.
     pub(super) fn has_settings(&self) -> bool {
-        SETTINGS.iter().chain(&LISTS).any(|(name, _)| self.unused.contains_key(*name))
+        self.is_container
+            && SETTINGS.iter().chain(&LISTS).any(|(name, _)| self.unused.contains_key(*name))
     }
 
     /// Builds the configuration. `ZOO_DATA_DIR` stays unused unless `sets_data_dir` is `true`.
@@ -122,6 +128,7 @@ impl ImageVariables {
         let mut by_reason = BTreeMap::<_, Vec<_>>::new();
         for name in self.unused.into_keys() {
             let reason = match &*name {
+                _ if !self.is_container => "none of ZOO_SERVERS, ZOO_MY_ID and ZOO_CONF_DIR is set",
                 MY_ID if config.ensemble.has_peers() => "the file myid or --pod-name sets the ID",
                 MY_ID => "no other server is listed in ZOO_SERVERS, so this server runs alone",
                 _ if SETTINGS.iter().chain(&LISTS).any(|(known, _)| *known == name) => {
@@ -182,6 +189,13 @@ mod tests {
         assert_eq!((config.snapshot_every, config.limits.connections_per_address), (7, 9));
         assert_eq!(config.data_dir, Path::new("/data"));
         assert_eq!(variables.unused.into_keys().collect::<Vec<_>>(), ["ZOO_LOG4J_PROP"]);
+    }
+
+    #[test]
+    fn stray_variable_configures_nothing() {
+        let port = ("ZOO_PORT", "2182");
+        assert!(!variables(&[port, (DATA_DIR, "/data")]).has_settings());
+        assert!(variables(&[port, (MY_ID, "1")]).has_settings());
     }
 
     #[test]
