@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+import pinfold
+
 APPLICATION = """
 import asyncio, time, pinfold
 app = pinfold.App("/startup")
@@ -56,3 +58,19 @@ def test_earlier_lifespans_are_cleaned_up(
             assert is_child or process.returncode == 0
         finally:
             process.kill()
+
+
+def test_supervisor_lets_a_starting_child_clean_up(tmp_path: Path) -> None:
+    (tmp_path / "tasks.py").write_text(APPLICATION.format(definition="def", sleep="time.sleep"))
+    with pinfold.Server() as server:
+        arguments = ["work", "tasks:app", "--processes", "1", "--hosts", server.address]
+        command = [sys.executable, "-m", "pinfold", *arguments]
+        with subprocess.Popen(command, cwd=tmp_path, stdout=subprocess.PIPE) as it:
+            try:
+                assert it.stdout is not None
+                assert it.stdout.readline() == b"starting\n"
+                it.send_signal(signal.SIGTERM)
+                assert it.communicate(timeout=60)[0].split() == [b"interrupted", b"closed"]
+                assert it.returncode == 0
+            finally:
+                it.kill()

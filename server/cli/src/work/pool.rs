@@ -306,7 +306,9 @@ impl Pool {
         self.commands.push(PoolCommand::Resign);
         for (id, child) in &mut self.children {
             child.is_retiring = true;
-            if child.is_loading() {
+            // In an orderly stop, a loading child is closed like an idle one, because it may have
+            // lifespans to clean up.
+            if child.is_loading() && !matches!(self.phase, PoolPhase::Stopping { .. }) {
                 child.phase = ChildPhase::Killed(Verdict::stopping());
                 self.commands.push(PoolCommand::Kill(*id));
             }
