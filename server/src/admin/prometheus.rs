@@ -53,7 +53,7 @@ impl Exporter {
         tokio::join!(self.queues.count_backlogs(), self.resources.sample());
     }
 
-    /// Renders all metrics. Those that contain znode names are omitted unless `may_see_names`.
+    /// Renders the metrics. If `may_see_names` is `false`, omits the metrics that name znodes.
     pub(super) async fn text(&self, may_see_names: bool) -> io::Result<String> {
         let (shared, queues) = (&*self.shared, self.queues.clone());
         let mut exposition = match may_see_names {
@@ -74,7 +74,8 @@ impl Exporter {
     }
 }
 
-/// Adds the metrics of `mntr`. Those that only exist in Pinfold get a second, conventional name.
+/// Adds the metrics of `mntr`. A metric that ZooKeeper lacks is also added under a name that
+/// follows Prometheus's naming rules.
 fn add_monitor_metrics(exposition: &mut Exposition, shared: &Shared, mode: &str, has_names: bool) {
     for metric in metrics::all(shared, mode) {
         let key = metric.namespace.as_deref().map(|namespace| ("key", namespace));

@@ -390,7 +390,8 @@ impl JobReader {
         followed.into_iter().filter_map(Result::transpose).collect()
     }
 
-    /// Reads jobs where they were listed. One that has moved or is unreadable is `None`.
+    /// Reads each job from the znode that was listed. Returns `None` for a job that has since moved
+    /// or cannot be read.
     async fn read_at(&self, batch: &[(TaskId, Place)]) -> Result<Vec<Option<FoundTask>>, Error> {
         let read = || async {
             let mut reads = Vec::with_capacity(batch.len());

@@ -16,8 +16,8 @@ const MAX_SHOWN: usize = 50;
 /// The maximum number of tasks under one parent znode that a search for dependents examines.
 const MAX_EXAMINED: usize = 20_000;
 
-/// The place of a task in a workflow. A result keeps no links, so a task that is done has no
-/// inputs here and is nobody's dependent.
+/// The place of a task in a workflow. A result stores no links, so a task that is done lists no
+/// inputs, and its inputs do not list it as a dependent.
 #[derive(Debug, Serialize)]
 pub(in crate::inspect) struct Relations {
     input_count: usize,

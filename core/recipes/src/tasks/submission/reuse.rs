@@ -1,4 +1,4 @@
-//! What a submission does if its idempotence key already refers to a task.
+//! Handles a submission whose idempotence key already refers to a task.
 //!
 //! Nothing releases a key when its task starts or finishes. Instead, the next submission looks at
 //! that task, and takes the key over if its lifetime has ended. Workers and masters therefore do no

@@ -31,16 +31,16 @@ const CONFLICT_DELAY: Duration = Duration::from_millis(50);
 /// The delay before a step is repeated that the server has rejected.
 const REJECTION_DELAY: Duration = Duration::from_secs(5);
 
-/// What a dependent does with its inputs.
+/// The way in which a dependent task uses its inputs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Role {
-    /// It is assigned once they are all done.
+    /// The task is assigned once all inputs are done.
     Waits,
-    /// It has been assigned before, and only needs their results to be kept.
+    /// The task has already been assigned, and only needs the inputs' results to be kept.
     Reads,
-    /// It ends as its only input ends.
+    /// The task ends as its only input ends.
     Forwards,
-    /// It must fail, because its only input depends on it.
+    /// The task must fail, because its only input depends on it.
     ClosesCycle,
 }
 
