@@ -164,17 +164,14 @@ async function submitCalls(
   const batch = [...byKey.values()];
   const places = (call: Call): object =>
     Object.fromEntries(call.inputs.map(({ pointer, job }) => [pointer, job.id]));
-  // A computed key can be empty for some calls and not for others.
-  const column = (name: "key" | "limitKey"): string[] =>
-    batch.some((call) => call.options[name]) ? batch.map((call) => call.options[name] ?? "") : [];
   const args = (): unknown[] => [
     root,
     batch.map((call) => Buffer.from(call.payload)),
-    column("key"),
+    options.key ? batch.map((call) => call.options.key) : [],
     options.metadata ? batch.map((call) => JSON.stringify(call.options.metadata)) : [],
-    column("limitKey"),
+    options.limitKey ? batch.map((call) => call.options.limitKey) : [],
     batch.map((call) => JSON.stringify(places(call))),
-    ...submitOptions({ ...options, key: undefined, limitKey: undefined }),
+    ...submitOptions({ ...options, key: undefined }),
   ];
   const ids = await client.inbox.recipe(
     "task_queue_submit_each",

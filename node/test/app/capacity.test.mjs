@@ -44,11 +44,6 @@ test(
       assert.deepEqual([repeated.id === first.id, other.id === first.id], [true, false]);
       assert.deepEqual((await first.info()).args, [1, "a"]);
       assert.deepEqual(await send.submitMany([]), []);
-      // An empty key is no key, wherever it is in the batch.
-      const [keyless, known, alsoKeyless] = await send.submitMany([[""], [1, "a"], [""]]);
-      assert.deepEqual([known.id === first.id, keyless.id === alsoKeyless.id], [true, false]);
-      const [again, last] = await send.submitMany([[1, "a"], [""]]);
-      assert.deepEqual([again.id === first.id, last.id === keyless.id], [true, false]);
     } finally {
       await app.close();
     }

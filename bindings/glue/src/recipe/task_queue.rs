@@ -45,8 +45,9 @@ impl Recipes {
             }
             "submit_each" => {
                 let (queue, payloads) = (self.task_queue(&mut call), call.payloads("payloads"));
-                let keys = call.strings("keys");
-                let batch = with_own_options(batch(payloads, None, &mut call)?, keys, &mut call)?;
+                let keys = Some(call.strings("keys")).filter(|keys| !keys.is_empty());
+                let batch = batch(payloads, keys, &mut call)?;
+                let batch = with_own_options(batch, &mut call)?;
                 Ok(task_ids(&queue.submit_batch_with(batch).await?))
             }
             "results" => {
@@ -162,20 +163,15 @@ fn batch(
     Ok(payloads.into_iter().zip(keys.into_iter().map(keyed)).collect())
 }
 
-/// Gives each task of a batch its own key, limit key, inputs and metadata, if the call lists them.
-/// As in a single submit, an empty key is no key.
+/// Gives each task of a batch its own limit key, inputs and metadata, if the call lists them.
 fn with_own_options(
     batch: Vec<(Bytes, TaskOptions)>,
-    keys: Vec<String>,
     call: &mut RecipeCall,
 ) -> Result<Vec<(Bytes, TaskOptions)>, Error> {
-    let mut keys = keys.into_iter();
     let mut limit_keys = call.strings("limit_keys").into_iter();
     let mut objects = call.strings("each_metadata").into_iter();
     let mut inputs = call.strings("each_inputs").into_iter();
     let each = batch.into_iter().map(|(payload, options)| {
-        let key = keys.next().filter(|key| !key.is_empty());
-        let options = key.into_iter().fold(options, TaskOptions::key);
         let options = limit_keys.next().into_iter().fold(options, TaskOptions::limit_key);
         let options = match inputs.next() {
             Some(object) => options.inputs(parse_inputs(&object)?),
