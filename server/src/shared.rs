@@ -268,6 +268,9 @@ impl Shared {
     /// with full access.
     pub(crate) fn serve(&self, role: Role) {
         self.record_leader(Instant::now());
+        if !matches!(*lock(&self.service), Service::Full(_)) {
+            self.data_limit.record_loaded(&self.state());
+        }
         let before = std::mem::replace(&mut *lock(&self.service), Service::Full(role));
         if matches!(before, Service::ReadOnly) {
             tracing::info!("found a leader; leaving read-only mode");

@@ -15,6 +15,9 @@ use crate::statistics::{Counter, LogRateLimit};
 
 /// The most that a write may add to existing znodes and still draw on the reserve, in bytes.
 const SMALL_UPDATE_BYTES: i64 = 4 << 10;
+/// The most that a write may add for each znode that it changes, and still draw on the last
+/// reserve. This covers assigning, starting and cancelling a task.
+const SLIGHT_GROWTH_BYTES: i64 = 256;
 const WARNING_INTERVAL_MS: i64 = 60_000;
 /// The path of the check that makes a refused write fail. The trailing slash makes it invalid.
 const REFUSAL_PATH: &str = "/refused by pinfold.dataBytes/";
@@ -26,6 +29,8 @@ pub(crate) struct DataLimit {
     limit: i64,
     /// The footprint of the tree when the pipeline last applied entries.
     used: AtomicI64,
+    /// The footprint of the last tree that was loaded as a whole, which no limit applies to.
+    loaded: AtomicI64,
     /// The growth of the writes that have been admitted but not applied yet.
     reserved: AtomicI64,
     refusals: Counter,
@@ -65,6 +70,13 @@ impl DataLimit {
     /// Records the size of the state. Call this before releasing the writes that it contains.
     pub(crate) fn record(&self, state: &StateMachine) {
         self.used.store(state.footprint().total(), Relaxed);
+    }
+
+    /// Records the size of a state that was recovered, restored or received from the leader. Such a
+    /// state may exceed the reserves, and its queues must still be able to drain.
+    pub(crate) fn record_loaded(&self, state: &StateMachine) {
+        self.record(state);
+        self.loaded.store(self.used(), Relaxed);
     }
 
     /// Logs a warning, at most once a minute, if the data is near the limit.
@@ -144,12 +156,16 @@ impl DataLimit {
             return false;
         }
         let is_update = growth.deletes || (1..=SMALL_UPDATE_BYTES).contains(&change.stored);
-        if is_update && after <= limit + limit / 2 {
+        let (reserve_end, share) = (limit + limit / 2, limit / 16);
+        let ceiling = match change.total() <= growth.changed as i64 * SLIGHT_GROWTH_BYTES {
+            true => reserve_end.max(self.loaded.load(Relaxed)) + share,
+            false => reserve_end,
+        };
+        if is_update && after <= ceiling {
             return true;
         }
         // Ephemeral and empty znodes each have a share that no other kind can use up, so locks and
         // elections work however far the other data has grown.
-        let share = limit / 16;
         let has_room = |used, added| added <= 0 || after <= limit + share || used + added <= share;
         change.stored <= 0
             && has_room(footprint.ephemeral, change.ephemeral)

@@ -199,6 +199,7 @@ impl Pipeline {
         drop(state);
         if deferred.is_restored {
             tracing::warn!("restored a snapshot; all previous data has been replaced");
+            shared.data_limit.record_loaded(&shared.state());
             self.restore_sessions();
         }
         let more = deferred.should_yield();

@@ -91,9 +91,14 @@ fn each_reserve_is_bounded_and_survives_the_exhaustion_of_the_others() {
     assert!(metric(&address, "data_bytes") <= LIMIT * 3 / 2);
     assert!(replace(&mut client, "/r0", "/s0", &result), "a write that adds nothing always fits");
 
+    let mut cancel = |n: &usize| {
+        replace(&mut client, &format!("/task{n}"), &format!("/dead{n}"), &"x".repeat(5200))
+    };
+    assert!((tasks - 10..tasks).all(|n| cancel(&n)), "slight growth has a reserve of its own");
+
     assert!(fill(&mut client, &format!("/empty{name}"), "", 0) >= 8);
     assert!(fill(&mut client, &format!("/lock{name}"), "holder", EPHEMERAL) >= 8);
-    assert!(metric(&address, "data_bytes") <= LIMIT * 13 / 8);
+    assert!(metric(&address, "data_bytes") <= LIMIT * 27 / 16);
     RawClient::connect(&address).delete("/s0");
 }
 
@@ -113,4 +118,25 @@ fn pipelined_writes_to_a_follower_do_not_overshoot_the_limit() {
     for index in 0..3 {
         assert_eq!(ensemble.connect(index).code(OpCode::Create, &request), QuotaExceeded);
     }
+}
+
+#[test]
+fn data_that_is_loaded_above_the_reserves_can_still_be_drained() {
+    let dir = tempfile::tempdir().unwrap();
+    let start = |limit: u64| {
+        let builder = Server::builder().property("pinfold.dataBytes", &limit.to_string()).unwrap();
+        let server = builder.data_dir(dir.path()).start().unwrap();
+        (RawClient::connect(&server.address()), server)
+    };
+    let (mut client, server) = start(3 * LIMIT);
+    let tasks = fill(&mut client, "/task", &"x".repeat(5000), 0);
+    server.stop().unwrap();
+
+    let (mut client, server) = start(LIMIT);
+    assert_eq!(client.code(OpCode::Create, &create("/new", "x", 0)), QuotaExceeded);
+    let mut assign = |n: &usize| {
+        replace(&mut client, &format!("/task{n}"), &format!("/assigned{n}"), &"x".repeat(5200))
+    };
+    assert!((50..tasks).contains(&(0..tasks).take_while(&mut assign).count()));
+    assert!(metric(&server.address(), "data_bytes") <= 3 * LIMIT + LIMIT / 16);
 }

@@ -123,6 +123,8 @@ pub struct Growth {
     pub creates_item: bool,
     /// Whether the request deletes a znode that it has not created itself.
     pub deletes: bool,
+    /// The number of operations that delete a znode or set its data.
+    pub changed: usize,
 }
 
 impl StateMachine {
@@ -144,6 +146,7 @@ impl StateMachine {
             if let Op::Create { acl, .. } | Op::SetAcl { acl, .. } = op {
                 growth.change.stored += self.acl_growth(acl, ids);
             }
+            growth.changed += usize::from(matches!(op, Op::Delete { .. } | Op::SetData { .. }));
             let length = |data: &Option<bytes::Bytes>| data.as_ref().map_or(0, |data| data.len());
             let (before, after) = match op {
                 Op::Create { data, flags, .. } => {
