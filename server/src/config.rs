@@ -113,7 +113,7 @@ pub struct Config {
     /// per KiB. Defaults to 100,000.
     ///
     /// A second condition applies once the state reaches 32 MiB. The next snapshot then also waits
-    /// until the log has grown by the size of the state.
+    /// until the log has grown by a quarter of the state's size.
     pub snapshot_every: u64,
     /// The number of log entries between two comparisons of the servers' state checksums
     /// (`pinfold.digestEvery`). A server that disagrees with the majority shuts down. Defaults to

@@ -67,16 +67,9 @@ impl Children {
         paths.skip_while(move |path| bound.is_some_and(|bound| path.as_str() >= bound))
     }
 
-    /// Returns the path at `cursor`, or `None` at the end of the set. If the cursor is past the end
-    /// of its chunk, it moves to the start of the next chunk.
-    pub(crate) fn at(&self, cursor: &mut (usize, usize)) -> Option<&ArcStr> {
-        loop {
-            let chunk = self.chunks.get(cursor.0)?;
-            if let Some(path) = chunk.paths.get(cursor.1) {
-                return Some(path);
-            }
-            *cursor = (cursor.0 + 1, 0);
-        }
+    /// Returns the paths in the chunk with this index, or `None` at the end of the set.
+    pub(crate) fn chunk(&self, index: usize) -> Option<&[ArcStr]> {
+        Some(&self.chunks.get(index)?.paths)
     }
 
     fn chunk_of(&self, path: &str) -> usize {

@@ -7,6 +7,7 @@
 
 use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
+use std::hint::black_box;
 use std::sync::Arc;
 
 use arcstr::ArcStr;
@@ -19,8 +20,6 @@ const SHARD_NODES: usize = 32;
 /// The number of slots added when a shard is full. Growing in small steps keeps unused capacity
 /// low.
 const GROWTH_STEP: usize = 8;
-/// The upper limit on the capacity that the map preallocates, in znodes.
-const MAX_PREALLOCATED_NODES: usize = 1 << 24;
 
 /// A znode and its path.
 #[derive(Clone, Debug)]
@@ -75,17 +74,32 @@ pub(crate) struct Shards {
 
 impl Default for Shards {
     fn default() -> Shards {
-        Shards::with_capacity(0)
+        Shards { shards: vec![Arc::default()], hasher: RandomState::new(), nodes: 0 }
+    }
+}
+
+impl FromIterator<(ArcStr, Arc<Node>)> for Shards {
+    /// Builds a map from znodes with distinct paths, one shard after another. Inserting them would
+    /// take several cache misses for each znode.
+    fn from_iter<I: IntoIterator<Item = (ArcStr, Arc<Node>)>>(nodes: I) -> Shards {
+        let mut map = Shards::default();
+        let hashed = nodes.into_iter().map(|(path, node)| (map.hash(&path), Slot { path, node }));
+        let mut hashed: Vec<_> = hashed.collect();
+        map.nodes = hashed.len();
+        map.shards.resize(map.nodes.div_ceil(SHARD_NODES).max(1), Arc::default());
+        hashed.sort_unstable_by_key(|(hash, _)| map.shard_of(*hash));
+        while let Some(index) = hashed.last().map(|(hash, _)| map.shard_of(*hash)) {
+            let count =
+                hashed.iter().rev().take_while(|(it, _)| map.shard_of(*it) == index).count();
+            let mut shard = Shard::with_capacity(count);
+            hashed.drain(hashed.len() - count..).for_each(|(hash, slot)| shard.push(hash, slot));
+            map.shards[index] = Arc::new(shard);
+        }
+        map
     }
 }
 
 impl Shards {
-    /// Creates an empty map with enough shards for `nodes` znodes.
-    pub(crate) fn with_capacity(nodes: usize) -> Shards {
-        let shards = nodes.min(MAX_PREALLOCATED_NODES).div_ceil(SHARD_NODES).max(1);
-        Shards { shards: vec![Arc::default(); shards], hasher: RandomState::new(), nodes: 0 }
-    }
-
     pub(crate) fn len(&self) -> usize {
         self.nodes
     }
@@ -95,6 +109,29 @@ impl Shards {
         let shard = &self.shards[self.shard_of(hash)];
         let slot = &shard.slots[shard.find(hash, path)?];
         Some((&slot.path, &slot.node))
+    }
+
+    /// Looks up several znodes, and returns those that exist.
+    ///
+    /// In a large map, each step of a lookup misses the cache. Taking one step for all paths before
+    /// the next step lets the processor wait for these misses at the same time.
+    pub(crate) fn get_all(&self, paths: &[ArcStr]) -> Vec<(ArcStr, Arc<Node>)> {
+        let hashes: Vec<u32> = paths.iter().map(|path| self.hash(path)).collect();
+        let shards: Vec<&Shard> =
+            hashes.iter().map(|it| &*self.shards[self.shard_of(*it)]).collect();
+        for shard in &shards {
+            black_box((shard.hashes.first().copied(), shard.hashes.last().copied()));
+        }
+        let position =
+            |(shard, hash): (&&Shard, &u32)| shard.hashes.iter().position(|it| it == hash);
+        let positions: Vec<_> = shards.iter().zip(&hashes).map(position).collect();
+        for (shard, position) in shards.iter().zip(positions) {
+            black_box(position.map(|at| Arc::as_ptr(&shard.slots[at].node)));
+        }
+        let found = shards.iter().zip(hashes).zip(paths).filter_map(|((shard, hash), path)| {
+            Some((path.clone(), shard.slots[shard.find(hash, path)?].node.clone()))
+        });
+        found.collect()
     }
 
     /// Returns a mutable reference to a znode, copying its shard first if the shard is shared.

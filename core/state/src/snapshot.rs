@@ -5,11 +5,13 @@ mod restoration;
 use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
+use std::vec::IntoIter;
 
 use arcstr::ArcStr;
 use bytes::{BufMut, Bytes, BytesMut};
 use pinfold_proto::Configuration;
 
+use crate::children::Children;
 use crate::codec::{self, CodecError};
 use crate::fingerprint;
 use crate::initial::ROOT;
@@ -188,31 +190,22 @@ fn session_blocks(table: &SessionTable) -> Vec<Bytes> {
 /// sorted.
 pub(crate) struct Walk {
     tree: Shards,
-    root: Option<(ArcStr, Arc<Node>)>,
-    stack: Vec<(Arc<Node>, (usize, usize))>,
+    /// The ancestors of the next znode, below a level that holds only the root.
+    stack: Vec<Level>,
+}
+
+/// The unvisited children of one znode.
+struct Level {
+    children: Option<Arc<Children>>,
+    next_chunk: usize,
+    /// The rest of the previous chunk.
+    loaded: IntoIter<(ArcStr, Arc<Node>)>,
 }
 
 impl Walk {
     fn new(tree: Shards) -> Walk {
-        let root = tree.get(ROOT).map(|(path, node)| (path.clone(), node.clone()));
-        Walk { tree, root, stack: Vec::new() }
-    }
-
-    /// Returns the next unvisited child of the znode at the top of the stack. Znodes with no
-    /// unvisited children are popped first.
-    fn next_child(&mut self) -> Option<(ArcStr, Arc<Node>)> {
-        loop {
-            let (node, cursor) = self.stack.last_mut()?;
-            let child = node.children.as_ref().and_then(|children| children.at(cursor).cloned());
-            let Some(child) = child else {
-                self.stack.pop();
-                continue;
-            };
-            cursor.1 += 1;
-            if let Some((_, node)) = self.tree.get(&child) {
-                return Some((child, node.clone()));
-            }
-        }
+        let loaded = tree.get_all(&[ROOT.into()]).into_iter();
+        Walk { tree, stack: vec![Level { children: None, next_chunk: 0, loaded }] }
     }
 }
 
@@ -220,11 +213,23 @@ impl Iterator for Walk {
     type Item = (ArcStr, Arc<Node>);
 
     fn next(&mut self) -> Option<(ArcStr, Arc<Node>)> {
-        let (path, node) = self.root.take().or_else(|| self.next_child())?;
-        if node.child_count() > 0 {
-            self.stack.push((node.clone(), (0, 0)));
+        loop {
+            let level = self.stack.last_mut()?;
+            if let Some((path, node)) = level.loaded.next() {
+                if node.children.is_some() {
+                    let (children, loaded) = (node.children.clone(), IntoIter::default());
+                    self.stack.push(Level { children, next_chunk: 0, loaded });
+                }
+                return Some((path, node));
+            }
+            match level.children.as_ref().and_then(|children| children.chunk(level.next_chunk)) {
+                Some(paths) => {
+                    level.loaded = self.tree.get_all(paths).into_iter();
+                    level.next_chunk += 1;
+                }
+                None => drop(self.stack.pop()),
+            }
         }
-        Some((path, node))
     }
 }
 

@@ -103,11 +103,6 @@ pub(crate) struct Tree {
 }
 
 impl Tree {
-    /// Creates an empty tree with capacity for `nodes` znodes.
-    pub(crate) fn with_capacity(nodes: usize) -> Tree {
-        Tree { nodes: Shards::with_capacity(nodes), ..Tree::default() }
-    }
-
     /// Returns a copy-on-write view of all znodes. The view stays the same when the tree is
     /// modified afterwards.
     pub(crate) fn freeze(&self) -> Shards {
@@ -165,8 +160,7 @@ impl Tree {
         self.update_parent(parent, Link::Add(path.clone()), change)
     }
 
-    /// Inserts a znode without updating its parent. Use this method for the root, or if the caller
-    /// adds the znode to the parent's children itself.
+    /// Inserts a znode without updating its parent, as the root needs.
     pub(crate) fn insert_unlinked(&mut self, path: ArcStr, node: Node) {
         self.put(path, Arc::new(node));
     }
@@ -318,5 +312,29 @@ impl Tree {
                 self.collectable.insert(path.clone());
             }
         }
+    }
+}
+
+/// Builds a tree from znodes that are already linked to their children.
+#[derive(Debug, Default)]
+pub(crate) struct TreeBuilder {
+    /// The indexes and totals of `nodes`.
+    tree: Tree,
+    nodes: Vec<(ArcStr, Arc<Node>)>,
+}
+
+impl TreeBuilder {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.nodes.is_empty()
+    }
+
+    /// Adds a znode whose path has not been added before.
+    pub(crate) fn push(&mut self, path: ArcStr, node: Node) {
+        self.tree.update_indexes(&path, None, Some(&node));
+        self.nodes.push((path, Arc::new(node)));
+    }
+
+    pub(crate) fn build(self) -> Tree {
+        Tree { nodes: self.nodes.into_iter().collect(), ..self.tree }
     }
 }

@@ -18,12 +18,12 @@ use crate::pipeline::{Pipeline, responses};
 
 /// The size in bytes below which a state counts as small. For a small state, the entry count alone
 /// triggers a snapshot.
-///
-/// For a larger state, the log must also have grown by the size of the state. This rule ensures
-/// that snapshots never write more data than the log does. The cost is a longer log, because we
-/// keep all records after the third newest snapshot. At startup, the server may have to read
-/// `KEPT_SNAPSHOTS` times as much log data as snapshot data.
 const SMALL_BYTES: u64 = 32 << 20;
+/// For a larger state, the log must also have grown by the size of the state divided by this.
+///
+/// Replaying a byte of the log takes several times as long as loading a byte of a snapshot. The
+/// value balances the two parts of a restart, and bounds what snapshots write per logged byte.
+const STATE_BYTES_PER_LOG_BYTE: u64 = 4;
 
 /// Decides when a snapshot is due, and writes one at a time without blocking the pipeline.
 #[derive(Debug)]
@@ -61,7 +61,8 @@ impl Snapshots {
 
     /// Returns `true` if a snapshot is due for a state of `state_bytes` bytes.
     fn is_due(&self, state_bytes: u64) -> bool {
-        let is_worth_it = state_bytes < SMALL_BYTES || self.since_bytes >= state_bytes;
+        let is_worth_it =
+            state_bytes < SMALL_BYTES || self.since_bytes >= state_bytes / STATE_BYTES_PER_LOG_BYTE;
         self.since >= self.every && is_worth_it && !self.is_writing()
     }
 
@@ -109,8 +110,8 @@ impl Snapshots {
     /// Records that the snapshot failed.
     ///
     /// The next attempt is due after the usual number of entries. A large state normally also
-    /// requires the log to grow by the size of the state. The next attempt skips that wait, because
-    /// the log has already grown that much.
+    /// requires the log to grow in proportion to the state. The next attempt skips that wait,
+    /// because the log has already grown that much.
     fn failed(&mut self) {
         self.wait_for_writer();
     }
@@ -130,11 +131,12 @@ impl Snapshots {
 }
 
 impl Pipeline {
-    /// Records applied entries and starts a snapshot if one is due.
+    /// Records applied entries and starts a snapshot if one is due. A snapshot would slow down the
+    /// replay at startup, so none starts before that has finished.
     pub(super) fn count_applied(&mut self, entries: u64, bytes: u64) {
         self.snapshots.applied(entries, bytes);
         let state_bytes = self.shared.state().data_size();
-        if self.snapshots.is_due(state_bytes) {
+        if self.snapshots.is_due(state_bytes) && self.shared.is_running() {
             self.write_snapshot();
         }
     }
@@ -207,6 +209,7 @@ impl Pipeline {
         // clients so that they reconnect and register their watches against the new state.
         let mut current = self.shared.state_mut();
         *current = state;
+        self.shared.data_limit.record_loaded(&current);
         self.shared.connections.kill_all();
         drop(current);
         self.consensus.applied(meta.index);
@@ -297,9 +300,9 @@ mod tests {
 
         fs::create_dir(&place).unwrap();
         write(&mut snapshots, 20).unwrap();
-        snapshots.applied(10, SMALL_BYTES - 1);
+        snapshots.applied(10, SMALL_BYTES / 4 - 1);
         snapshots.written();
-        assert!(!snapshots.is_due(SMALL_BYTES), "the log must grow by the state's size");
+        assert!(!snapshots.is_due(SMALL_BYTES), "the log must grow by a quarter of the state");
         snapshots.applied(1, 1);
         assert!(snapshots.is_due(SMALL_BYTES));
     }

@@ -19,7 +19,7 @@ use crate::machine::StateMachine;
 use crate::node::Node;
 use crate::restore::RestoreRecord;
 use crate::session::Session;
-use crate::tree::Tree;
+use crate::tree::TreeBuilder;
 
 /// A decoder for the blocks of a snapshot, which must be read in order.
 ///
@@ -144,6 +144,7 @@ impl BlockReader {
 /// A builder that assembles the state from decoded blocks.
 pub(super) struct Restoration {
     machine: StateMachine,
+    tree: TreeBuilder,
     /// The number of sessions and znodes declared in the snapshot header.
     expected: (i64, i64),
     /// The stack of unfinished znodes, from the root down to the znode that was read last. The next
@@ -156,7 +157,8 @@ impl Default for Restoration {
     fn default() -> Restoration {
         // The expected counts start at -1 until the snapshot header supplies the real counts. If
         // the snapshot has no header, the -1 makes `finish` fail.
-        Restoration { machine: StateMachine::empty(), expected: (-1, -1), stack: Vec::new() }
+        let (machine, tree) = (StateMachine::empty(), TreeBuilder::default());
+        Restoration { machine, tree, expected: (-1, -1), stack: Vec::new() }
     }
 }
 
@@ -168,7 +170,6 @@ impl Restoration {
                 machine.restores = restores;
                 machine.lost_zxids = lost_zxids;
                 machine.last_zxid = last_zxid;
-                machine.tree = Tree::with_capacity(usize::try_from(nodes).unwrap_or(0));
                 self.expected = (sessions, nodes);
             }
             Content::Sessions(sessions) => sessions.into_iter().for_each(|(id, session)| {
@@ -191,7 +192,8 @@ impl Restoration {
 
     pub(super) fn finish(mut self) -> Result<StateMachine, CodecError> {
         while self.finish_node() {}
-        let machine = self.machine;
+        let mut machine = self.machine;
+        machine.tree = self.tree.build();
         if self.expected != (machine.sessions.len() as i64, machine.tree.len() as i64) {
             return Err(CodecError::Invalid {
                 what: "session or znode count in the snapshot",
@@ -206,7 +208,7 @@ impl Restoration {
     fn link(&mut self, path: &ArcStr) -> bool {
         let parent = match path.rfind('/') {
             Some(0) if **path == *ROOT => {
-                return self.stack.is_empty() && self.machine.tree.len() == 0;
+                return self.stack.is_empty() && self.tree.is_empty();
             }
             Some(0) => ROOT,
             Some(at) => &path[..at],
@@ -224,6 +226,6 @@ impl Restoration {
     /// empty.
     fn finish_node(&mut self) -> bool {
         let last = self.stack.pop();
-        last.map(|(path, node)| self.machine.tree.insert_unlinked(path, node)).is_some()
+        last.map(|(path, node)| self.tree.push(path, node)).is_some()
     }
 }

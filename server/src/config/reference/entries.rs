@@ -88,8 +88,8 @@ const STORAGE: &[SettingDoc] = settings! {
     /// itself. With `false`, it stops and names the file. A damaged snapshot is always replaced.
     "pinfold.autoRepair" = "true";
     /// How many entries are logged between snapshots. Large entries count once per KiB. Once the
-    /// state reaches 32 MiB, the log must also grow by the size of the state before the next
-    /// snapshot.
+    /// state reaches 32 MiB, the log must also grow by a quarter of the state's size before the
+    /// next snapshot.
     "snapCount" = "100000" in "log entries";
     /// How many snapshots to keep. Values below 3 are raised to 3.
     "autopurge.snapRetainCount" | "snapRetainCount" = "3" in "snapshots";
