@@ -179,7 +179,7 @@ impl Retry<'_> {
             // Retention relies on submission times that ascend with the IDs.
             let (id, submitted, due) = (task.id.clone(), task.submitted, now(self.client));
             head = TaskHead { id, submitted, due, turn: task.turn, ..head };
-            if is_dependent {
+            if is_dependent || (letter.head.failed_input.is_some() && task.turn == 0) {
                 // The task has not failed for reasons of its own, so its delay still applies.
                 head = TaskHead { due, ..(**task).clone() };
             }

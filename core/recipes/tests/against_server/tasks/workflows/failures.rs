@@ -60,6 +60,20 @@ async fn failure_runs_down_a_chain_and_a_retry_revives_it() {
 }
 
 #[tokio::test]
+async fn dependent_that_is_retried_before_its_input_keeps_its_delay() {
+    let flow = Flow::start(1).await;
+    let input = flow.submit(plain()).await;
+    let delayed = flow.submit(plain().delay(Duration::from_secs(3_600)).after([&input])).await;
+    flow.fail(&input, "broken").await;
+    flow.reason(&delayed).await;
+    assert!(flow.queue.retry(&delayed).await.unwrap());
+    flow.reason(&delayed).await;
+    assert!(flow.queue.retry(&input).await.unwrap());
+    flow.complete(&input, "1").await;
+    assert!(flow.waits_for(&delayed).await.contains("due"));
+}
+
+#[tokio::test]
 async fn task_with_two_failed_inputs_needs_both_retried() {
     let flow = Flow::start(1).await;
     let parts = [flow.submit(plain()).await, flow.submit(plain()).await];
