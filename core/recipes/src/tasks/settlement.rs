@@ -1,7 +1,7 @@
 //! Settlement of an attempt, which moves an assigned task to its next state.
 //!
 //! An attempt ends with a result, a retry, a dead letter or a return to the queue. Each of these is
-//! a single multi that checks and deletes the assignment, so an assignment is settled at most once.
+//! a single multi that deletes the assignment at its version, so it is settled at most once.
 //! If the reply is lost, the worker reads the znodes to find out whether the multi was applied.
 
 pub(crate) mod batcher;
@@ -184,20 +184,17 @@ impl HeldTask {
         self.layout.assignment(&self.worker, &self.task)
     }
 
-    /// Returns the operations that check the assignment, create the task's next znode and delete
-    /// the assignment.
+    /// Returns the operations that create the task's next znode and delete the assignment.
     fn ops(&self, settlement: &Settlement, state: &ClaimState, now_ms: i64) -> Vec<MultiOp> {
-        let (path, version) = (self.path(), state.version);
-        let mut ops = vec![MultiOp::Check { path: path.clone(), version }];
         let head = TaskHead { progress: state.progress, offer: false, ..self.head.clone() };
-        ops.extend(self.destination_ops(settlement, &head, now_ms));
+        let mut ops = self.destination_ops(settlement, &head, now_ms);
         // Delete the assignment before creating the task's next znode. This frees space for the new
         // znode even if a quota is full. A result is created first unless it has been rejected, so
         // that masters learn of it before they see the assignment disappear.
-        let at = if matches!(settlement, Settlement::Done(_)) { ops.len() } else { 1 };
-        ops.insert(at, MultiOp::Delete { path, version });
+        let at = if matches!(settlement, Settlement::Done(_)) { ops.len() } else { 0 };
+        ops.insert(at, MultiOp::Delete { path: self.path(), version: state.version });
         if state.deletes_first {
-            ops[1..].sort_by_key(|op| !matches!(op, MultiOp::Delete { .. }));
+            ops.sort_by_key(|op| !matches!(op, MultiOp::Delete { .. }));
         }
         ops
     }
@@ -338,7 +335,9 @@ impl HeldTask {
         let (ops, letter) = self.plan(client, settlement, &state);
         // The rare paths are boxed, because this future is allocated and moved once per task.
         let outcome = match &self.batcher {
-            Some(batcher) if letter.is_none() => batcher.multi(ops).await,
+            Some(batcher) if letter.is_none() => {
+                batcher.multi(ops, || self.plan(client, settlement, &state).0).await
+            }
             _ => Box::pin(commit_settlement(client, &self.layout, &self.task, ops)).await.map(drop),
         };
         let Err(error) = outcome else { return Ok(()) };

@@ -104,11 +104,12 @@ impl<'a> Submission<'a> {
         let guid = unique_id(client);
         let count = items.len();
         for (index, (head, payload)) in items.iter_mut().enumerate() {
-            let subject = match count {
-                1 => "the payload".to_owned(),
-                _ => format!("payload {} of {count}", index + 1),
+            let checked = match count {
+                1 => check_payload(client, "the payload", payload),
+                _ => {
+                    check_payload(client, format_args!("payload {} of {count}", index + 1), payload)
+                }
             };
-            let checked = check_payload(client, &subject, payload);
             checked.map_err(|error| error.with_path(layout.tasks()))?;
             head.id = format!("{guid}-{index}");
             // If the servers' time is unknown, readers use the creation time of the task's znode.

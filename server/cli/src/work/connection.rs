@@ -165,7 +165,9 @@ async fn register(
     let (retention, dead_retention) = (period(app.keep_results_ms), period(app.keep_failed_ms));
     let options = MasterOptions { retention, dead_retention, ..MasterOptions::new(worker.id()) };
     let master = MasterBuilder::from(options).max_results(app.max_results.unwrap_or(0));
-    Ok((master.start(client, &app.root).await?, worker))
+    let master = master.start(client, &app.root).await?;
+    master.mute_task_events(true);
+    Ok((master, worker))
 }
 
 fn is_transient(error: &Error) -> bool {

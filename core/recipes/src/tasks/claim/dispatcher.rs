@@ -31,7 +31,7 @@ use crate::tasks::clock::refresh_server_time;
 use crate::tasks::key_limit::KeyLimit;
 use crate::tasks::layout::{Layout, QueueNode};
 use crate::tasks::master::backlog::{AbilitySets, Backlog, Expired, PROMOTION_INTERVAL, Ready};
-use crate::tasks::master::requests::{read_task, worker_head};
+use crate::tasks::master::requests::{decode_task, worker_head};
 use crate::tasks::record::{TaskId, WorkerHead};
 use crate::tasks::settlement::batcher::Batcher;
 use crate::tasks::settlement::expire_waiting_task;
@@ -440,7 +440,10 @@ impl Dispatcher {
                 return Ok(());
             }
             read_count += wanted.len();
-            let reads = wanted.iter().map(|(task, at)| read_task(client, layout, None, task, *at));
+            let reads = wanted.iter().map(|(task, generation)| {
+                let read = client.get(&layout.task(task));
+                async { decode_task(client, layout, None, (task, *generation, read.await)).await }
+            });
             for ((task, generation), read) in wanted.iter().zip(join_all(reads).await) {
                 let Some(ready) = self.skip_rejection(read, task.as_str())? else {
                     self.backlog.on_read_rejected(task, *generation, Instant::now());

@@ -35,13 +35,16 @@ impl CompactId {
     }
 
     pub(crate) fn expand(self) -> TaskId {
-        let (mut number, mut width) = (self.0 - 1, 1);
-        while number >= 10_u64.pow(width) {
-            number -= 10_u64.pow(width);
-            width += 1;
+        let mut name = [0; 2 + MAX_DIGITS as usize];
+        let (mut position, mut start) = (self.0, name.len());
+        while position > 0 {
+            start -= 1;
+            name[start] = b'0' + ((position - 1) % 10) as u8;
+            position = (position - 1) / 10;
         }
-        let width = width as usize;
-        TaskId::parse(&format!("t-{number:0width$}")).expect("digits form a valid task ID")
+        name[start - 2..start].copy_from_slice(b"t-");
+        let name = str::from_utf8(&name[start - 2..]).ok();
+        name.and_then(TaskId::parse).expect("digits form a valid task ID")
     }
 }
 

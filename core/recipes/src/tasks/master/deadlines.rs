@@ -5,8 +5,8 @@
 //! attempt, the timer enforces the task's own limits.
 //!
 //! Most tasks finish before the master needs to know whether they have started. The master only
-//! reads a start record for an offer that has a deadline, counts against a rate limit or has become
-//! overdue.
+//! reads a start record for an offer that has a short deadline, counts against a rate limit or has
+//! become overdue.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
@@ -20,6 +20,10 @@ use crate::tasks::worker::slots::OFFER_TIMEOUT;
 /// The time after which the master withdraws an offer. It gives a worker whose runtime still works
 /// the chance to return the offer itself.
 pub(crate) const WITHDRAWAL_DELAY: Duration = OFFER_TIMEOUT.saturating_add(Duration::from_secs(1));
+
+/// The length from which a limit may be enforced late by [`WITHDRAWAL_DELAY`], in milliseconds. The
+/// master then reads nothing about a task that finishes within that delay.
+const LONG_LIMIT_MS: u64 = 10 * 60 * 1_000;
 
 /// The delay before a missed deadline is reported again, if the task is still being tracked.
 ///
@@ -125,7 +129,7 @@ impl Deadlines {
         let stage = Stage::Offered { check_at, withdraw_at: now + WITHDRAWAL_DELAY, age };
         let slack = Duration::ZERO;
         self.insert(task, Tracked { worker: worker.to_owned(), limits, slack, stage });
-        if limits.close > 0 || limits.beat > 0 {
+        if [limits.close, limits.beat].iter().any(|ms| (1..LONG_LIMIT_MS).contains(ms)) {
             self.watched.entry(worker.to_owned()).or_default().entry(task.clone()).or_default();
         }
     }
@@ -352,6 +356,20 @@ mod tests {
         let overdue = deadlines.tick(start + SECOND);
         let reason = "no sign of progress for 1000 ms".to_owned();
         assert_eq!(overdue, [Overdue { task: task(2), worker: "w".into(), reason }]);
+    }
+
+    #[test]
+    fn start_of_an_offer_with_a_long_limit_is_only_read_once_it_is_overdue() {
+        let (mut deadlines, start) = (Deadlines::default(), Instant::now());
+        for (n, close) in [(1, LONG_LIMIT_MS - 1), (2, LONG_LIMIT_MS)] {
+            let limits = Limits { start: 0, close, beat: 0 };
+            deadlines.offer((&task(n), "w"), limits, Duration::ZERO, None, start);
+        }
+        deadlines.mark_outdated("w");
+        assert_eq!(deadlines.next_reads(), [("w".to_owned(), vec![task(1)])]);
+        deadlines.finish_read("w", None, start);
+        deadlines.tick(start + WITHDRAWAL_DELAY);
+        assert_eq!(deadlines.next_reads(), [("w".to_owned(), vec![task(1), task(2)])]);
     }
 
     #[test]

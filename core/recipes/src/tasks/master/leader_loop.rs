@@ -7,6 +7,7 @@ mod scan;
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::FutureExt;
 use futures::stream::StreamExt;
@@ -16,7 +17,7 @@ use pinfold_client::{AddWatchMode, Client, Error, SessionState, Watch, WatchEven
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-use crate::base::bulk::window;
+use crate::base::bulk::{read_batch_len, window};
 use crate::base::events::EventQueue;
 use crate::base::retry::Backoff;
 use crate::base::session::{ErrorClass, classify};
@@ -68,6 +69,7 @@ pub(crate) struct LeaderLoop<'a> {
     pub(crate) strategy: Option<&'a dyn Strategy>,
     pub(crate) answers: &'a EventQueue<Answer>,
     pub(crate) events: &'a EventQueue<MasterEvent>,
+    pub(crate) is_muted: &'a AtomicBool,
 }
 
 impl LeaderLoop<'_> {
@@ -191,6 +193,11 @@ impl LeaderLoop<'_> {
             for action in out.drain(..) {
                 match action {
                     Action::Emit(event) => self.events.push(event),
+                    Action::Fetch(tasks) => {
+                        work += tasks.len();
+                        let len = read_batch_len(self.client, scheduler.average_task_size());
+                        unsent.extend(tasks.chunks(len).map(|it| Action::Fetch(it.to_vec())));
+                    }
                     action => unsent.push_back(action),
                 }
             }
@@ -226,6 +233,7 @@ impl LeaderLoop<'_> {
             replies.extend(arrived.take(WORK_PER_YIELD));
             work += replies.len();
             scheduler.set_now(Instant::now());
+            scheduler.is_muted = self.is_muted.load(Ordering::Relaxed);
             // The server may have sent watch events before the replies, and they are all queued by
             // now. Apply them before checking the timers. One of them could be a progress report
             // that extends a deadline.
@@ -263,11 +271,15 @@ impl LeaderLoop<'_> {
         out: &mut Vec<Action>,
     ) -> Result<bool, TermEnd> {
         match reply {
-            Reply::Fetched { task, generation, outcome } => {
-                let (ready, disconnected) = self.classify_outcome(outcome, task.as_str())?;
-                match ready {
-                    Some(ready) => scheduler.on_task_read(&task, generation, ready),
-                    None => scheduler.on_read_rejected(&task, generation),
+            Reply::Fetched(fetched) => {
+                let mut disconnected = false;
+                for (task, generation, outcome) in fetched {
+                    let (ready, is_lost) = self.classify_outcome(outcome, task.as_str())?;
+                    match ready {
+                        Some(ready) => scheduler.on_task_read(&task, generation, ready),
+                        None => scheduler.on_read_rejected(&task, generation),
+                    }
+                    disconnected |= is_lost;
                 }
                 Ok(disconnected)
             }

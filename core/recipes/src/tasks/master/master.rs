@@ -4,6 +4,7 @@
 //! is stored in znodes, so any standby master can take over.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -120,6 +121,7 @@ impl MasterBuilder {
 pub struct Master {
     events: Arc<EventQueue<MasterEvent>>,
     answers: Arc<EventQueue<Answer>>,
+    is_muted: Arc<AtomicBool>,
     stop: watch::Sender<bool>,
     task: Option<JoinHandle<Result<(), Error>>>,
 }
@@ -153,16 +155,18 @@ impl Master {
             Arc::new(EventQueue::with_pinned(|event| matches!(event, MasterEvent::Asked(_))));
         let answers = Arc::new(EventQueue::with_pinned(|_| true));
         let (stop, stopped) = watch::channel(false);
+        let is_muted = Arc::<AtomicBool>::default();
         let candidate = Candidacy {
             layout,
             options,
             max_results,
             events: Arc::clone(&events),
             answers: Arc::clone(&answers),
+            is_muted: Arc::clone(&is_muted),
             client: client.clone(),
         };
         let task = tokio::spawn(candidate.run(stopped));
-        Ok(Master { events, answers, stop, task: Some(task) })
+        Ok(Master { events, answers, is_muted, stop, task: Some(task) })
     }
 
     /// Returns the next event, or `None` once the master has stopped and all events have been
@@ -186,6 +190,12 @@ impl Master {
     /// ignored.
     pub fn assign(&self, task: TaskId, worker: Option<String>) {
         self.answers.push((task, worker));
+    }
+
+    /// Sets whether the master omits `Assigned` and `Completed`, which it reports for every task.
+    #[doc(hidden)]
+    pub fn mute_task_events(&self, is_muted: bool) {
+        self.is_muted.store(is_muted, Ordering::Relaxed);
     }
 
     /// Stops the master and passes leadership to the next candidate. Workers keep the tasks that
@@ -226,6 +236,7 @@ struct Candidacy {
     max_results: u64,
     events: Arc<EventQueue<MasterEvent>>,
     answers: Arc<EventQueue<Answer>>,
+    is_muted: Arc<AtomicBool>,
     client: Client,
 }
 
@@ -315,6 +326,7 @@ impl Candidacy {
             strategy: self.options.strategy.as_deref(),
             answers: &self.answers,
             events: &self.events,
+            is_muted: &self.is_muted,
         };
         leading.run().await
     }

@@ -11,10 +11,10 @@ use bytes::Bytes;
 use futures::future::try_join_all;
 use futures::stream::{self, FuturesUnordered, StreamExt};
 use pinfold_client::ErrorCode::NodeExists;
-use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp};
+use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, Stat};
 use tokio::sync::Semaphore;
 
-use crate::base::bulk::window;
+use crate::base::bulk::{get_batch, window};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::{decode, encode};
 use crate::base::session::{ErrorClass, classify};
@@ -50,11 +50,8 @@ const MAX_CONCURRENT_LOOKUPS: usize = 256;
 
 /// The result of executing an action.
 pub(crate) enum Reply {
-    Fetched {
-        task: TaskId,
-        generation: u64,
-        outcome: Result<Option<Ready>, Error>,
-    },
+    /// The waiting tasks that were read, each with its generation.
+    Fetched(Vec<(TaskId, u64, Result<Option<Ready>, Error>)>),
     Assigned {
         worker: String,
         ready: Ready,
@@ -134,7 +131,7 @@ impl<'a> Requests<'a> {
     pub(crate) fn send(&self, action: Action) -> Option<Request> {
         match action {
             Action::Emit(_) => None,
-            Action::Fetch { task, generation } => Some(self.fetch(task, generation)),
+            Action::Fetch(tasks) => Some(self.fetch(tasks)),
             Action::Assign { worker, ready, window } => Some(self.assign(worker, ready, window)),
             Action::WriteWindows(writes) => Some(self.write_windows(writes)),
             Action::CreateWindowParent => Some(self.create_parent(&self.layout.limits())),
@@ -168,28 +165,21 @@ impl<'a> Requests<'a> {
         }
     }
 
-    fn fetch(&self, task: TaskId, generation: u64) -> Request {
-        let read = read_task(self.client, self.layout, Some(self.check.clone()), &task, generation);
-        let max_attempts = self.max_attempts;
-        let forgets_suspects = is_planted(self.client, Failpoint::RetryTogether);
-        let ignores_inputs = is_planted(self.client, Failpoint::IgnoreInputs);
+    fn fetch(&self, tasks: Vec<(TaskId, u64)>) -> Request {
+        let (client, layout) = (self.client.clone(), self.layout.clone());
+        let pending = get_batch(&client, tasks.iter().map(|(task, _)| layout.task(task)).collect());
+        let (check, max_attempts) = (self.check.clone(), self.max_attempts);
         Box::pin(async move {
-            let mut outcome = read.await;
-            if let Ok(Some(ready)) = &mut outcome {
-                ready.limit = KeyLimit::take_from(&mut ready.head.needs).map(Arc::new);
-                ready.head.max.get_or_insert(max_attempts);
-                ready.head.turn = ready.head.turn.max(ignores_inputs.into());
-                if forgets_suspects {
-                    ready.head.apart = 0;
+            let mut fetched = Vec::with_capacity(tasks.len());
+            for ((task, generation), read) in tasks.into_iter().zip(pending.await) {
+                let read = (&task, generation, read);
+                let mut outcome = decode_task(&client, &layout, Some(&check), read).await;
+                if let Ok(Some(ready)) = &mut outcome {
+                    prepare_for_assignment(&client, ready, max_attempts);
                 }
-                if !ready.head.from.is_empty() {
-                    ready.due_in = ready.due_in.max(REASSIGN_DELAY);
-                    if let Some(due) = &mut ready.due_time {
-                        due.wait = due.wait.max(REASSIGN_DELAY);
-                    }
-                }
+                fetched.push((task, generation, outcome));
             }
-            Reply::Fetched { task, generation, outcome }
+            Reply::Fetched(fetched)
         })
     }
 
@@ -418,31 +408,41 @@ impl<'a> Requests<'a> {
     }
 }
 
-/// Reads a waiting task. The request is sent before this function returns.
+/// Applies the master's rules to a task that it has just read.
+fn prepare_for_assignment(client: &Client, ready: &mut Ready, max_attempts: u32) {
+    ready.limit = KeyLimit::take_from(&mut ready.head.needs).map(Arc::new);
+    ready.head.max.get_or_insert(max_attempts);
+    ready.head.turn = ready.head.turn.max(is_planted(client, Failpoint::IgnoreInputs).into());
+    if is_planted(client, Failpoint::RetryTogether) {
+        ready.head.apart = 0;
+    }
+    if !ready.head.from.is_empty() {
+        ready.due_in = ready.due_in.max(REASSIGN_DELAY);
+        if let Some(due) = &mut ready.due_time {
+            due.wait = due.wait.max(REASSIGN_DELAY);
+        }
+    }
+}
+
+/// Decodes the outcome of reading a waiting task.
 ///
-/// The future returns `None` if the task is gone or its record is invalid. An invalid record
-/// becomes a dead letter, in a multi that begins with `check`.
-pub(crate) fn read_task(
+/// Returns `None` if the task is gone or its record is invalid. An invalid record becomes a dead
+/// letter, in a multi that begins with `check`.
+pub(crate) async fn decode_task(
     client: &Client,
     layout: &Layout,
-    check: Option<MultiOp>,
-    task: &TaskId,
-    generation: u64,
-) -> impl Future<Output = Result<Option<Ready>, Error>> + use<> {
-    let path = layout.task(task);
-    let pending = client.get(&path);
-    let (client, layout, task) = (client.clone(), layout.clone(), task.clone());
-    async move {
-        let Some((data, stat)) = none_if_missing(pending.await)? else { return Ok(None) };
-        let reason = match decode_ready(&client, &task, generation, &data, &stat) {
-            Ok(ready) => return Ok(Some(ready)),
-            Err(reason) => reason,
-        };
-        let delete = MultiOp::Delete { path, version: stat.version };
-        let dead = unreadable_letter_op(&client, &layout, &task, &data, reason);
-        let ops = check.into_iter().chain([delete, dead]).collect();
-        commit_settlement(&client, &layout, &task, ops).await.map(|_| None)
-    }
+    check: Option<&MultiOp>,
+    (task, generation, read): (&TaskId, u64, Result<(Bytes, Stat), Error>),
+) -> Result<Option<Ready>, Error> {
+    let Some((data, stat)) = none_if_missing(read)? else { return Ok(None) };
+    let reason = match decode_ready(client, task, generation, &data, &stat) {
+        Ok(ready) => return Ok(Some(ready)),
+        Err(reason) => reason,
+    };
+    let delete = MultiOp::Delete { path: layout.task(task), version: stat.version };
+    let dead = unreadable_letter_op(client, layout, task, &data, reason);
+    let ops = check.cloned().into_iter().chain([delete, dead]).collect();
+    Box::pin(commit_settlement(client, layout, task, ops)).await.map(|_| None)
 }
 
 /// Returns `true` if a multi failed because the master lost leadership. The leadership check is

@@ -60,6 +60,8 @@ pub(crate) struct Scheduler {
     /// The time at which to plan again, if a time limit holds back a task.
     replan_at: Option<Instant>,
     is_paused: bool,
+    /// Whether to omit the events that would be reported for every task.
+    pub(crate) is_muted: bool,
     unknown_functions: UnknownFunctions,
     /// The worker that holds each assigned task.
     owners: BTreeMap<TaskId, String>,
@@ -119,6 +121,7 @@ impl Scheduler {
             created: now,
             replan_at: None,
             is_paused: false,
+            is_muted: false,
             unknown_functions: UnknownFunctions::default(),
             owners: BTreeMap::new(),
             former_owners: BTreeMap::new(),
@@ -273,7 +276,7 @@ impl Scheduler {
                 if let Some(state) = self.workers.states.get_mut(&worker) {
                     state.throttle.record_success();
                 }
-                if !self.pending_outcomes.remove(&task) {
+                if !self.pending_outcomes.remove(&task) && !self.is_muted {
                     out.push(Action::Emit(MasterEvent::Completed { task, worker }));
                 }
             }
@@ -323,13 +326,14 @@ impl Scheduler {
             self.track(&worker, &task, terms, Duration::ZERO);
         }
         // The scan may have reported this assignment already.
-        if self.owners.get(&task) != Some(&worker) {
-            let (task, worker) = (task.clone(), worker.clone());
+        if !self.is_owner(&worker, &task) {
             if terms.is_none() {
-                let (worker, task) = (worker.clone(), task.clone());
-                out.push(Action::ReadAssignment { worker, task });
+                out.push(Action::ReadAssignment { worker: worker.clone(), task: task.clone() });
             }
-            out.push(Action::Emit(MasterEvent::Assigned { task, worker }));
+            if !self.is_muted {
+                let (task, worker) = (task.clone(), worker.clone());
+                out.push(Action::Emit(MasterEvent::Assigned { task, worker }));
+            }
         }
         self.record_owner(worker, task);
     }

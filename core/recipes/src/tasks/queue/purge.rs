@@ -169,8 +169,10 @@ impl Purge<'_> {
                 self.count.fetch_add(u64::from(is_reply_lost), Ordering::Relaxed);
                 return Ok(());
             };
-            let deleted =
-                if self.options.is_dry_run { Ok(()) } else { self.batcher.multi(ops).await };
+            let deleted = match self.options.is_dry_run {
+                true => Ok(()),
+                false => self.batcher.multi(ops.clone(), || ops).await,
+            };
             match deleted {
                 Ok(()) => break,
                 Err(error) if matches!(error.kind(), Protocol(NoNode | BadVersion)) => {

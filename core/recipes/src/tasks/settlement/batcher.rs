@@ -3,7 +3,6 @@
 //! The batcher uses no timer. It sends a write at once unless earlier batches are still in flight,
 //! so batches only grow under load.
 
-use futures::future::join_all;
 use futures::stream::{FuturesUnordered, StreamExt};
 use pinfold_client::{Client, Error, MultiOp, SessionState};
 use tokio::sync::{mpsc, oneshot};
@@ -20,31 +19,38 @@ const MAX_IN_FLIGHT: usize = 2;
 /// Sends writes in batches on one session. The background task ends when the last clone is dropped.
 #[derive(Clone, Debug)]
 pub(crate) struct Batcher {
+    client: Client,
     writes: mpsc::UnboundedSender<QueuedWrite>,
 }
 
 struct QueuedWrite {
     ops: Vec<MultiOp>,
-    reply: oneshot::Sender<Result<(), Error>>,
+    /// Receives `None` if the server has rejected a batch that also contained other writes.
+    reply: oneshot::Sender<Option<Result<(), Error>>>,
 }
 
 impl Batcher {
     pub(crate) fn start(client: &Client) -> Batcher {
         let (writes, queued) = mpsc::unbounded_channel();
         tokio::spawn(run(client.clone(), queued));
-        Batcher { writes }
+        Batcher { client: client.clone(), writes }
     }
 
-    /// Applies `ops` atomically. The outcome is the same as for a multi of their own, and does not
-    /// depend on the other writes in the batch.
-    pub(crate) fn multi(
+    /// Applies `ops` atomically. The outcome is the same as for a multi of their own: if the server
+    /// rejects the batch, the operations that `rebuild` returns are sent by themselves.
+    pub(crate) async fn multi(
         &self,
         ops: Vec<MultiOp>,
-    ) -> impl Future<Output = Result<(), Error>> + Send + use<> {
+        rebuild: impl FnOnce() -> Vec<MultiOp>,
+    ) -> Result<(), Error> {
         let (reply, outcome) = oneshot::channel();
         // Both channels only close early if the runtime shuts down.
         drop(self.writes.send(QueuedWrite { ops, reply }));
-        async { outcome.await.unwrap_or_else(|_| Err(session_ended_error(SessionState::Closed))) }
+        match outcome.await {
+            Ok(Some(outcome)) => outcome,
+            Ok(None) => self.client.multi(rebuild()).await.map(drop),
+            Err(_) => Err(session_ended_error(SessionState::Closed)),
+        }
     }
 }
 
@@ -79,18 +85,12 @@ async fn run(client: Client, mut queued: mpsc::UnboundedReceiver<QueuedWrite>) {
     }
 }
 
-/// Sends a batch as one multi. If the server rejects it, each write is sent again by itself.
+/// Sends a batch as one multi.
 async fn send(client: &Client, mut batch: Vec<QueuedWrite>) {
-    if batch.len() > 1 {
-        let ops = batch.iter().flat_map(|write| write.ops.iter().cloned()).collect();
-        let outcome = client.multi(ops).await.map(drop);
-        if !outcome.as_ref().is_err_and(|error| classify(error) == ErrorClass::Rejected) {
-            batch.drain(..).for_each(|write| drop(write.reply.send(outcome.clone())));
-        }
-    }
-    let singles = batch.into_iter().map(|QueuedWrite { ops, reply }| {
-        let pending = client.multi(ops);
-        async { drop(reply.send(pending.await.map(drop))) }
-    });
-    join_all(singles).await;
+    let mut ops = Vec::with_capacity(batch.iter().map(|write| write.ops.len()).sum());
+    batch.iter_mut().for_each(|write| ops.append(&mut write.ops));
+    let outcome = client.multi(ops).await.map(drop);
+    let is_rejected = outcome.as_ref().is_err_and(|error| classify(error) == ErrorClass::Rejected);
+    let outcome = (batch.len() == 1 || !is_rejected).then_some(outcome);
+    batch.into_iter().for_each(|write| drop(write.reply.send(outcome.clone())));
 }

@@ -6,12 +6,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
-use pinfold_client::Error;
-use pinfold_client::ErrorKind::ClaimLost;
 use tokio::task::{AbortHandle, Id, JoinError, JoinSet};
 
-use crate::base::session::{ErrorClass, classify};
-use crate::tasks::worker::assignment::{Assignment, Failure, TaskRef, WorkerEvent};
+use crate::tasks::worker::assignment::{Assignment, Failure, WorkerEvent};
 use crate::tasks::worker::worker::Worker;
 
 /// An asynchronous function that runs tasks. It may be called for several tasks concurrently.
@@ -116,37 +113,6 @@ impl Worker {
                 Some(_) = reports.next() => {}
             }
         }
-    }
-
-    /// Completes or fails a task, depending on `outcome`.
-    ///
-    /// If [`Worker::complete`] rejects the result, for example because of its size, the attempt
-    /// fails with the rejection as its reason.
-    ///
-    /// # Errors
-    /// Returns the same errors as [`Worker::complete`] and [`Worker::fail`]. After `CLAIM_LOST`,
-    /// another worker runs the task.
-    pub async fn report(
-        &self,
-        held: impl TaskRef,
-        outcome: Result<Bytes, Failure>,
-    ) -> Result<(), Error> {
-        let committed = match outcome {
-            Ok(result) => self.complete(&held, result).await,
-            Err(failure) => return self.fail(&held, failure).await,
-        };
-        let is_still_held =
-            |error: &Error| classify(error) == ErrorClass::Rejected && error.kind() != ClaimLost;
-        if let Err(rejection) = &committed
-            && is_still_held(rejection)
-            && !self.is_stopping()
-            && let Err(error) = self.fail(&held, Failure::from_rejection(rejection)).await
-            && is_still_held(&error)
-        {
-            let task = held.task();
-            tracing::warn!(%error, %task, "cannot fail a task; it is held until the worker stops");
-        }
-        committed
     }
 }
 

@@ -2,15 +2,15 @@
 
 use std::convert::Infallible;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
 
 use crate::base::events::EventQueue;
 use crate::tasks::record::{Cause, TaskHead};
-use crate::tasks::settlement::Settlement;
-use crate::tasks::worker::assignment::WorkerEvent;
+use crate::tasks::settlement::{HeldTask, Settlement};
+use crate::tasks::worker::assignment::{FailedAttempt, WorkerEvent};
 use crate::tasks::worker::prefetch::{Prefetch, TICK};
 use crate::tasks::worker::table::TaskTable;
 
@@ -33,6 +33,8 @@ pub(crate) struct HeldTasks {
     pub(crate) isolates: AtomicBool,
     /// Whether the worker keeps its assignments while no server responds.
     pub(crate) outlasts_outages: AtomicBool,
+    /// The failed attempts. The queue only exists once the application has asked for one.
+    pub(crate) failures: OnceLock<EventQueue<FailedAttempt>>,
 }
 
 impl HeldTasks {
@@ -45,6 +47,16 @@ impl HeldTasks {
             usable: watch::Sender::new(capacity),
             isolates: AtomicBool::new(false),
             outlasts_outages: AtomicBool::new(false),
+            failures: OnceLock::new(),
+        }
+    }
+
+    /// Tells the application about `settlement` if it is a failure.
+    pub(crate) fn announce_failure(&self, held_task: &HeldTask, settlement: &Settlement) {
+        if let (Settlement::Failed(failure), Some(failures)) = (settlement, self.failures.get()) {
+            let (task, attempt) = (held_task.task.clone(), held_task.head.attempt);
+            let (reason, trace) = (failure.reason.clone(), failure.trace.clone());
+            failures.push(FailedAttempt { task, attempt, reason, trace });
         }
     }
 

@@ -3,23 +3,24 @@
 
 pub(crate) mod declining;
 pub(crate) mod details;
+pub(crate) mod settling;
 pub(crate) mod supervision;
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use pinfold_client::ErrorKind::ClaimLost;
 use pinfold_client::{Client, Error};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
+use self::settling::OnRejection;
 use crate::base::events::EventQueue;
 use crate::base::guard::is_alive;
-use crate::base::payload::{check_payload, check_size_limit};
-use crate::base::session::{ErrorClass, claim_lost, classify, wait_for_stop};
+use crate::base::payload::check_size_limit;
+use crate::base::session::{ErrorClass, claim_lost, classify};
 use crate::tasks::layout::Layout;
 use crate::tasks::master::reclaim::vanished_failure;
 use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, MAX_PROGRESS, TaskId};
@@ -47,8 +48,6 @@ pub struct Worker {
     layout: Layout,
     id: String,
     events: Arc<EventQueue<WorkerEvent>>,
-    /// The queue of failed attempts, which is created by the first call to `next_failure`.
-    failures: OnceLock<EventQueue<FailedAttempt>>,
     held_tasks: Arc<HeldTasks>,
     current: watch::Receiver<Client>,
     demand: watch::Sender<Demand>,
@@ -100,19 +99,8 @@ impl Worker {
             owns_pause_marker: AtomicBool::new(false),
         };
         let task = tokio::spawn(worker_loop.run(registered, stopped));
-        let (failures, task) = (OnceLock::new(), Some(task));
-        Ok(Worker {
-            layout,
-            id,
-            events,
-            failures,
-            held_tasks,
-            current,
-            demand,
-            published,
-            stop,
-            task,
-        })
+        let task = Some(task);
+        Ok(Worker { layout, id, events, held_tasks, current, demand, published, stop, task })
     }
 
     fn not_held_error(&self, task: &TaskId) -> Error {
@@ -203,7 +191,7 @@ impl Worker {
     /// This method is cancel safe.
     #[doc(hidden)]
     pub async fn next_failure(&self) -> FailedAttempt {
-        match self.failures.get_or_init(EventQueue::new).next().await {
+        match self.held_tasks.failures.get_or_init(EventQueue::new).next().await {
             Some(failed) => failed,
             // The failure queue is never closed.
             None => std::future::pending().await,
@@ -238,11 +226,6 @@ impl Worker {
         limits.map_or(OFFER_TIMEOUT, delivery_timeout)
     }
 
-    /// Returns `true` once the worker has been asked to stop.
-    pub(super) fn is_stopping(&self) -> bool {
-        *self.stop.borrow()
-    }
-
     /// Commits the result of a task. The commit continues in the background if the future is
     /// dropped.
     ///
@@ -258,15 +241,7 @@ impl Worker {
     /// Returns `INVALID_ARGUMENT` if the result exceeds [`crate::max_payload`] bytes. The worker
     /// still holds the task.
     pub async fn complete(&self, held: &impl TaskRef, result: Bytes) -> Result<(), Error> {
-        let checked = check_payload(
-            &self.current.borrow(),
-            format_args!("the result of task {}", held.task()),
-            &result,
-        );
-        if let Err(error) = checked {
-            self.free_slot(held);
-            return Err(error.with_path(self.layout.assignment(&self.id, held.task())));
-        }
+        self.check_result(held, &result).inspect_err(|_| self.free_slot(held))?;
         self.settle(held, Settlement::Done(result)).await
     }
 
@@ -352,57 +327,6 @@ impl Worker {
             }
             outcome => outcome,
         }
-    }
-
-    pub(super) async fn settle(
-        &self,
-        held: &impl TaskRef,
-        settlement: Settlement,
-    ) -> Result<(), Error> {
-        let task = held.task();
-        match self
-            .spawn_settlement(held, settlement)
-            .ok_or_else(|| self.not_held_error(task))?
-            .await
-        {
-            Ok(outcome) => outcome,
-            Err(_) => Err(claim_lost(task.as_str(), "the runtime is shutting down")),
-        }
-    }
-
-    /// Frees the task's slot and settles the task in the background. Returns `None` if the worker
-    /// does not hold the task.
-    fn spawn_settlement(
-        &self,
-        held: &impl TaskRef,
-        settlement: Settlement,
-    ) -> Option<JoinHandle<Result<(), Error>>> {
-        let task = held.task();
-        let (held_task, client) = self.held_tasks.update(|table| {
-            table.free_slot(task, held.token());
-            table
-                .begin_settlement(task, held.token())
-                .inspect(|_| table.record_outcome(&settlement))
-        })?;
-        if let (Settlement::Failed(AttemptFailure { reason, trace, .. }), Some(failures)) =
-            (&settlement, self.failures.get())
-        {
-            let (task, attempt) = (task.clone(), held_task.head.attempt);
-            let (reason, trace) = (reason.clone(), trace.clone());
-            failures.push(FailedAttempt { task, attempt, reason, trace });
-        }
-        let (held_tasks, current) = (Arc::clone(&self.held_tasks), self.current.clone());
-        let stopped = self.stop.subscribe();
-        Some(tokio::spawn(async move {
-            let outcome =
-                settle_across_sessions(&held_task, client, (current, stopped), &settlement).await;
-            // After any rejection other than `CLAIM_LOST`, the worker still holds the task.
-            let kept = outcome.as_ref().is_err_and(|error| {
-                classify(error) == ErrorClass::Rejected && error.kind() != ClaimLost
-            });
-            held_tasks.update(|table| table.finish_settlement(&held_task, kept));
-            outcome
-        }))
     }
 
     /// Stops accepting new tasks until [`Worker::resume`] is called.
@@ -501,7 +425,7 @@ impl Worker {
     pub async fn abandon(self) -> Result<(), Error> {
         for task in self.held_tasks.read(TaskTable::running_tasks) {
             let failure = vanished_failure(&self.id, DEFAULT_MAX_ATTEMPTS);
-            self.spawn_settlement(&task, Settlement::Failed(failure));
+            self.spawn_settlement(&task, Settlement::Failed(failure), OnRejection::Keep);
         }
         self.stop().await
     }
@@ -532,39 +456,4 @@ impl Drop for Worker {
 
 fn not_held_error(layout: &Layout, worker: &str, task: &TaskId) -> Error {
     claim_lost(&layout.assignment(worker, task), format!("task {task} is not held by this worker"))
-}
-
-/// Settles a task, using the session in which the worker received the task.
-///
-/// If that session ends during a commit, we use the next session to check whether the result was
-/// committed. If the result is missing, the check also ensures that the old commit cannot succeed
-/// later.
-async fn settle_across_sessions(
-    held_task: &HeldTask,
-    mut client: Client,
-    (mut current, mut stopped): (watch::Receiver<Client>, watch::Receiver<bool>),
-    settlement: &Settlement,
-) -> Result<(), Error> {
-    let give_up = wait_for_stop(&mut stopped);
-    let error = match held_task.settle_persistently(&client, settlement, give_up).await {
-        Err(error) if classify(&error) == ErrorClass::Session => error,
-        outcome => return outcome,
-    };
-    if !matches!(settlement, Settlement::Done(_)) {
-        // The session has ended, so the master will reclaim the task. That ends the attempt, and
-        // there is nothing left for us to do.
-        return Ok(());
-    }
-    loop {
-        let known = client.session().map(|session| session.id);
-        let next = current.wait_for(|next| next.session().map(|session| session.id) != known);
-        match next.await {
-            Ok(next) => client = next.clone(),
-            Err(_) => return Err(error),
-        }
-        match Box::pin(held_task.was_committed(&client)).await {
-            Err(error) if classify(&error) == ErrorClass::Session => {}
-            outcome => return outcome,
-        }
-    }
 }

@@ -9,15 +9,15 @@ use pinfold_client::{Client, Error};
 use serde::de::IgnoredAny;
 
 use super::pointers::PLACEHOLDER;
-use crate::base::bulk::{read_each, window};
+use crate::base::bulk::{get_batch, read_batch_len, read_each, window};
 use crate::base::failpoint::{Failpoint, is_planted};
-use crate::base::payload::decode;
+use crate::base::payload::{MAX_PAYLOAD, decode};
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, classify, invalid_argument};
 use crate::tasks::layout::Layout;
 use crate::tasks::locate::locate;
 use crate::tasks::master::compact::CompactId;
-use crate::tasks::record::{ResultHead, TaskHead};
+use crate::tasks::record::TaskHead;
 use crate::tasks::settlement::HeldTask;
 use crate::tasks::worker::assignment::Failure;
 
@@ -175,43 +175,51 @@ impl HeldTask {
         &self,
         client: &Client,
     ) -> Result<BTreeMap<CompactId, Bytes>, Unresolved> {
-        let (mut unsent, mut in_flight) = (self.head.links.outputs().into_iter(), VecDeque::new());
-        let (mut results, mut bytes) = (BTreeMap::new(), 0);
-        let send = |input: CompactId| client.get(&self.layout.result(&input.expand()));
+        let inputs = self.head.links.outputs();
+        let (mut unsent, mut in_flight, mut sent) = (&inputs[..], VecDeque::new(), 0);
+        let (mut results, mut bytes) = (BTreeMap::new(), 0_usize);
         loop {
-            let room = window(client, MAX_IN_FLIGHT) - in_flight.len();
-            in_flight.extend(unsent.by_ref().take(room).map(|input| (input, send(input))));
-            let Some((input, read)) = in_flight.pop_front() else { return Ok(results) };
-            let read = match read.await {
-                Err(error) if classify(&error) == ErrorClass::Connection => {
-                    retry_on_disconnect(client, || send(input)).await
-                }
-                read => read,
-            };
-            let result = match read {
-                Ok((data, _)) => json_result(input, &data)?,
-                Err(error) if error.is(NoNode) => {
-                    return Err(fatal(missing_input(input)));
-                }
-                Err(error) if classify(&error) == ErrorClass::Rejected => {
-                    let reason = format!("cannot read input {}: {error}", input.expand());
-                    return Err(Unresolved::Failure(reason.into()));
-                }
-                Err(error) => return Err(Unresolved::Interrupted(error)),
-            };
-            bytes += result.len();
-            if bytes > MAX_RESOLVED_BYTES {
-                return Err(too_large());
+            let average = bytes.checked_div(results.len()).unwrap_or(MAX_PAYLOAD);
+            while !unsent.is_empty() && sent - results.len() < window(client, MAX_IN_FLIGHT) {
+                let batch;
+                (batch, unsent) =
+                    unsent.split_at(read_batch_len(client, average).min(unsent.len()));
+                let paths = batch.iter().map(|input| self.layout.result(&input.expand()));
+                in_flight.push_back((batch, get_batch(client, paths.collect())));
+                sent += batch.len();
             }
-            results.insert(input, result);
+            let Some((batch, reads)) = in_flight.pop_front() else { return Ok(results) };
+            for (&input, mut read) in batch.iter().zip(reads.await) {
+                if read.as_ref().is_err_and(|error| classify(error) == ErrorClass::Connection) {
+                    let path = self.layout.result(&input.expand());
+                    read = retry_on_disconnect(client, || client.get(&path)).await;
+                }
+                let (record, _) = read.map_err(|error| unreadable(input, error))?;
+                let result = json_result(input, &record)?;
+                bytes += result.len();
+                if bytes > MAX_RESOLVED_BYTES {
+                    return Err(too_large());
+                }
+                results.insert(input, result);
+            }
         }
+    }
+}
+
+fn unreadable(input: CompactId, error: Error) -> Unresolved {
+    match classify(&error) {
+        _ if error.is(NoNode) => fatal(missing_input(input)),
+        ErrorClass::Rejected => {
+            Unresolved::Failure(format!("cannot read input {}: {error}", input.expand()).into())
+        }
+        _ => Unresolved::Interrupted(error),
     }
 }
 
 /// Returns the result in a record. It must be one JSON value, because any other text could change
 /// the meaning of the payload around it.
 fn json_result(input: CompactId, record: &Bytes) -> Result<Bytes, Unresolved> {
-    let checked = decode::<ResultHead>(record).and_then(|(_, result)| {
+    let checked = decode::<IgnoredAny>(record).and_then(|(_, result)| {
         let text = str::from_utf8(&result).map_err(|error| error.to_string())?;
         serde_json::from_str::<IgnoredAny>(text).map_err(|error| error.to_string())?;
         Ok(result)

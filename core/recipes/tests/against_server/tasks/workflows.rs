@@ -280,3 +280,19 @@ async fn invalid_inputs_are_rejected_and_leave_no_task() {
     }
     assert_eq!(flow.queue.counts().await.unwrap().waiting, 0);
 }
+
+#[tokio::test]
+async fn inputs_arrive_if_a_batch_of_them_exceeds_one_response() {
+    let flow = Flow::start(1).await;
+    // The batches are sized by the first results, and the server returns at most 8 MiB at once.
+    let lengths = std::iter::repeat_n(1, 256).chain([900_000; 20]);
+    let (mut inputs, mut results) = (Vec::new(), Vec::new());
+    for length in lengths {
+        let (input, result) = (flow.submit(plain()).await, format!("\"{}\"", "x".repeat(length)));
+        flow.complete(&input, result.clone()).await;
+        inputs.push(input);
+        results.push(result);
+    }
+    let total = flow.gather(&inputs, plain()).await;
+    assert!(flow.complete(&total, "").await == format!("[{}]", results.join(",")));
+}

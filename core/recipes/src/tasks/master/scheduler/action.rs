@@ -10,10 +10,8 @@ use crate::tasks::workflow::step::Step;
 /// An action for the leader loop to execute.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Action {
-    Fetch {
-        task: TaskId,
-        generation: u64,
-    },
+    /// Reads waiting tasks, each of which is given with its generation.
+    Fetch(Vec<(TaskId, u64)>),
     Assign {
         worker: String,
         ready: Ready,

@@ -61,8 +61,13 @@ impl Scheduler {
         out.extend(steps.into_iter().map(Action::RunStep));
         self.graph.pins().set_marks(self.backlog.read_marks());
         // Every waiting task must be read, because any of them could have the highest priority.
-        let fetches = self.backlog.next_reads(READY_BYTES).into_iter();
-        out.extend(fetches.map(|(task, generation)| Action::Fetch { task, generation }));
+        let fetches = self.backlog.next_reads(READY_BYTES);
+        out.extend((!fetches.is_empty()).then_some(Action::Fetch(fetches)));
+    }
+
+    /// Returns the moving average of the sizes of the waiting tasks, in bytes.
+    pub(crate) fn average_task_size(&self) -> usize {
+        self.backlog.average_size()
     }
 
     /// Lets only those limited tasks into the lanes that may be assigned now. Returns the lanes

@@ -72,10 +72,10 @@ impl Scheduler {
         let mut out = Vec::new();
         self.plan(Some(&LeastLoaded), &mut out);
         let fetches = out.into_iter().filter_map(|action| match action {
-            Action::Fetch { task, generation } => Some((task, generation)),
+            Action::Fetch(tasks) => Some(tasks),
             _ => None,
         });
-        let mut fetches: Vec<_> = fetches.collect();
+        let mut fetches: Vec<_> = fetches.flatten().collect();
         while !fetches.is_empty() {
             for (task, generation) in fetches {
                 let mut item = ready(task.sequence() as u32, generation);
@@ -200,7 +200,7 @@ fn stale_read_of_requeued_task_is_ignored() {
     let mut out = Vec::new();
     scheduler.on_event(QueueNode::Task(task(1)), EventKind::Created, &mut out);
     scheduler.plan(Some(&LeastLoaded), &mut out);
-    assert_eq!(out, [Action::Fetch { task: task(1), generation: 1 }]);
+    assert_eq!(out, [Action::Fetch(vec![(task(1), 1)])]);
     scheduler.on_event(QueueNode::Task(task(1)), EventKind::Deleted, &mut out);
     scheduler.on_event(QueueNode::Task(task(1)), EventKind::Created, &mut out);
     scheduler.on_task_read(&task(1), 1, Some(ready(1, 1)));
@@ -536,11 +536,13 @@ fn large_tasks_keep_their_order_after_cache_eviction() {
         for action in out {
             match action {
                 Action::Assign { ready, .. } => order.push(ready.task.sequence()),
-                Action::Fetch { task, generation } => {
-                    let mut item = ready(task.sequence() as u32, generation);
-                    item.head.priority = i32::from(item.task == self::task(9));
-                    item.payload = large.clone();
-                    scheduler.on_task_read(&task, generation, Some(item));
+                Action::Fetch(tasks) => {
+                    for (task, generation) in tasks {
+                        let mut item = ready(task.sequence() as u32, generation);
+                        item.head.priority = i32::from(item.task == self::task(9));
+                        item.payload = large.clone();
+                        scheduler.on_task_read(&task, generation, Some(item));
+                    }
                 }
                 other => panic!("{other:?}"),
             }

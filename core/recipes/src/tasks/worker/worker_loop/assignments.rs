@@ -16,8 +16,8 @@ use tokio::sync::watch;
 
 use super::WorkerLoop;
 use super::starts::{StartOutcome, StartWriter};
-use crate::base::bulk::window;
-use crate::base::payload::decode;
+use crate::base::bulk::{get_batch, read_batch_len, window};
+use crate::base::payload::{MAX_PAYLOAD, decode};
 use crate::base::retry::Backoff;
 use crate::base::session::{ErrorClass, classify, wait_for_connection};
 use crate::base::znode::{none_if_missing, none_if_unreadable};
@@ -89,6 +89,7 @@ impl WorkerLoop {
             revoked: VecDeque::new(),
             count: 0,
             answered: 0,
+            average_bytes: MAX_PAYLOAD,
         };
         let open = self.held_tasks.read(TaskTable::open_tasks);
         for task in open.into_iter().filter(|task| !listed.contains(task)) {
@@ -127,8 +128,11 @@ impl WorkerLoop {
             }
             for fetched in fetched {
                 match fetched {
-                    Fetched::Assignment(task, count, outcome) => {
-                        reads.on_assignment_read(task, count, outcome, registered)?;
+                    Fetched::Assignments(sent, outcomes) => {
+                        for ((task, count), outcome) in sent.into_iter().zip(outcomes) {
+                            let outcome = none_if_unreadable(outcome);
+                            reads.on_assignment_read(task, count, outcome, registered)?;
+                        }
                     }
                     Fetched::Revocation(cause, reason) => reads.emit_revocation(cause, reason),
                     Fetched::Rejected(outcome) => reads.on_rejected(outcome)?,
@@ -162,9 +166,8 @@ async fn resolve_inputs(held_tasks: Arc<HeldTasks>, client: Client, held_task: A
 /// The result of a background request. Results are processed in the order in which the requests
 /// were sent.
 enum Fetched {
-    /// The result of reading an assignment, together with the serial number that identifies the
-    /// read.
-    Assignment(TaskId, u64, Result<Option<(Bytes, Stat)>, Error>),
+    /// The assignments that were read, each with the serial number of its read, and the results.
+    Assignments(Vec<(TaskId, u64)>, Vec<Result<(Bytes, Stat), Error>>),
     /// The cause and reason for the oldest pending revocation.
     Revocation(Cause, String),
     /// The result of declining or dead-lettering an assignment that this worker cannot run.
@@ -189,6 +192,8 @@ struct PendingReads<'a> {
     count: u64,
     /// The number of the last read that was answered.
     answered: u64,
+    /// A moving average of the sizes of the assignments, in bytes.
+    average_bytes: usize,
 }
 
 impl Drop for PendingReads<'_> {
@@ -306,13 +311,17 @@ impl PendingReads<'_> {
 
     fn send_reads(&mut self) {
         let WorkerLoop { client, layout, options, .. } = self.worker;
-        while self.fetches.len() < window(client, usize::MAX)
-            && let Some((task, count)) = self.unsent.pop_front()
-        {
-            let pending = client.get(&layout.assignment(&options.id, &task));
-            self.fetches.push_back(Box::pin(async move {
-                Fetched::Assignment(task, count, none_if_unreadable(pending.await))
-            }));
+        loop {
+            let in_flight = (self.count - self.answered) as usize - self.unsent.len();
+            let room = window(client, usize::MAX).saturating_sub(in_flight);
+            let len = self.unsent.len().min(room).min(read_batch_len(client, self.average_bytes));
+            if len == 0 {
+                return;
+            }
+            let sent: Vec<_> = self.unsent.drain(..len).collect();
+            let paths = sent.iter().map(|(task, _)| layout.assignment(&options.id, task));
+            let pending = get_batch(client, paths.collect());
+            self.fetches.push_back(Box::pin(pending.map(|it| Fetched::Assignments(sent, it))));
         }
     }
 
@@ -330,6 +339,7 @@ impl PendingReads<'_> {
         }
         self.latest.remove(&task);
         let Some((data, stat)) = found else { return Ok(()) };
+        self.average_bytes = (self.average_bytes + data.len()) / 2;
         if stat.czxid <= registered {
             self.starts.inherit(task, stat.czxid);
             return Ok(());

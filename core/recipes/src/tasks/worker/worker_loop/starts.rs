@@ -88,9 +88,9 @@ impl StartWriter {
         let except = skipped.map(|(task, _)| task.to_string()).collect();
         let (path, version) = (worker.layout.assignments(&worker.options.id), self.version);
         ops.push(MultiOp::set(&path, encode(&StartRecord { through, except }, b""), version));
-        let (written, client) = (batcher.multi(ops), worker.client.clone());
+        let (batcher, client) = (batcher.clone(), worker.client.clone());
         Some(Box::pin(async move {
-            match written.await {
+            match batcher.multi(ops.clone(), || ops).await {
                 Ok(()) => Ok(StartOutcome::Recorded(keys)),
                 Err(error) => recover(&client, &path, &keys, error).await,
             }

@@ -64,10 +64,12 @@ fn round_trips_to_assign(
         for action in scheduler.planned() {
             match action {
                 Action::Assign { .. } => assigned += 1,
-                Action::Fetch { task, generation } => {
-                    let mut item = ready(task.sequence() as u32, generation);
-                    edit(&mut item);
-                    scheduler.on_task_read(&task, generation, Some(item));
+                Action::Fetch(tasks) => {
+                    for (task, generation) in tasks {
+                        let mut item = ready(task.sequence() as u32, generation);
+                        edit(&mut item);
+                        scheduler.on_task_read(&task, generation, Some(item));
+                    }
                 }
                 other => panic!("{other:?}"),
             }

@@ -137,9 +137,10 @@ fn key_is_shared_by_tasks_with_different_needs() {
         });
     }
     scheduler.wait(SECOND);
-    let [Action::Fetch { task, generation }] = &scheduler.planned()[..] else {
+    let [Action::Fetch(tasks)] = &scheduler.planned()[..] else {
         panic!("task 3 should wait for the payload of task 2");
     };
+    let [(task, generation)] = &tasks[..] else { panic!("{tasks:?}") };
     let mut fetched = ready(2, *generation);
     with(&limit)(&mut fetched);
     scheduler.on_task_read(task, *generation, Some(fetched));
