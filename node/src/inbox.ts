@@ -107,15 +107,20 @@ const TASK_TURN_NS = 2_000_000n;
 
 const now = process.hrtime.bigint;
 
-/** Whether an item gives a task to a worker: such a one is the last that is taken with others. */
-function isTask(item: NativeItem | undefined): boolean {
-  return item?.[0] === ItemKind.Recipe && RECIPE_EVENT_KIND_NAMES[item[2] as number] === "assigned";
+/** Whether an item gives a task to a worker. */
+function isTask(item: NativeItem): boolean {
+  return item[0] === ItemKind.Recipe && RECIPE_EVENT_KIND_NAMES[item[2] as number] === "assigned";
+}
+
+/** @internal Adds the accessors and the `toJSON` method that applications see. */
+export function publicEvent(fields: object): RecipeEvent {
+  return jsonable(withAccessors(fields as Record<string, unknown>)) as unknown as RecipeEvent;
 }
 
 /** Passes a recipe's event to its sink. An exception does not affect the following events. */
 function deliver(sink: RecipeSink, item: NativeItem): void {
   const kind = RECIPE_EVENT_KIND_NAMES[item[2] as number] as RecipeEvent["kind"];
-  const fields = withAccessors({
+  const event = {
     kind,
     task: item[3] as string,
     worker: item[4] as string,
@@ -125,10 +130,10 @@ function deliver(sink: RecipeSink, item: NativeItem): void {
     reason: item[8] as string,
     path: item[9] as string,
     item: item[10] as string,
-  });
-  const event: RecipeEvent = jsonable(fields);
+  };
   try {
-    sink.event(event);
+    // A worker only completes the event of a task if it has a listener.
+    sink.event(kind === "assigned" ? (event as RecipeEvent) : publicEvent(event));
   } catch (error) {
     reportUncaught(error);
   }
@@ -325,11 +330,11 @@ export class Inbox {
           return;
         }
         this.#dispatch(item);
-      }
-      // Its handler comes first: while that blocks the loop, what is not taken can go to others.
-      if (isTask(this.#items.at(-1))) {
-        this.#drainAfterHandler();
-        return;
+        // Its handler comes first. While that blocks the loop, later tasks can go to other workers.
+        if (isTask(item)) {
+          this.#drainAfterHandler();
+          return;
+        }
       }
     }
     // There may be more, for which there is no second wake.

@@ -1,5 +1,7 @@
 //! The client that the bindings wrap, which ties together a session, its recipes and its inbox.
 
+mod tasks;
+
 use std::os::fd::RawFd;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -10,7 +12,6 @@ use pinfold_client::SessionState;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
-use crate::AttemptDetails;
 use crate::error::code;
 use crate::fork::Owner;
 use crate::inbox::{Inbox, SessionSink};
@@ -146,10 +147,7 @@ impl Client {
         submit: impl Fn(&core::Client, Ticket, core::Request) -> Result<(), core::Error>,
     ) -> Result<(), Error> {
         let inner = &*self.0;
-        inner.owner.check()?;
-        if inner.closing.load(Ordering::Acquire) {
-            return Err(Error::closed());
-        }
+        self.check_open()?;
         match op {
             Op::Session(request) => Ok(submit(&inner.session, ticket, request)?),
             Op::Recipe(call) => {
@@ -180,20 +178,6 @@ impl Client {
     /// regularly to decide whether to continue.
     pub fn holds(&self, recipe: u64) -> bool {
         self.0.owner.check().is_ok() && self.0.recipes.holds(recipe)
-    }
-
-    /// Returns `true` if `task` is still assigned to `worker`. See [`Client::holds`] for the
-    /// guarantees.
-    ///
-    /// `token` is the fencing token from the task's assignment event.
-    pub fn holds_task(&self, worker: u64, task: &str, token: i64) -> bool {
-        self.0.owner.check().is_ok() && self.0.recipes.holds_task(worker, task, token)
-    }
-
-    /// Returns the details of an assigned task, or `None` if `worker` no longer holds it.
-    pub fn task_details(&self, worker: u64, task: &str, token: i64) -> Option<AttemptDetails> {
-        self.0.owner.check().ok()?;
-        self.0.recipes.task_details(worker, task, token)
     }
 
     /// Submits an operation and blocks until it completes.
@@ -290,32 +274,15 @@ impl Client {
             match &items[..] {
                 [Item::Recipe { recipe, event }]
                     if event.kind == RecipeEventKind::Assigned
-                        && !self.may_start(*recipe, event.token) => {}
+                        && self.admit_task(*recipe, event.token).is_none() => {}
                 _ => return items,
             }
         }
     }
 
-    /// Returns `false` if a task was cancelled or returned while its event was in the inbox.
-    fn may_start(&self, worker: u64, token: i64) -> bool {
-        let is_open = self.0.owner.is_here() && !self.0.closing.load(Ordering::Acquire);
-        is_open && self.0.recipes.admit_task(worker, token)
-    }
-
-    /// Frees the slot of a revoked task for which the binding reports no outcome.
-    pub fn free_slot(&self, worker: u64, task: &str, token: i64) {
-        if self.0.owner.is_here() {
-            runtime::recall_io_thread();
-            self.0.recipes.free_slot(worker, task, token);
-        }
-    }
-
-    /// Sets whether a master's `TaskAssigned` and `TaskCompleted` events are discarded. This saves
-    /// two items per task if the application does not listen to them.
-    pub fn mute_task_events(&self, master: u64, is_muted: bool) {
-        if self.0.owner.is_here() {
-            self.0.inbox.mute_task_events(master, is_muted);
-        }
+    fn check_open(&self) -> Result<(), Error> {
+        self.0.owner.check()?;
+        if self.0.closing.load(Ordering::Acquire) { Err(Error::closed()) } else { Ok(()) }
     }
 
     /// Blocks until the inbox needs to be drained.
@@ -388,10 +355,7 @@ impl Client {
     ///
     /// Returns `FORKED` in a forked child process, and `CLOSED` if the client is closed.
     pub fn connect_as(&self, ticket: Ticket) -> Result<(), Error> {
-        self.0.owner.check()?;
-        if self.0.closing.load(Ordering::Acquire) {
-            return Err(Error::closed());
-        }
+        self.check_open()?;
         let (session, inbox) = (self.0.session.clone(), self.0.inbox.clone());
         self.0.runtime.spawn(async move {
             let connected = session.connected().await;

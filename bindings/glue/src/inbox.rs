@@ -10,7 +10,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use pinfold_client::{self as client, Response, SessionState, Sink, WatchEvent};
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::FxHashMap;
 use tokio::sync::Notify;
 
 use crate::liveness::Liveness;
@@ -21,7 +21,7 @@ use crate::{Error, Item, RecipeEventKind, Value, runtime};
 /// How often to check whether a blocking call has resumed its wait.
 const CALLER_CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The number of tasks that a binding must drain in a row to show that they do not block it.
+/// The number of tasks that a binding must start in a row to show that they do not block it.
 const TASKS_PER_RESPONSE: u32 = 32;
 
 /// A queue of items that the session task pushes and the binding drains.
@@ -59,10 +59,8 @@ struct Queue {
     probed: bool,
     /// See [`Inbox::responses`].
     responses: u64,
-    /// The number of tasks that the binding has drained since its last response.
+    /// The number of tasks that the binding has started since its last response.
     tasks_since_response: u32,
-    /// The handles of the masters whose events about single tasks are discarded.
-    muted: FxHashSet<u64>,
     /// The number of threads that are blocked on the `filled` condition variable. We skip the
     /// notification if this count is 0, because a notification always costs a system call.
     sleepers: usize,
@@ -76,17 +74,8 @@ impl Queue {
         !self.woken && !self.items.is_empty()
     }
 
-    fn is_muted(&self, item: &Item) -> bool {
-        use RecipeEventKind::{TaskAssigned, TaskCompleted};
-        matches!(item, Item::Recipe { recipe, event }
-            if matches!(event.kind, TaskAssigned | TaskCompleted) && self.muted.contains(recipe))
-    }
-
-    fn count_drain(&mut self, is_task: bool) {
-        self.tasks_since_response += 1;
-        if !is_task || self.tasks_since_response == TASKS_PER_RESPONSE {
-            (self.responses, self.tasks_since_response) = (self.responses + 1, 0);
-        }
+    fn count_response(&mut self) {
+        (self.responses, self.tasks_since_response) = (self.responses + 1, 0);
     }
 }
 
@@ -112,7 +101,7 @@ impl Inbox {
     /// of the batch.
     fn push_without_wake(&self, item: Item) {
         let mut queue = lock(&self.queue);
-        if queue.closed || queue.is_muted(&item) {
+        if queue.closed {
             return;
         }
         queue.closed = matches!(item, Item::Closed);
@@ -124,12 +113,6 @@ impl Inbox {
         if queue.closed {
             self.filled.notify_all();
         }
-    }
-
-    /// Sets whether the events that a master reports for every task are discarded.
-    pub(crate) fn mute_task_events(&self, master: u64, is_muted: bool) {
-        let muted = &mut lock(&self.queue).muted;
-        _ = if is_muted { muted.insert(master) } else { muted.remove(&master) };
     }
 
     /// Returns the counter of unread events that `item` belongs to, and how much it counts.
@@ -270,14 +253,31 @@ impl Inbox {
         }
     }
 
+    /// Notes that the binding is about to call the handler of a task.
+    pub(crate) fn record_task(&self) {
+        self.liveness.record_activity();
+        let mut queue = lock(&self.queue);
+        queue.tasks_since_response += 1;
+        if queue.tasks_since_response == TASKS_PER_RESPONSE {
+            queue.count_response();
+            drop(queue);
+            self.drained.notify_waiters();
+        }
+    }
+
     /// Removes up to `max` items and returns them in order.
     ///
     /// A task assignment is always returned alone, because any callback might block the draining
     /// thread for a long time. While an assignment is in the queue, the worker can still release
     /// the task to other workers.
     pub fn drain(&self, max: usize) -> Vec<Item> {
+        self.drain_with_tasks(max, 1)
+    }
+
+    /// Like [`Inbox::drain`], but returns up to `max_tasks` consecutive assignments together.
+    pub(crate) fn drain_with_tasks(&self, max: usize, max_tasks: usize) -> Vec<Item> {
         self.liveness.record_activity();
-        let items = self.take_batch(max);
+        let items = self.take_batch(max, max_tasks);
         for (unread, weight) in items.iter().filter_map(|item| self.counter_and_weight(item)) {
             unread.fetch_sub(weight, Ordering::Relaxed);
         }
@@ -285,17 +285,21 @@ impl Inbox {
         items
     }
 
-    fn take_batch(&self, max: usize) -> Vec<Item> {
+    fn take_batch(&self, max: usize, max_tasks: usize) -> Vec<Item> {
         let mut queue = lock(&self.queue);
         queue.probed = false;
         let is_task = |item: &Item| match item {
             Item::Recipe { event, .. } => event.kind == RecipeEventKind::Assigned,
             _ => false,
         };
-        let limit = queue.items.len().min(max);
-        let first_task = queue.items.iter().take(limit).position(is_task);
-        queue.count_drain(first_task == Some(0));
-        let count = first_task.map_or(limit, |index| index.max(1));
+        let leading = |limit, are_tasks| {
+            queue.items.iter().take(limit).take_while(|item| is_task(item) == are_tasks).count()
+        };
+        let tasks = leading(max.min(max_tasks), true);
+        let count = if tasks > 0 { tasks } else { leading(max, false) };
+        if tasks == 0 {
+            queue.count_response();
+        }
         if count == queue.items.len() {
             // We only need to reset the fd if we have signaled it. The fd is not signaled if the
             // binding drains the queue before we wake the binding.

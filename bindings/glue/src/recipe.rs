@@ -399,7 +399,6 @@ impl Recipes {
     fn emit_ended(&self, recipe: u64, reason: String) {
         self.emit(recipe, RecipeEvent { reason, ..RecipeEvent::of(RecipeEventKind::Ended) });
         self.services.mark_ended(recipe);
-        self.inbox.mute_task_events(recipe, false);
     }
 
     /// Cleans up a recipe that ended without being stopped, and emits its `Ended` event. If the

@@ -104,7 +104,7 @@ impl NativeClient {
     pub fn drain(&self, mut buffer: BufferSlice<'_>) -> i64 {
         let mut items = self.items.borrow_mut();
         if items.as_slice().is_empty() {
-            *items = self.client.drain(BATCH_SIZE).into_iter();
+            *items = self.client.drain_unadmitted(BATCH_SIZE).into_iter();
         }
         let mut writer = Writer::new(&mut buffer);
         while let Some(item) = items.as_slice().first() {

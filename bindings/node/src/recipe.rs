@@ -50,12 +50,18 @@ impl NativeClient {
         self.inner().holds_task(worker as u64, &task, token.get_i64().0)
     }
 
-    /// Returns the metadata, attempt limit and time of submission of a task that `worker` holds.
+    /// Returns the details of an assigned task if its handler may be called now.
     #[napi]
-    pub fn task_details(&self, worker: f64, task: String, token: BigInt) -> Option<TaskDetails> {
-        let details = self.inner().task_details(worker as u64, &task, token.get_i64().0)?;
+    pub fn admit_task(&self, worker: f64, token: BigInt) -> Option<TaskDetails> {
+        let details = self.inner().admit_task(worker as u64, token.get_i64().0)?;
         let metadata = details.metadata.into_iter().collect();
         Some((metadata, details.max_attempts, details.submitted_at_ms))
+    }
+
+    /// Commits the result of a task without a reply.
+    #[napi]
+    pub fn complete_task(&self, worker: f64, task: String, token: BigInt, result: BufferSlice<'_>) {
+        self.inner().complete_task(worker as u64, &task, token.get_i64().0, bytes(result));
     }
 
     /// Sets whether the events that a master reports for every task are discarded.

@@ -42,7 +42,10 @@ export interface CurrentTask extends RunningTask {
 }
 
 /** @internal What a worker knows about an attempt. */
-export type Attempt = Omit<CurrentTask, "report" | "isLastAttempt">;
+export interface Attempt extends Omit<CurrentTask, "report" | "isLastAttempt" | "signal"> {
+  /** Provides the signal. A signal is slow to create, so it is only read on demand. */
+  readonly source: { readonly signal: AbortSignal };
+}
 
 const storage = new AsyncLocalStorage<CurrentTask>();
 
@@ -85,7 +88,7 @@ class Running implements CurrentTask {
   static readonly #SIGNAL: PropertyDescriptor = {
     enumerable: true,
     get(this: Running): AbortSignal {
-      this.#signal ??= abortingIn(this, this.#source);
+      this.#signal ??= abortingIn(this, this.#source.signal);
       return this.#signal;
     },
   };
@@ -100,7 +103,7 @@ class Running implements CurrentTask {
   readonly submittedAtMs: number;
   readonly report: CurrentTask["report"];
   declare readonly signal: AbortSignal;
-  readonly #source: AbortSignal;
+  readonly #source: Attempt["source"];
   #signal: AbortSignal | undefined;
 
   constructor(attempt: Attempt, report: CurrentTask["report"]) {
@@ -113,7 +116,7 @@ class Running implements CurrentTask {
     this.isLastAttempt = attempt.attempt >= attempt.maxAttempts;
     this.submittedAtMs = attempt.submittedAtMs;
     this.report = report;
-    this.#source = attempt.signal;
+    this.#source = attempt.source;
     Object.defineProperty(this, "signal", Running.#SIGNAL);
   }
 }
@@ -135,9 +138,9 @@ function abortingIn(task: CurrentTask, source: AbortSignal): AbortSignal {
  */
 export function runDirectly<Result>(name: string, handler: () => Result): Result {
   if (storage.getStore()) return handler();
-  const { signal } = new AbortController();
+  const source = new AbortController();
   const details = { metadata: {}, maxAttempts: 1, submittedAtMs: Date.now() };
-  return runAs({ id: "", name, attempt: 1, token: 0n, signal, ...details }, () => {}, handler);
+  return runAs({ id: "", name, attempt: 1, token: 0n, source, ...details }, () => {}, handler);
 }
 
 let turn: Promise<void> | undefined;

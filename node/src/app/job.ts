@@ -201,6 +201,11 @@ export class Job<Result = unknown> {
     );
   }
 
+  /** @internal Whether `checkTask` has yet to verify the job's task. */
+  get isUnchecked(): boolean {
+    return this.#uncheckedNames.length > 0;
+  }
+
   /** @internal Rejects with NO_NODE if the job belongs to another task than the caller named. */
   async checkTask(options: WaitOptions | undefined): Promise<void> {
     const [names, { root }] = [this.#uncheckedNames, this.#connection];

@@ -13,26 +13,38 @@ export interface Input {
 const jobs = new WeakMap<object, Job>();
 
 /** The target of an output's proxy, which `console.log` shows without calling any trap. */
-class Output {}
+class Output {
+  readonly id: string;
+
+  constructor(id: string) {
+    this.id = id;
+  }
+
+  [inspect.custom](): string {
+    return `[output of job ${jobs.get(this)?.id}]`;
+  }
+}
+
+function refuse({ id }: Output): never {
+  throw new TypeError(
+    `the output of job ${id} is a placeholder, not a value: pass it to submit() or return ` +
+      "it from a task, or await job.result() for the value",
+  );
+}
+
+const TRAPS: ProxyHandler<Output> = {
+  // Returning a value from an async function reads its `then`.
+  get: (target, key) => (key === "then" || key === Symbol.toStringTag ? undefined : refuse(target)),
+  set: refuse,
+  has: refuse,
+  ownKeys: refuse,
+  deleteProperty: refuse,
+  defineProperty: refuse,
+};
 
 /** Returns an object that stands for the result of `job`, and throws when it is used as a value. */
 export function createOutput(job: Job): unknown {
-  const refuse = (): never => {
-    throw new TypeError(
-      `the output of job ${job.id} is a placeholder, not a value: pass it to submit() or return ` +
-        "it from a task, or await job.result() for the value",
-    );
-  };
-  const describe = (): string => `[output of job ${job.id}]`;
-  const output = new Proxy(Object.assign(new Output(), { [inspect.custom]: describe }), {
-    // Returning a value from an async function reads its `then`.
-    get: (_, key) => (key === "then" || key === Symbol.toStringTag ? undefined : refuse()),
-    set: refuse,
-    has: refuse,
-    ownKeys: refuse,
-    deleteProperty: refuse,
-    defineProperty: refuse,
-  });
+  const output = new Proxy(new Output(job.id), TRAPS);
   jobs.set(output, job);
   return output;
 }
@@ -44,8 +56,8 @@ export function jobOfOutput(value: unknown): Job | undefined {
 
 /** Prepends `key` to the pointers of the inputs from index `first` on. */
 export function nestInputs(inputs: readonly Input[], first: number, key: string | number): void {
-  const step = `/${String(key).replaceAll("~", "~0").replaceAll("/", "~1")}`;
-  for (const input of inputs.slice(first)) input.pointer = step + input.pointer;
+  const step = typeof key === "number" ? key : key.replaceAll("~", "~0").replaceAll("/", "~1");
+  for (const input of inputs.slice(first)) input.pointer = `/${step}${input.pointer}`;
 }
 
 /** Stores `value` at a JSON pointer that exists in `data`. */

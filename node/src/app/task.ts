@@ -75,6 +75,9 @@ export interface Route {
   readonly names: readonly [string, ...string[]];
 }
 
+/** The connection of each task, by its `submit` method, which every copy of the task shares. */
+const connections = new WeakMap<object, Connection>();
+
 /** @internal Returns a task that submits jobs. Its methods do not depend on `this`. */
 export function submitter<Args extends unknown[], Result>(
   route: Route,
@@ -86,20 +89,24 @@ export function submitter<Args extends unknown[], Result>(
   const timeoutMs = defaults.submitTimeoutMs;
   const subject = `task ${JSON.stringify(name)}`;
   const after = (defaults.after ?? []).filter((job) => job instanceof Job);
-  const awaited = (inputs: readonly Input[]): Job[] => [...after, ...inputs.map(({ job }) => job)];
+  const hasKeyFunction = [defaults.key, defaults.limitKey].some((it) => typeof it === "function");
+  let shared: SubmitOptions | undefined;
   const prepare = (args: Args): Call => {
     definition?.checkCount(args);
     const inputs: Input[] = [];
     const payload = encodeCall(name, args, conversions, inputs);
-    const options = toSubmitOptions(name, defaults, args);
-    for (const job of awaited(inputs)) checkOrigin(subject, job, connection);
+    const options = shared ?? toSubmitOptions(name, defaults, args);
+    if (!hasKeyFunction) shared = options;
     if (hooks.onSubmit.length === 0) return { payload, inputs, options };
     const metadata = hooks.metadataOf(name, options.metadata);
     return { payload, inputs, options: { ...options, metadata } };
   };
-  const store = async (calls: readonly Call[], signal?: AbortSignal): Promise<Job<Result>[]> => {
-    for (const job of awaited(calls.flatMap(({ inputs }) => inputs)))
-      await job.checkTask({ signal });
+  const store = async (
+    calls: readonly Call[],
+    awaited: ReadonlySet<Job>,
+    signal?: AbortSignal,
+  ): Promise<Job<Result>[]> => {
+    for (const job of awaited) if (job.isUnchecked) await job.checkTask({ signal });
     try {
       const ids = await connection.use((client) =>
         submitCalls(client, connection.root, calls, signal),
@@ -112,22 +119,34 @@ export function submitter<Args extends unknown[], Result>(
     }
   };
   const send = async (calls: readonly Call[]): Promise<Job<Result>[]> => {
+    const other = connections.get(Object(defaults.onFailure).submit) ?? connection;
+    if (other !== connection && other.identify() !== connection.identify()) {
+      throw argument.invalid(`${subject}: onFailure is a task of another App`);
+    }
+    const awaited = new Set(after);
+    for (const { inputs } of calls) for (const { job } of inputs) awaited.add(job);
+    for (const job of awaited) checkOrigin(subject, job, connection);
     const { testQueue } = connection;
     if (testQueue) return testQueue.submit(calls, defaults, conversions);
-    if (timeoutMs === undefined) return store(calls, defaults.signal);
+    if (timeoutMs === undefined) return store(calls, awaited, defaults.signal);
     const stored = await within(Number(timeoutMs), defaults.signal, (signal) =>
-      store(calls, signal),
+      store(calls, awaited, signal),
     );
     if (stored) return stored.value;
     const message = `cannot submit ${subject}: the servers did not respond within ${timeoutMs} ms`;
     throw new PinfoldError("TIMEOUT", message, { outcome: "maybe_applied" });
   };
+  const submit = async (...args: Args): Promise<Job<Result>> =>
+    (await send([prepare(args)]))[0] as Job<Result>;
+  connections.set(submit, connection);
   return {
     name,
-    submit: async (...args) => (await send([prepare(args)]))[0] as Job<Result>,
+    submit,
     async submitMany(calls) {
       const prepared = Array.from(argument.list(`${subject}: calls`, calls), (args, index) =>
-        prepare(argument.list(`${subject}: calls[${index}]`, args) as Args),
+        prepare(
+          (Array.isArray(args) ? args : argument.list(`${subject}: calls[${index}]`, args)) as Args,
+        ),
       );
       return prepared.length === 0 ? [] : send(prepared);
     },
@@ -155,31 +174,35 @@ async function submitCalls(
   if (calls.length === 1 && inputs.length === 0) {
     return [await new TaskQueue(client, root).submit(payload, { ...options, signal })];
   }
+  if (!options.key) return submitBatch(client, root, calls, signal);
   // A batch cannot have two payloads for a key. Separate submits would keep the same one.
   const byKey = new Map<unknown, Call>();
-  const keyOf = (call: Call): unknown => call.options.key || call;
   for (const call of calls) {
-    if (options.replace || !byKey.has(keyOf(call))) byKey.set(keyOf(call), call);
+    if (options.replace || !byKey.has(call.options.key)) byKey.set(call.options.key, call);
   }
-  const batch = [...byKey.values()];
-  const places = (call: Call): object =>
-    Object.fromEntries(call.inputs.map(({ pointer, job }) => [pointer, job.id]));
+  const ids = await submitBatch(client, root, [...byKey.values()], signal);
+  const idOfKey = new Map([...byKey.keys()].map((key, index) => [key, ids[index]]));
+  return calls.map((call) => idOfKey.get(call.options.key) as string);
+}
+
+function submitBatch(
+  client: Client,
+  root: string,
+  batch: readonly Call[],
+  signal: AbortSignal | undefined,
+): Promise<string[]> {
+  const { options } = batch[0] as Call;
+  const hasInputs = batch.some((call) => call.inputs.length > 0);
+  // Building the text is several times faster than an object with thousands of keys.
+  const place = ({ pointer, job }: Input): string => `${JSON.stringify(pointer)}:"${job.id}"`;
   const args = (): unknown[] => [
     root,
     batch.map((call) => Buffer.from(call.payload)),
     options.key ? batch.map((call) => call.options.key) : [],
     options.metadata ? batch.map((call) => JSON.stringify(call.options.metadata)) : [],
     options.limitKey ? batch.map((call) => call.options.limitKey) : [],
-    batch.map((call) => JSON.stringify(places(call))),
+    hasInputs ? batch.map((call) => `{${call.inputs.map(place).join(",")}}`) : [],
     ...submitOptions({ ...options, key: undefined }),
   ];
-  const ids = await client.inbox.recipe(
-    "task_queue_submit_each",
-    args,
-    record.paths,
-    { signal },
-    SIGNAL,
-  );
-  const idOfKey = new Map(batch.map((call, index) => [keyOf(call), ids[index]]));
-  return calls.map((call) => idOfKey.get(keyOf(call)) as string);
+  return client.inbox.recipe("task_queue_submit_each", args, record.paths, { signal }, SIGNAL);
 }

@@ -15,7 +15,7 @@ interface Mismatch {
 
 /** The state of one call to `encodeValue` or `encodeCall`. */
 interface Writer {
-  readonly ancestors: Set<unknown>;
+  readonly ancestors: unknown[];
   readonly conversions: Conversions;
   /** Receives the outputs in the value. Without it, an output is a mismatch. */
   readonly inputs: Input[] | undefined;
@@ -43,15 +43,11 @@ const LITERAL = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
 /** Returns `value` as JSON text. `undefined` becomes null. `subject` names the value in errors. */
 export function encodeValue(subject: string, value: unknown, conversions = NO_CONVERSIONS): string {
-  return encode(subject, value, {
-    ancestors: new Set(),
-    conversions,
-    inputs: undefined,
-    isArgument: false,
-  });
+  const writer = { ancestors: [], conversions, inputs: undefined, isArgument: false };
+  return encode(() => subject, value, writer);
 }
 
-function encode(subject: string, value: unknown, writer: Writer): string {
+function encode(subject: () => string, value: unknown, writer: Writer): string {
   let mismatch: Mismatch;
   try {
     const text = write(value ?? null, writer);
@@ -59,10 +55,10 @@ function encode(subject: string, value: unknown, writer: Writer): string {
     mismatch = text;
   } catch (cause) {
     // A getter or a conversion has thrown, or the value is nested too deeply.
-    throw argument.invalid(`${subject} is not JSON: ${argument.reason(cause)}`, { cause });
+    throw argument.invalid(`${subject()} is not JSON: ${argument.reason(cause)}`, { cause });
   }
   const place = mismatch.path && ` at ${mismatch.path}`;
-  throw argument.invalid(`${subject} is not JSON: the value${place} is ${mismatch.problem}`);
+  throw argument.invalid(`${subject()} is not JSON: the value${place} is ${mismatch.problem}`);
 }
 
 /** Returns the payload for a call of a task. Trailing `undefined` arguments are left out. */
@@ -72,20 +68,22 @@ export function encodeCall(
   conversions: Conversions,
   inputs?: Input[],
 ): string {
-  const writer = { ancestors: new Set(), conversions, inputs, isArgument: true };
+  const writer = { ancestors: [], conversions, inputs, isArgument: true };
   const count = args.findLastIndex((value) => value !== undefined) + 1;
-  const encoded = Array.from(args.slice(0, count), (value, index) => {
-    const subject = `argument ${index + 1} of task ${JSON.stringify(task)}`;
-    if (value === undefined) {
-      throw argument.invalid(`${subject} is undefined, but a later one is not; pass null instead`);
+  let encoded = "";
+  for (let index = 0; index < count; index++) {
+    const subject = (): string => `argument ${index + 1} of task ${JSON.stringify(task)}`;
+    if (args[index] === undefined) {
+      throw argument.invalid(
+        `${subject()} is undefined, but a later one is not; pass null instead`,
+      );
     }
     const first = inputs?.length ?? 0;
-    const text = encode(subject, value, writer);
+    encoded += `${index > 0 ? "," : ""}${encode(subject, args[index], writer)}`;
     if (inputs && inputs.length > first) nestInputs(inputs, first, index);
-    return text;
-  });
+  }
   if (inputs?.length) nestInputs(inputs, 0, "args");
-  return `{"args":[${encoded.join(",")}]}`;
+  return `{"args":[${encoded}]}`;
 }
 
 /** Returns the value that `text` stands for. */
@@ -151,14 +149,14 @@ function write(value: unknown, writer: Writer): string | Mismatch {
     const allowed = "can only be an argument of submit() or the whole result of a task";
     return inputs ? "null" : { path: "", problem: `the output of job ${job.id}, which ${allowed}` };
   }
-  if (ancestors.has(value)) return { path: "", problem: "a circular reference" };
+  if (ancestors.includes(value)) return { path: "", problem: "a circular reference" };
   const problem = describeProblem(value) ?? describeLoss(value, writer);
   if (!problem && (typeof value !== "object" || value === null)) {
     return Object.is(value, -0) ? "-0.0" : JSON.stringify(value);
   }
-  ancestors.add(value);
+  ancestors.push(value);
   const text = problem ? writeAdded(value, problem, writer) : writeParts(value as object, writer);
-  ancestors.delete(value);
+  ancestors.pop();
   return text;
 }
 

@@ -108,19 +108,18 @@ function mustWait(id: string, earlier: Running | undefined): boolean {
 function asFunction(definition: Definition, hooks: Hooks): TaskFunction {
   const running = new Map<string, Running>();
   return async (assignment: Assignment) => {
-    const { task: id, name, attempt, token, signal, payload } = assignment;
-    const context = currentTask.getStore();
-    const details = context?.inbox.native.taskDetails(context.recipe, id, token);
+    const { task: id, name, attempt, token, payload } = assignment;
+    const details = currentTask.getStore()?.details;
     if (!details || mustWait(id, running.get(id))) throw new GiveBackError();
     const own: Running = {};
     running.set(id, own);
     const [entries, maxAttempts, submittedAtMs] = details;
-    const metadata = Object.fromEntries(entries);
+    const metadata = entries.length === 0 ? {} : Object.fromEntries(entries);
     const outcome = await runAttempt(
       definition,
       hooks,
       payload.toString(),
-      { id, name, attempt, token, signal, metadata, maxAttempts, submittedAtMs },
+      { id, name, attempt, token, source: assignment, metadata, maxAttempts, submittedAtMs },
       (progress) => void assignment.progress(progress),
     );
     if (running.get(id) === own) running.delete(id);

@@ -36,16 +36,19 @@ export abstract class Recipe extends EventEmitter<RecipeEvents> {
 
   /** @internal */
   readonly sink: RecipeSink = {
-    event: (event) => {
-      try {
-        this.handle(event);
-        this.emit("event", event as EventOf<RecipeEventKind>);
-      } finally {
-        if (event.kind === "ended") this.#end(event.reason);
-      }
-    },
+    event: (event) => this.receive(event),
     end: () => this.#end(""),
   };
+
+  /** @internal Handles an event, and passes it on to the listeners. */
+  protected receive(event: RecipeEvent): void {
+    try {
+      this.handle(event);
+      this.emit("event", event as EventOf<RecipeEventKind>);
+    } finally {
+      if (event.kind === "ended") this.#end(event.reason);
+    }
+  }
 
   /** @internal */
   protected handle(_: RecipeEvent): void {}

@@ -142,6 +142,8 @@ inBothModes("bad inputs leave no job waiting", (app, echo, t) => {
   return async () => {
     await assert.rejects(echo.submit(foreign.output), invalid(/belongs to another App/));
     await assert.rejects(submitAfter([foreign]), invalid(/belongs to another App/));
+    const onFailure = new App("/other").remote("alert");
+    await assert.rejects(echo.options({ onFailure }).submit(1), invalid(/task of another App/));
     await assert.rejects(submitAfter([foreign.output]), invalid(/after\[0\] must be a job/));
     await assert.rejects(submitAfter(["t-0000009999"]), invalid(/t-0000009999 does not exist/));
     const tooMany = range(10_001).map((number) => `t-${String(number).padStart(10, "0")}`);

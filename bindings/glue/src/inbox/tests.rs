@@ -58,30 +58,23 @@ fn task_assignment_is_drained_alone() {
     assert_eq!(inbox.drain(usize::MAX), [reply(2)]);
 }
 
-fn recipe_event(recipe: u64, kind: RecipeEventKind) -> Item {
-    Item::Recipe { recipe, event: crate::RecipeEvent::of(kind) }
+#[test]
+fn consecutive_assignments_can_be_drained_together() {
+    let inbox = Inbox::default();
+    let task = Item::Recipe { recipe: 1, event: crate::RecipeEvent::of(RecipeEventKind::Assigned) };
+    [task.clone(), task.clone(), reply(1), task.clone()].into_iter().for_each(|it| inbox.push(it));
+    assert_eq!(inbox.drain_with_tasks(9, 9), [task.clone(), task]);
+    assert_eq!(inbox.responses(), 0);
+    assert_eq!(inbox.drain_with_tasks(9, 9), [reply(1)]);
 }
 
 #[test]
 fn long_series_of_tasks_counts_as_a_response() {
     let inbox = Inbox::default();
-    for drained in 1..=2 * TASKS_PER_RESPONSE {
-        inbox.push(recipe_event(1, RecipeEventKind::Assigned));
-        inbox.drain(usize::MAX);
-        assert_eq!(inbox.responses(), u64::from(drained / TASKS_PER_RESPONSE));
+    for started in 1..=2 * TASKS_PER_RESPONSE {
+        inbox.record_task();
+        assert_eq!(inbox.responses(), u64::from(started / TASKS_PER_RESPONSE));
     }
-}
-
-#[test]
-fn muting_discards_only_the_task_events_of_one_master() {
-    use RecipeEventKind::{TaskAssigned, TaskCompleted, TaskDead};
-    let inbox = Inbox::default();
-    inbox.mute_task_events(1, true);
-    for (master, kind) in [(1, TaskAssigned), (1, TaskCompleted), (1, TaskDead), (2, TaskAssigned)]
-    {
-        inbox.push(recipe_event(master, kind));
-    }
-    assert_eq!(inbox.drain(9), [recipe_event(1, TaskDead), recipe_event(2, TaskAssigned)]);
 }
 
 #[test]

@@ -5,8 +5,8 @@
 //! 1. When the worker receives an offer, we wake the host and wait for it to drain the inbox. If it
 //!    does not, the worker returns the offer by itself.
 //! 2. Once the host has responded, we record the start and put an `Assigned` event into the inbox.
-//! 3. When the host drains that event, [`HostedWorker::admit`] checks that the task is still held.
-//!    If the event stays in the inbox for too long, we release the task and never deliver it.
+//! 3. Just before the host calls the handler, [`HostedWorker::admit`] checks that the task is still
+//!    held. If the host takes too long to get there, we release the task and never admit it.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -16,7 +16,9 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::stream::{FuturesOrdered, StreamExt};
 use pinfold_client as core;
-use pinfold_recipes::{Assignment, FailedAttempt, OFFER_TIMEOUT, TaskId, Worker, WorkerEvent};
+use pinfold_recipes::{
+    Assignment, AttemptDetails, FailedAttempt, OFFER_TIMEOUT, TaskId, Worker, WorkerEvent,
+};
 use rustc_hash::FxHashMap;
 use tokio::time::{Instant, sleep_until};
 
@@ -107,15 +109,15 @@ impl HostedWorker {
         HostedWorker { worker, inbox, pipeline, undelivered }
     }
 
-    /// Decides whether the host may run the task whose `Assigned` event it has just drained. If so,
-    /// the task's slot stays taken until the host reports an outcome or frees the slot.
-    pub(super) fn admit(&self, token: i64) -> bool {
+    /// Returns the details of the task of an `Assigned` event, if the host may run it now. The
+    /// task's slot then stays taken until the host reports an outcome or frees the slot.
+    pub(super) fn admit(&self, token: i64) -> Option<AttemptDetails> {
         let mut undelivered = lock(&self.undelivered);
-        let is_runnable = |entry: &Undelivered| {
-            entry.is_queued && self.worker.holds(&(entry.task.clone(), token))
-        };
+        let held = (undelivered.get(&token).filter(|entry| entry.is_queued)?.task.clone(), token);
         // A task that is refused stays in the table, until its revocation or deadline removes it.
-        undelivered.get(&token).is_some_and(is_runnable) && undelivered.remove(&token).is_some()
+        let details = self.worker.holds(&held).then(|| self.worker.details(&held))??;
+        undelivered.remove(&token);
+        Some(details)
     }
 
     fn on_event(&self, event: WorkerEvent, pipeline: &mut Pipeline) -> Option<RecipeEvent> {

@@ -72,6 +72,13 @@ impl Recipes {
             _ => Err(not_implemented(&call)),
         }
     }
+
+    /// Sets whether a master omits the events that it reports for every task.
+    pub(crate) fn mute_task_events(&self, master: u64, is_muted: bool) {
+        if let Ok(master) = self.find::<Master>(master) {
+            master.try_inspect(|master| master.mute_task_events(is_muted));
+        }
+    }
 }
 
 /// Converts a retention period in milliseconds to a `Duration`. 0 means forever and returns `None`.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use pinfold_recipes::{AttemptDetails, HandlerOutcome, TaskId, Worker, WorkerOptions};
 use tokio::time::timeout;
 
@@ -120,9 +121,16 @@ impl Recipes {
         self.inspect_worker(worker, |hosted| hosted.worker.details(&(task, token)))?
     }
 
-    /// Returns `true` if the host may run the task of an `Assigned` event that it has just drained.
-    pub(crate) fn admit_task(&self, worker: u64, token: i64) -> bool {
-        self.inspect_worker(worker, |hosted| hosted.admit(token)).unwrap_or(false)
+    /// Returns the details of the task of an `Assigned` event, if the host may run it now.
+    pub(crate) fn admit_task(&self, worker: u64, token: i64) -> Option<AttemptDetails> {
+        self.inspect_worker(worker, |hosted| hosted.admit(token))?
+    }
+
+    /// Starts to commit the result of a task, unless the worker has lost the task or has stopped.
+    pub(crate) fn complete_task(&self, worker: u64, task: &str, token: i64, result: Bytes) {
+        let Ok(task) = task_id(task) else { return };
+        let _runtime_guard = self.runtime.enter();
+        self.inspect_worker(worker, |hosted| hosted.worker.report_detached(&(task, token), result));
     }
 
     /// Frees the slot of a revoked task for which the host reports no outcome.

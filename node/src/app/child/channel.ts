@@ -26,8 +26,11 @@ export interface CancelFrame {
   readonly reason: string;
 }
 
+type Frame = { readonly type: string; readonly [field: string]: unknown };
+
 export class Channel {
   readonly #socket = new Socket({ fd: DESCRIPTOR, readable: true, writable: true });
+  #output = "";
 
   /** Opens the socket. Throws if the process was not started by `pinfold work`. */
   constructor(onClose: () => void) {
@@ -46,13 +49,29 @@ export class Channel {
     });
   }
 
+  /** Sends a frame after the queued ones, and resolves once it has been written. */
+  async send(frame: Frame): Promise<void> {
+    this.queue(frame);
+    await this.flush();
+  }
+
+  /** Adds a frame to the next write. */
+  queue(frame: Frame): void {
+    this.#output += `${JSON.stringify(frame)}\n`;
+  }
+
   /**
-   * Resolves once the frame has been written. Unless the socket's buffer is full, the write happens
-   * during the call, so the frame arrives even if the event loop is blocked afterwards.
+   * Writes the queued frames. Unless the socket's buffer is full, the write happens during the
+   * call, so the frames arrive even if the event loop is blocked afterwards. Otherwise, it
+   * returns a promise that resolves once they have been written.
    */
-  send(frame: { readonly type: string; readonly [field: string]: unknown }): Promise<void> {
-    const line = `${JSON.stringify(frame)}\n`;
-    return new Promise((resolve) => this.#socket.write(line, () => resolve()));
+  flush(): Promise<void> | undefined {
+    if (this.#output === "") return undefined;
+    let onWritten: (() => void) | undefined;
+    this.#socket.write(this.#output, () => onWritten?.());
+    this.#output = "";
+    if (this.#socket.writableLength === 0) return undefined;
+    return new Promise((resolve) => (onWritten = resolve));
   }
 }
 

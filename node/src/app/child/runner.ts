@@ -14,6 +14,8 @@ import type { CancelFrame, Channel, StartFrame } from "./channel";
 interface Run {
   readonly start: StartFrame;
   readonly abort: AbortController;
+  /** Whether `abort` has aborted. Reading that from the signal would create the signal. */
+  isAborted: boolean;
   /** Whether an uncaught error has failed the attempt while its handler was running. */
   hasFailed: boolean;
 }
@@ -40,7 +42,12 @@ export class Runner {
 
   receive(frame: StartFrame | CancelFrame): void {
     if (frame.type === "start") {
-      const run = { start: frame, abort: new AbortController(), hasFailed: false };
+      const run = {
+        start: frame,
+        abort: new AbortController(),
+        isAborted: false,
+        hasFailed: false,
+      };
       this.#open.set(frame.run, run);
       this.#waiting.push(run);
       this.#scheduleTurn();
@@ -82,7 +89,7 @@ export class Runner {
     if (!this.#open.has(number)) {
       console.error(`pinfold: uncaught error from the finished task ${name} (${id}):`, error);
       this.#isBroken = true;
-      this.#reportFinished();
+      this.#queueOutcomes();
       void this.#channel.send({ type: "retire", fault });
     } else if (run.hasFailed) {
       console.error(`pinfold: another uncaught error from the task ${name} (${id}):`, error);
@@ -106,51 +113,58 @@ export class Runner {
     // Leave the context of the calling task, which would otherwise be charged for this code.
     this.#origin.exit(setImmediate, () => {
       this.#hasTurn = false;
-      this.#reportFinished();
+      this.#queueOutcomes();
       const run = this.#waiting.shift();
       if (this.#waiting.length > 0) this.#scheduleTurn();
       if (run) void this.#origin.run(run, () => this.#run(run));
+      void this.#channel.flush();
     });
   }
 
   async #run(run: Run): Promise<void> {
     const { run: number, id, name, payload, attempt, token, confirm } = run.start;
-    const { signal } = run.abort;
-    const reports = new ProgressReports(async (data) => {
-      if (!this.#open.has(number)) return;
-      await this.#channel.send({ type: "progress", run: number, progress: data.toString() });
-    });
+    let reports: ProgressReports | undefined;
+    const publish = (data: Buffer): void => {
+      reports ??= new ProgressReports(async (report) => {
+        if (!this.#open.has(number)) return;
+        await this.#channel.send({ type: "progress", run: number, progress: report.toString() });
+      });
+      void reports.add(data);
+    };
     const definition = this.#definitions.get(name);
     let outcome: AttemptOutcome = { type: "give_back" };
     if (!definition) {
       outcome = failed(`the App has no task named ${JSON.stringify(name)}`, true);
-    } else if (!signal.aborted && !this.#isBroken) {
-      // If the socket is full, a handler that blocks the event loop would hold back this frame.
-      if (confirm) await this.#channel.send({ type: "started", run: number });
+    } else if (!run.isAborted && !this.#isBroken) {
+      if (confirm) this.#channel.queue({ type: "started", run: number });
+      // If the socket is full, a handler that blocks the event loop would hold back these frames.
+      const written = this.#channel.flush();
+      if (written !== undefined) await written;
       const {
         metadata = {},
         max_attempts: maxAttempts,
         submitted_at_ms: submittedAtMs,
       } = run.start;
-      const context = { id, name, attempt, token, signal, metadata, maxAttempts, submittedAtMs };
-      const publish = (data: Buffer): void => void reports.add(data);
+      const source = run.abort;
+      const context = { id, name, attempt, token, source, metadata, maxAttempts, submittedAtMs };
       outcome = await runAttempt(definition, this.#hooks, payload, context, publish);
     }
     this.#finished.push([run, outcome]);
     this.#scheduleTurn();
   }
 
-  /** Sends the outcomes of the handlers that have returned. */
-  #reportFinished(): void {
+  /** Queues the outcomes of the handlers that have returned, so that they share the next write. */
+  #queueOutcomes(): void {
     for (const [{ start, hasFailed }, outcome] of this.#finished.splice(0)) {
       this.#open.delete(start.run);
       // The supervisor already has the outcome of a failed attempt, and only waits for its end.
-      void this.#channel.send({ ...(hasFailed ? { type: "give_back" } : outcome), run: start.run });
+      this.#channel.queue({ ...(hasFailed ? { type: "give_back" } : outcome), run: start.run });
     }
   }
 
   /** Aborts the signal in the context of its task, which is charged if a listener throws. */
   #abort(run: Run, reason: string): void {
+    run.isAborted = true;
     this.#origin.run(run, () => run.abort.abort(lost(reason)));
   }
 }

@@ -217,7 +217,7 @@ export class TestQueue {
     if (!definition) return;
     const payload = job.places.length > 0 ? JSON.stringify(job.fillIn()) : job.payload;
     const maxAttempts = options.maxAttempts || DEFAULT_ATTEMPTS;
-    const details = { id, name, signal: abort.signal, maxAttempts, submittedAtMs: job.submittedMs };
+    const details = { id, name, source: abort, maxAttempts, submittedAtMs: job.submittedMs };
     const publish = (progress: Buffer): void => {
       job.progress = progress.toString();
     };

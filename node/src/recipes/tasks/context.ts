@@ -1,8 +1,9 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { PinfoldError } from "../../error";
 import type { Inbox } from "../../inbox";
+import type { TaskDetails } from "../../native";
 
-/** A task whose handler runs. */
+/** @internal A task whose handler runs. */
 export interface TaskContext {
   readonly inbox: Inbox;
   readonly root: string;
@@ -10,11 +11,10 @@ export interface TaskContext {
   readonly worker: string;
   /** Whether the worker still has it. */
   readonly isAssigned: () => boolean;
-  /** The native handle of the worker. */
-  readonly recipe: number;
+  readonly details: TaskDetails;
 }
 
-/** The task whose handler runs here, or has begun what runs here. */
+/** @internal The task whose handler runs here, or has begun what runs here. */
 export const currentTask = new AsyncLocalStorage<TaskContext>();
 
 /** As the core takes it. */

@@ -40,6 +40,11 @@ export class Running {
     return this.#controller.signal;
   }
 
+  /** Whether anything has read or aborted the signal. */
+  get hasSignal(): boolean {
+    return this.#controller !== undefined;
+  }
+
   get isHeld(): boolean {
     return !this.#controller?.signal.aborted && this.#holds();
   }

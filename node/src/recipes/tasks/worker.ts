@@ -3,15 +3,15 @@ import * as argument from "../../argument";
 import type { Client } from "../../client";
 import { lost, type PinfoldError } from "../../error";
 import { runUntilSignal } from "../../host/signals";
-import { Inbox, SIGNAL } from "../../inbox";
-import { native } from "../../native";
+import { Inbox, publicEvent, SIGNAL } from "../../inbox";
+import { native, type TaskDetails } from "../../native";
 import * as record from "../../record";
 import type { RecipeEvent } from "../../vocabulary";
 import { end, isOver } from "../followed";
 import type { WaitOptions } from "../hold";
 import { Recipe } from "../recipe";
 import { currentTask, refuseOwnEnd } from "./context";
-import { endingOf, failureReason, GiveBackError, once } from "./failure";
+import { endingOf, failureReason, once } from "./failure";
 import { ProgressReports } from "./progress";
 import { Running } from "./running";
 
@@ -260,11 +260,21 @@ export class Worker extends Recipe {
   }
 
   /** @internal */
+  protected override receive(event: RecipeEvent): void {
+    if (event.kind !== "assigned") {
+      super.receive(event);
+      return;
+    }
+    // The worker may have lost or released the task while the event loop was blocked.
+    const details = this.#inbox.native.admitTask(this.#recipe, event.token);
+    if (!details) return;
+    this.#begin(event, details);
+    if (this.listenerCount("event") > 0) super.receive(publicEvent(event));
+  }
+
+  /** @internal */
   protected override handle(event: RecipeEvent): void {
     switch (event.kind) {
-      case "assigned":
-        this.#begin(event);
-        break;
       case "revoked":
         this.#abort(event.task, event.token, event.reason);
         break;
@@ -275,7 +285,7 @@ export class Worker extends Recipe {
     }
   }
 
-  #begin({ task, payload, attempt, token, name = "" }: RecipeEvent): void {
+  #begin({ task, payload, attempt, token, item: name }: RecipeEvent, details: TaskDetails): void {
     const running = new Running(token, () =>
       this.#inbox.native.holdsTask(this.#recipe, task, token),
     );
@@ -299,7 +309,7 @@ export class Worker extends Recipe {
       inbox: this.#inbox,
       root: this.#root,
       worker: this.id,
-      recipe: this.#recipe,
+      details,
       isAssigned: () => this.#running.get(task) === running,
     };
     void currentTask.run(context, () => this.#attempt(assignment, running));
@@ -307,13 +317,13 @@ export class Worker extends Recipe {
 
   async #attempt(assignment: Assignment, running: Running): Promise<void> {
     const { task, token, name } = assignment;
-    let report: Promise<void>;
+    let report: Promise<void> | undefined;
     try {
-      // The task may have been lost while this call was waiting for the event loop.
-      if (!assignment.isHeld) throw new GiveBackError();
       const answer = await this.#functions.get(name)?.(assignment);
       const result = once(() => written("the result", answer ?? ""));
-      report = this.#tell("worker_complete", task, () => [result, token]);
+      // The reply only serves to abort the signal if the commit fails.
+      if (running.hasSignal) report = this.#tell("worker_complete", task, () => [result, token]);
+      else this.#inbox.native.completeTask(this.#recipe, task, token, result);
     } catch (error) {
       const { type, reason, trace, retryable, delay_ms, declined } = endingOf(error, failureReason);
       report = this.#tell("worker_settle", task, () => [
@@ -327,7 +337,7 @@ export class Worker extends Recipe {
       ]);
     }
     try {
-      await report;
+      if (report !== undefined) await report;
     } catch (error) {
       // Not committed: the task is done again by the worker that it is given to.
       running.abort(error);
