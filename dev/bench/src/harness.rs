@@ -24,6 +24,7 @@ mod results;
 mod rows;
 mod server_rows;
 mod target;
+mod threads;
 
 use std::path::{Path, PathBuf};
 
@@ -35,7 +36,7 @@ use rows::{Method, ROWS, Row};
 use xtask::build::workspace;
 use xtask::step::{self, Steps};
 
-/// Compare Pinfold with Apache ZooKeeper, etcd, BullMQ, Celery and other clients
+/// Compare Pinfold with Apache ZooKeeper, etcd, BullMQ, Celery, Dramatiq and other clients
 ///
 /// Each row of the result table is one benchmark. The systems of a row take turns for several
 /// rounds. A ratio is Pinfold's value divided by the other system's value in the same round. The
@@ -107,6 +108,10 @@ pub(crate) struct Args {
     /// Save the instruction counts as the new baseline
     #[arg(long, requires = "instructions")]
     accept: bool,
+    /// In the backlog rows, also print the CPU time, instructions and system calls per task of each
+    /// thread. This needs `perf` and the permission to trace, and slows the drain down
+    #[arg(long, conflicts_with_all = ["json", "readme"])]
+    threads: bool,
     /// Check only that each row produces a result, using debug builds, minimal sizes and no
     /// third-party systems
     #[arg(long, conflicts_with_all = ["json", "readme"])]
@@ -124,6 +129,8 @@ struct Harness<'a> {
     /// Whether this is a quick run. A quick run uses minimal sizes and only checks that each
     /// benchmark produces a result.
     quick: bool,
+    /// Whether the backlog rows print the costs of each thread.
+    counts_threads: bool,
 }
 
 impl Harness<'_> {
@@ -201,7 +208,8 @@ pub(crate) fn run(args: Args) -> Result<()> {
     let dir = tempfile::tempdir_in(workspace::target_dir()?);
     let dir = dir.context("cannot create a directory for the servers")?;
     let (rounds, seconds) = if args.quick { (1, 0.2) } else { (args.rounds.into(), args.seconds) };
-    let harness = Harness { programs, dir: dir.path(), rounds, seconds, quick: args.quick };
+    let (quick, counts_threads) = (args.quick, args.threads);
+    let harness = Harness { programs, dir: dir.path(), rounds, seconds, quick, counts_threads };
     if let Some(output) = &args.curves {
         return harness.draw_curves(&args.only, output);
     }
@@ -233,7 +241,14 @@ mod tests {
         // attempt to start a server fails.
         let dir = tempfile::tempdir().unwrap();
         let programs = Programs { own: dir.path().into(), jars: None, etcd: None };
-        let harness = Harness { programs, dir: dir.path(), rounds: 1, seconds: 0.1, quick: true };
+        let harness = Harness {
+            programs,
+            dir: dir.path(),
+            rounds: 1,
+            seconds: 0.1,
+            quick: true,
+            counts_threads: false,
+        };
         let mut results = Results::open(None).unwrap();
         let failures = harness.measure_all(&[&ROWS[0], &ROWS[1]], &mut results).unwrap();
         assert!(results.outcomes.is_empty());

@@ -66,20 +66,20 @@ async function runPhases(queue, tasks, singles) {
   latencies.sort((a, b) => a - b);
   return {
     tasks,
-    submitted_per_second: tasks / submit.seconds,
-    drained_per_second: tasks / drain.seconds,
-    drain_cpu_us: drain.cpuUs / tasks,
+    submitted_per_second: tasks / (submit.ended - submit.started),
+    drain_started: drain.started,
+    drain_ended: drain.ended,
     single_p50_us: latencies[Math.floor(singles * 0.5)],
     single_p99_us: latencies[Math.floor(singles * 0.99)],
   };
 }
 
-/** @type {(phase: () => Promise<void>) => Promise<{seconds: number, cpuUs: number}>} */
+/** @type {(phase: () => Promise<void>) => Promise<{started: number, ended: number}>} */
 async function time(phase) {
-  const [started, cpu] = [performance.now(), process.cpuUsage()];
+  const seconds = () => Number(process.hrtime.bigint()) / 1e9;
+  const started = seconds();
   await phase();
-  const { user, system } = process.cpuUsage(cpu);
-  return { seconds: (performance.now() - started) / 1e3, cpuUs: user + system };
+  return { started, ended: seconds() };
 }
 
 /** @type {(index: number) => string} Returns a payload that no other task of the backlog has. */

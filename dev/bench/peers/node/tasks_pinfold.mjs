@@ -1,40 +1,56 @@
-// Measures Pinfold's task queue, with the master and the worker in this process.
+// Measures an App. Its worker runs in this process, or under `pinfold work` with one child if the
+// variable PINFOLD_PROGRAM names the program.
 
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { createRequire } from "node:module";
+import { setTimeout } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
 import { address, concurrency, measure } from "./backlog.mjs";
+import { createApp } from "./upper_app.mjs";
 
-const { Client, Master, TaskQueue, Worker } = createRequire(import.meta.url)("pinfold");
-const client = await Client.connect(address);
+const POLL_MS = 10;
+
+// Like the other systems' workers, the supervisor logs only errors.
+Object.assign(process.env, { PINFOLD_HOSTS: address, PINFOLD_LOG: "error" });
+const client = await createRequire(import.meta.url)("pinfold").Client.connect(address);
+
+/** @type {(root: string) => {stop: () => Promise<unknown>}} */
+function startSupervisor(root) {
+  const file = fileURLToPath(new URL("upper_app.mjs", import.meta.url));
+  const options = ["--processes=1", `--concurrency=${concurrency}`];
+  const env = { ...process.env, QUEUE_ROOT: root };
+  const supervisor = spawn(process.env.PINFOLD_PROGRAM, ["work", file, ...options], {
+    env,
+    stdio: ["ignore", process.stderr, process.stderr],
+  });
+  const exited = once(supervisor, "exit").then(([status]) => {
+    if (!supervisor.killed) throw new Error(`pinfold work exited with status ${status}`);
+  });
+  return { stop: () => supervisor.kill() && exited };
+}
 
 /** @type {(name: string) => import("./backlog.mjs").MeasuredQueue} */
 function openQueue(name) {
-  const root = `/${name}`;
-  const queue = new TaskQueue(client, root);
-  const result = async (id) => (await queue.result(id)).result.toString();
-  let master;
+  const { app, upper } = createApp(`/${name}`);
   let worker;
   return {
-    submit: (payloads) => queue.submitMany(payloads),
-    async drain(count) {
-      let remaining = count;
-      let onLastTask;
-      const lastTask = new Promise((resolve) => {
-        onLastTask = resolve;
-      });
-      master = await Master.start(client, root, { id: "m1" });
-      worker = await Worker.start(client, root, { capacity: concurrency }, async ({ payload }) => {
-        if (--remaining === 0) onLastTask();
-        return payload.toString().toUpperCase();
-      });
-      // `drain` watches the queue, so we call it only to wait for the last commits.
-      await lastTask;
-      await queue.drain();
+    async submit(payloads) {
+      const jobs = await upper.submitMany(payloads.map((payload) => [payload]));
+      return jobs.map((job) => job.id);
     },
-    results: (ids) => Promise.all(ids.map(result)),
-    run: async (payload) => result(await queue.submit(payload)),
+    async drain(count) {
+      const isSupervised = Boolean(process.env.PINFOLD_PROGRAM);
+      worker = isSupervised ? startSupervisor(app.root) : await app.worker({ concurrency });
+      // `app.counts()` reads the waiting jobs, which would slow down the drain.
+      const stored = async () => (await client.exists(`${app.root}/results`)).numChildren;
+      while ((await stored()) < count) await setTimeout(POLL_MS);
+    },
+    results: (ids) => Promise.all(ids.map((id) => app.job(id).result())),
+    run: async (payload) => (await upper.submit(payload)).result(),
     async close() {
       await worker.stop();
-      await master.stop();
+      await app.close();
     },
   };
 }

@@ -14,24 +14,26 @@ from typing import Protocol
 
 BATCH = 1000
 MAX_WARMUP_TASKS = 5000
+POLL_SECONDS = 0.01
+STALL_SECONDS = 60
 
 
 class MeasuredQueue(Protocol):
     """A queue whose handler converts its payload to upper case."""
 
-    async def submit(self, payloads: list[str]) -> list[str]:
+    def submit(self, payloads: list[str]) -> list[str]:
         """Submits tasks and returns their IDs."""
 
-    async def drain(self, count: int) -> None:
+    def drain(self, count: int) -> None:
         """Starts the worker, and waits until `count` results are stored."""
 
-    async def results(self, ids: list[str]) -> list[str]:
+    def results(self, ids: list[str]) -> list[str]:
         """Reads stored results."""
 
-    async def run(self, payload: str) -> str:
+    def run(self, payload: str) -> str:
         """Submits one task and waits for its result."""
 
-    async def close(self) -> None:
+    def close(self) -> None:
         """Stops the worker that `drain` started."""
 
 
@@ -41,47 +43,58 @@ def positive(text: str) -> int:
     return int(text)
 
 
-def parser() -> argparse.ArgumentParser:
-    result = argparse.ArgumentParser(description=__doc__)
-    result.add_argument("address")
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("address")
     for name in ["concurrency", "bytes", "tasks", "singles"]:
-        result.add_argument(name, type=positive)
-    return result
+        parser.add_argument(name, type=positive)
+    return parser.parse_args()
 
 
-async def measure(
+def wait_for_results(count_stored: Callable[[], int], expected: int) -> None:
+    """Polls until `expected` results are stored, and fails if their number stops growing."""
+    stored, progressed = 0, time.monotonic()
+    while (now := count_stored()) < expected:
+        if now > stored:
+            stored, progressed = now, time.monotonic()
+        elif time.monotonic() - progressed > STALL_SECONDS:
+            raise TimeoutError(f"the worker stored no result for {STALL_SECONDS} s")
+        time.sleep(POLL_SECONDS)
+
+
+def measure(
     args: argparse.Namespace, open_queue: Callable[[str], MeasuredQueue]
 ) -> dict[str, float]:
     """Measures a queue, after a shorter warm-up run on another queue."""
     name = f"bench-{os.getpid()}"
     warmup = min(math.ceil(args.tasks / 10), MAX_WARMUP_TASKS), math.ceil(args.singles / 5)
-    await run_phases(open_queue(f"{name}-warmup"), args.bytes, *warmup)
-    return await run_phases(open_queue(name), args.bytes, args.tasks, args.singles)
+    run_phases(open_queue(f"{name}-warmup"), args.bytes, *warmup)
+    return run_phases(open_queue(name), args.bytes, args.tasks, args.singles)
 
 
-async def run_phases(queue: MeasuredQueue, size: int, tasks: int, singles: int) -> dict[str, float]:
+def run_phases(queue: MeasuredQueue, size: int, tasks: int, singles: int) -> dict[str, float]:
     payloads = [str(index).ljust(size, "x") for index in range(max(tasks, singles))]
     batches = [payloads[first : min(first + BATCH, tasks)] for first in range(0, tasks, BATCH)]
-    started = time.perf_counter()
-    ids = [await queue.submit(batch) for batch in batches]
-    submitted, cpu = time.perf_counter(), time.process_time()
-    await queue.drain(tasks)
-    drained, cpu = time.perf_counter(), time.process_time() - cpu
+    started = time.monotonic()
+    ids = [queue.submit(batch) for batch in batches]
+    submitted = time.monotonic()
+    queue.drain(tasks)
+    drained = time.monotonic()
     for batch, batch_ids in zip(batches, ids, strict=True):
-        for payload, result in zip(batch, await queue.results(batch_ids), strict=True):
+        for payload, result in zip(batch, queue.results(batch_ids), strict=True):
             check(payload, result)
     latencies = []
     for payload in payloads[:singles]:
         sent = time.perf_counter()
-        check(payload, await queue.run(payload))
+        check(payload, queue.run(payload))
         latencies.append((time.perf_counter() - sent) * 1e6)
-    await queue.close()
+    queue.close()
     latencies.sort()
     return {
         "tasks": tasks,
         "submitted_per_second": tasks / (submitted - started),
-        "drained_per_second": tasks / (drained - submitted),
-        "drain_cpu_us": cpu * 1e6 / tasks,
+        "drain_started": submitted,
+        "drain_ended": drained,
         "single_p50_us": latencies[int(singles * 0.5)],
         "single_p99_us": latencies[int(singles * 0.99)],
     }

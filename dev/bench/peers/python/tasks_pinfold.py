@@ -1,60 +1,69 @@
-"""Measures Pinfold's task queue, with the master and an asyncio worker in this process."""
+"""Measures an App under `pinfold work`, both with default settings. CONCURRENCY is ignored."""
 
-import asyncio
 import json
-from contextlib import AsyncExitStack
+import os
+import subprocess
+import sys
+from contextlib import ExitStack
+from pathlib import Path
 
 import backlog
 
-from pinfold import Assignment
-from pinfold.asyncio import Client, Master, TaskQueue, Worker
+import pinfold
+
+
+def upper(payload: str) -> str:
+    return payload.upper()
+
+
+# `pinfold work` imports this module, and reads the queue's root from its environment.
+app = pinfold.App(os.environ.get("QUEUE_ROOT", "/unused"))
+app.task(upper)
 
 
 class PinfoldQueue:
-    def __init__(self, client: Client, name: str, capacity: int) -> None:
-        self._client, self._root, self._capacity = client, f"/{name}", capacity
-        self._queue = TaskQueue(client, self._root)
-        self._running = AsyncExitStack()
+    def __init__(self, client: pinfold.Client, name: str) -> None:
+        self._client, self._app = client, pinfold.App(f"/{name}")
+        self._upper = self._app.task(upper)
+        self._running = ExitStack()
+        self._running.callback(self._app.close)
 
-    async def submit(self, payloads: list[str]) -> list[str]:
-        return await self._queue.submit_many([payload.encode() for payload in payloads])
+    def submit(self, payloads: list[str]) -> list[str]:
+        return [job.id for job in self._upper.submit_many([(payload,) for payload in payloads])]
 
-    async def drain(self, count: int) -> None:
-        last_task = asyncio.Event()
+    def drain(self, count: int) -> None:
+        source, root = Path(__file__), self._app.root
+        command = [os.environ["PINFOLD_PROGRAM"], "work", source.stem, f"--python={sys.executable}"]
+        environment = {**os.environ, "QUEUE_ROOT": root}
+        supervisor = subprocess.Popen(command, cwd=source.parent, env=environment)
+        self._running.enter_context(supervisor)
+        self._running.callback(supervisor.terminate)
 
-        async def upper(assignment: Assignment) -> bytes:
-            nonlocal count
-            count -= 1
-            if count == 0:
-                last_task.set()
-            return assignment.payload.upper()
+        def stored() -> int:
+            # `app.counts()` reads the waiting jobs, which would slow down the drain.
+            results = self._client.exists(f"{root}/results")
+            return results.num_children if results else 0
 
-        await self._running.enter_async_context(Master(self._client, self._root, "m1"))
-        worker = Worker(self._client, self._root, handler=upper, capacity=self._capacity)
-        await self._running.enter_async_context(worker)
-        # `drain` watches the queue, so we call it only to wait for the last commits.
-        await last_task.wait()
-        await self._queue.drain()
+        backlog.wait_for_results(stored, count)
 
-    async def results(self, ids: list[str]) -> list[str]:
-        stored = await asyncio.gather(*[self._queue.result(task) for task in ids])
-        return [each.result.decode() for each in stored]
+    def results(self, ids: list[str]) -> list[str]:
+        return [str(self._app.job(job).result()) for job in ids]
 
-    async def run(self, payload: str) -> str:
-        task = await self._queue.submit(payload.encode())
-        return (await self._queue.result(task)).result.decode()
+    def run(self, payload: str) -> str:
+        return self._upper.submit(payload).result()
 
-    async def close(self) -> None:
-        await self._running.aclose()
+    def close(self) -> None:
+        self._running.close()
 
 
-async def main() -> None:
-    args = backlog.parser().parse_args()
-    async with Client(args.address) as client:
-        report = await backlog.measure(
-            args, lambda name: PinfoldQueue(client, name, args.concurrency)
-        )
+def main() -> None:
+    args = backlog.parse_arguments()
+    # Like the other systems' workers, the supervisor logs only errors.
+    os.environ.update(PINFOLD_HOSTS=args.address, PINFOLD_LOG="error")
+    with pinfold.Client(args.address) as client:
+        report = backlog.measure(args, lambda name: PinfoldQueue(client, name))
     print(json.dumps({"durability": "fsync before every reply", **report}))
 
 
-asyncio.run(main())
+if __name__ == "__main__":
+    main()

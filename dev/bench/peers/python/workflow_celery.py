@@ -6,10 +6,14 @@ The variable WORKFLOW selects the shape: `fan-in` or `chain`.
 import os
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import celery
+import celery.states
 from recorder import Recorder
+
+POLL_SECONDS = 0.01
 
 # The worker imports this module, and reads the server's address from its environment.
 app = celery.Celery("workflow_celery")
@@ -26,11 +30,18 @@ def combine(parts: list[str], count: int) -> str:
 
 
 def fan_in(payload: str, count: int) -> str:
-    return celery.chord([upper.s(payload) for _ in range(count)])(combine.s(count)).get()
+    return result_of(celery.chord([upper.s(payload) for _ in range(count)])(combine.s(count)).id)
 
 
 def chain(payload: str, count: int) -> str:
-    return celery.chain(upper.s(payload), *(upper.s() for _ in range(count - 1)))().get()
+    return result_of(celery.chain(upper.s(payload), *(upper.s() for _ in range(count - 1)))().id)
+
+
+def result_of(task: str) -> str:
+    """Polls for one result. `get` also follows all earlier tasks, which takes minutes."""
+    while (meta := app.backend.get_task_meta(task))["status"] not in celery.states.READY_STATES:
+        time.sleep(POLL_SECONDS)
+    return meta["result"]
 
 
 def main() -> None:

@@ -27,7 +27,7 @@ const EXPIRY_INTERVAL: Duration = Duration::from_micros(21_600);
 /// How long the master may still take to delete a result after a very short measurement.
 const DELETION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Fill a queue with results, print a line, run tasks, and print the measurement as JSON
+/// Fill a queue with results, print a line, wait for one, run tasks, and print the result as JSON
 #[derive(Parser)]
 #[command(name = "pinfold-queue-load")]
 struct Args {
@@ -55,10 +55,16 @@ async fn main() -> Result<()> {
         (&clients[0], &clients[1..=WORKERS], &clients[1 + WORKERS..]);
     let filling = Instant::now();
     fill(master, args.results, duration).await?;
-    // The oldest results expire from now on. The others outlast the measurement.
-    let retention = Some(filling.elapsed().max(2 * duration));
     println!("filled");
     std::io::stdout().flush()?;
+    let go = tokio::task::spawn_blocking(|| std::io::stdin().read_line(&mut String::new()));
+    while !go.is_finished() {
+        // The server only checks whether a snapshot is due when it applies a write.
+        master.set(ROOT, "", -1).await?;
+        tokio::time::sleep(EXPIRY_INTERVAL).await;
+    }
+    // The oldest results expire from now on. The others outlast the measurement.
+    let retention = Some(filling.elapsed().max(2 * duration));
 
     // The measurement includes the election, as after a change of master.
     let (started, options) =

@@ -15,11 +15,13 @@ use super::comparison::Series;
 use super::library::Library;
 use super::rows::Row;
 use super::target::Baseline;
+use super::threads::ThreadProfile;
 
 /// The number of tasks that run one at a time after the drain.
 const SINGLES: u64 = 500;
-/// The size of Celery's backlog. The full backlog would take Celery about a minute per round.
+/// The backlogs of the slower systems, for which the full one would take up to a minute per round.
 const CELERY_TASKS: u64 = 3000;
+const DRAMATIQ_TASKS: u64 = 10_000;
 const QUICK_TASKS: u64 = 50;
 const QUICK_SINGLES: u64 = 2;
 
@@ -31,10 +33,9 @@ struct BacklogReport {
     durability: String,
     tasks: u64,
     submitted_per_second: f64,
-    drained_per_second: f64,
-    /// The program's CPU time per drained task. It is absent if the worker is another process.
-    #[serde(default)]
-    drain_cpu_us: f64,
+    /// The start and the end of the drain, in seconds on the monotonic clock.
+    drain_started: f64,
+    drain_ended: f64,
     single_p50_us: f64,
     single_p99_us: f64,
 }
@@ -62,8 +63,9 @@ impl Harness<'_> {
                 Baseline::OneServer => (ours, Row { servers: 1, ..row }),
                 Baseline::TenthOfTasks => (ours, Row { nodes: row.nodes / 10, ..row }),
                 _ if self.quick => continue,
-                Baseline::Client(library @ (Library::Celery | Library::SoloCelery)) => {
-                    (library, Row { nodes: CELERY_TASKS, ..row })
+                Baseline::Client(it @ Library::Celery) => (it, Row { nodes: CELERY_TASKS, ..row }),
+                Baseline::Client(it @ Library::Dramatiq) => {
+                    (it, Row { nodes: DRAMATIQ_TASKS, ..row })
                 }
                 _ => (baseline.library().context("the baseline is not a task queue")?, row),
             };
@@ -91,33 +93,44 @@ impl Harness<'_> {
     fn run_backlog(&self, contestant: &Contestant) -> Result<BacklogReport> {
         let Contestant { library, row, program, redis, .. } = contestant;
         let singles = if self.quick { QUICK_SINGLES } else { SINGLES };
-        let run = |address: &str| {
+        let command = |address: &str| {
             let mut command = Command::new(program.get_program());
             command.envs(program.get_envs().filter_map(|(name, value)| Some((name, value?))));
             command.args(program.get_args()).arg(address);
             let numbers = [row.window as u64, row.bytes as u64, row.nodes, singles];
-            let output = step::output(command.args(numbers.map(|number| number.to_string())))?;
+            command.args(numbers.map(|number| number.to_string()));
+            command
+        };
+        let run = |mut command: Command| -> Result<BacklogReport> {
+            let output = step::output(&mut command)?;
             serde_json::from_str(&output).with_context(|| format!("invalid report {output:?}"))
         };
         if let Some(redis) = redis {
             let dir = tempfile::tempdir_in(self.dir)?;
             let server = redis.start(dir.path(), library.redis_options())?;
-            return run(server.address());
+            return run(command(server.address()));
         }
         let cluster = self.start(Kind::Pinfold, row, "")?;
-        run(&cluster.hosts())
+        if !self.counts_threads {
+            return run(command(&cluster.hosts()));
+        }
+        let profile = ThreadProfile::start(&cluster, self.dir)?;
+        let report = run(profile.wrap(&command(&cluster.hosts())))?;
+        let costs = profile.finish(report.drain_started..report.drain_ended, report.tasks)?;
+        println!("{}, per task of the drain:\n{costs}", library.name());
+        Ok(report)
     }
 }
 
 impl Series {
     fn push_report(&mut self, report: BacklogReport) {
         let (p50, p99) = (report.single_p50_us, report.single_p99_us);
+        let seconds = report.drain_ended - report.drain_started;
         self.rounds.push(Measurement {
             operations: report.tasks,
-            seconds: report.tasks as f64 / report.drained_per_second,
-            per_second: report.drained_per_second,
+            seconds,
+            per_second: report.tasks as f64 / seconds,
             submitted_per_second: report.submitted_per_second,
-            load_us: report.drain_cpu_us,
             latency: Latency { p50, p99, ..Latency::default() },
             ..Measurement::default()
         });

@@ -10,11 +10,13 @@ use super::target::Metric::{self, Median, Memory, ServerCpu, SubmitRate, Through
 /// The title, the row and the metric of each result, in the order of the page.
 const HEADLINES: &[(&str, &str, Metric)] = &[
     ("Drain a backlog, Node", "tasks-node", Throughput),
+    ("Drain under pinfold work, Node", "tasks-node-work", Throughput),
     ("Submit in bulk, Node", "tasks-node", SubmitRate),
     ("One task to its result, Node", "tasks-node", Median),
     ("Drain a backlog, Python", "tasks-python", Throughput),
     ("Drain a backlog on three servers, Node", "tasks-node-3", Throughput),
-    ("Tasks in four worker processes, Python", "work-python", Throughput),
+    ("Fan-in of 10,000 parts, Node", "fan-in-node", Throughput),
+    ("Chain of 1,000 steps, Node", "chain-node", Throughput),
     ("Durable writes", "set", Throughput),
     ("Reads", "get", Throughput),
     ("Server CPU time per read", "get", ServerCpu),

@@ -9,8 +9,10 @@ use xtask::build::{cache, capi, node, python, third_party, workspace};
 use super::Harness;
 use super::cluster::Kind;
 
-/// The pip requirement for Celery.
+/// The pip requirements for Celery, Dramatiq and the fast parser of their Redis client.
 const CELERY: &str = "celery[redis]==5.7.0";
+const DRAMATIQ: &str = "dramatiq[redis]==2.2.1";
+const HIREDIS: &str = "hiredis==3.5.0";
 /// The npm packages for BullMQ.
 const BULLMQ: &[&str] = &["bullmq@6.9.0", "ioredis@6.2.0"];
 
@@ -32,11 +34,12 @@ pub(super) enum Library {
     RustMaxStarts,
     PythonTasks,
     Celery,
-    SoloCelery,
+    Dramatiq,
     PythonWork,
     /// Celery under the same load as `PythonWork`.
     CeleryWork,
     NodeTasks,
+    NodeWork,
     BullMq,
     DurableBullMq,
     PythonLock,
@@ -78,18 +81,18 @@ impl Library {
             Library::RustTasks => "Pinfold, Rust, master",
             Library::RustMaxRunning => "Pinfold, Rust, max_running",
             Library::RustMaxStarts => "Pinfold, Rust, max_starts",
-            Library::PythonTasks => "Pinfold, Python, master",
-            Library::PythonWork => "Pinfold, Python, pinfold work",
+            Library::PythonTasks | Library::PythonWork => "Pinfold, Python, pinfold work",
             Library::Celery | Library::CeleryWork => "Celery prefork, Redis in memory",
-            Library::SoloCelery => "Celery solo, Redis in memory",
-            Library::NodeTasks => "Pinfold, Node, master",
+            Library::Dramatiq => "Dramatiq, Redis in memory",
+            Library::NodeTasks => "Pinfold, Node, App",
+            Library::NodeWork => "Pinfold, Node, pinfold work",
             Library::BullMq => "BullMQ, Redis in memory",
             Library::DurableBullMq => "BullMQ, Redis with fsync",
             Library::PythonLock => "Pinfold, Python, lock",
             Library::RustLock => "Pinfold, Rust, lock",
             Library::EtcdLock => "etcd, crate etcd-client",
             Library::Workflow(_, Shape::Independent) => "Pinfold, independent jobs",
-            Library::Workflow(Engine::Node, _) => "Pinfold, Node, App",
+            Library::Workflow(Engine::Node, _) => Library::NodeTasks.name(),
             Library::Workflow(Engine::Python, _) => Library::PythonWork.name(),
             Library::Workflow(Engine::BullMq, _) => Library::DurableBullMq.name(),
             Library::Workflow(Engine::Celery, _) => "Celery prefork, Redis with fsync",
@@ -99,7 +102,7 @@ impl Library {
     /// Returns the server that the library connects to, or `None` if it connects to Redis.
     pub(super) fn server(self) -> Option<Kind> {
         match self {
-            Library::Celery | Library::SoloCelery | Library::CeleryWork => None,
+            Library::Celery | Library::Dramatiq | Library::CeleryWork => None,
             Library::BullMq | Library::DurableBullMq => None,
             Library::Workflow(Engine::BullMq | Engine::Celery, _) => None,
             Library::EtcdLock => Some(Kind::Etcd),
@@ -133,7 +136,7 @@ impl Library {
                 .map(|_| node::modules())
         };
         let kazoo = || cache::venv("kazoo", &[third_party::KAZOO]);
-        let celery = || cache::venv("bench-celery", &[CELERY, "hiredis==3.5.0"]);
+        let celery = || cache::venv("bench-celery", &[CELERY, HIREDIS]);
         let bullmq = || third_party::node_modules("bench-bullmq", BULLMQ);
         let with_program = |mut command: Command| {
             command.env("PINFOLD_PROGRAM", programs.own.join("pinfold"));
@@ -143,21 +146,21 @@ impl Library {
             Library::Asyncio => python_script(our_python()?, "pinfold_asyncio.py"),
             Library::Pipeline => python_script(our_python()?, "pinfold_pipelined.py"),
             Library::Python => python_script(our_python()?, "pinfold_sync.py"),
-            Library::PythonTasks => python_script(our_python()?, "tasks_pinfold.py"),
+            Library::PythonTasks => with_program(python_script(our_python()?, "tasks_pinfold.py")),
             Library::PythonWork => with_program(python_script(our_python()?, "work_pinfold.py")),
             Library::PythonLock => python_script(our_python()?, "lock_pinfold.py"),
             Library::KazooAsync => python_script(kazoo()?, "kazoo_async.py"),
             Library::KazooSync => python_script(kazoo()?, "kazoo_sync.py"),
             Library::KazooLock => python_script(kazoo()?, "lock_kazoo.py"),
             Library::Celery => python_script(celery()?, "tasks_celery.py"),
-            Library::SoloCelery => {
-                let mut command = Library::Celery.command(harness)?;
-                command.arg("--pool=solo");
-                command
+            Library::Dramatiq => {
+                let requirements = [DRAMATIQ, HIREDIS];
+                python_script(cache::venv("bench-dramatiq", &requirements)?, "tasks_dramatiq.py")
             }
             Library::CeleryWork => python_script(celery()?, "work_celery.py"),
             Library::Node => node_script(our_node()?, "pinfold.mjs"),
             Library::NodeTasks => node_script(our_node()?, "tasks_pinfold.mjs"),
+            Library::NodeWork => with_program(Library::NodeTasks.command(harness)?),
             Library::NodeZookeeperClient => node_script(
                 third_party::node_modules(
                     "node-zookeeper-client",

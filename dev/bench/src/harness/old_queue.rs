@@ -40,21 +40,44 @@ impl Harness<'_> {
         let mut command = Command::new(self.programs.own.join("pinfold-queue-load"));
         command.arg(cluster.hosts()).arg(row.nodes.to_string()).stdout(Stdio::piped());
         command.args([row.sessions.to_string(), row.window.to_string(), seconds.to_string()]);
-        let mut load = command.spawn().context("cannot start pinfold-queue-load")?;
+        let mut load =
+            command.stdin(Stdio::piped()).spawn().context("cannot start pinfold-queue-load")?;
         let mut lines = BufReader::new(load.stdout.take().context("no output")?).lines();
         // The first line reports that the queue is filled.
-        if lines.next().is_some() && restarts {
-            std::thread::sleep(Duration::from_secs_f64(seconds / 3.0));
-            if let Err(error) = restart(&mut cluster) {
-                load.kill()?;
-                load.wait()?;
-                return Err(error);
+        let started = lines.next().context("the queue was not filled").and_then(|_| {
+            if !self.quick {
+                wait_for_snapshots(&cluster)?;
             }
+            drop(load.stdin.take());
+            if restarts {
+                std::thread::sleep(Duration::from_secs_f64(seconds / 3.0));
+                restart(&mut cluster)?;
+            }
+            Ok(())
+        });
+        if let Err(error) = started {
+            load.kill()?;
+            load.wait()?;
+            return Err(error);
         }
         let (report, status) = (lines.next(), load.wait()?);
         ensure!(status.success(), "pinfold-queue-load failed: {status}");
         serde_json::from_str(&report.context("no measurement")??).context("invalid measurement")
     }
+}
+
+/// Waits until the server writes no snapshot. Filling stores a day's results within two minutes,
+/// which leaves the snapshots further behind than a queue's own work would.
+fn wait_for_snapshots(cluster: &Cluster) -> Result<()> {
+    let dir = cluster.members[0].dir.path().join("data/snapshots");
+    let mut idle_polls = 0;
+    while idle_polls < 2 {
+        std::thread::sleep(Duration::from_millis(500));
+        let mut files = std::fs::read_dir(&dir)?.flatten();
+        let is_writing = files.any(|file| file.path().extension().is_some_and(|it| it == "tmp"));
+        idle_polls = if is_writing { 0 } else { idle_polls + 1 };
+    }
+    Ok(())
 }
 
 fn restart(cluster: &mut Cluster) -> Result<()> {

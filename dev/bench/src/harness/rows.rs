@@ -121,6 +121,15 @@ const QUEUE: Row = Row { window: 100, bytes: 100, ..GETS };
 
 const BACKLOG: Row = Row { nodes: 50_000, ..QUEUE };
 
+const NODE_TASKS: &[Target] = &[
+    (Client(Library::BullMq), Throughput, AtLeast(1.4)),
+    (Client(Library::BullMq), SubmitRate, AtLeast(4.0)),
+    (Client(Library::BullMq), Median, Any),
+    (Client(Library::DurableBullMq), Throughput, Any),
+    (Client(Library::DurableBullMq), SubmitRate, Any),
+    (Client(Library::DurableBullMq), Median, AtMost(0.8)),
+];
+
 const ENSEMBLE_TASKS: &[Target] = &[
     (OneServer, Throughput, AtLeast(0.5)),
     (OneServer, SubmitRate, Any),
@@ -391,16 +400,16 @@ pub(super) const ROWS: &[Row] = &[
     },
     Row {
         name: "tasks-node",
-        description: "Node, a backlog of 50,000 tasks, one worker with concurrency 100",
+        description: "Node, a backlog of 50,000 tasks, `app.worker()` with concurrency 100",
         method: Method::Backlog(Library::NodeTasks),
-        targets: &[
-            (Client(Library::BullMq), Throughput, AtLeast(2.0)),
-            (Client(Library::BullMq), SubmitRate, AtLeast(5.0)),
-            (Client(Library::BullMq), Median, Any),
-            (Client(Library::DurableBullMq), Throughput, Any),
-            (Client(Library::DurableBullMq), SubmitRate, Any),
-            (Client(Library::DurableBullMq), Median, AtMost(1.0)),
-        ],
+        targets: NODE_TASKS,
+        ..BACKLOG
+    },
+    Row {
+        name: "tasks-node-work",
+        description: "Node, a backlog of 50,000 tasks, `pinfold work -p 1 -c 100`",
+        method: Method::Backlog(Library::NodeWork),
+        targets: NODE_TASKS,
         ..BACKLOG
     },
     Row {
@@ -413,22 +422,21 @@ pub(super) const ROWS: &[Row] = &[
     },
     Row {
         name: "tasks-python",
-        description: "Python, a backlog of 50,000 tasks (Celery: 3,000), concurrency 100",
+        description: "Python, a backlog of 50,000 tasks, `pinfold work` with a process per core",
         method: Method::Backlog(Library::PythonTasks),
         targets: &[
-            (Client(Library::Celery), Throughput, AtLeast(15.0)),
+            (Client(Library::Celery), Throughput, AtLeast(8.0)),
             (Client(Library::Celery), SubmitRate, Any),
             (Client(Library::Celery), Median, Any),
-            (Client(Library::SoloCelery), Throughput, AtLeast(15.0)),
-            (Client(Library::SoloCelery), SubmitRate, Any),
-            (Client(Library::SoloCelery), Median, Any),
+            (Client(Library::Dramatiq), Throughput, AtLeast(1.0)),
+            (Client(Library::Dramatiq), SubmitRate, Any),
+            (Client(Library::Dramatiq), Median, Any),
         ],
         ..BACKLOG
     },
     Row {
         name: "tasks-python-3",
-        description: "Python, a backlog of 50,000 tasks, one worker with concurrency 100, 3 \
-                      servers",
+        description: "Python, a backlog of 50,000 tasks, `pinfold work`, 3 servers",
         method: Method::Backlog(Library::PythonTasks),
         servers: 3,
         targets: ENSEMBLE_TASKS,

@@ -154,7 +154,7 @@ impl fmt::Display for Bound {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Bound::AtLeast(bound) => write!(f, ">= {bound}"),
-            Bound::AtMost(bound) if *bound > 0.9 => write!(f, "<= {bound}"),
+            Bound::AtMost(bound) if *bound > 0.5 => write!(f, "<= {bound}"),
             Bound::AtMost(bound) => write!(f, "<= 1/{:.0}", 1.0 / bound),
             Bound::MaxOverhead(bound) => write!(f, "<= {bound} us more"),
             Bound::Any => write!(f, "any"),
