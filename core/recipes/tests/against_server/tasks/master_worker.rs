@@ -1,7 +1,7 @@
 //! Tests of masters and workers against a real server, including failovers and lost replies.
 
 use bytes::Bytes;
-use pinfold_client::{Acl, CreateMode, Outcome, WatcherType};
+use pinfold_client::{Acl, Client, CreateMode, Options, Outcome, WatcherType};
 use pinfold_recipes::{
     Cause, Master, MasterEvent, MasterOptions, Question, SubmitOptions, TaskQueue, Worker,
     WorkerEvent, WorkerOptions,
@@ -21,12 +21,15 @@ fn payloads(count: u32) -> Vec<Bytes> {
 async fn every_task_is_assigned_and_completed_once() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
-    let client = fixture.client().await;
+    // The counts below are exact only if no connection is lost. A busy ZooKeeper can stall for
+    // longer than the fixture's session timeout, so these clients use the default timeout.
+    let connect = async || Client::connect(Options::new(&fixture.hosts)).await.expect("connect");
+    let client = connect().await;
     let master = start_master(&client, &root, "m1").await;
     wait_until_elected(&master).await;
     let mut workers = Vec::new();
     for id in ["w1", "w2", "w3"] {
-        workers.push(spawn_echo_worker(start_worker(&fixture.client().await, &root, id, 8).await));
+        workers.push(spawn_echo_worker(start_worker(&connect().await, &root, id, 8).await));
     }
     let queue = TaskQueue::new(client, &root);
     let payloads = payloads(300);
