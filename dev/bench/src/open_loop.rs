@@ -24,6 +24,8 @@ use crate::{Plan, znodes};
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long the server and the disk still count as disturbed after a snapshot or burst has ended.
 const SETTLE_TIME: Duration = Duration::from_secs(1);
+/// How long a run is extended if no disturbance has started by its planned end.
+const MAX_EXTENSION: Duration = Duration::from_secs(60);
 
 /// Selects the latencies of the requests that complete during a disturbance.
 struct Disturbance {
@@ -36,6 +38,14 @@ struct Disturbance {
 }
 
 impl Disturbance {
+    /// Waits until a disturbance has been seen, or for at most [`MAX_EXTENSION`].
+    async fn wait(&self) {
+        let deadline = Instant::now() + MAX_EXTENSION;
+        while self.last_seen.get().is_none() && Instant::now() < deadline {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
     fn poll(&self, is_active: bool) {
         if is_active {
             self.last_seen.set(Some(Instant::now()));
@@ -148,7 +158,7 @@ pub(crate) async fn run(plan: &Plan) -> Result<Measurement> {
         }
         Ok(())
     });
-    let measured = recorder.measure(plan, tasks).await?;
+    let measured = recorder.measure_until(plan, tasks, disturbance.wait()).await?;
     setup.close().await?;
     bursts.map_or(Ok(()), BurstThread::stop)?;
     ensure!(disturbance.last_seen.get().is_some(), "no snapshot or burst occurred during the run");

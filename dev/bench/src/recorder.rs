@@ -186,12 +186,23 @@ impl Recorder {
     }
 
     /// Warms up, measures for the plan's duration, and waits for the session tasks to finish.
-    pub(crate) async fn measure(&self, plan: &Plan, mut sessions: Tasks) -> Result<Measurement> {
+    pub(crate) async fn measure(&self, plan: &Plan, sessions: Tasks) -> Result<Measurement> {
+        self.measure_until(plan, sessions, async {}).await
+    }
+
+    /// Works like [`Recorder::measure`], but extends the measurement until `done` completes.
+    pub(crate) async fn measure_until(
+        &self,
+        plan: &Plan,
+        mut sessions: Tasks,
+        done: impl Future<Output = ()>,
+    ) -> Result<Measurement> {
         let measurement = async {
             tokio::time::sleep(plan.warmup).await;
             self.is_measuring.set(true);
             let stopwatch = Stopwatch::start(&plan.pids)?;
             tokio::time::sleep(plan.duration).await;
+            done.await;
             let usage = stopwatch.stop()?;
             self.is_measuring.set(false);
             self.is_finished.set(true);
