@@ -46,7 +46,7 @@ struct Batch {
 pub(crate) struct Retry<'a> {
     client: &'a Client,
     layout: &'a Layout,
-    /// A task that fails again during the call is not revived again for the same input.
+    /// A task that fails again during the call is revived only once per revival of its input.
     revived: BTreeSet<Candidate>,
     is_reply_lost: bool,
 }
@@ -95,6 +95,9 @@ impl Retry<'_> {
                     }
                 }
             }
+            // A member may have been revived before, and its dependents may have failed since.
+            let inputs: BTreeSet<_> = batch.ranges.iter().map(|(input, _)| Some(*input)).collect();
+            self.revived.retain(|(_, input)| !inputs.contains(input));
             self.revived.extend(batch.members);
             todo = batch.rest;
             // A dependent may have failed after its range was listed. From now on, none can.
