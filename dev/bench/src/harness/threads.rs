@@ -14,11 +14,12 @@ use xtask::step;
 
 use super::cluster::Cluster;
 
-/// The name and sampling period of each event, and the title and divisor of its column.
-const EVENTS: [(&str, u32, &str, f64); 3] = [
-    ("cpu-clock", 250_000, "us of CPU", 1e3),
-    ("instructions", 500_000, "instructions", 1.0),
-    ("raw_syscalls:sys_enter", 17, "system calls", 1.0),
+/// Each event in the syntax of `perf`, and the title and divisor of its column. A tracepoint has no
+/// sampling period, so every system call is recorded.
+const EVENTS: [(&str, &str, f64); 3] = [
+    ("cpu-clock/period=250000/", "us of CPU", 1e3),
+    ("instructions/period=500000/", "instructions", 1.0),
+    ("raw_syscalls:sys_enter", "system calls", 1.0),
 ];
 
 /// The sum of each of [`EVENTS`], by thread.
@@ -38,11 +39,11 @@ impl ThreadProfile {
         ensure!(step::is_on_path("perf"), "--threads needs perf, which is not on the PATH");
         let mut profile =
             ThreadProfile { dir: tempfile::tempdir_in(dir)?, events: Vec::new(), servers: None };
-        for (name, period, ..) in EVENTS {
+        for (name, ..) in EVENTS {
             let mut probe = Command::new("perf");
             probe.args(["stat", "--field-separator=,", "--log-fd=1", "--event", name, "true"]);
             if step::output(&mut probe).is_ok_and(|counted| !counted.contains("<not ")) {
-                profile.events.push(format!("--event={name}/period={period}/"));
+                profile.events.push(format!("--event={name}"));
             }
         }
         let servers = cluster.members.iter().filter_map(|member| member.process.as_ref());
@@ -111,7 +112,7 @@ fn table(totals: &Totals, operations: u64) -> String {
     let mut text = String::new();
     for (name, sums) in threads.map(|(name, sums)| (&**name, sums)).chain([("total", &all)]) {
         text += &format!("  {name:32}");
-        for (column, (.., title, divisor)) in EVENTS.iter().enumerate() {
+        for (column, (_, title, divisor)) in EVENTS.iter().enumerate() {
             if all[column] > 0.0 {
                 text += &format!(" {:>10.2} {title}", sums[column] / divisor / operations as f64);
             }
@@ -130,13 +131,13 @@ mod tests {
         let samples = "node 12 250000 cpu-clock/period=250000/:\n\
                        V8 Worker 9 500000 cpu-clock/period=250000/:\n\
                        node 12 250000 cpu-clock/period=250000/:\n\
-                       node 12 17 raw_syscalls:sys_enter/period=17/:\n";
+                       node 12 1 raw_syscalls:sys_enter:\n";
         let mut totals = Totals::new();
         add_samples(&mut totals, "client", samples);
         let text = table(&totals, 10);
         let expected = "client 1: V8 Worker 50.00 us of CPU 0.00 system calls \
-                        client 2: node 50.00 us of CPU 1.70 system calls \
-                        total 100.00 us of CPU 1.70 system calls";
+                        client 2: node 50.00 us of CPU 0.10 system calls \
+                        total 100.00 us of CPU 0.10 system calls";
         assert_eq!(text.split_whitespace().collect::<Vec<_>>().join(" "), expected);
     }
 }
