@@ -15,7 +15,7 @@ use crate::tasks::record::TaskId;
 use crate::tasks::settlement::{HeldTask, Settlement};
 use crate::tasks::worker::assignment::{Failure, TaskRef};
 
-/// What becomes of a task whose settlement the server rejects for good.
+/// The action that a worker takes if the server permanently rejects a settlement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OnRejection {
     /// The worker keeps the task, and the caller can settle it in another way.
