@@ -24,8 +24,8 @@ use crate::{Plan, znodes};
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long the server and the disk still count as disturbed after a snapshot or burst has ended.
 const SETTLE_TIME: Duration = Duration::from_secs(1);
-/// How long a run is extended if no disturbance has started by its planned end.
-const MAX_EXTENSION: Duration = Duration::from_secs(60);
+/// A run is extended by up to this multiple of its duration if no disturbance has started.
+const MAX_EXTENSION: u32 = 30;
 
 /// Selects the latencies of the requests that complete during a disturbance.
 struct Disturbance {
@@ -38,9 +38,9 @@ struct Disturbance {
 }
 
 impl Disturbance {
-    /// Waits until a disturbance has been seen, or for at most [`MAX_EXTENSION`].
-    async fn wait(&self) {
-        let deadline = Instant::now() + MAX_EXTENSION;
+    /// Waits until a disturbance has been seen, or for at most `timeout`.
+    async fn wait(&self, timeout: Duration) {
+        let deadline = Instant::now() + timeout;
         while self.last_seen.get().is_none() && Instant::now() < deadline {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -117,6 +117,8 @@ async fn drive_session(
 pub(crate) async fn run(plan: &Plan) -> Result<Measurement> {
     let mut setup = znodes::prepare(plan).await?;
     let parent = znodes::create_parent(&mut setup, 0, CreateMode::Persistent).await?;
+    // The session sends no pings, so it would expire during a long run.
+    setup.close().await?;
     let recorder = Rc::new(Recorder::new());
     let disturbance = Rc::new(Disturbance {
         last_seen: Cell::default(),
@@ -143,11 +145,7 @@ pub(crate) async fn run(plan: &Plan) -> Result<Measurement> {
     let mut is_active: Box<dyn FnMut() -> bool> = match (&bursts, &plan.snapshots) {
         (Some(bursts), _) => Box::new(bursts.detector()),
         (None, Some(dir)) => Box::new(snapshot_detector(dir.clone())),
-        (None, None) => {
-            let measured = recorder.measure(plan, tasks).await?;
-            setup.close().await?;
-            return Ok(measured);
-        }
+        (None, None) => return recorder.measure(plan, tasks).await,
     };
     let (progress, polled) = (recorder.clone(), disturbance.clone());
     tasks.spawn_local(async move {
@@ -158,8 +156,8 @@ pub(crate) async fn run(plan: &Plan) -> Result<Measurement> {
         }
         Ok(())
     });
-    let measured = recorder.measure_until(plan, tasks, disturbance.wait()).await?;
-    setup.close().await?;
+    let started = disturbance.wait(plan.duration * MAX_EXTENSION);
+    let measured = recorder.measure_until(plan, tasks, started).await?;
     bursts.map_or(Ok(()), BurstThread::stop)?;
     ensure!(disturbance.last_seen.get().is_some(), "no snapshot or burst occurred during the run");
     Ok(Measurement { latency: disturbance.selected.latency(), ..measured })
