@@ -33,10 +33,10 @@ pub fn validate(path: &str) -> Result<(), PathError> {
     if path.ends_with('/') {
         return invalid(path, "it must not end with '/'");
     }
-    // Fast path: almost all paths are printable ASCII, which needs no per-character check.
-    let is_printable_ascii = path.bytes().all(|byte| (b' '..=b'~').contains(&byte));
-    let forbidden = || path.char_indices().find(|(_, character)| is_forbidden(*character));
-    if !is_printable_ascii && let Some((offset, character)) = forbidden() {
+    if is_plain(path.as_bytes()) {
+        return Ok(());
+    }
+    if let Some((offset, character)) = path.char_indices().find(|(_, it)| is_forbidden(*it)) {
         let code = character as u32;
         return invalid(path, format!("U+{code:04X} at byte {offset} is not allowed"));
     }
@@ -48,6 +48,15 @@ pub fn validate(path: &str) -> Result<(), PathError> {
         }
     }
     Ok(())
+}
+
+/// Returns `true` if `path` is printable ASCII, and no segment is empty or starts with a dot.
+/// Almost all paths are, and a loop without an early exit can be vectorized.
+fn is_plain(path: &[u8]) -> bool {
+    path.iter().zip(&path[1..]).fold(true, |is_plain, (&before, &byte)| {
+        let is_special = (before == b'/') & ((byte == b'/') | (byte == b'.'));
+        is_plain & (b' '..=b'~').contains(&byte) & !is_special
+    })
 }
 
 /// Validates the path of a sequential create. The path may end with `/`, because the sequence

@@ -65,19 +65,19 @@ impl StateMachine {
         let acl = self.acls.resolve(params.acl, write.auth)?;
         let parent = self.node(parent_path)?;
         check_permission(parent, Perms::CREATE, write)?;
-        let full_path = match sequential {
-            true => parent.sequential_path(params.path),
-            false => params.path.to_owned(),
+        let path: ArcStr = match sequential {
+            true => parent.sequential_path(params.path).into(),
+            false => params.path.into(),
         };
-        paths::validate(&full_path).map_err(|_| ErrorCode::BadArguments)?;
-        if self.tree.get(&full_path).is_some() {
+        paths::validate(&path).map_err(|_| ErrorCode::BadArguments)?;
+        if self.tree.get(&path).is_some() {
             return Err(ErrorCode::NodeExists);
         }
         if matches!(parent.owner(), Owner::Session(_)) {
             return Err(ErrorCode::NoChildrenForEphemerals);
         }
         let added = (1, params.data.map_or(0, <[u8]>::len) as i64);
-        self.check_quota(write, &full_path, added)?;
+        self.check_quota(write, &path, added)?;
         let node = Node {
             data: params.data.map(Arc::from),
             acl,
@@ -94,7 +94,6 @@ impl StateMachine {
             children: None,
         };
         let (stat, own_acl) = (node.stat(), node.acl.clone());
-        let path: ArcStr = full_path.into();
         let zxid = write.zxid;
         let parent = self.tree.insert(&path, parent_path, node, |parent| {
             // Once a counter that is not wide reaches `i32::MAX`, we stop updating both the

@@ -87,11 +87,14 @@ impl ServerVersion {
     /// cannot emulate it.
     pub(crate) fn unsupported_error(self, request: &Request) -> Option<Error> {
         let unsupported = |op: OpCode| {
-            let message = format!(
-                "the server is too old for this request, which needs Apache ZooKeeper {} or later",
-                ServerVersion::introduced_in(op).release()
-            );
-            (!self.supports(op)).then(|| Error::new(ErrorCode::Unimplemented, message))
+            (!self.supports(op)).then(|| {
+                let release = ServerVersion::introduced_in(op).release();
+                let message = format!(
+                    "the server is too old for this request, which needs Apache ZooKeeper \
+                     {release} or later"
+                );
+                Error::new(ErrorCode::Unimplemented, message)
+            })
         };
         match request {
             Request::Create { mode, .. } => unsupported(self.create_op(*mode)),

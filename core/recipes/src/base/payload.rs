@@ -51,8 +51,7 @@ pub(crate) fn encode<H: Serialize>(head: &H, body: &[u8]) -> Bytes {
 /// Splits a record into its header and body, without copying the body. Returns a description of the
 /// problem if the record is malformed.
 pub(crate) fn decode<H: DeserializeOwned>(data: &Bytes) -> Result<(H, Bytes), String> {
-    let end =
-        data.iter().position(|b| *b == b'\n').ok_or("not a record: the header line is missing")?;
+    let end = memchr::memchr(b'\n', data).ok_or("not a record: the header line is missing")?;
     let head =
         serde_json::from_slice(&data[..end]).map_err(|error| format!("not a record: {error}"))?;
     Ok((head, data.slice(end + 1..)))

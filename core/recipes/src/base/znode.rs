@@ -109,7 +109,11 @@ pub(crate) async fn delete_if_czxid(client: &Client, path: &str, czxid: i64) -> 
 
 /// Returns an operation that creates a persistent znode with the client's default ACL.
 pub(crate) fn create_persistent_op(path: String, data: Bytes) -> MultiOp {
-    MultiOp::create(path, data, CreateMode::Persistent, &Acl::client_default())
+    create_op(path, data, CreateMode::Persistent)
+}
+
+fn create_op(path: String, data: Bytes, mode: CreateMode) -> MultiOp {
+    MultiOp::Create { path, data: Some(data), mode, acl: Acl::client_default(), ttl_ms: 0 }
 }
 
 /// Returns the operations that create a znode and advance it to `version` within one multi.
@@ -119,12 +123,11 @@ pub(crate) fn create_at_version_ops(
     data: Bytes,
     version: i32,
 ) -> Vec<MultiOp> {
-    let create = |data: Bytes| MultiOp::create(path.clone(), data, mode, &Acl::client_default());
-    let set = |data| MultiOp::SetData { path: path.clone(), data: Some(data), version: -1 };
     if version == 0 {
-        return vec![create(data)];
+        return vec![create_op(path, data, mode)];
     }
-    let mut ops = vec![create(Bytes::new())];
+    let set = |data| MultiOp::SetData { path: path.clone(), data: Some(data), version: -1 };
+    let mut ops = vec![create_op(path.clone(), Bytes::new(), mode)];
     ops.extend((1..version).map(|_| set(Bytes::new())));
     ops.push(set(data));
     ops

@@ -186,8 +186,7 @@ impl HeldTask {
 
     /// Returns the operations that create the task's next znode and delete the assignment.
     fn ops(&self, settlement: &Settlement, state: &ClaimState, now_ms: i64) -> Vec<MultiOp> {
-        let head = TaskHead { progress: state.progress, offer: false, ..self.head.clone() };
-        let mut ops = self.destination_ops(settlement, &head, now_ms);
+        let mut ops = self.destination_ops(settlement, state.progress, now_ms);
         // Delete the assignment before creating the task's next znode. This frees space for the new
         // znode even if a quota is full. A result is created first unless it has been rejected, so
         // that masters learn of it before they see the assignment disappear.
@@ -199,49 +198,55 @@ impl HeldTask {
         ops
     }
 
-    /// Returns the operations that create the task's next znode.
+    /// Returns the operations that create the task's next znode. `progress` is whether the task has
+    /// a progress znode.
     pub(crate) fn destination_ops(
         &self,
         settlement: &Settlement,
-        head: &TaskHead,
+        progress: bool,
         now_ms: i64,
     ) -> Vec<MultiOp> {
+        let head = || TaskHead { progress, offer: false, ..self.head.clone() };
         match settlement {
             Settlement::Done(result) => {
-                let name = function_name(&head.needs);
-                let done = ResultHead {
-                    attempt: head.attempt,
-                    worker: self.worker.clone(),
-                    id: head.id.clone(),
-                    token: self.czxid,
-                    key: head.key.clone(),
-                    submitted: head.submitted,
-                    due: head.due,
-                    started: head.started,
-                    ended: now_ms,
-                    keep: head.keep,
-                    name: name.to_owned(),
-                    args: (!name.is_empty()).then(|| KeptArguments::of(&self.payload)).flatten(),
-                    metadata: head.metadata.clone(),
-                };
-                let mut ops = result_ops(&self.layout, &self.task, &done, result);
-                ops.extend(head.progress.then(|| delete_progress(&self.layout, &self.task)));
+                let mut ops =
+                    result_ops(&self.layout, &self.task, &self.result_head(now_ms), result);
+                ops.extend(progress.then(|| delete_progress(&self.layout, &self.task)));
                 ops
             }
             Settlement::Forwarded(other) => {
-                let links = head.links.with_forward(Some((*other, self.worker.clone())));
-                let next = TaskHead { links, ..head.clone() };
+                let links = self.head.links.with_forward(Some((*other, self.worker.clone())));
+                let next = TaskHead { links, ..head() };
                 create_task_ops(self.layout.task(&self.task), &next, &self.payload)
             }
             Settlement::Returned => {
-                create_task_ops(self.layout.task(&self.task), head, &self.payload)
+                create_task_ops(self.layout.task(&self.task), &head(), &self.payload)
             }
             Settlement::Declined => {
-                let next = TaskHead { from: self.worker.clone(), ..head.clone() };
+                let next = TaskHead { from: self.worker.clone(), ..head() };
                 create_task_ops(self.layout.task(&self.task), &next, &self.payload)
             }
-            Settlement::Unfit(misfit) => misfit.ops(self, head, now_ms),
-            Settlement::Failed(failure) => self.retry_or_dead_letter_ops(failure, head, now_ms),
+            Settlement::Unfit(misfit) => misfit.ops(self, &head(), now_ms),
+            Settlement::Failed(failure) => self.retry_or_dead_letter_ops(failure, &head(), now_ms),
+        }
+    }
+
+    fn result_head(&self, now_ms: i64) -> ResultHead {
+        let (head, name) = (&self.head, function_name(&self.head.needs));
+        ResultHead {
+            attempt: head.attempt,
+            worker: self.worker.clone(),
+            id: head.id.clone(),
+            token: self.czxid,
+            key: head.key.clone(),
+            submitted: head.submitted,
+            due: head.due,
+            started: head.started,
+            ended: now_ms,
+            keep: head.keep,
+            name: name.to_owned(),
+            args: (!name.is_empty()).then(|| KeptArguments::of(&self.payload)).flatten(),
+            metadata: head.metadata.clone(),
         }
     }
 

@@ -8,9 +8,10 @@
 //! reads a start record for an offer that has a short deadline, counts against a rate limit or has
 //! become overdue.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use rustc_hash::FxHashMap;
 use tokio::time::Instant;
 
 use crate::tasks::record::starts::StartRecord;
@@ -101,7 +102,7 @@ struct WatchedOffer {
 /// The assignments that have a deadline, ordered by expiry.
 #[derive(Debug, Default)]
 pub(crate) struct Deadlines {
-    tracked: HashMap<TaskId, Tracked>,
+    tracked: FxHashMap<TaskId, Tracked>,
     timers: BTreeSet<(Instant, TaskId)>,
     watched: BTreeMap<String, BTreeMap<TaskId, WatchedOffer>>,
     /// The workers whose start record must be read.

@@ -148,8 +148,9 @@ impl Reclaim<'_> {
                 } else {
                     Settlement::Returned
                 };
-                let held_task = HeldTask::new(layout, worker, task, (head.clone(), payload), stat);
-                ops.extend(held_task.destination_ops(&settlement, &head, now(client)));
+                let held_task = HeldTask::new(layout, worker, task, (head, payload), stat);
+                let progress = held_task.head.progress;
+                ops.extend(held_task.destination_ops(&settlement, progress, now(client)));
             }
             Err(reason) => ops.push(unreadable_letter_op(client, layout, task, data, reason)),
         }

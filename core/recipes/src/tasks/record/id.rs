@@ -3,7 +3,8 @@
 use std::borrow::Borrow;
 use std::fmt;
 use std::hash::{Hash, Hasher};
-use std::sync::Arc;
+
+use smol_str::SmolStr;
 
 /// The ID of a task, which is `t-` followed by a sequence number from the server.
 ///
@@ -13,7 +14,7 @@ pub struct TaskId {
     /// The first 16 digits, packed so that they sort like `name`. Masters and workers keep tasks in
     /// ordered maps, and most comparisons then need no access to the string.
     prefix: u64,
-    name: Arc<str>,
+    name: SmolStr,
 }
 
 impl TaskId {

@@ -177,8 +177,11 @@ impl StepRunner {
                     let (worker, record) =
                         (head.links.forwarding_worker(), (head.clone(), payload.clone()));
                     let held_task = HeldTask::new(layout, worker, task, record, stat);
-                    let ops =
-                        held_task.destination_ops(&Settlement::Done(result), head, now(client));
+                    let ops = held_task.destination_ops(
+                        &Settlement::Done(result),
+                        head.progress,
+                        now(client),
+                    );
                     return self.replace(&waiting, ops).await;
                 }
             },
