@@ -9,6 +9,7 @@
 
 mod apply;
 mod digests;
+mod events;
 mod followers;
 mod formation;
 mod handover;

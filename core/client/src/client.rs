@@ -2,6 +2,7 @@
 
 mod builder;
 mod convert;
+mod event_data;
 mod range;
 mod retry;
 mod size;
@@ -208,9 +209,18 @@ impl Client {
         request: Request,
         convert: fn(Response) -> Option<T>,
     ) -> (Pending<T>, Watch) {
+        self.watch_with_data(request, convert, false)
+    }
+
+    fn watch_with_data<T>(
+        &self,
+        request: Request,
+        convert: fn(Response) -> Option<T>,
+        wants_data: bool,
+    ) -> (Pending<T>, Watch) {
         let shared = self.shared().into_owned();
         let id = shared.next_watch();
-        let (events, event_receiver) = event_channel();
+        let (events, event_receiver) = event_channel(wants_data);
         let (sender, receiver) = oneshot::channel();
         let watch = Some(Target::Channel(id, events));
         let call = Call { watch, ..Call::new(request, Completion::Future(sender)) };

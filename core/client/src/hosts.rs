@@ -98,10 +98,14 @@ pub(crate) fn is_inside(chroot: &str, path: &str) -> bool {
 
 /// Strips the chroot from a server path. Paths outside the chroot are returned unchanged.
 pub(crate) fn to_caller(chroot: &str, path: String) -> String {
+    if chroot.is_empty() { path } else { caller_path(chroot, &path).to_owned() }
+}
+
+/// Removes the chroot like [`to_caller`], without copying the path.
+pub(crate) fn caller_path<'a>(chroot: &str, path: &'a str) -> &'a str {
     match path.strip_prefix(chroot) {
-        _ if chroot.is_empty() => path,
-        Some("") => "/".to_owned(),
-        Some(rest) if rest.starts_with('/') => rest.to_owned(),
+        Some("") if !chroot.is_empty() => "/",
+        Some(rest) if rest.starts_with('/') => rest,
         _ => path,
     }
 }

@@ -5,6 +5,8 @@ use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, ready};
 
+use bytes::Bytes;
+use pinfold_proto::Stat;
 use tokio::sync::oneshot;
 
 use crate::session::chain::SessionChain;
@@ -96,12 +98,27 @@ impl Watch {
     /// # Cancel safety
     /// This method is cancel safe. No event is lost if the future is dropped before it completes.
     pub async fn next(&mut self) -> Option<WatchEvent> {
-        poll_fn(|context| self.receiver.poll_recv(context)).await
+        Some(self.next_with_data().await?.0)
     }
 
     /// Returns the next event without waiting, or `None` if no event is available.
     pub fn try_next(&mut self) -> Option<WatchEvent> {
-        self.receiver.try_recv()
+        Some(self.receiver.try_recv()?.0)
+    }
+
+    /// Waits like [`Watch::next`], and also returns the data of a created node if the server has
+    /// sent it. See [`crate::Client::add_watch_with_data`].
+    #[doc(hidden)]
+    pub async fn next_with_data(&mut self) -> Option<(WatchEvent, Option<(Bytes, Stat)>)> {
+        let (event, data) = poll_fn(|context| self.receiver.poll_recv(context)).await?;
+        Some((event, data.map(|data| *data)))
+    }
+
+    /// Returns the next event like [`Watch::next_with_data`], but without waiting.
+    #[doc(hidden)]
+    pub fn try_next_with_data(&mut self) -> Option<(WatchEvent, Option<(Bytes, Stat)>)> {
+        let (event, data) = self.receiver.try_recv()?;
+        Some((event, data.map(|data| *data)))
     }
 }
 
@@ -109,7 +126,7 @@ impl futures_core::Stream for Watch {
     type Item = WatchEvent;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.receiver.poll_recv(context)
+        self.receiver.poll_recv(context).map(|queued| Some(queued?.0))
     }
 }
 

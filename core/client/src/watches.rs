@@ -19,12 +19,28 @@ pub(crate) mod emulated;
 pub(crate) mod merged;
 
 use active::ActiveWatches;
-use channel::EventSender;
+use channel::{EventSender, NodeData};
 use merged::MergedWatches;
 
 /// The maximum total size of the paths in one `SetWatches` request, in bytes. ZooKeeper's clients
 /// use the same limit to keep the request below `jute.maxbuffer` (ZOOKEEPER-706).
 const MAX_RESTORE_BATCH: usize = 128 * 1024;
+
+/// A change that the server has reported. Each watch that it matches gets its own [`WatchEvent`].
+#[derive(Clone, Copy)]
+pub(crate) struct Change<'a> {
+    pub(crate) kind: EventKind,
+    /// The path without the chroot.
+    pub(crate) path: &'a str,
+    pub(crate) zxid: i64,
+    pub(crate) data: Option<&'a NodeData>,
+}
+
+impl Change<'_> {
+    fn to_event(self) -> WatchEvent {
+        WatchEvent { kind: self.kind, path: self.path.to_owned(), zxid: self.zxid }
+    }
+}
 
 /// The receiver of a watch's events.
 #[derive(Clone)]
@@ -58,10 +74,10 @@ impl Target {
         }
     }
 
-    fn deliver(&self, event: WatchEvent) {
+    fn deliver(&self, event: WatchEvent, data: Option<&NodeData>) {
         match self {
             Target::Sink(ticket, sink) => sink.event(*ticket, event),
-            Target::Channel(_, sender) => sender.send(event),
+            Target::Channel(_, sender) => sender.send(event, data),
         }
     }
 
@@ -233,24 +249,23 @@ impl Watches {
                 found = true;
                 self.active.remove(target.key());
                 let path = caller_path.to_owned();
-                target.deliver(WatchEvent { kind: kind.removal_event(), path, zxid: -1 });
+                target.deliver(WatchEvent { kind: kind.removal_event(), path, zxid: -1 }, None);
             }
         }
         found
     }
 
     /// Delivers an event to all matching watches, and removes the one-shot watches that fired.
-    pub(crate) fn deliver(&mut self, kind: EventType, server_path: &str, event: &WatchEvent) {
-        self.deliver_one_shot(kind, server_path, event);
-        self.deliver_persistent(kind, server_path, event);
+    pub(crate) fn deliver(&mut self, kind: EventType, server_path: &str, change: Change<'_>) {
+        self.deliver_one_shot(kind, server_path, change);
+        self.deliver_persistent(kind, server_path, change);
         if matches!(kind, EventType::NodeCreated | EventType::NodeDeleted)
             && let (Some(parent), Some(path)) =
-                (path::parent(server_path), path::parent(&event.path))
+                (path::parent(server_path), path::parent(change.path))
             && self.merged.is_recursive(parent)
         {
-            let kind = EventKind::ChildrenChanged;
-            let event = WatchEvent { kind, path: path.to_owned(), zxid: event.zxid };
-            self.deliver(EventType::NodeChildrenChanged, parent, &event);
+            let change = Change { kind: EventKind::ChildrenChanged, path, data: None, ..change };
+            self.deliver(EventType::NodeChildrenChanged, parent, change);
         }
     }
 
@@ -259,7 +274,7 @@ impl Watches {
         &mut self,
         kind: EventType,
         server_path: &str,
-        event: &WatchEvent,
+        change: Change<'_>,
     ) {
         let one_shot: &[WatchKind] = match kind {
             EventType::NodeCreated | EventType::NodeDataChanged => {
@@ -272,36 +287,36 @@ impl Watches {
         for kind in one_shot {
             for target in self.table(*kind).remove(server_path).unwrap_or_default() {
                 self.active.remove(target.key());
-                target.deliver(event.clone());
+                target.deliver(change.to_event(), change.data);
             }
         }
     }
 
-    fn deliver_persistent(&mut self, kind: EventType, server_path: &str, event: &WatchEvent) {
-        self.notify(WatchKind::Persistent, server_path, event);
+    fn deliver_persistent(&mut self, kind: EventType, server_path: &str, change: Change<'_>) {
+        self.notify(WatchKind::Persistent, server_path, change);
         if kind == EventType::NodeChildrenChanged || self.table(WatchKind::Recursive).is_empty() {
             return;
         }
         let mut next = Some(server_path);
         while let Some(ancestor) = next {
-            self.notify(WatchKind::Recursive, ancestor, event);
+            self.notify(WatchKind::Recursive, ancestor, change);
             next = path::parent(ancestor);
         }
     }
 
     /// Delivers an event to the persistent watches of the given kind on `server_path`. A watch that
     /// has too many unread events receives the overflow event instead, and ends.
-    pub(crate) fn notify(&mut self, kind: WatchKind, server_path: &str, event: &WatchEvent) {
+    pub(crate) fn notify(&mut self, kind: WatchKind, server_path: &str, change: Change<'_>) {
         let (table, limit) = (&mut self.tables[kind as usize], self.unread_event_limit);
         let Some(targets) = table.get_mut(server_path) else { return };
         targets.retain(|target| {
             if target.unread() < limit {
-                target.deliver(event.clone());
+                target.deliver(change.to_event(), change.data);
                 return true;
             }
             let path = hosts::to_caller(&self.chroot, server_path.to_owned());
             tracing::warn!(path, limit, "removed a watch that reached unread_event_limit");
-            target.deliver(WatchEvent::overflow(path));
+            target.deliver(WatchEvent::overflow(path), None);
             self.overflowed.push(target.key());
             false
         });
@@ -387,15 +402,14 @@ mod tests {
     }
 
     fn channel(watches: &mut Watches, kind: WatchKind, path: &str, id: u64) -> Receiver {
-        let (sender, receiver) = event_channel();
+        let (sender, receiver) = event_channel(false);
         let path = watches.begin_add(kind, path, WatchKey::Channel(id));
         watches.add(kind, path, Target::Channel(id, sender));
         receiver
     }
 
     fn deliver(watches: &mut Watches, kind: EventType, path: &str) {
-        let event = WatchEvent { kind: EventKind::Created, path: path.to_owned(), zxid: 1 };
-        watches.deliver(kind, path, &event);
+        watches.deliver(kind, path, Change { kind: EventKind::Created, path, zxid: 1, data: None });
     }
 
     #[test]
@@ -463,7 +477,7 @@ mod tests {
         watches.begin_remove_all(WatcherType::Any, "/a", [WatchKey::Channel(9)].into_iter());
         assert!(watches.remove_all(WatcherType::Any, "/a", "/b"));
         let kinds_received: Vec<_> =
-            receivers.iter_mut().map(|receiver| receiver.try_recv().unwrap().kind).collect();
+            receivers.iter_mut().map(|receiver| receiver.try_recv().unwrap().0.kind).collect();
         let removed = [
             EventKind::DataWatchRemoved,
             EventKind::ChildWatchRemoved,

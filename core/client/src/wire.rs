@@ -7,14 +7,16 @@
 use bytes::{Bytes, BytesMut};
 use pinfold_proto::records::{
     ChildRange, Create2Response, CreateResponse, GetAclResponse, GetAllChildrenNumberResponse,
-    GetChildren2Response, GetEphemeralsResponse, RequestHeader, StatResponse, WhoAmIResponse,
+    GetChildren2Response, GetEphemeralsResponse, RequestHeader, StatResponse, WATCH_WITH_DATA,
+    WhoAmIResponse,
 };
 use pinfold_proto::{
-    CreateMode, DecodeError, ErrorCode, MultiOpResult, MultiResponse, OpCode, Stat, WatcherType,
-    frame, jute,
+    CreateMode, DecodeError, ErrorCode, MultiOpResult, MultiResponse, OpCode, Stat, WatcherEvent,
+    WatcherType, frame, jute,
 };
 
 use crate::hosts::{self, to_caller, to_server, to_server_create};
+use crate::watches::channel::NodeData;
 use crate::{Error, MultiOp, MultiResult, ReadOp, ReadResult, Request, Response};
 
 pub(crate) mod created;
@@ -190,6 +192,38 @@ pub(crate) fn encode_child_range(
 ) -> ReplyKind {
     put(out, xid, OpCode::GetChildren2, &(&*to_server(chroot, path), false, range));
     ReplyKind::Children
+}
+
+/// Appends a request like [`encode`], and asks for data in the events of the watch that it sets.
+pub(crate) fn encode_with_data(
+    out: &mut BytesMut,
+    xid: i32,
+    chroot: &str,
+    server_version: ServerVersion,
+    request: &Request,
+) -> ReplyKind {
+    match request {
+        Request::Exists { path, watch } => {
+            put(out, xid, OpCode::Exists, &(&*to_server(chroot, path), watch, WATCH_WITH_DATA));
+            ReplyKind::Exists
+        }
+        Request::AddWatch { path, mode } => {
+            let record = (&*to_server(chroot, path), *mode as i32, WATCH_WITH_DATA);
+            put(out, xid, OpCode::AddWatch, &record);
+            ReplyKind::Done
+        }
+        _ => encode(out, xid, chroot, server_version, request),
+    }
+}
+
+/// Decodes a watch event, and the data of the created node if the server has appended it.
+pub(crate) fn decode_event(body: &Bytes) -> Result<(WatcherEvent, Option<NodeData>), DecodeError> {
+    let (event, rest) = jute::from_bytes_prefix::<WatcherEvent>(body)?;
+    if rest.is_empty() {
+        return Ok((event, None));
+    }
+    let (data, stat) = jute::from_bytes::<(Option<&[u8]>, _)>(rest)?;
+    Ok((event, Some((body.slice_ref(data.unwrap_or_default()), stat))))
 }
 
 fn create_op(mode: CreateMode) -> OpCode {

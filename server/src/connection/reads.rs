@@ -80,7 +80,7 @@ impl ReadContext<'_> {
             Read::SaslStep(token) => self.connection.append(|out| {
                 reply::ok(out, self.xid, 0, |out| jute::write(out, &SetSaslResponse { token }));
             }),
-            Read::Exists { path, watch } => self.exists(&path, watch)?,
+            Read::Exists { path, watch, with_data } => self.exists(&path, watch, with_data)?,
             Read::GetData { path, watch } => {
                 let (data, stat) = self.state.get_data(&path, self.ids)?;
                 self.arm(watch, OneShot::Data, &path)?;
@@ -113,10 +113,11 @@ impl ReadContext<'_> {
             }
             Read::WhoAmI => self.who_am_i(),
             Read::SetWatches(request) => self.set_watches(&request)?,
-            Read::AddWatch { path, mode } => {
+            Read::AddWatch { path, mode, with_data } => {
                 let child = (mode == AddWatchMode::Persistent).then_some(path.as_str());
                 self.check_watch_limit([path.as_str()].into_iter(), child.into_iter())?;
                 self.watches(|table| table.add(&path, self.connection.id, mode));
+                self.request_data(with_data, &path);
                 self.ok(|out| jute::write(out, &ErrorResponse { err: 0 }));
             }
             Read::CheckWatch { path, kind } => {
@@ -168,6 +169,12 @@ impl ReadContext<'_> {
         Ok(())
     }
 
+    fn request_data(&self, with_data: bool, path: &str) {
+        if with_data {
+            self.watches(|table| table.request_data(path, self.connection.id));
+        }
+    }
+
     /// Returns `QuotaExceeded` if adding these watches would exceed the per-connection limit.
     fn check_watch_limit<'p>(
         &self,
@@ -190,7 +197,7 @@ impl ReadContext<'_> {
         Err(ErrorCode::QuotaExceeded)
     }
 
-    fn exists(&self, path: &str, watch: bool) -> Result<(), ErrorCode> {
+    fn exists(&self, path: &str, watch: bool, with_data: bool) -> Result<(), ErrorCode> {
         // `exists` is the only read that validates its path.
         if path.contains('\0') {
             return Err(ErrorCode::BadArguments);
@@ -200,6 +207,7 @@ impl ReadContext<'_> {
         // created.
         if matches!(result, Ok(_) | Err(ErrorCode::NoNode)) {
             self.arm(watch, OneShot::Data, path)?;
+            self.request_data(with_data, path);
         }
         let stat = result?;
         self.ok(|out| jute::write(out, &StatResponse { stat }));

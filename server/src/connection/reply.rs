@@ -172,6 +172,19 @@ pub(crate) fn event(kind: EventType, path: &str, zxid: i64) -> Bytes {
     out.freeze()
 }
 
+/// Appends the event for a created znode, followed by the znode's data and stat.
+pub(crate) fn event_with_data(
+    out: &mut BytesMut,
+    path: &str,
+    data: Option<&Arc<[u8]>>,
+    stat: &Stat,
+) {
+    ok(out, XID_NOTIFICATION, stat.czxid, |out| {
+        jute::write(out, &WatcherEvent::new(EventType::NodeCreated, path));
+        put_data(out, data, stat);
+    });
+}
+
 /// Converts a tree event kind to the event type of the wire protocol.
 pub(crate) fn event_type(kind: TreeEventKind) -> EventType {
     match kind {

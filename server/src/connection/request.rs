@@ -7,7 +7,7 @@ use pinfold_proto::records::{
     CreateRequest, CreateTtlRequest, DeleteRequest, ExistsRequest, GetAclRequest,
     GetAllChildrenNumberRequest, GetChildrenRequest, GetDataRequest, GetEphemeralsRequest,
     GetSaslRequest, ReconfigRequest, RemoveWatchesRequest, RequestHeader, SetAclRequest,
-    SetDataRequest, SetWatches, SetWatches2, SyncRequest,
+    SetDataRequest, SetWatches, SetWatches2, SyncRequest, WATCH_WITH_DATA,
 };
 use pinfold_proto::{
     Acl, AddWatchMode, CreateMode, DecodeError, ErrorCode, MultiOp, MultiRequest, OpCode,
@@ -64,6 +64,7 @@ pub(crate) enum Read {
     Exists {
         path: String,
         watch: bool,
+        with_data: bool,
     },
     GetData {
         path: String,
@@ -92,6 +93,7 @@ pub(crate) enum Read {
     AddWatch {
         path: String,
         mode: AddWatchMode,
+        with_data: bool,
     },
     CheckWatch {
         path: String,
@@ -430,8 +432,8 @@ fn multi_read(parts: Vec<MultiOp>) -> RequestBody {
 fn node_read(code: OpCode, body: &[u8]) -> Result<Read, DecodeError> {
     Ok(match code {
         OpCode::Exists => {
-            let ExistsRequest { path, watch } = read(body)?;
-            Read::Exists { path, watch }
+            let (ExistsRequest { path, watch }, rest) = jute::from_bytes_prefix(body)?;
+            Read::Exists { path, watch, with_data: watch && asks_for_data(rest) }
         }
         OpCode::GetData => {
             let GetDataRequest { path, watch } = read(body)?;
@@ -456,6 +458,11 @@ fn node_read(code: OpCode, body: &[u8]) -> Result<Read, DecodeError> {
     })
 }
 
+/// Returns `true` if the bytes after a request are the extension [`WATCH_WITH_DATA`].
+fn asks_for_data(rest: &[u8]) -> bool {
+    rest.starts_with(&WATCH_WITH_DATA.to_be_bytes())
+}
+
 fn watch_request(code: OpCode, body: &[u8]) -> Result<Read, DecodeError> {
     let kind = |kind| {
         let unknown = || DecodeError::Invalid(format!("unknown watch type {kind}"));
@@ -469,9 +476,9 @@ fn watch_request(code: OpCode, body: &[u8]) -> Result<Read, DecodeError> {
         }
         OpCode::SetWatches2 => Read::SetWatches(read(body)?),
         OpCode::AddWatch => {
-            let AddWatchRequest { path, mode } = read(body)?;
+            let (AddWatchRequest { path, mode }, rest) = jute::from_bytes_prefix(body)?;
             match AddWatchMode::from_i32(mode) {
-                Some(mode) => Read::AddWatch { path, mode },
+                Some(mode) => Read::AddWatch { path, mode, with_data: asks_for_data(rest) },
                 None => return Err(DecodeError::Invalid(format!("unknown watch mode {mode}"))),
             }
         }

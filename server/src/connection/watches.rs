@@ -16,6 +16,8 @@ const STANDARD: u8 = 1;
 const PERSISTENT: u8 = 2;
 /// The flag for a persistent watch on a znode and all of its descendants.
 const RECURSIVE: u8 = 4;
+/// The flag that asks for the data of each created znode. It modifies the other flags.
+const WITH_DATA: u8 = 8;
 /// The number of path bytes covered by one slot. Most paths are shorter than this.
 const BYTES_PER_SLOT: usize = 256;
 const ANY: u8 = STANDARD | PERSISTENT | RECURSIVE;
@@ -30,6 +32,9 @@ pub struct WatchTable {
     data: WatchIndex,
     child: WatchIndex,
 }
+
+/// The connections to notify of an event, and whether each has asked for the znode's data.
+pub type Notified = BTreeMap<Watcher, bool>;
 
 #[derive(Debug, Default)]
 struct WatchIndex {
@@ -98,6 +103,13 @@ impl WatchTable {
         }
     }
 
+    /// Notes that the connection's watches on `path` ask for the data of each created znode.
+    pub(crate) fn request_data(&mut self, path: &str, watcher: Watcher) {
+        if let Some(modes) = self.data.by_path.get_mut(path).and_then(|it| it.get_mut(&watcher)) {
+            *modes |= WITH_DATA;
+        }
+    }
+
     pub(crate) fn contains(&self, path: &str, watcher: Watcher, kind: WatcherType) -> bool {
         match kind {
             WatcherType::Children => self.child.has(path, watcher, STANDARD),
@@ -131,8 +143,8 @@ impl WatchTable {
 
     /// Returns the connections to notify of `event`. This method also removes the one-shot watches
     /// that the event triggers.
-    pub fn trigger(&mut self, event: &TreeEvent) -> BTreeSet<Watcher> {
-        let mut notified = BTreeSet::new();
+    pub fn trigger(&mut self, event: &TreeEvent) -> Notified {
+        let mut notified = Notified::new();
         match event.kind {
             TreeEventKind::ChildrenChanged => self.child.fire(&event.path, &mut notified),
             TreeEventKind::Created | TreeEventKind::DataChanged => {
@@ -202,7 +214,7 @@ impl WatchIndex {
             self.recursive -= 1;
         }
         *flags &= !modes;
-        if *flags == 0 {
+        if *flags & ANY == 0 {
             watchers.remove(&watcher);
             if watchers.is_empty() {
                 self.by_path.remove(path);
@@ -235,16 +247,16 @@ impl WatchIndex {
         }
     }
 
-    fn fire(&mut self, path: &str, notified: &mut BTreeSet<Watcher>) {
+    fn fire(&mut self, path: &str, notified: &mut Notified) {
         let Some(watchers) = self.by_path.get_mut(path) else { return };
-        notified.extend(watchers.keys());
         let mut exhausted = Vec::new();
         watchers.retain(|watcher, modes| {
+            *notified.entry(*watcher).or_default() |= *modes & WITH_DATA != 0;
             *modes &= !STANDARD;
-            if *modes == 0 {
+            if *modes & ANY == 0 {
                 exhausted.push(*watcher);
             }
-            *modes != 0
+            *modes & ANY != 0
         });
         if watchers.is_empty() {
             self.by_path.remove(path);
@@ -252,7 +264,7 @@ impl WatchIndex {
         exhausted.into_iter().for_each(|watcher| self.unindex(path, watcher));
     }
 
-    fn fire_with_parents(&mut self, path: &str, notified: &mut BTreeSet<Watcher>) {
+    fn fire_with_parents(&mut self, path: &str, notified: &mut Notified) {
         self.fire(path, notified);
         let mut at = path;
         while self.recursive > 0 && at.len() > 1 {
@@ -261,7 +273,9 @@ impl WatchIndex {
                 None => return,
             };
             let watchers = self.by_path.get(at).into_iter().flatten();
-            notified.extend(watchers.filter(|(_, m)| **m & RECURSIVE != 0).map(|(w, _)| *w));
+            for (watcher, modes) in watchers.filter(|(_, modes)| **modes & RECURSIVE != 0) {
+                *notified.entry(*watcher).or_default() |= modes & WITH_DATA != 0;
+            }
         }
     }
 }
@@ -274,7 +288,21 @@ mod tests {
 
     fn fire(table: &mut WatchTable, kind: TreeEventKind, path: &str) -> Vec<Watcher> {
         let event = TreeEvent { kind, path: path.into(), zxid: 1, acl: Arc::default() };
-        table.trigger(&event).into_iter().collect()
+        table.trigger(&event).into_keys().collect()
+    }
+
+    #[test]
+    fn request_for_data_ends_with_its_watch() {
+        let mut table = WatchTable::default();
+        let event = TreeEvent { kind: Created, path: "/a".into(), zxid: 1, acl: Arc::default() };
+        for watcher in 1..=3 {
+            table.arm(OneShot::Data, "/a", watcher);
+        }
+        table.request_data("/a", 2);
+        table.request_data("/a", 3);
+        assert!(table.remove("/a", 3, WatcherType::Data));
+        assert_eq!(table.trigger(&event), Notified::from([(1, false), (2, true)]));
+        assert_eq!(table.totals(), (0, 0, 0));
     }
 
     #[test]

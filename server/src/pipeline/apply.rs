@@ -4,22 +4,21 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use pinfold_proto::{ErrorCode, Perms};
+use pinfold_proto::ErrorCode;
 use pinfold_replication::{Committed, Consensus, Membership, SnapshotMeta};
-use pinfold_state::{
-    Applied, Entry, Exceeded, Outcome, StateMachine, TreeEvent, TreeEventKind, acl,
-};
+use pinfold_state::{Applied, Entry, Exceeded, Outcome, StateMachine};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::audit::{self, AuditLine};
+use crate::connection::Connection;
 use crate::connection::reply::{self, ReplyForm};
 use crate::connection::request::Unlogged;
-use crate::connection::{Connection, Connections};
 use crate::environment::{Fault, ServerClock};
 use crate::error::ServerError;
 use crate::message::{Checkpoint, Submission};
 use crate::pipeline::Pipeline;
+use crate::pipeline::events::deliver;
 use crate::pipeline::queue::{Owner, Waiting};
 use crate::pipeline::responses::{Finished, finish_all};
 use crate::shared::Shared;
@@ -251,7 +250,7 @@ impl Pipeline {
         if shared.environment.is_planted(Fault::WatchAfterReply) {
             let events = applied.events.clone();
             self.complete(&entry, applied, owner, deferred);
-            deliver(connections, statistics, &events, deferred);
+            deliver(&shared, state, &events, &mut deferred.flush);
             return Ok(());
         }
         if applied.outcome == Outcome::Restored {
@@ -260,7 +259,7 @@ impl Pipeline {
             connections.kill_all();
             deferred.is_restored = true;
         }
-        deliver(connections, statistics, &applied.events, deferred);
+        deliver(&shared, state, &applied.events, &mut deferred.flush);
         self.complete(&entry, applied, owner, deferred);
         Ok(())
     }
@@ -382,47 +381,4 @@ fn log_exceeded_quota(statistics: &Statistics, clock: ServerClock, exceeded: &Ex
     let Exceeded { path, what, would_be, limit, is_hard } = exceeded;
     let kind = if *is_hard { "hard" } else { "soft" };
     tracing::warn!("quota exceeded: {path} reaches {what} {would_be}; the {kind} limit is {limit}");
-}
-
-/// Triggers the watches for `events` and appends the notifications to the watchers' output.
-fn deliver(
-    connections: &Connections,
-    statistics: &Statistics,
-    events: &[TreeEvent],
-    deferred: &mut Deferred,
-) {
-    if events.is_empty() {
-        return;
-    }
-    let mut watches = connections.watches();
-    for event in events {
-        let notified = watches.trigger(event);
-        if notified.is_empty() {
-            continue;
-        }
-        let bytes = reply::event(reply::event_type(event.kind), &event.path, event.zxid);
-        count_watchers(statistics, event.kind, notified.len());
-        let is_public = acl::allows(&event.acl, Perms::READ, &[]);
-        let table = connections.table();
-        for watcher in notified {
-            let Some(connection) = table.get(watcher) else { continue };
-            // A watch must not leak information to a client that is not allowed to read the znode.
-            if is_public || acl::allows(&event.acl, Perms::READ, &connection.auth()) {
-                connection.append_event(&bytes);
-                connections.enforce_budget_in(&table);
-                connection.count_sent(statistics, 1);
-                deferred.flush.insert(watcher, connection.clone());
-            }
-        }
-    }
-}
-
-fn count_watchers(statistics: &Statistics, kind: TreeEventKind, watchers: usize) {
-    let summary = match kind {
-        TreeEventKind::Created => &statistics.created_watchers,
-        TreeEventKind::Deleted => &statistics.deleted_watchers,
-        TreeEventKind::DataChanged => &statistics.changed_watchers,
-        TreeEventKind::ChildrenChanged => &statistics.children_watchers,
-    };
-    summary.add(watchers as u64);
 }

@@ -13,12 +13,12 @@ use super::Session;
 use super::connection::{Connection, Disconnect, WRITE_HIGH_WATER};
 use super::in_flight::{PendingRequest, Removal};
 use crate::shared::Completion;
-use crate::watches::WatchKind;
 use crate::watches::emulated::{Aspect, MAX_NODES, Notice, Probe, ProbeResult, Root};
 use crate::watches::merged::MergedWatches;
+use crate::watches::{Change, WatchKind};
 use crate::wire::created::{self, Creation};
 use crate::wire::{self, ReplyKind};
-use crate::{Error, ErrorCode, EventKind, MultiResult, Request, Response, WatchEvent, hosts};
+use crate::{Error, ErrorCode, EventKind, MultiResult, Request, Response, hosts};
 
 impl Session {
     /// Restores all of the session's watches on a new connection.
@@ -212,8 +212,8 @@ impl Session {
     }
 
     fn notify_emulated(&mut self, kind: WatchKind, root: &str, event: EventKind, path: &str) {
-        let path = hosts::to_caller(&self.shared.config.hosts.chroot, path.to_owned());
-        self.watches.notify(kind, root, &WatchEvent { kind: event, path, zxid: -1 });
+        let path = hosts::caller_path(&self.shared.config.hosts.chroot, path);
+        self.watches.notify(kind, root, Change { kind: event, path, zxid: -1, data: None });
     }
 
     /// Fills in the `Stat` of newly created nodes if the server omitted it.

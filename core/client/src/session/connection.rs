@@ -294,6 +294,7 @@ impl Session {
         watch: Option<Target>,
     ) -> bool {
         let server_version = connection.server_version;
+        let wants_data = matches!(&watch, Some(Target::Channel(_, sender)) if sender.wants_data);
         if let (Some(kind), Some(target)) = (request.watch_kind(), watch) {
             let path = self.server_path(request.path().unwrap_or_default());
             let path = self.watches.begin_add(kind, &path, target.key());
@@ -317,6 +318,9 @@ impl Session {
             pending.kind = match (&pending.range, request) {
                 (Some(range), Request::GetChildren { path, .. }) => {
                     wire::encode_child_range(out, pending.xid, chroot, path, range)
+                }
+                _ if wants_data && server_version == ServerVersion::V3_9 => {
+                    wire::encode_with_data(out, pending.xid, chroot, server_version, request)
                 }
                 _ => wire::encode(out, pending.xid, chroot, server_version, request),
             };

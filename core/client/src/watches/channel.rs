@@ -4,28 +4,39 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 
+use bytes::Bytes;
+use pinfold_proto::Stat;
 use tokio::sync::mpsc;
 
 use crate::WatchEvent;
 
+/// The data and the stat of a created node, which the server has sent with the event.
+pub(crate) type NodeData = (Bytes, Stat);
+
+/// An event in a channel. Few events have data, so it is boxed.
+pub(crate) type Queued = (WatchEvent, Option<Box<NodeData>>);
+
 /// Creates a channel. It has no capacity of its own, because the watch table enforces the limit.
-pub(crate) fn event_channel() -> (EventSender, EventReceiver) {
+pub(crate) fn event_channel(wants_data: bool) -> (EventSender, EventReceiver) {
     let (sender, receiver) = mpsc::unbounded_channel();
     let unread = Arc::<AtomicUsize>::default();
-    (EventSender { sender, unread: unread.clone() }, EventReceiver { receiver, unread })
+    (EventSender { sender, unread: unread.clone(), wants_data }, EventReceiver { receiver, unread })
 }
 
 #[derive(Clone)]
 pub(crate) struct EventSender {
-    sender: mpsc::UnboundedSender<WatchEvent>,
+    sender: mpsc::UnboundedSender<Queued>,
     unread: Arc<AtomicUsize>,
+    /// Whether the watch asks for the data of each created node.
+    pub(crate) wants_data: bool,
 }
 
 impl EventSender {
-    pub(crate) fn send(&self, event: WatchEvent) {
+    pub(crate) fn send(&self, event: WatchEvent, data: Option<&NodeData>) {
+        let data = data.filter(|_| self.wants_data).cloned().map(Box::new);
         self.unread.fetch_add(event.weight(), Ordering::Relaxed);
         // Sending fails only if the `Watch` was dropped, in which case the event is not needed.
-        drop(self.sender.send(event));
+        drop(self.sender.send((event, data)));
     }
 
     /// Returns the total weight of the events in the channel.
@@ -39,17 +50,17 @@ impl EventSender {
 }
 
 pub(crate) struct EventReceiver {
-    receiver: mpsc::UnboundedReceiver<WatchEvent>,
+    receiver: mpsc::UnboundedReceiver<Queued>,
     unread: Arc<AtomicUsize>,
 }
 
 impl EventReceiver {
-    pub(crate) fn poll_recv(&mut self, context: &mut Context<'_>) -> Poll<Option<WatchEvent>> {
+    pub(crate) fn poll_recv(&mut self, context: &mut Context<'_>) -> Poll<Option<Queued>> {
         let polled = self.receiver.poll_recv(context);
         polled.map(|event| event.inspect(|event| self.mark_read(event)))
     }
 
-    pub(crate) fn try_recv(&mut self) -> Option<WatchEvent> {
+    pub(crate) fn try_recv(&mut self) -> Option<Queued> {
         self.receiver.try_recv().ok().inspect(|event| self.mark_read(event))
     }
 
@@ -57,7 +68,7 @@ impl EventReceiver {
         self.receiver.is_closed()
     }
 
-    fn mark_read(&self, event: &WatchEvent) {
+    fn mark_read(&self, (event, _): &Queued) {
         self.unread.fetch_sub(event.weight(), Ordering::Relaxed);
     }
 }

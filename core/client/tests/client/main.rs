@@ -2,6 +2,7 @@
 
 mod controls;
 mod ensemble;
+mod event_data;
 mod operations;
 mod order;
 mod read_only;

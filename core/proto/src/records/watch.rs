@@ -65,6 +65,14 @@ pub struct AddWatchRequest {
     pub mode: i32,
 }
 
+/// Pinfold's extension of `exists` and `addWatch`, which follows the request that sets a watch.
+///
+/// The server may then append a [`GetDataResponse`](super::GetDataResponse) to each `NodeCreated`
+/// event of that watch, with the znode as the creating transaction left it. A server that does not
+/// know the extension ignores it.
+#[doc(hidden)]
+pub const WATCH_WITH_DATA: i32 = i32::from_be_bytes(*b"data");
+
 /// A response body that contains only an error code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErrorResponse {

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::{Bytes, BytesMut};
 use pinfold_proto::records::{
     ChildRange, ConnectRequest, ConnectResponse, ExistsRequest, GetChildrenRequest, GetDataRequest,
-    ReplyHeader, RequestHeader,
+    ReplyHeader, RequestHeader, WATCH_WITH_DATA,
 };
 use pinfold_proto::{ErrorCode, FrameDecoder, OpCode, XID_PING, jute};
 use serde::de::DeserializeOwned;
@@ -321,5 +321,10 @@ impl Checks {
 
 /// Decodes a request body. Clients only send valid requests, so a failure is a violation.
 pub(crate) fn decode<T: DeserializeOwned>(body: &Bytes) -> Result<T, String> {
-    jute::from_bytes::<T>(body).map_err(|_| "cannot decode a request".to_owned())
+    match jute::from_bytes_prefix::<T>(body) {
+        Ok((record, rest)) if rest.is_empty() || rest == WATCH_WITH_DATA.to_be_bytes() => {
+            Ok(record)
+        }
+        _ => Err("cannot decode a request".to_owned()),
+    }
 }

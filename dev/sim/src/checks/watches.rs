@@ -10,6 +10,7 @@ use pinfold_proto::records::{
 };
 use pinfold_proto::{AddWatchMode, EventType, OpCode, WatcherEvent, WatcherType, jute};
 
+use crate::checks::reads::ReadReply;
 use crate::checks::recorder::decode;
 use crate::checks::reference_model::{ReferenceModel, WatchEvent};
 
@@ -84,10 +85,13 @@ impl Watches {
         body: &[u8],
         model: &ReferenceModel,
     ) -> Result<(), String> {
-        let event = jute::from_bytes::<WatcherEvent>(body);
-        let event = event.map_err(|_| "cannot decode a watch event".to_owned())?;
+        let event = jute::from_bytes_prefix::<WatcherEvent>(body);
+        let (event, data) = event.map_err(|_| "cannot decode a watch event".to_owned())?;
         let kind = EventType::from_i32(event.kind).unwrap_or(EventType::None);
         let path = event.path;
+        if !data.is_empty() {
+            ReadReply { path: &path, zxid, err: 0, body: data }.check_data(model)?;
+        }
         if zxid <= 0 {
             self.missed.push((path, kind));
             return Ok(());

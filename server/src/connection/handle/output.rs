@@ -28,6 +28,9 @@ use crate::lock::lock;
 /// clients to serve, so it leaves larger output to the connection's task.
 pub(super) const MAX_INLINE_BYTES: usize = 64 << 10;
 
+/// The amount of unsent output from which events no longer carry data, in bytes.
+const SPARE_BYTES: usize = 1 << 20;
+
 /// The write half of a socket.
 pub(crate) trait Writer: AsyncWrite + fmt::Debug + Send + Unpin {}
 
@@ -324,6 +327,12 @@ impl Connection {
     pub(crate) fn return_sink(&self, sink: Sink) {
         lock(&self.output).return_sink(sink, BytesMut::new());
         self.notify_capacity();
+    }
+
+    /// Returns `true` if the client keeps up well enough to be sent data that it can also read.
+    pub(crate) fn has_spare_room(&self) -> bool {
+        let output = lock(&self.output);
+        output.bytes.len() < SPARE_BYTES.min(output.limit / 4)
     }
 
     /// Returns `true` if there is output waiting to be sent.

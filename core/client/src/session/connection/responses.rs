@@ -10,9 +10,10 @@ use pinfold_proto::{
 use super::{Connection, Disconnect, REPLY_HEADER};
 use crate::session::Session;
 use crate::session::in_flight::PendingRequest;
-use crate::watches::WatchKind;
+use crate::watches::channel::NodeData;
+use crate::watches::{Change, WatchKind};
 use crate::wire::{self, ReplyKind};
-use crate::{Error, EventKind, MultiResult, Outcome, Response, WatchEvent, hosts};
+use crate::{Error, EventKind, MultiResult, Outcome, Response, hosts};
 
 impl Session {
     /// Processes all complete frames in the input buffer.
@@ -80,8 +81,8 @@ impl Session {
         }
         match header.xid {
             XID_NOTIFICATION => {
-                let event = jute::from_bytes::<WatcherEvent>(&body).map_err(decode_error)?;
-                self.deliver(connection, header.zxid, event);
+                let (event, data) = wire::decode_event(&body).map_err(decode_error)?;
+                self.deliver(connection, header.zxid, event, data);
                 Ok(())
             }
             XID_PING => {
@@ -100,7 +101,13 @@ impl Session {
         }
     }
 
-    fn deliver(&mut self, connection: &mut Connection, zxid: i64, event: WatcherEvent) {
+    fn deliver(
+        &mut self,
+        connection: &mut Connection,
+        zxid: i64,
+        event: WatcherEvent,
+        data: Option<NodeData>,
+    ) {
         let Some(kind) = EventType::from_i32(event.kind) else { return };
         let event_kind = match kind {
             EventType::None => return,
@@ -109,12 +116,12 @@ impl Session {
             EventType::NodeDataChanged => EventKind::DataChanged,
             EventType::NodeChildrenChanged => EventKind::ChildrenChanged,
         };
-        let path = hosts::to_caller(&self.shared.config.hosts.chroot, event.path.clone());
-        let watch_event = WatchEvent { kind: event_kind, path, zxid };
+        let path = hosts::caller_path(&self.shared.config.hosts.chroot, &event.path);
+        let change = Change { kind: event_kind, path, zxid, data: data.as_ref() };
         if connection.server_version.supports(OpCode::AddWatch) {
-            self.watches.deliver(kind, &event.path, &watch_event);
+            self.watches.deliver(kind, &event.path, change);
         } else {
-            self.watches.deliver_one_shot(kind, &event.path, &watch_event);
+            self.watches.deliver_one_shot(kind, &event.path, change);
             self.on_emulated_event(connection, kind, &event.path);
         }
     }
