@@ -9,6 +9,7 @@
 //! Apart from the first listing, the backlog performs no I/O. Its owner reads the tasks and passes
 //! them in.
 
+mod blocked;
 mod cache;
 mod gate;
 mod lanes;
@@ -24,6 +25,7 @@ use std::time::Duration;
 use pinfold_client::{Client, Error, ErrorCode};
 use tokio::time::Instant;
 
+use self::blocked::BlockedRecords;
 use self::gate::Gate;
 use self::lanes::Lanes;
 pub(crate) use self::lanes::{AbilitySets, LaneId, Rank};
@@ -80,6 +82,7 @@ pub(crate) struct Backlog {
     average_size: usize,
     lanes: Lanes,
     gate: Gate,
+    blocked: BlockedRecords,
     delayed: Delays,
     /// The start deadlines of the tasks that have become due.
     expiring: PackedMap<(Moment, CompactId)>,
@@ -114,6 +117,7 @@ impl Backlog {
             average_size: MAX_PAYLOAD,
             lanes: Lanes::default(),
             gate: Gate::default(),
+            blocked: BlockedRecords::default(),
             delayed: Delays::default(),
             expiring: PackedMap::default(),
             bytes: 0,
@@ -204,6 +208,7 @@ impl Backlog {
         match self.slots.remove(task) {
             Some(Slot::Unread { generation, source }) => {
                 self.unread.remove(task);
+                self.blocked.remove(task);
                 if source.is_first_read() {
                     self.rounds.on_read(generation);
                 }
@@ -307,22 +312,6 @@ impl Backlog {
             self.insert_unread(task, Source::Rejection);
             self.unread.remove(task);
             self.rereads.add(((now + REREAD_DELAY).into(), task));
-        }
-    }
-
-    /// Sets aside a task that waits for other tasks, and drops its record.
-    pub(crate) fn block(&mut self, ready: &Ready) {
-        self.average_size = (self.average_size + size(ready)) / 2;
-        if let Some(task) = self.finish_read(&ready.task, ready.generation) {
-            self.insert_unread(task, Source::Block);
-            self.unread.remove(task);
-        }
-    }
-
-    /// Reads a blocked task again.
-    pub(crate) fn unblock(&mut self, task: CompactId) {
-        if let Some(Slot::Unread { source: Source::Block, .. }) = self.slots.get(task) {
-            self.insert_unread(task, Source::Block);
         }
     }
 

@@ -8,16 +8,18 @@
 //! reply to finish an operation that this master started.
 
 mod action;
+mod owners;
 mod planning;
 mod scan;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use pinfold_client::EventKind;
 use tokio::time::Instant;
 
 pub(crate) use self::action::{Action, AssignFailure};
+use self::owners::Owners;
 pub(crate) use self::scan::{FoundAssignment, Scan};
 use crate::tasks::clock::poller::ClockReading;
 use crate::tasks::layout::QueueNode;
@@ -63,14 +65,7 @@ pub(crate) struct Scheduler {
     /// Whether to omit the events that would be reported for every task.
     pub(crate) is_muted: bool,
     unknown_functions: UnknownFunctions,
-    /// The worker that holds each assigned task.
-    owners: BTreeMap<TaskId, String>,
-    /// Maps a task to its last worker after the task's assignment has been deleted. We keep the
-    /// entry until we see the task's outcome.
-    ///
-    /// This is only needed for Apache ZooKeeper before 3.6, which can deliver watch events out of
-    /// write order.
-    former_owners: BTreeMap<TaskId, String>,
+    owners: Owners,
     /// The assignments of vanished workers that have not been reclaimed yet.
     orphans: BTreeSet<(String, TaskId)>,
     /// The orphaned assignments that we failed to reclaim, ordered by the time of the next retry.
@@ -123,8 +118,7 @@ impl Scheduler {
             is_paused: false,
             is_muted: false,
             unknown_functions: UnknownFunctions::default(),
-            owners: BTreeMap::new(),
-            former_owners: BTreeMap::new(),
+            owners: Owners::default(),
             orphans: BTreeSet::new(),
             reclaim_retries: BTreeSet::new(),
             rejections: Rejections::default(),
@@ -191,7 +185,7 @@ impl Scheduler {
 
     fn enqueue(&mut self, task: TaskId) {
         self.pending_outcomes.remove(&task);
-        self.former_owners.remove(&task);
+        self.owners.remove_former(&task);
         self.limiter.on_returned(&task);
         self.backlog.insert(task, Some(self.now));
     }
@@ -214,14 +208,13 @@ impl Scheduler {
     }
 
     fn is_owner(&self, worker: &str, task: &TaskId) -> bool {
-        self.owners.get(task).is_some_and(|owner| owner == worker)
+        self.owners.current(task) == Some(worker)
     }
 
     /// Stops tracking a finished task, and returns the worker that held it.
     fn finish(&mut self, task: &TaskId) -> Option<String> {
         self.deadlines.remove(task);
-        let former_owners = self.former_owners.remove(task);
-        self.owners.remove(task).or(former_owners)
+        self.owners.remove(task)
     }
 
     fn record_owner(&mut self, worker: String, task: TaskId) {
@@ -307,10 +300,10 @@ impl Scheduler {
             self.limiter.on_assignment_deleted(task, worker, self.now);
         }
         if self.is_owner(worker, task) {
-            self.owners.remove(task);
             self.deadlines.remove(task);
-            if !self.backlog.contains(task) {
-                self.former_owners.insert(task.clone(), worker.to_owned());
+            match self.backlog.contains(task) {
+                true => drop(self.owners.remove(task)),
+                false => self.owners.mark_former(task),
             }
         }
     }

@@ -86,12 +86,13 @@ impl Graph {
         mut ready: Option<Ready>,
         now: Instant,
     ) {
-        if let Some(ready) = &mut ready
-            && (!self.dependents.is_empty() || ready.head.links.has_dependencies())
-            && backlog.is_current(task, generation)
-            && !self.admit(ready, now.into())
-        {
-            return backlog.block(ready);
+        let is_blocked = |ready: &mut Ready| {
+            (!self.dependents.is_empty() || ready.head.links.has_dependencies())
+                && backlog.is_current(task, generation)
+                && !self.admit(ready, now.into())
+        };
+        if let Some(blocked) = ready.take_if(is_blocked) {
+            return backlog.block(blocked, now);
         }
         if ready.is_none()
             && let Some(task) = CompactId::of(task).filter(|task| self.is_tracked(*task))
@@ -273,7 +274,11 @@ impl Graph {
         is_assigned: impl Fn(&TaskId) -> bool,
         now: Instant,
     ) -> Vec<Step> {
-        self.unblocked.drain(..).for_each(|task| backlog.unblock(task));
+        for task in std::mem::take(&mut self.unblocked) {
+            if let Some(ready) = backlog.unblock(task, now) {
+                self.on_task_read(backlog, (&task.expand(), ready.generation), Some(ready), now);
+            }
+        }
         while let Some((at, task)) = self.postponed.first_key()
             && at <= now.into()
         {

@@ -38,6 +38,9 @@ impl Scheduler {
         if std::mem::take(&mut self.have_abilities_changed) {
             self.backlog.serve(&self.workers.abilities());
         }
+        let is_assigned = |task: &TaskId| self.owners.current(task).is_some();
+        let steps = self.graph.next_steps(&mut self.backlog, is_assigned, self.now);
+        out.extend(steps.into_iter().map(Action::RunStep));
         self.apply_limits();
         self.requests.retain(|task, generation| self.backlog.is_current(task, generation));
         self.workers.reservations.retain(|lane, _| self.backlog.rank(lane, 0).is_some());
@@ -56,9 +59,6 @@ impl Scheduler {
         }
         let reads = self.deadlines.next_reads().into_iter();
         out.extend(reads.map(|(worker, tasks)| Action::ReadStarts { worker, tasks }));
-        let is_assigned = |task: &TaskId| self.owners.contains_key(task);
-        let steps = self.graph.next_steps(&mut self.backlog, is_assigned, self.now);
-        out.extend(steps.into_iter().map(Action::RunStep));
         self.graph.pins().set_marks(self.backlog.read_marks());
         // Every waiting task must be read, because any of them could have the highest priority.
         let fetches = self.backlog.next_reads(READY_BYTES);

@@ -109,7 +109,7 @@ impl Scheduler {
             let registered = scan.workers.get(&worker).map(|(registered, _)| *registered);
             let is_newer = |registered| found.as_ref().is_none_or(|found| registered < found.czxid);
             if registered.is_some_and(is_newer) {
-                if before.owners.get(&task) != Some(&worker) {
+                if !before.is_owner(&worker, &task) {
                     let (task, worker) = (task.clone(), worker.clone());
                     out.push(Action::Emit(MasterEvent::Assigned { task, worker }));
                 }
@@ -130,8 +130,9 @@ impl Scheduler {
             out.push(Action::DeleteAssignmentParents { workers });
         }
         let orphans: BTreeSet<&TaskId> = scheduler.orphans.iter().map(|(_, task)| task).collect();
-        for (task, worker) in before.owners.iter().chain(&before.former_owners) {
-            let known = scheduler.owners.contains_key(task) || scheduler.backlog.contains(task);
+        for (task, worker) in before.owners.iter() {
+            let known =
+                scheduler.owners.current(task).is_some() || scheduler.backlog.contains(task);
             if !known && !orphans.contains(task) {
                 scheduler.pending_outcomes.insert(task.clone());
                 out.push(Action::ReadOutcome { worker: worker.clone(), task: task.clone() });

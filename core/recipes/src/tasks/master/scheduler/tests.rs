@@ -2,6 +2,7 @@
 
 mod attempts;
 mod backlog;
+mod dependents;
 mod limits;
 mod old_zookeeper;
 mod questions;
@@ -232,7 +233,7 @@ fn rescan_reports_only_changes() {
     // Task 4 was assigned before `c` registered, so it belongs to a previous worker with that ID.
     assert!(out.contains(&Action::Reclaim { worker: "c".into(), task: task(4) }));
     assert_eq!(out.len(), 5);
-    assert_eq!(after.owners.len(), 1);
+    assert_eq!(after.owners.iter().count(), 1);
 }
 
 #[test]

@@ -18,6 +18,6 @@ fn late_events_do_not_overload_a_worker() {
     let assigned = MasterEvent::Assigned { task: task(1), worker: "a".into() };
     let completed = MasterEvent::Completed { task: task(1), worker: "a".into() };
     assert_eq!(out, [emit(assigned), emit(completed)]);
-    assert!(scheduler.former_owners.is_empty());
+    assert_eq!(scheduler.owners.iter().count(), 0);
     assert_eq!(scheduler.assignments()[0].0, 2);
 }

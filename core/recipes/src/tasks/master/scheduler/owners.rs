@@ -1,0 +1,52 @@
+//! The worker of each task, from its assignment until the master has seen its outcome.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
+use crate::tasks::record::TaskId;
+
+#[derive(Debug)]
+struct Owner {
+    worker: String,
+    /// Whether the assignment has been deleted. Apache ZooKeeper before 3.6 can report that before
+    /// it reports the task's result.
+    is_former: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Owners(BTreeMap<TaskId, Owner>);
+
+impl Owners {
+    pub(super) fn insert(&mut self, task: TaskId, worker: String) {
+        self.0.insert(task, Owner { worker, is_former: false });
+    }
+
+    /// Returns the worker that holds a task.
+    pub(super) fn current(&self, task: &TaskId) -> Option<&str> {
+        self.0.get(task).filter(|owner| !owner.is_former).map(|owner| &*owner.worker)
+    }
+
+    /// Notes that a task's assignment has been deleted.
+    pub(super) fn mark_former(&mut self, task: &TaskId) {
+        self.0.get_mut(task).into_iter().for_each(|owner| owner.is_former = true);
+    }
+
+    /// Forgets a task, and returns its current or former worker.
+    pub(super) fn remove(&mut self, task: &TaskId) -> Option<String> {
+        self.0.remove(task).map(|owner| owner.worker)
+    }
+
+    /// Forgets a task unless a worker still holds it.
+    pub(super) fn remove_former(&mut self, task: &TaskId) {
+        if let Entry::Occupied(entry) = self.0.entry(task.clone())
+            && entry.get().is_former
+        {
+            entry.remove();
+        }
+    }
+
+    /// Returns each task with its current or former worker.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&TaskId, &String)> {
+        self.0.iter().map(|(task, owner)| (task, &owner.worker))
+    }
+}
