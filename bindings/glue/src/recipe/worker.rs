@@ -129,7 +129,6 @@ impl Recipes {
     /// Starts to commit the result of a task, unless the worker has lost the task or has stopped.
     pub(crate) fn complete_task(&self, worker: u64, task: &str, token: i64, result: Bytes) {
         let Ok(task) = task_id(task) else { return };
-        let _runtime_guard = self.runtime.enter();
         self.inspect_worker(worker, |hosted| hosted.worker.report_detached(&(task, token), result));
     }
 

@@ -34,7 +34,8 @@ const MAX_IN_FLIGHT: usize = 64;
 const EXISTENCE_CHECK_DELAY: Duration = Duration::from_secs(1);
 
 /// Waits until a task has finished, and returns whether it has a result or a dead letter. That
-/// record may already have been deleted again when this function returns.
+/// record may already have been deleted again when this function returns. Its data is returned too
+/// if the server has sent it with the event.
 ///
 /// # Errors
 /// Returns `NO_NODE` if the task does not exist or disappears. Also fails if the connection is lost
@@ -44,22 +45,24 @@ pub(crate) async fn wait_until_finished(
     layout: &Layout,
     task: &TaskId,
     searches: &Semaphore,
-) -> Result<RecordKind, Error> {
+) -> Result<(RecordKind, Option<Bytes>), Error> {
     let (done, dead) = (layout.result(task), layout.dead_letter(task));
     loop {
-        let watches = (client.exists_watch(&done), client.exists_watch(&dead));
+        let watches = (client.exists_watch_with_data(&done), client.exists_watch(&dead));
         let ((done, mut done_watch), (dead, mut dead_watch)) = (watches.0.await?, watches.1.await?);
         if let Some(kind) = done.and(Some(RecordKind::Done)).or(dead.and(Some(RecordKind::Dead))) {
-            return Ok(kind);
+            return Ok((kind, None));
         }
         let (event, kind) = tokio::select! {
             biased;
-            event = done_watch.next() => (event, RecordKind::Done),
-            event = dead_watch.next() => (event, RecordKind::Dead),
+            event = done_watch.next_with_data() => (event, RecordKind::Done),
+            event = dead_watch.next_with_data() => (event, RecordKind::Dead),
             Err(error) = fail_when_missing(client, layout, task, searches) => return Err(error),
         };
         match event {
-            Some(event) if event.kind == EventKind::Created => return Ok(kind),
+            Some((event, node)) if event.kind == EventKind::Created => {
+                return Ok((kind, node.map(|(data, _)| data)));
+            }
             Some(_) => {}
             None => wait_for_connection(client).await?,
         }

@@ -29,7 +29,7 @@ use crate::tasks::options::TaskOptions;
 use crate::tasks::options::submit_options::SubmitOptions;
 use crate::tasks::progress::{Progress, TaskProgress, read_progress};
 use crate::tasks::record::{Cause, TaskHead, TaskId};
-use crate::tasks::results::{Results, TaskResult, read_result};
+use crate::tasks::results::{Results, TaskResult, parse_result, read_result};
 use crate::tasks::retention::RecordKind;
 use crate::tasks::status::{TaskStatus, WaitReason, wait_reason};
 use crate::tasks::submission::{KeyPolicy, Sequencer, Submission, check_distinct_keys, task_of};
@@ -271,7 +271,8 @@ impl TaskQueue {
                 Err(error) => Err(error),
             };
             match waited {
-                Ok(kind) => expected = kind,
+                Ok((kind, Some(record))) => return Ok(parse_result(task.clone(), kind, &record)),
+                Ok((kind, None)) => expected = kind,
                 Err(error) => backoff.retry_in_any_session(&mut client, error).await?,
             }
         }

@@ -9,6 +9,7 @@ pub(crate) mod needs;
 pub(crate) mod outcome;
 pub(crate) mod pause_marker;
 pub(crate) mod prefetch;
+mod settler;
 pub(crate) mod slots;
 pub(crate) mod table;
 pub(crate) mod worker;

@@ -6,8 +6,9 @@
 //!    '-----------------next----------------> Starting --> Recorded --next--> Running
 //! ```
 //!
-//! A task that receives the results of other tasks is `Resolving` between `Starting` and the next
-//! stage. A running task can also be interrupted, after which it waits for its handler to return.
+//! The results that a task receives from other tasks are read while it is `Starting`. If that takes
+//! longer than the start, the task is `Resolving` before the next stage. A running task can also be
+//! interrupted, after which it waits for its handler to return.
 
 mod interruption;
 
@@ -47,12 +48,27 @@ enum Stage {
     Interrupted(Box<Settlement>),
 }
 
+impl Stage {
+    /// Returns the stage of a task that is ready to run. `waiter` is set if `Worker::begin` waits.
+    fn after_start(waiter: &Option<oneshot::Sender<()>>) -> Stage {
+        if waiter.is_some() { Stage::Running } else { Stage::Recorded }
+    }
+}
+
+/// How far the results that a task receives from other tasks have been read.
+#[derive(Debug)]
+enum Inputs {
+    Unread,
+    Reading,
+    /// The handler can run. If the task has inputs, this is the payload with their results.
+    Ready(Option<Bytes>),
+}
+
 #[derive(Debug)]
 struct Entry {
     held_task: Arc<HeldTask>,
     client: Client,
-    /// The payload with the results of the task's inputs, once they have been read.
-    resolved: Option<Bytes>,
+    inputs: Inputs,
     stage: Stage,
     /// The time at which the entry reached its stage.
     since: Instant,
@@ -80,7 +96,7 @@ impl Entry {
 
     fn assignment(&self) -> Assignment {
         let HeldTask { task, head, payload, czxid, .. } = &*self.held_task;
-        let payload = self.resolved.as_ref().unwrap_or(payload);
+        let payload = if let Inputs::Ready(Some(it)) = &self.inputs { it } else { payload };
         let (task, payload, name) = (task.clone(), payload.clone(), function_name(&head.needs));
         Assignment { task, payload, attempt: head.attempt, token: *czxid, name: name.to_owned() }
     }
@@ -264,8 +280,10 @@ impl TaskTable {
             return None;
         }
         let revoked = self.remove(&task);
+        let inputs =
+            if held_task.has_placeholders() { Inputs::Unread } else { Inputs::Ready(None) };
         let (held_task, stage, since) = (Arc::new(held_task), Stage::Waiting, Instant::now());
-        let entry = Entry { held_task, client, resolved: None, stage, since, settling: false };
+        let entry = Entry { held_task, client, inputs, stage, since, settling: false };
         self.waiting.insert(entry.key());
         self.entries.insert(task, entry);
         revoked
@@ -345,28 +363,41 @@ impl TaskTable {
         self.starting.iter().filter_map(|(_, task)| Some(&*self.entries.get(task)?.held_task))
     }
 
-    /// Lets the application run a task whose start has become durable. If the task first needs the
-    /// results of its inputs, returns it instead, and [`TaskTable::on_resolved`] must follow.
-    pub(crate) fn confirm_start(&mut self, key: &AssignmentKey) -> Option<Arc<HeldTask>> {
-        let entry = self.entries.get_mut(&key.1).filter(|_| self.starting.contains(key))?;
-        let Stage::Starting(waiter) = &mut entry.stage else { return None };
-        if entry.held_task.has_placeholders() {
-            let stage = Stage::Resolving(waiter.take());
-            return Some(Arc::clone(&self.advance(&key.1, stage)?.held_task));
-        }
-        let stage = if waiter.is_some() { Stage::Running } else { Stage::Recorded };
-        self.advance(&key.1, stage);
-        None
+    /// Returns the starting tasks whose inputs must be read. [`TaskTable::on_resolved`] must follow
+    /// for each, unless the task is settled.
+    pub(crate) fn begin_reading_inputs(&mut self) -> Vec<Arc<HeldTask>> {
+        let begin = |(_, task): &AssignmentKey| {
+            let entry = self.entries.get_mut(task)?;
+            matches!(entry.inputs, Inputs::Unread).then(|| {
+                entry.inputs = Inputs::Reading;
+                Arc::clone(&entry.held_task)
+            })
+        };
+        self.starting.iter().filter_map(begin).collect()
     }
 
-    /// Lets the application run a task with `payload`, unless the worker has lost the task.
+    /// Lets the application run a task whose start has become durable, once its inputs are read.
+    pub(crate) fn confirm_start(&mut self, key: &AssignmentKey) {
+        let entry = self.entries.get_mut(&key.1).filter(|entry| entry.held_task.czxid == key.0);
+        if let Some(Entry { stage: Stage::Starting(waiter), inputs, .. }) = entry {
+            let stage = match inputs {
+                Inputs::Ready(_) => Stage::after_start(waiter),
+                _ => Stage::Resolving(waiter.take()),
+            };
+            self.advance(&key.1, stage);
+        }
+    }
+
+    /// Stores the payload with the results of a task's inputs, and lets the application run the
+    /// task if its start is durable. Does nothing if the worker has lost the task.
     pub(crate) fn on_resolved(&mut self, held_task: &HeldTask, payload: Bytes) {
         let entry = self.entries.get_mut(&held_task.task);
-        if let Some(entry) = entry.filter(|entry| entry.is_open(Some(held_task.czxid)))
-            && let Stage::Resolving(waiter) = &entry.stage
-        {
-            let stage = if waiter.is_some() { Stage::Running } else { Stage::Recorded };
-            entry.resolved = Some(payload);
+        let Some(entry) = entry.filter(|entry| entry.is_open(Some(held_task.czxid))) else {
+            return;
+        };
+        entry.inputs = Inputs::Ready(Some(payload));
+        if let Stage::Resolving(waiter) = &entry.stage {
+            let stage = Stage::after_start(waiter);
             self.advance(&held_task.task, stage);
         }
     }

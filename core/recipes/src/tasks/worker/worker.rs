@@ -12,11 +12,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Client, Error};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use self::settling::OnRejection;
 use crate::base::events::EventQueue;
 use crate::base::guard::is_alive;
 use crate::base::payload::check_size_limit;
@@ -31,9 +30,10 @@ use crate::tasks::worker::assignment::{
 use crate::tasks::worker::held_tasks::HeldTasks;
 use crate::tasks::worker::identity::resolve_id;
 use crate::tasks::worker::prefetch::Prefetch;
+use crate::tasks::worker::settler::{OnRejection, Request, Settler};
 use crate::tasks::worker::slots::{OFFER_TIMEOUT, delivery_timeout};
 use crate::tasks::worker::table::TaskTable;
-use crate::tasks::worker::worker_loop::{Demand, Intake, Registered, WorkerLoop};
+use crate::tasks::worker::worker_loop::{Demand, Intake, WorkerLoop, register};
 
 /// The extra time that `stop_within` allows after its limit has elapsed. It uses this time to
 /// return unfinished tasks to the queue.
@@ -49,6 +49,7 @@ pub struct Worker {
     id: String,
     events: Arc<EventQueue<WorkerEvent>>,
     held_tasks: Arc<HeldTasks>,
+    settler: mpsc::UnboundedSender<Request>,
     current: watch::Receiver<Client>,
     demand: watch::Sender<Demand>,
     /// The latest `Demand` that the worker loop has published. It tells the master whether the
@@ -79,7 +80,7 @@ impl Worker {
         let options = WorkerOptions { id: resolve_id(client, &options.id)?, ..options };
         let (layout, id) = (Layout::new(root), options.id.clone());
         let client = &client.living();
-        let registered = Registered::register(client, &layout, &options).await?;
+        let registered = register(client, &layout, &options).await?;
         let events = Arc::new(EventQueue::new());
         let held_tasks =
             Arc::new(HeldTasks::new(options.capacity, Prefetch::new(client.options())));
@@ -98,9 +99,22 @@ impl Worker {
             published: published_tx,
             owns_pause_marker: AtomicBool::new(false),
         };
-        let task = tokio::spawn(worker_loop.run(registered, stopped));
-        let task = Some(task);
-        Ok(Worker { layout, id, events, held_tasks, current, demand, published, stop, task })
+        let task = Some(tokio::spawn(worker_loop.run(registered, stopped.clone())));
+        let settler =
+            Settler { held_tasks: Arc::clone(&held_tasks), current: current.clone(), stopped };
+        let settler = settler.spawn();
+        Ok(Worker {
+            layout,
+            id,
+            events,
+            held_tasks,
+            settler,
+            current,
+            demand,
+            published,
+            stop,
+            task,
+        })
     }
 
     fn not_held_error(&self, task: &TaskId) -> Error {
@@ -425,7 +439,7 @@ impl Worker {
     pub async fn abandon(self) -> Result<(), Error> {
         for task in self.held_tasks.read(TaskTable::running_tasks) {
             let failure = vanished_failure(&self.id, DEFAULT_MAX_ATTEMPTS);
-            self.spawn_settlement(&task, Settlement::Failed(failure), OnRejection::Keep);
+            self.begin_settlement(&task, Settlement::Failed(failure), OnRejection::Keep, None);
         }
         self.stop().await
     }

@@ -16,7 +16,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NotEmpty};
 use pinfold_client::ErrorKind::{Closed, Protocol};
-use pinfold_client::{AddWatchMode, Client, Error, MultiOp, SessionState, Watch};
+use pinfold_client::{Client, Error, MultiOp, SessionState};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -46,48 +46,29 @@ const MASTER_CHECK_DELAY: Duration = Duration::from_secs(3);
 /// The maximum number of tasks that a stopping worker returns concurrently.
 const MAX_RETURNS_IN_FLIGHT: usize = 128;
 
-/// A worker's registration and the watch on its assignments.
-#[derive(Debug)]
-pub(crate) struct Registered {
-    watch: Watch,
-    /// The worker's registration znode. Any assignment that predates this znode belongs to a
-    /// previous worker.
-    registration: Registration,
+/// Registers a worker, as soon as there is room for it. Any assignment that predates the
+/// registration belongs to a previous worker.
+pub(crate) async fn register(
+    client: &Client,
+    layout: &Layout,
+    options: &WorkerOptions,
+) -> Result<Registration, Error> {
+    retry_until_room("register the worker", || try_register(client, layout, options)).await
 }
 
-impl Registered {
-    /// Registers the worker, as soon as there is room for it.
-    pub(crate) async fn register(
-        client: &Client,
-        layout: &Layout,
-        options: &WorkerOptions,
-    ) -> Result<Registered, Error> {
-        let register = || Registered::try_register(client, layout, options);
-        retry_until_room("register the worker", register).await
-    }
-
-    /// Registers the worker. The watch is set first, so that no assignment is missed.
-    async fn try_register(
-        client: &Client,
-        layout: &Layout,
-        options: &WorkerOptions,
-    ) -> Result<Registered, Error> {
-        let parent = layout.assignments(&options.id);
-        let watching = retry_on_disconnect(client, || async {
-            layout.prepare(client).await?;
-            layout.prepare_assignments(client, &options.id).await?;
-            client.add_watch(&parent, AddWatchMode::PersistentRecursive).await
-        });
-        let watch = watching.await?;
-        let pause_marker = layout.paused_worker(&options.id);
-        let is_paused =
-            retry_on_disconnect(client, || client.exists(&pause_marker)).await?.is_some();
-        let capacity = if is_paused { 0 } else { options.capacity };
-        let head = options.head(capacity);
-        let path = layout.worker(&options.id);
-        let registration = Registration::register(client, &path, &head, b"").await?;
-        Ok(Registered { watch, registration })
-    }
+async fn try_register(
+    client: &Client,
+    layout: &Layout,
+    options: &WorkerOptions,
+) -> Result<Registration, Error> {
+    let pause_marker = layout.paused_worker(&options.id);
+    let marker = retry_on_disconnect(client, || async {
+        layout.prepare(client).await?;
+        layout.prepare_assignments(client, &options.id).await?;
+        client.exists(&pause_marker).await
+    });
+    let head = options.head(if marker.await?.is_some() { 0 } else { options.capacity });
+    Registration::register(client, &layout.worker(&options.id), &head, b"").await
 }
 
 pub(crate) struct WorkerLoop {
@@ -143,7 +124,7 @@ pub(crate) enum Intake {
 impl WorkerLoop {
     pub(crate) async fn run(
         mut self,
-        registered: Registered,
+        registered: Registration,
         stopped: watch::Receiver<bool>,
     ) -> Result<(), Error> {
         let (held_tasks, id) = (Arc::clone(&self.held_tasks), self.options.id.clone());
@@ -167,13 +148,11 @@ impl WorkerLoop {
 
     async fn run_sessions(
         &mut self,
-        mut registered: Registered,
+        mut registered: Registration,
         mut stopped: watch::Receiver<bool>,
     ) -> Result<(), Error> {
         loop {
-            let (own, czxid) =
-                (registered.registration.path().to_owned(), registered.registration.czxid());
-            let Registered { watch, registration } = &mut registered;
+            let (own, czxid) = (registered.path().to_owned(), registered.czxid());
             let failed = tokio::select! {
                 biased;
                 () = wait_for_stop(&mut stopped) => break self.shut_down(&mut registered).await,
@@ -181,8 +160,8 @@ impl WorkerLoop {
                 () = wait_for_removal(&self.client, &own, czxid) => {
                     (format!("{own} was removed"), None)
                 }
-                error = self.follow_assignments(watch, czxid) => (error.to_string(), Some(error)),
-                () = self.publish_demand(registration) => {
+                error = self.follow_assignments(czxid) => (error.to_string(), Some(error)),
+                () = self.publish_demand(&registered) => {
                     break self.shut_down(&mut registered).await;
                 }
                 never = self.warn_if_no_master() => match never {},
@@ -196,14 +175,14 @@ impl WorkerLoop {
             // A draining worker that holds no tasks has no reason to register again.
             let is_leaving = self.demand.borrow().intake == Intake::Leaving;
             if is_leaving && self.held_tasks.read(TaskTable::is_empty) {
-                break self.finish_shutdown(registered.registration.remove()).await;
+                break self.finish_shutdown(registered.remove()).await;
             }
             let renewed = tokio::select! {
                 biased;
                 () = wait_for_stop(&mut stopped) => {
-                    break self.finish_shutdown(registered.registration.remove()).await;
+                    break self.finish_shutdown(registered.remove()).await;
                 }
-                renewed = self.reregister(&mut registered.registration) => renewed,
+                renewed = self.reregister(&mut registered) => renewed,
             };
             match renewed {
                 Ok(next) => registered = next,
@@ -252,7 +231,7 @@ impl WorkerLoop {
     ///
     /// If the old session is still alive, the old registration is deleted first, so that the master
     /// reclaims its tasks.
-    async fn reregister(&mut self, old: &mut Registration) -> Result<Registered, Error> {
+    async fn reregister(&mut self, old: &mut Registration) -> Result<Registration, Error> {
         let (is_paused, old_client) = (*self.owns_pause_marker.get_mut(), self.client.clone());
         let accepts = self.published.borrow().accepts_tasks() && !is_paused;
         let capacity = if accepts { *self.held_tasks.usable.borrow() } else { 0 };
@@ -262,7 +241,7 @@ impl WorkerLoop {
             let attempt = async {
                 wait_for_connection(&self.client).await?;
                 old.remove().await?;
-                let registered = Registered::register(&self.client, &self.layout, &options).await?;
+                let registered = register(&self.client, &self.layout, &options).await?;
                 // The name was free, so the old session has ended and has taken its marker along.
                 if is_paused && self.client != old_client {
                     let path = self.layout.paused_worker(&options.id);
@@ -290,7 +269,7 @@ impl WorkerLoop {
 
     /// Shuts the worker down gracefully. This method waits for the settlements in progress, returns
     /// all other tasks to the queue, and then unregisters the worker.
-    async fn shut_down(&self, registered: &mut Registered) -> Result<(), Error> {
+    async fn shut_down(&self, registered: &mut Registration) -> Result<(), Error> {
         let shutdown = async {
             for task in self.held_tasks.read(TaskTable::open_tasks) {
                 self.held_tasks.update(|table| table.remove(&task));
@@ -343,24 +322,24 @@ impl WorkerLoop {
     ///
     /// The capacity is set to 0 first, so that the master does not assign the returned tasks to
     /// this worker again.
-    async fn return_tasks(&self, registered: &mut Registered) -> Result<bool, Error> {
+    async fn return_tasks(&self, registered: &mut Registration) -> Result<bool, Error> {
         let worker = self.layout.worker(&self.options.id);
         let parent = self.layout.assignments(&self.options.id);
-        let Some(version) = self.write_capacity(&registered.registration, 0).await? else {
-            registered.registration.mark_removed();
+        let Some(version) = self.write_capacity(registered, 0).await? else {
+            registered.mark_removed();
             return Ok(true);
         };
         let names = none_if_missing(self.client.get_children(&parent).await)?.unwrap_or_default().0;
         let mut has_foreign = names.iter().any(|name| TaskId::parse(name).is_none());
         let tasks: Vec<TaskId> = names.iter().filter_map(|name| TaskId::parse(name)).collect();
-        let since = registered.registration.czxid();
+        let since = registered.czxid();
         for tasks in tasks.chunks(window(&self.client, MAX_RETURNS_IN_FLIGHT)) {
             for is_own in join_all(tasks.iter().map(|task| self.return_task(task, since))).await {
                 has_foreign |= !is_own?;
             }
         }
         if has_foreign {
-            registered.registration.remove().await?;
+            registered.remove().await?;
             return Ok(true);
         }
         // If the master has assigned another task, this multi fails. The worker then stays
@@ -372,12 +351,12 @@ impl WorkerLoop {
         match self.client.multi(both).await {
             Err(error) if matches!(error.kind(), Protocol(NotEmpty | BadVersion)) => Ok(false),
             Err(error) if error.is(NoNode) => {
-                registered.registration.remove().await?;
+                registered.remove().await?;
                 Ok(true)
             }
             outcome => {
                 outcome?;
-                registered.registration.mark_removed();
+                registered.mark_removed();
                 Ok(true)
             }
         }

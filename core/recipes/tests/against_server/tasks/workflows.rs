@@ -296,3 +296,16 @@ async fn inputs_arrive_if_a_batch_of_them_exceeds_one_response() {
     let total = flow.gather(&inputs, plain()).await;
     assert!(flow.complete(&total, "").await == format!("[{}]", results.join(",")));
 }
+
+/// The event for a small assignment carries its record, whereas a large one must be read.
+#[tokio::test]
+async fn small_dependent_does_not_overtake_a_large_one() {
+    let flow = Flow::start(3).await;
+    let first = flow.submit(plain()).await;
+    let large = flow.queue.submit_with(vec![b'0'; 100_000].into(), plain().after([&first]));
+    let large = large.await.unwrap();
+    let small = flow.submit(plain().after([&first])).await;
+    for task in [&first, &large, &small] {
+        flow.complete(task, "").await;
+    }
+}

@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use futures::stream::{FuturesOrdered, FuturesUnordered, StreamExt};
 use pinfold_client::{
-    AddWatchMode, Client, Error, ErrorKind, EventKind, MultiOp, SessionState, Stat, Watch,
-    WatchEvent,
+    AddWatchMode, Client, Error, ErrorKind, EventKind, MultiOp, SessionState, Stat, WatchEvent,
 };
 use tokio::sync::watch;
 
@@ -19,7 +19,7 @@ use super::starts::{StartOutcome, StartWriter};
 use crate::base::bulk::{get_batch, read_batch_len, window};
 use crate::base::payload::{MAX_PAYLOAD, decode};
 use crate::base::retry::Backoff;
-use crate::base::session::{ErrorClass, classify, wait_for_connection};
+use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::dead_letter::unreadable_letter_op;
 use crate::tasks::layout::QueueNode;
@@ -36,12 +36,12 @@ use crate::tasks::workflow::inputs::Unresolved;
 
 impl WorkerLoop {
     /// Follows the worker's assignments until the session ends or the server rejects a request.
-    pub(super) async fn follow_assignments(&self, watch: &mut Watch, registered: i64) -> Error {
+    pub(super) async fn follow_assignments(&self, registered: i64) -> Error {
         let (mut backoff, batcher) = (Backoff::new(), Batcher::start(&self.client));
         loop {
             let mut states = self.client.states();
             states.mark_unchanged();
-            match self.follow(watch, registered, &batcher, &mut states).await {
+            match self.follow(registered, &batcher, &mut states).await {
                 Ok(()) => backoff.reset(),
                 Err(error) if classify(&error) == ErrorClass::Connection => {}
                 Err(error) => return error,
@@ -52,28 +52,20 @@ impl WorkerLoop {
         }
     }
 
-    /// Replaces a watch that has ended, for example because it overflowed.
-    async fn replace_watch(&self, watch: &mut Watch) -> Result<(), Error> {
-        wait_for_connection(&self.client).await?;
-        let parent = self.layout.assignments(&self.options.id);
-        *watch = self.client.add_watch(&parent, AddWatchMode::PersistentRecursive).await?;
-        Ok(())
-    }
-
-    /// Lists the current assignments, then follows the watch until the connection is lost.
+    /// Lists the current assignments, then follows a watch until the connection is lost or the
+    /// watch overflows.
     async fn follow(
         &self,
-        watch: &mut Watch,
         registered: i64,
         batcher: &Batcher,
         states: &mut watch::Receiver<SessionState>,
     ) -> Result<(), Error> {
-        // Discard queued events, because the listing includes their changes. Later events are
-        // applied on top of the listing.
-        while watch.try_next().is_some() {}
+        // The watch is set before the listing, so that no assignment is missed.
+        let parent = self.layout.assignments(&self.options.id);
+        let mode = AddWatchMode::PersistentRecursive;
+        let mut watch = self.client.add_watch_with_data(&parent, mode).await?;
         // The parent znode may be missing if a previous worker with this ID deleted it on shutdown.
         // The master recreates it.
-        let parent = self.layout.assignments(&self.options.id);
         let starts = StartRecord::read(&self.client, &self.layout, &self.options.id);
         let listed =
             none_if_missing(self.client.get_children(&parent).await)?.unwrap_or_default().0;
@@ -81,6 +73,7 @@ impl WorkerLoop {
             listed.iter().filter_map(|name| TaskId::parse(name)).collect();
         let mut reads = PendingReads {
             worker: self,
+            registered,
             batcher,
             starts: StartWriter::new(starts.await?),
             fetches: Fetches::new(),
@@ -103,15 +96,15 @@ impl WorkerLoop {
             reads.send_reads();
             // A start record describes every older assignment, so they must all have been read.
             if writes.is_empty() && reads.answered >= last_listed {
-                writes.extend(reads.starts.write(self, batcher));
+                writes.extend(reads.write_starts());
             }
             let (mut fetched, mut written) = (Vec::new(), None);
             tokio::select! {
                 biased;
                 _ = states.changed() => return Ok(()),
-                event = watch.next() => match event {
-                    Some(event) => reads.handle_event(&event),
-                    None => return self.replace_watch(watch).await,
+                event = watch.next_with_data() => match event {
+                    Some(event) => reads.handle_event(event),
+                    None => return Ok(()),
                 },
                 Some(next) = writes.next() => written = Some(next?),
                 Some(next) = reads.fetches.next() => fetched.push(next),
@@ -120,8 +113,8 @@ impl WorkerLoop {
             fetched.extend(std::iter::from_fn(|| reads.fetches.next().now_or_never().flatten()));
             // All watch events that the server sent before the replies are queued by this point.
             // Apply them before handling the replies.
-            while let Some(event) = watch.try_next() {
-                reads.handle_event(&event);
+            while let Some(event) = watch.try_next_with_data() {
+                reads.handle_event(event);
             }
             if let Some(outcome) = written {
                 reads.on_starts_written(outcome);
@@ -130,8 +123,7 @@ impl WorkerLoop {
                 match fetched {
                     Fetched::Assignments(sent, outcomes) => {
                         for ((task, count), outcome) in sent.into_iter().zip(outcomes) {
-                            let outcome = none_if_unreadable(outcome);
-                            reads.on_assignment_read(task, count, outcome, registered)?;
+                            reads.on_assignment_read(task, count, none_if_unreadable(outcome)?);
                         }
                     }
                     Fetched::Revocation(cause, reason) => reads.emit_revocation(cause, reason),
@@ -142,7 +134,7 @@ impl WorkerLoop {
     }
 }
 
-/// Reads the results that a started task receives, or fails the task if that is impossible. This
+/// Reads the results that a starting task receives, or fails the task if that is impossible. This
 /// outlasts a disconnect.
 async fn resolve_inputs(held_tasks: Arc<HeldTasks>, client: Client, held_task: Arc<HeldTask>) {
     let failure = match held_task.resolve_payload(&client).await {
@@ -178,6 +170,8 @@ type Fetches = FuturesOrdered<Pin<Box<dyn Future<Output = Fetched> + Send>>>;
 /// Tracks the reads of new assignments and of revocation reasons during one connection.
 struct PendingReads<'a> {
     worker: &'a WorkerLoop,
+    /// The czxid of the worker's registration.
+    registered: i64,
     batcher: &'a Batcher,
     starts: StartWriter,
     fetches: Fetches,
@@ -210,13 +204,17 @@ impl Drop for PendingReads<'_> {
 }
 
 impl PendingReads<'_> {
-    fn handle_event(&mut self, event: &WatchEvent) {
+    fn handle_event(&mut self, (event, node): (WatchEvent, Option<(Bytes, Stat)>)) {
         let Some(QueueNode::Assignment(_, task)) = self.worker.layout.parse_path(&event.path)
         else {
             return;
         };
         match event.kind {
-            EventKind::Created => self.read_assignment(task),
+            // A start record covers all older assignments, so none may overtake a pending read.
+            EventKind::Created => match node.filter(|_| self.answered == self.count) {
+                Some((data, stat)) => self.add_assignment(task, &data, &stat),
+                None => self.read_assignment(task),
+            },
             EventKind::Deleted => {
                 self.latest.remove(&task);
                 self.starts.remove(&task);
@@ -226,18 +224,23 @@ impl PendingReads<'_> {
         }
     }
 
+    /// Sends one write for the starts that are waiting, and reads their inputs at the same time.
+    fn write_starts(&self) -> Option<BoxFuture<'static, Result<StartOutcome, Error>>> {
+        let WorkerLoop { held_tasks, client, .. } = self.worker;
+        let write = self.starts.write(self.worker, self.batcher)?;
+        for held_task in held_tasks.update(TaskTable::begin_reading_inputs) {
+            tokio::spawn(resolve_inputs(Arc::clone(held_tasks), client.clone(), held_task));
+        }
+        Some(write)
+    }
+
     fn on_starts_written(&mut self, outcome: StartOutcome) {
         self.starts.finish(&outcome);
-        let held_tasks = &self.worker.held_tasks;
         match outcome {
             StartOutcome::Recorded(keys) => {
-                let confirm = |table: &mut TaskTable| -> Vec<_> {
-                    keys.iter().filter_map(|key| table.confirm_start(key)).collect()
-                };
-                for held_task in held_tasks.update(confirm) {
-                    let client = self.worker.client.clone();
-                    tokio::spawn(resolve_inputs(Arc::clone(held_tasks), client, held_task));
-                }
+                let confirm =
+                    |table: &mut TaskTable| keys.iter().for_each(|it| table.confirm_start(it));
+                self.worker.held_tasks.update(confirm);
             }
             // If the assignment still exists, the read offers it again at its new version.
             StartOutcome::Changed(task) => {
@@ -325,41 +328,33 @@ impl PendingReads<'_> {
         }
     }
 
-    fn on_assignment_read(
-        &mut self,
-        task: TaskId,
-        count: u64,
-        outcome: Result<Option<(Bytes, Stat)>, Error>,
-        registered: i64,
-    ) -> Result<(), Error> {
-        let found = outcome?;
+    fn on_assignment_read(&mut self, task: TaskId, count: u64, found: Option<(Bytes, Stat)>) {
         self.answered = count;
-        if self.latest.get(&task) != Some(&count) {
-            return Ok(());
+        if self.latest.get(&task) == Some(&count) {
+            self.latest.remove(&task);
+            if let Some((data, stat)) = found {
+                self.add_assignment(task, &data, &stat);
+            }
         }
-        self.latest.remove(&task);
-        let Some((data, stat)) = found else { return Ok(()) };
+    }
+
+    fn add_assignment(&mut self, task: TaskId, data: &Bytes, stat: &Stat) {
         self.average_bytes = (self.average_bytes + data.len()) / 2;
-        if stat.czxid <= registered {
-            self.starts.inherit(task, stat.czxid);
-            return Ok(());
+        if stat.czxid <= self.registered {
+            return self.starts.inherit(task, stat.czxid);
         }
         if !self.worker.held_tasks.read(|table| table.is_started(&task, stat.czxid)) {
             self.starts.insert(task.clone(), stat.czxid);
         }
-        let (head, payload) = match decode::<TaskHead>(&data) {
+        let (head, payload) = match decode::<TaskHead>(data) {
             Ok(record) => record,
-            Err(reason) => {
-                self.dead_letter_unreadable(&task, &data, &stat, reason);
-                return Ok(());
-            }
+            Err(reason) => return self.dead_letter_unreadable(&task, data, stat, reason),
         };
         let worker = self.worker;
         let held_task =
-            HeldTask::new(&worker.layout, &worker.options.id, &task, (head, payload), &stat);
+            HeldTask::new(&worker.layout, &worker.options.id, &task, (head, payload), stat);
         if !has_function(&worker.options.abilities, &held_task.head.needs) {
-            self.decline(held_task);
-            return Ok(());
+            return self.decline(held_task);
         }
         let (held_task, client) = (held_task.batched(self.batcher), worker.client.clone());
         // The task may have been revoked and assigned again while the client was disconnected.
@@ -368,6 +363,5 @@ impl PendingReads<'_> {
             let reason = "revoked and assigned again while the client was disconnected".to_owned();
             worker.events.push(WorkerEvent::Revoked { task, token, cause, reason });
         }
-        Ok(())
     }
 }
