@@ -115,7 +115,6 @@ impl Client {
     ///
     /// Fails for the same reasons as [`Client::submit`].
     pub fn submit_as(&self, ticket: Ticket, op: Op) -> Result<(), Error> {
-        runtime::recall_io_thread();
         self.send(ticket, op, core::Client::submit)
     }
 
@@ -128,7 +127,6 @@ impl Client {
     ///
     /// Fails for the same reasons as [`Client::submit`].
     pub fn submit_in_turn(&self, ticket: Ticket, op: Op) -> Result<(), Error> {
-        runtime::recall_io_thread();
         self.send(ticket, op, core::Client::submit_in_turn)
     }
 
@@ -150,12 +148,7 @@ impl Client {
         self.check_open()?;
         match op {
             Op::Session(request) => Ok(submit(&inner.session, ticket, request)?),
-            Op::Recipe(call) => {
-                // Let the I/O thread drive the runtime, because a recipe operation needs several
-                // round trips.
-                runtime::recall_io_thread();
-                inner.recipes.submit(ticket, call)
-            }
+            Op::Recipe(call) => inner.recipes.submit(ticket, call),
         }
     }
 

@@ -161,7 +161,6 @@ impl Inbox {
     }
 
     fn wake_host(&self, mut queue: MutexGuard<'_, Queue>) {
-        runtime::recall_io_thread();
         queue.woken = true;
         if queue.sleepers > 0 {
             self.filled.notify_all();

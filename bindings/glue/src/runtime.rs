@@ -6,7 +6,6 @@
 //! Threads do not survive a fork. A child process creates its own runtime when it opens its first
 //! client, and the `fork` module rejects calls on clients inherited from the parent.
 
-mod driving;
 pub(crate) mod signal_pipe;
 
 use std::cell::Cell;
@@ -19,7 +18,6 @@ use tokio::runtime::{Builder, Handle, Runtime};
 
 use crate::fork::Owner;
 use crate::{Error, log};
-use driving::Driver;
 
 /// The name of the runtime's I/O thread.
 const THREAD_NAME: &str = "pinfold-io";
@@ -36,7 +34,6 @@ static RUNTIME: ArcSwapOption<ProcessRuntime> = ArcSwapOption::const_empty();
 struct ProcessRuntime {
     owner: Owner,
     runtime: Runtime,
-    driver: Driver,
 }
 
 thread_local! {
@@ -72,8 +69,8 @@ fn build() -> io::Result<(Arc<ProcessRuntime>, mpsc::Sender<Arc<ProcessRuntime>>
     let mut builder = Builder::new_current_thread();
     builder.thread_name(THREAD_NAME).enable_all();
     // Give every runtime thread the same signal mask. By default, a thread inherits the mask of the
-    // thread that spawned it. An application thread can spawn runtime threads while it drives the
-    // runtime. The inherited mask would therefore depend on the application thread.
+    // thread that spawned it. An application thread can spawn runtime threads while it polls the
+    // session task. The inherited mask would therefore depend on the application thread.
     let signals = SigSet::thread_get_mask();
     builder.on_thread_start(move || {
         IS_RUNTIME_THREAD.set(true);
@@ -87,36 +84,18 @@ fn build() -> io::Result<(Arc<ProcessRuntime>, mpsc::Sender<Arc<ProcessRuntime>>
     thread::Builder::new().name(THREAD_NAME.to_owned()).spawn(move || {
         IS_RUNTIME_THREAD.set(true);
         if let Ok(owned) = start_receiver.recv() {
-            owned.driver.run(&owned.runtime);
+            owned.runtime.block_on(std::future::pending::<()>());
         }
     })?;
-    let owned = ProcessRuntime { owner: Owner::this_process(), runtime, driver: Driver::default() };
+    let owned = ProcessRuntime { owner: Owner::this_process(), runtime };
     Ok((Arc::new(owned), start_sender))
-}
-
-/// Drives the runtime on the calling thread until `response` completes. See [`Driver`].
-///
-/// Returns `None` if the I/O thread drives the runtime instead. The caller must then wait for the
-/// response in another way.
-pub(crate) fn drive_until<T>(response: impl Future<Output = T>) -> Option<T> {
-    let current = RUNTIME.load();
-    let owned = current.as_ref().filter(|owned| owned.owner.is_here())?;
-    owned.driver.wait(&owned.runtime, response)
-}
-
-/// Hands the runtime back to the I/O thread. This function is called when the runtime has
-/// background work, meaning work that is not part of a blocking call.
-pub(crate) fn recall_io_thread() {
-    if let Some(owned) = &*RUNTIME.load() {
-        owned.driver.recall();
-    }
 }
 
 /// Calls a function that the binding has provided.
 ///
-/// The function normally runs on the current thread. However, if an application thread is driving
-/// the runtime, we run the function on the runtime's blocking pool. This is because the application
-/// thread might already hold a lock that the function needs.
+/// The function normally runs on the current thread. If that is an application thread that polls
+/// the session task to send its request, the function runs on the runtime's blocking pool instead,
+/// because that thread might hold a lock that the function needs.
 pub(crate) fn call_host(call: impl FnOnce() + Send + 'static) {
     match Handle::try_current() {
         Ok(runtime) if !IS_RUNTIME_THREAD.get() => drop(runtime.spawn_blocking(call)),

@@ -3,13 +3,11 @@
 //! An application thread must wait on a `Condvar`, as it does here, and not on a standard channel.
 //! A channel parks the thread, which on macOS uses a semaphore that does not survive a fork.
 
-use std::future::poll_fn;
 use std::sync::{Condvar, Mutex, PoisonError};
-use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
 use crate::inbox::{deadline_after, lock};
-use crate::{Error, Value, runtime};
+use crate::{Error, Value};
 
 #[derive(Default)]
 pub(crate) struct Slot {
@@ -26,31 +24,17 @@ struct State {
     /// Whether the caller's last wait has timed out. A caller that waits in short intervals stays
     /// in this state if it cannot resume, for example because it cannot acquire Python's GIL.
     is_away: bool,
-    /// The caller's waker, if the caller is driving the runtime while it waits.
-    waker: Option<Waker>,
 }
 
 impl Slot {
     pub(crate) fn fill(&self, result: Result<Value, Error>) {
         let mut state = lock(&self.state);
         state.result = Some(result);
-        let (is_sleeping, waker) = (state.is_sleeping, state.waker.take());
+        let is_sleeping = state.is_sleeping;
         drop(state);
         if is_sleeping {
             self.ready.notify_one();
         }
-        if let Some(waker) = waker {
-            waker.wake();
-        }
-    }
-
-    fn poll(&self, context: &mut Context<'_>) -> Poll<Result<Value, Error>> {
-        let mut state = lock(&self.state);
-        if let Some(result) = state.result.take() {
-            return Poll::Ready(result);
-        }
-        state.waker = Some(context.waker().clone());
-        Poll::Pending
     }
 
     /// Returns `true` if the completion has arrived and has not been taken yet.
@@ -69,16 +53,8 @@ impl Slot {
         if state.result.is_some() || timeout == Some(Duration::ZERO) {
             return state.result.take();
         }
-        state.is_away = false;
-        drop(state);
+        (state.is_away, state.is_sleeping) = (false, true);
         let deadline = timeout.and_then(deadline_after);
-        let driven = runtime::drive_until(poll_fn(|context| self.poll(context)));
-        if driven.is_some() {
-            return driven;
-        }
-        state = lock(&self.state);
-        state.waker = None;
-        state.is_sleeping = true;
         loop {
             if let Some(result) = state.result.take() {
                 return Some(result);

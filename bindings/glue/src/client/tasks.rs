@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::Client;
-use crate::{AttemptDetails, Item, runtime};
+use crate::{AttemptDetails, Item};
 
 impl Client {
     /// Like [`Client::drain`], but returns consecutive assignments together. The binding must call
@@ -36,7 +36,6 @@ impl Client {
     /// Commits the result of a task, like `worker_complete` but without a reply.
     pub fn complete_task(&self, worker: u64, task: &str, token: i64, result: Bytes) {
         if self.check_open().is_ok() {
-            runtime::recall_io_thread();
             self.0.recipes.complete_task(worker, task, token, result);
         }
     }
@@ -44,7 +43,6 @@ impl Client {
     /// Frees the slot of a revoked task for which the binding reports no outcome.
     pub fn free_slot(&self, worker: u64, task: &str, token: i64) {
         if self.0.owner.is_here() {
-            runtime::recall_io_thread();
             self.0.recipes.free_slot(worker, task, token);
         }
     }
