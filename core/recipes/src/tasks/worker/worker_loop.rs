@@ -124,13 +124,13 @@ pub(crate) enum Intake {
 impl WorkerLoop {
     pub(crate) async fn run(
         mut self,
-        registered: Registration,
+        registration: Registration,
         stopped: watch::Receiver<bool>,
     ) -> Result<(), Error> {
         let (held_tasks, id) = (Arc::clone(&self.held_tasks), self.options.id.clone());
         let outcome = tokio::select! {
             biased;
-            outcome = self.run_sessions(registered, stopped) => outcome,
+            outcome = self.run_sessions(registration, stopped) => outcome,
             never = held_tasks.enforce_time_limits(&id) => match never {},
         };
         if *self.owns_pause_marker.get_mut() {
@@ -148,21 +148,21 @@ impl WorkerLoop {
 
     async fn run_sessions(
         &mut self,
-        mut registered: Registration,
+        mut registration: Registration,
         mut stopped: watch::Receiver<bool>,
     ) -> Result<(), Error> {
         loop {
-            let (own, czxid) = (registered.path().to_owned(), registered.czxid());
+            let (own, czxid) = (registration.path().to_owned(), registration.czxid());
             let failed = tokio::select! {
                 biased;
-                () = wait_for_stop(&mut stopped) => break self.shut_down(&mut registered).await,
+                () = wait_for_stop(&mut stopped) => break self.shut_down(&mut registration).await,
                 reason = self.wait_for_session_loss() => (reason, None),
                 () = wait_for_removal(&self.client, &own, czxid) => {
                     (format!("{own} was removed"), None)
                 }
                 error = self.follow_assignments(czxid) => (error.to_string(), Some(error)),
-                () = self.publish_demand(&registered) => {
-                    break self.shut_down(&mut registered).await;
+                () = self.publish_demand(&registration) => {
+                    break self.shut_down(&mut registration).await;
                 }
                 never = self.warn_if_no_master() => match never {},
                 never = self.settle_interrupted() => match never {},
@@ -175,17 +175,17 @@ impl WorkerLoop {
             // A draining worker that holds no tasks has no reason to register again.
             let is_leaving = self.demand.borrow().intake == Intake::Leaving;
             if is_leaving && self.held_tasks.read(TaskTable::is_empty) {
-                break self.finish_shutdown(registered.remove()).await;
+                break self.finish_shutdown(registration.remove()).await;
             }
             let renewed = tokio::select! {
                 biased;
                 () = wait_for_stop(&mut stopped) => {
-                    break self.finish_shutdown(registered.remove()).await;
+                    break self.finish_shutdown(registration.remove()).await;
                 }
-                renewed = self.reregister(&mut registered) => renewed,
+                renewed = self.reregister(&mut registration) => renewed,
             };
             match renewed {
-                Ok(next) => registered = next,
+                Ok(next) => registration = next,
                 Err(error) => break Err(error),
             }
             self.events.push(WorkerEvent::SessionRenewed);
@@ -241,17 +241,17 @@ impl WorkerLoop {
             let attempt = async {
                 wait_for_connection(&self.client).await?;
                 old.remove().await?;
-                let registered = register(&self.client, &self.layout, &options).await?;
+                let registration = register(&self.client, &self.layout, &options).await?;
                 // The name was free, so the old session has ended and has taken its marker along.
                 if is_paused && self.client != old_client {
                     let path = self.layout.paused_worker(&options.id);
                     pause_marker::restore(&self.client, &path).await?;
                 }
-                Ok(registered)
+                Ok(registration)
             };
             match attempt.await {
                 Err(error) if classify(&error) == ErrorClass::Rejected => return Err(error),
-                Ok(registered) => return Ok(registered),
+                Ok(registration) => return Ok(registration),
                 Err(_) => {}
             }
             match self.client.state() {
@@ -269,7 +269,7 @@ impl WorkerLoop {
 
     /// Shuts the worker down gracefully. This method waits for the settlements in progress, returns
     /// all other tasks to the queue, and then unregisters the worker.
-    async fn shut_down(&self, registered: &mut Registration) -> Result<(), Error> {
+    async fn shut_down(&self, registration: &mut Registration) -> Result<(), Error> {
         let shutdown = async {
             for task in self.held_tasks.read(TaskTable::open_tasks) {
                 self.held_tasks.update(|table| table.remove(&task));
@@ -277,7 +277,7 @@ impl WorkerLoop {
             self.held_tasks.wait_until(|table| !table.is_settling()).await;
             let mut backoff = Backoff::new();
             loop {
-                match self.return_tasks(registered).await {
+                match self.return_tasks(registration).await {
                     Ok(true) => return Ok(()),
                     Ok(false) => backoff.wait().await,
                     Err(error) => backoff.retry_on_disconnect(&self.client, error).await?,
@@ -322,24 +322,24 @@ impl WorkerLoop {
     ///
     /// The capacity is set to 0 first, so that the master does not assign the returned tasks to
     /// this worker again.
-    async fn return_tasks(&self, registered: &mut Registration) -> Result<bool, Error> {
+    async fn return_tasks(&self, registration: &mut Registration) -> Result<bool, Error> {
         let worker = self.layout.worker(&self.options.id);
         let parent = self.layout.assignments(&self.options.id);
-        let Some(version) = self.write_capacity(registered, 0).await? else {
-            registered.mark_removed();
+        let Some(version) = self.write_capacity(registration, 0).await? else {
+            registration.mark_removed();
             return Ok(true);
         };
         let names = none_if_missing(self.client.get_children(&parent).await)?.unwrap_or_default().0;
         let mut has_foreign = names.iter().any(|name| TaskId::parse(name).is_none());
         let tasks: Vec<TaskId> = names.iter().filter_map(|name| TaskId::parse(name)).collect();
-        let since = registered.czxid();
+        let since = registration.czxid();
         for tasks in tasks.chunks(window(&self.client, MAX_RETURNS_IN_FLIGHT)) {
             for is_own in join_all(tasks.iter().map(|task| self.return_task(task, since))).await {
                 has_foreign |= !is_own?;
             }
         }
         if has_foreign {
-            registered.remove().await?;
+            registration.remove().await?;
             return Ok(true);
         }
         // If the master has assigned another task, this multi fails. The worker then stays
@@ -351,12 +351,12 @@ impl WorkerLoop {
         match self.client.multi(both).await {
             Err(error) if matches!(error.kind(), Protocol(NotEmpty | BadVersion)) => Ok(false),
             Err(error) if error.is(NoNode) => {
-                registered.remove().await?;
+                registration.remove().await?;
                 Ok(true)
             }
             outcome => {
                 outcome?;
-                registered.mark_removed();
+                registration.mark_removed();
                 Ok(true)
             }
         }
