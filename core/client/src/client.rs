@@ -2,24 +2,23 @@
 
 mod builder;
 mod convert;
-mod event_data;
 mod range;
 mod retry;
 mod size;
+mod watching;
 
 use std::borrow::Cow;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use pinfold_proto::records::{ClientInfo, ReconfigRequest};
-use pinfold_proto::{Acl, AddWatchMode, CreateMode, Stat, WatcherType};
+use pinfold_proto::{Acl, CreateMode, Stat};
 use tokio::sync::{oneshot, watch};
 
-use crate::pending::{Pending, Watch};
+use crate::pending::Pending;
 use crate::session::chain::SessionChain;
 use crate::shared::{Call, Completion, Shared};
-use crate::watches::channel::event_channel;
 use crate::watches::{Target, WatchKey};
 use crate::{
     Error, ErrorKind, MultiOp, MultiResult, Options, ReadOp, ReadResult, Request, Response,
@@ -203,39 +202,6 @@ impl Client {
         }
     }
 
-    /// Submits a request that sets a watch. If the request fails, the watch yields no events.
-    fn watch<T>(
-        &self,
-        request: Request,
-        convert: fn(Response) -> Option<T>,
-    ) -> (Pending<T>, Watch) {
-        self.watch_with_data(request, convert, false)
-    }
-
-    fn watch_with_data<T>(
-        &self,
-        request: Request,
-        convert: fn(Response) -> Option<T>,
-        wants_data: bool,
-    ) -> (Pending<T>, Watch) {
-        let shared = self.shared().into_owned();
-        let id = shared.next_watch();
-        let (events, event_receiver) = event_channel(wants_data);
-        let (sender, receiver) = oneshot::channel();
-        let watch = Some(Target::Channel(id, events));
-        let call = Call { watch, ..Call::new(request, Completion::Future(sender)) };
-        let pending = match shared.submit(call) {
-            Ok(()) => Pending::waiting(receiver, convert),
-            Err(error) => Pending::rejected(error, convert),
-        };
-        let chain = match self.auto_renew {
-            true => Arc::downgrade(&self.chain),
-            false => Weak::new(),
-        };
-        let key = WatchKey::Channel(id);
-        (pending, Watch { receiver: event_receiver, shared, chain, key })
-    }
-
     /// Creates a node with the given data, mode and ACL. Pass [`Acl::client_default`] to use
     /// [`Options::default_acl`].
     pub fn create(
@@ -278,17 +244,6 @@ impl Client {
         self.submit_future(Request::Exists { path: path.to_owned(), watch: false }, to_exists)
     }
 
-    /// Returns the node's [`Stat`] like [`Client::exists`], and sets a one-shot watch. The watch is
-    /// set even if the node does not exist.
-    pub fn exists_watch(
-        &self,
-        path: &str,
-    ) -> impl Future<Output = Result<(Option<Stat>, Watch), Error>> + Send + use<> {
-        let request = Request::Exists { path: path.to_owned(), watch: true };
-        let (pending, watch) = self.watch(request, to_exists);
-        async move { Ok((pending.await?, watch)) }
-    }
-
     /// Returns the node's data and [`Stat`]. Null data is returned as an empty buffer.
     pub fn get(&self, path: &str) -> Pending<(Bytes, Stat)> {
         self.submit_future(Request::GetData { path: path.to_owned(), watch: false }, to_data)
@@ -298,19 +253,6 @@ impl Client {
     pub fn get_nullable(&self, path: &str) -> Pending<(Option<Bytes>, Stat)> {
         let request = Request::GetData { path: path.to_owned(), watch: false };
         self.submit_future(request, to_nullable)
-    }
-
-    /// Reads a node like [`Client::get`], and sets a one-shot watch on its data.
-    pub fn get_watch(
-        &self,
-        path: &str,
-    ) -> impl Future<Output = Result<(Bytes, Stat, Watch), Error>> + Send + use<> {
-        let request = Request::GetData { path: path.to_owned(), watch: true };
-        let (pending, watch) = self.watch(request, to_data);
-        async move {
-            let (data, stat) = pending.await?;
-            Ok((data, stat, watch))
-        }
     }
 
     /// Replaces the node's data if its version matches `version`. Pass -1 to match any version.
@@ -325,19 +267,6 @@ impl Client {
             Request::GetChildren { path: path.to_owned(), watch: false },
             to_children,
         )
-    }
-
-    /// Lists children like [`Client::get_children`], and sets a one-shot watch on the list.
-    pub fn get_children_watch(
-        &self,
-        path: &str,
-    ) -> impl Future<Output = Result<(Vec<String>, Stat, Watch), Error>> + Send + use<> {
-        let request = Request::GetChildren { path: path.to_owned(), watch: true };
-        let (pending, watch) = self.watch(request, to_children);
-        async move {
-            let (names, stat) = pending.await?;
-            Ok((names, stat, watch))
-        }
     }
 
     /// Returns the node's ACL and [`Stat`].
@@ -417,20 +346,6 @@ impl Client {
         self.submit_future(Request::Reconfig(change), to_data)
     }
 
-    /// Checks that this connection has a watch of type `kind` on the node. Fails with `NO_WATCHER`
-    /// if there is no such watch.
-    pub fn check_watches(&self, path: &str, kind: WatcherType) -> Pending<()> {
-        self.submit_future(Request::CheckWatches { path: path.to_owned(), kind }, |_| Some(()))
-    }
-
-    /// Removes all of this client's watches of type `kind` from the node.
-    ///
-    /// Each removed watch receives a final event for which [`crate::EventKind::is_removal`] returns
-    /// `true`. Fails with `NO_WATCHER` if there is no such watch.
-    pub fn remove_all_watches(&self, path: &str, kind: WatcherType) -> Pending<()> {
-        self.submit_future(Request::RemoveAllWatches { path: path.to_owned(), kind }, |_| Some(()))
-    }
-
     /// Adds credentials to the session.
     ///
     /// The client sends the credentials again after every reconnection. A session created by
@@ -438,24 +353,6 @@ impl Client {
     pub fn add_auth(&self, scheme: &str, auth: impl Into<Bytes>) -> Pending<()> {
         let (scheme, auth) = (scheme.to_owned(), auth.into());
         self.submit_future(Request::AddAuth { scheme, auth }, |_| Some(()))
-    }
-
-    /// Sets a persistent watch on a path. The node does not need to exist.
-    ///
-    /// As with other ZooKeeper clients, a persistent watch does not report changes made while the
-    /// client was disconnected. Read the node again after the session has been
-    /// [`SessionState::Suspended`].
-    pub fn add_watch(
-        &self,
-        path: &str,
-        mode: AddWatchMode,
-    ) -> impl Future<Output = Result<Watch, Error>> + Send + use<> {
-        let request = Request::AddWatch { path: path.to_owned(), mode };
-        let (pending, watch) = self.watch(request, |_| Some(()));
-        async move {
-            pending.await?;
-            Ok(watch)
-        }
     }
 
     /// Returns the session's ID and password, or `None` if no session has been established yet.
