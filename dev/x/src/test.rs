@@ -52,12 +52,16 @@ pub(crate) struct Args {
 const TIME_LIMIT: Duration = Duration::from_secs(30 * 60);
 /// Time limit for one part with `--all`.
 const LONG_TIME_LIMIT: Duration = Duration::from_secs(6 * 60 * 60);
+/// The number of lines at the end of a failed part's output that the summary repeats.
+const REPEATED_LINES: usize = 15;
 
 /// The result of running a part.
 struct Outcome {
     name: &'static str,
     report: Report,
     duration: Duration,
+    /// The captured output, which is empty if the part wrote directly to the terminal.
+    output: String,
 }
 
 /// The state that all parts of one run share.
@@ -142,7 +146,7 @@ impl Runner<'_> {
         let error = result.err().map(|error| format!("{name}: {error:#}\n")).unwrap_or_default();
         // A single write keeps the output of the lanes from interleaving.
         eprint!("==== {} s: finished {name}\n{output}\n{error}", self.seconds());
-        Outcome { name, report, duration: started.elapsed() }
+        Outcome { name, report, duration: started.elapsed(), output }
     }
 
     fn run_command(&self, part: &Part, log: &Path, report: &Path) -> Result<()> {
@@ -165,11 +169,17 @@ impl Runner<'_> {
     }
 }
 
-/// Prints a row for each part, the skipped checks, and finally the line `N passed, N failed`.
+/// Prints the last lines of each failed part, a row for each part, the skipped checks, and finally
+/// the line `N passed, N failed`.
 fn print_summary(outcomes: &[Outcome], seconds: u64) -> Result<()> {
+    for outcome in outcomes.iter().filter(|it| it.report.failed > 0 && !it.output.is_empty()) {
+        let lines: Vec<_> = outcome.output.lines().collect();
+        let last_lines = lines[lines.len().saturating_sub(REPEATED_LINES)..].join("\n");
+        println!("==== last lines of {}\n{last_lines}", outcome.name);
+    }
     println!();
     let (mut total_passed, mut total_failed) = (0, 0);
-    for Outcome { name, report: Report { passed, failed, .. }, duration } in outcomes {
+    for Outcome { name, report: Report { passed, failed, .. }, duration, .. } in outcomes {
         let (status, seconds) = (if *failed == 0 { "ok" } else { "FAILED" }, duration.as_secs());
         println!("{name:16} {status:7} {passed:6} passed {failed:4} failed {seconds:5} s");
         total_passed += passed;
