@@ -137,6 +137,7 @@ ROUND_TRIPS: list[tuple[str, Any]] = [
     ("list[Line | DiscountedLine]", [DiscountedLine(Decimal(1)), Line(Decimal(1))]),
     ("list[list[int] | tuple[int, ...]]", [[1], (1,)]),
     ("Page[Line]", Page([Line(Decimal(2))])),
+    ("list[Page[Cat] | Page[Dog]]", [Page([Cat("a")]), Page([Dog("b")])]),
     ("PageOfCats", PageOfCats([Cat("a")])),
     ("Point", Point(1, NOON)),
     ("list[Filter]", [{"since": NOON.date()}, {"since": NOON.date(), "colour": Colour.RED}]),

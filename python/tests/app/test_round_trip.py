@@ -4,12 +4,14 @@ import dataclasses
 import functools
 import inspect
 import json
+from collections import defaultdict
 from collections.abc import Callable
 from datetime import date, time, timedelta
 from decimal import Decimal
 from fractions import Fraction
+from http import HTTPStatus
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 from uuid import UUID, uuid4
 from zoneinfo import ZoneInfo
 
@@ -22,6 +24,7 @@ from pydantic import BaseModel, ConfigDict, Field, SecretStr
 
 from pinfold._app.json_form.serializer import Serializer
 from pinfold._app.json_form.signature import Signature, any_call
+from pinfold._recipes.tasks.failure import Declined
 
 # Hypothesis keeps caches, by default in the working directory.
 set_hypothesis_home_dir(Path(__file__).parents[3] / "target/hypothesis")
@@ -212,6 +215,8 @@ class ExpressParcel(Parcel):
         (Parcel, ExpressParcel(date.min, ()), "ExpressParcel will arrive as its base class"),
         (Event, Event(details={"tags": {1}}), "a set .* will arrive as list"),
         (Event, Event(details={"body": [b"a"]}), "a bytes .* will arrive as str"),
+        (defaultdict[str, int], defaultdict(int), "defaultdict will arrive as plain JSON data"),
+        ("OnlyForTypeCheckers", HTTPStatus.OK, "HTTPStatus will arrive as plain JSON data"),
     ],
 )
 def test_change_of_type_is_delivered_with_a_warning(
@@ -252,6 +257,25 @@ def test_unset_field_keeps_the_default_of_the_caller() -> None:
         signature_for(after).decode_call(signature_for(before).encode_call((before(),), {})).args
     )
     assert (order.currency, order.model_fields_set) == ("EUR", set())
+
+
+class Size(NamedTuple):
+    width: int
+
+
+class NewSize(NamedTuple):
+    width: int
+    unit: str = "mm"
+
+
+def test_named_tuple_can_gain_a_field() -> None:
+    old, new = signature_for(Size), signature_for(NewSize)
+    payload = old.encode_call((Size(1),), {})
+    assert new.decode_call(payload).args == (NewSize(1),)
+    assert signature_for(NewSize | Size).decode_call(payload).args == (Size(1),)
+    assert old.decode_result(new.encode_result(NewSize(1))) == Size(1)
+    with pytest.raises(Declined):
+        old.decode_call(new.encode_call((NewSize(1, "cm"),), {}))
 
 
 def test_keywords_stay_keywords_only_for_a_defined_task() -> None:
@@ -300,6 +324,14 @@ def test_decorator_may_supply_a_parameter() -> None:
             assert function(*args, **kwargs) == today
         with pytest.raises(TypeError, match="unexpected keyword argument 'night'"):
             signature.encode_call((), {"night": today})
+
+
+def test_optional_parameter_does_not_shift_the_arguments_of_a_decorated_task() -> None:
+    @by_position
+    def charge(session: Session, price: float, count: int = 1) -> None: ...
+
+    signature = Signature("charge", charge, is_defined=True)
+    assert contents(deliver(signature, 2.5, 3).args) == contents((2.5, 3))
 
 
 def test_declared_signature_replaces_that_of_the_wrapped_function() -> None:

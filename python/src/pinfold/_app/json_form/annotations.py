@@ -12,8 +12,8 @@ from collections import abc
 from enum import Enum
 from typing import Any, get_args, get_origin
 
-from .codec import Added, Codec, Deferred, Form, Unsupported, Untyped
-from .containers import Dictionary, Items, Row
+from .codec import PLAIN_TYPES, Added, Codec, Deferred, Form, Opaque, Unsupported, Untyped
+from .containers import Dictionary, Items, NamedRow, Row
 from .models import Model
 from .records import Dataclass, Field, Record
 from .reflection import read_annotations
@@ -130,9 +130,9 @@ class Scope:
             return Record(name, dict, lambda: scope._dictionary_fields(cls), self.form)
         if issubclass(cls, tuple) and hasattr(cls, "_fields"):
             names = cls._fields
-            return Row(name, cls, lambda: [scope._field(cls, field) for field in names])
+            return NamedRow(name, cls, lambda: [scope._field(cls, it) for it in names], self.form)
         problem = "cannot be rebuilt from JSON; use a dataclass, a model or the App's serializer"
-        return Unsupported(name, serializer, problem)
+        return (Unsupported if _admits_plain_data(cls) else Opaque)(name, serializer, problem)
 
     def _inside(self, owner: Any, parameters: tuple[Any, ...], arguments: tuple[Any, ...]) -> Scope:
         """Returns the scope of the body of a class or type alias."""
@@ -179,6 +179,13 @@ class Scope:
 
         annotations = read_annotations(cls).items()
         return {name: Field(self.codec(it), is_required(name, it)) for name, it in annotations}
+
+
+def _admits_plain_data(cls: type) -> bool:
+    """Returns ``True`` if JSON may be able to store an instance of ``cls`` without a conversion."""
+    if getattr(cls, "_is_protocol", False) or issubclass(cls, (*PLAIN_TYPES, abc.Mapping)):
+        return True
+    return any(issubclass(plain, cls) for plain in PLAIN_TYPES)
 
 
 def _is_qualified(annotation: Any) -> bool:

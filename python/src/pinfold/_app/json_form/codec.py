@@ -8,7 +8,10 @@ from functools import cached_property
 from typing import Any, NamedTuple
 
 from .serializer import Conversion, Serializer
-from .values import TYPE_MARK, MismatchError, WrongTypeError
+from .values import TYPE_MARK, MismatchError, WrongTypeError, warn_of_change
+
+PLAIN_TYPES = (type(None), bool, int, float, str, list, tuple, dict)
+"""The classes whose instances JSON stores without a conversion."""
 
 
 class Form(NamedTuple):
@@ -42,7 +45,7 @@ class Codec(ABC):
         """Checks plain JSON data and converts it to a value."""
 
     def count_skipped(self, data: Any) -> int:
-        """Returns the number of unknown fields in ``data`` that :meth:`decode` would skip."""
+        """Returns the number of fields that :meth:`decode` would skip. A union prefers few."""
         return 0
 
 
@@ -87,10 +90,20 @@ class Unsupported(Untyped):
 
     def encode(self, value: Any) -> Any:
         data = super().encode(value)
-        is_added = self._serializer.find(type(value)) is not None
-        if not is_added and data != (list(value) if isinstance(value, tuple) else value):
+        if self._serializer.find(type(value)) is not None:
+            return data
+        if data != (list(value) if isinstance(value, tuple) else value):
             raise MismatchError(f"has the annotation {self.name}, which {self._problem}")
+        if type(value) not in PLAIN_TYPES:
+            warn_of_change(
+                f"{type(value).__name__} will arrive as plain JSON data, because its annotation "
+                f"{self.name} {self._problem}"
+            )
         return data
+
+
+class Opaque(Unsupported):
+    """A class, such as a database session, of which no instance can be submitted."""
 
 
 class Deferred(Codec):

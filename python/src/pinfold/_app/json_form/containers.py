@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from functools import cached_property
 from typing import Any
 
-from .codec import Codec
+from .codec import Codec, Form
 from .unions import Alternatives
 from .values import MismatchError, WrongTypeError, at, load, to_key, with_all_keys
 
@@ -39,7 +39,6 @@ class Row(Codec):
 
     def __init__(self, name: str, cls: type, items: Callable[[], list[Codec]]) -> None:
         super().__init__(name, cls)
-        self._build = getattr(cls, "_make", cls)
         self._find_items = items
 
     @cached_property
@@ -50,12 +49,31 @@ class Row(Codec):
         return self._convert(value, [item.encode for item in self._items])
 
     def decode(self, data: Any) -> Any:
-        return self._build(self._convert(data, [item.decode for item in self._items]))
+        return tuple(self._convert(data, [item.decode for item in self._items]))
 
     def _convert(self, row: Any, converters: list[Callable[[Any], Any]]) -> list[Any]:
         if not isinstance(row, (list, tuple)) or len(row) != len(converters):
             raise WrongTypeError(row, self.name)
         return [at("[{}]", index, convert, row[index]) for index, convert in enumerate(converters)]
+
+
+class NamedRow(Row):
+    """A named tuple. Another version of its class can have more or fewer fields at the end."""
+
+    def __init__(self, name: str, cls: Any, items: Callable[[], list[Codec]], form: Form) -> None:
+        super().__init__(name, cls, items)
+        self._build, self._is_tolerant = cls._make, form.is_tolerant
+        self._names, self._defaults = cls._fields, getattr(cls, "_field_defaults", {})
+
+    def decode(self, data: Any) -> Any:
+        if not isinstance(data, list) or {*self._names[len(data) :]} - self._defaults.keys():
+            raise WrongTypeError(data, self.name)
+        known = data[: len(self._names)] if self._is_tolerant else data
+        values = self._convert(known, [item.decode for item in self._items[: len(known)]])
+        return self._build(values + [self._defaults[name] for name in self._names[len(known) :]])
+
+    def count_skipped(self, data: Any) -> int:
+        return abs(len(data) - len(self._names)) if isinstance(data, list) else 0
 
 
 class Dictionary(Codec):

@@ -10,12 +10,16 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable, Mapping
 from inspect import Parameter
+from itertools import takewhile
 from typing import Any, NamedTuple
 
 from .reflection import read_signature
 
 POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 _VARIADIC = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
+
+SUPPLIED = 3
+"""The highest rank, which a parameter has if only a decorator can supply it."""
 
 
 class Layout(NamedTuple):
@@ -55,6 +59,9 @@ def find_layouts(function: Callable[..., Any], rank: Callable[[Parameter], int])
         Layout(inner.replace(parameters=listed[skipped:]), is_partial=True)
         for skipped in range(len(required) + 1)
     ]
+    if supplied := list(takewhile(lambda it: rank(it) == SUPPLIED, required)):
+        # With optional parameters, a call could also fit `inner`, but shifted.
+        return [layouts.pop(len(supplied)), Layout(inner), *layouts]
     if len(required) > 1 and rank(required[0]) > max(map(rank, required[1:])):
         layouts.insert(0, layouts.pop(1))
     return [Layout(inner), *layouts]

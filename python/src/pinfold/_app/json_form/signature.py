@@ -12,10 +12,10 @@ from types import FrameType
 from typing import Any, NamedTuple
 
 from ..._recipes.tasks.failure import Declined, Fatal
-from .codec import Codec, Form, Unsupported, Untyped
+from .codec import Codec, Form, Opaque, Unsupported, Untyped
 from .fidelity import find_ignored_field, warn_of_unset_fields
 from .output import Output, take_outputs
-from .parameters import POSITIONAL, Layout, accepts_keywords, find_layouts
+from .parameters import POSITIONAL, SUPPLIED, Layout, accepts_keywords, find_layouts
 from .reflection import read_signature
 from .serializer import NO_CONVERSIONS, Serializer
 from .unset import dump_marked, load_marked
@@ -72,6 +72,8 @@ class Signature:
     def _layouts(self) -> list[Layout]:
         def rank(parameter: Parameter) -> int:
             codec = self._codec(parameter.annotation)
+            if isinstance(codec, Opaque):
+                return SUPPLIED
             return isinstance(codec, Untyped) + isinstance(codec, Unsupported)
 
         return find_layouts(self._function, rank)

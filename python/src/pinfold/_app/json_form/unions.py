@@ -14,12 +14,17 @@ class Alternatives(Codec):
     """A union. Data is decoded as the first member that accepts it.
 
     If that rule would choose the wrong member for a value, the value is stored as
-    ``{"$type": name of its member, "value": data}``.
+    ``{"$type": name of its member, "value": data}``. Members can share a name, as ``v1.Event`` and
+    ``v2.Event`` do. The second one is then called ``Event#2``.
     """
 
     def __init__(self, members: list[Codec]) -> None:
         super().__init__(" | ".join(member.name for member in members))
         self._members = members
+        self._tags: dict[Codec, str] = {}
+        for member in dict.fromkeys(members):
+            namesakes = sum(it.name == member.name for it in self._tags)
+            self._tags[member] = f"{member.name}#{namesakes + 1}" if namesakes else member.name
         self._primitives = {it.cls for it in members} & {type(None), bool, int, float, str}
 
     def encode(self, value: Any) -> Any:
@@ -32,12 +37,12 @@ class Alternatives(Codec):
             (is_optional and data is not None) or self._chooses(member, data)
         ):
             return data
-        return {"$type": member.name, "value": data}
+        return {"$type": self._tags[member], "value": data}
 
     def decode(self, data: Any) -> Any:
         if _is_tagged(data):
-            for member in self._members:
-                if member.name == data["$type"]:
+            for member, tag in self._tags.items():
+                if tag == data["$type"]:
                     return member.decode(data["value"])
         return self._decode_plain(data)[1]
 
