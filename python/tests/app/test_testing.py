@@ -183,3 +183,15 @@ def test_addition_is_submitted(pinfold_recording):
     jobs = pinfold_recording(shop)
     add.submit(1, 2)
     assert [(job.name, job.args) for job in jobs] == [("add", (1, 2))]
+
+
+def test_variable_of_an_asynchronous_middleware_ends_with_it(app: pinfold.App) -> None:
+    @app.middleware
+    async def borrow(task: pinfold.RunningTask) -> AsyncIterator[None]:
+        token = pool.set("borrowed")
+        yield
+        pool.reset(token)
+
+    read = app.task(lambda: pool.get(), name="read")
+    with eager(app):
+        assert (read.submit().result(), pool.get()) == ("borrowed", "")

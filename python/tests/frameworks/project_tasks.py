@@ -14,6 +14,7 @@ from django.tasks.signals import task_finished, task_started
 from shop.models import Order
 
 import pinfold
+import pinfold.django
 
 
 @task
@@ -108,6 +109,20 @@ def with_currency(function):
 @with_currency
 async def label(unit, amount):
     return f"{amount} {unit}"
+
+
+def double(number):
+    return 2 * number
+
+
+double_later = task(double)
+
+if "QUERY_IN_MIDDLEWARE" in os.environ:
+
+    @pinfold.django.app.middleware
+    async def query(_task):
+        await Order.objects.acount()
+        yield
 
 
 @receiver([task_started, task_finished])

@@ -110,6 +110,9 @@ class TestWithWorker:
         with pytest.raises(TypeError, match="amuont"):
             tasks.label.enqueue(amuont=3)
 
+    def test_task_may_have_another_name_than_its_function(self, finish):
+        assert finish(tasks.double_later.enqueue(2)).return_value == 4
+
     def test_task_of_another_backend_can_be_sent_here(self, finish):
         result = finish(tasks.immediate_by_default.using(backend="default").enqueue())
         assert result.return_value != os.getpid()
@@ -194,7 +197,7 @@ def test_every_job_completes_although_the_database_restarts(work, postgres, fini
 
 
 def test_connection_that_broke_between_jobs_costs_no_attempt(work, postgres, finish):
-    with work(APP, "--concurrency", "1"):
+    with work(APP, "--concurrency", "1", QUERY_IN_MIDDLEWARE="1"):
         finish(tasks.attempt_of_query.enqueue())
         finish(tasks.count_orders.enqueue())
         postgres.restart()
@@ -252,6 +255,15 @@ def test_eager_async_task_runs_in_the_transaction_of_the_test():
         result.refresh()
         assert result.return_value == [1, Order.objects.count()]
         transaction.set_rollback(True)
+
+
+def test_eager_job_leaves_the_connection_and_the_query_log_to_its_caller():
+    with eager(pinfold.django.app), TestCase().assertNumQueries(2):
+        Order.objects.count()
+        # The connection has expired, as it always has with the default CONN_MAX_AGE.
+        before, connection.close_at = connection.connection, 0
+        tasks.attempt_of_query.enqueue()
+        assert connection.connection is before
 
 
 class TestExample(shop_tests.OrderTests):

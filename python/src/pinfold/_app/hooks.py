@@ -17,7 +17,7 @@ from contextlib import (
     asynccontextmanager,
     contextmanager,
 )
-from contextvars import Context, copy_context
+from contextvars import Context, ContextVar, copy_context
 from functools import partial
 from typing import Any
 
@@ -39,11 +39,13 @@ class Hooks:
     def add_lifespan(self, function: Callable[[], object]) -> None:
         self.lifespans.append(_Hook("lifespan", function))
 
-    def add_middleware(self, function: Callable[[RunningTask], object]) -> None:
+    def add_middleware(
+        self, function: Callable[[RunningTask], object], *, is_outermost: bool = False
+    ) -> None:
         hook = _Hook("middleware", function)
         if not _is(inspect.isgeneratorfunction, function) and not hook.is_async_generator:
             raise TypeError(f"{hook} has no yield, so it would never run the handler")
-        self.middleware.append(hook)
+        self.middleware.insert(0 if is_outermost else len(self.middleware), hook)
 
     def add_on_submit(self, function: Callable[[str, dict[str, str]], object]) -> None:
         hook = _Hook("on_submit hook", function)
@@ -252,11 +254,19 @@ def _held_open(manager: AbstractAsyncContextManager[None], run: RunCoroutine) ->
         if holders and not holders[0].done():
             run(abandon())
         raise
-    for variable, value in context.items():
-        variable.set(value)
     try:
-        yield
+        with using_variables(context):
+            yield
     except BaseException as error:
         run(leave(error))
         raise
     run(leave(None))
+
+
+@contextmanager
+def using_variables(variables: Mapping[ContextVar[Any], Any]) -> Iterator[None]:
+    """Sets context variables for the duration of the block."""
+    with ExitStack() as stack:
+        for variable, value in variables.items():
+            stack.callback(variable.reset, variable.set(value))
+        yield

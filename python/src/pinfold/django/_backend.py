@@ -7,7 +7,7 @@ import re
 import secrets
 import sys
 import threading
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from importlib import import_module
 from typing import Any, ParamSpec, TypeVar, cast
 
@@ -93,11 +93,8 @@ class Backend(BaseTaskBackend):
         for name in filter(None, [urls, *self.options.get("modules", ())]):
             import_module(name)
         # The tasks of other backends count too, because `Task.using` can select this one.
-        for module in list(sys.modules.values()):
-            for value in list(getattr(module, "__dict__", {}).values()):
-                # `isinstance` would evaluate Django's lazy objects.
-                if issubclass(type(value), Task):
-                    self._define(value)
+        for task in _tasks_in(sys.modules.values()):
+            self._define(task)
 
     def _define(self, task: AnyTask) -> DefinedTask[..., Any]:
         """Returns the task of the App that runs ``task``."""
@@ -140,7 +137,7 @@ class Backend(BaseTaskBackend):
         if not is_valid or (found := self._find(result_id)) is None:
             raise TaskResultDoesNotExist(result_id)
         job, data = found
-        return from_job(import_string(job["name"]), self.alias, job, data)
+        return from_job(_import_task(job["name"]), self.alias, job, data)
 
     def _find(self, key: str) -> tuple[dict[str, Any], bytes] | None:
         if (queue := self.app._test_queue) is not None:
@@ -149,6 +146,26 @@ class Backend(BaseTaskBackend):
         op = Op.recipe("task_queue_find", self.app.root, key)
         found = complete(self.app._connection.call_blocking(op, None))
         return None if found is None else (json.loads(found[0]), found[1])
+
+
+def _tasks_in(modules: Iterable[object]) -> Iterator[AnyTask]:
+    for module in list(modules):
+        for value in list(getattr(module, "__dict__", {}).values()):
+            # `isinstance` would evaluate Django's lazy objects.
+            if issubclass(type(value), Task):
+                yield value
+
+
+def _import_task(name: str) -> AnyTask:
+    """Returns the task of the function ``name``. Raises :class:`ImportError` if it has none."""
+    if isinstance(found := import_string(name), Task):
+        return found
+    # After `send_later = task(send)`, the name still refers to the function. The task is usually
+    # in the same module.
+    for task in _tasks_in([sys.modules[name.rpartition(".")[0]], *sys.modules.values()]):
+        if task.module_path == name:
+            return task
+    raise ImportError(f"{name} is not a task; import the module that makes it one")
 
 
 def _ability(queue: str) -> str:

@@ -15,7 +15,6 @@ from django.utils.module_loading import autodiscover_modules
 
 from .._app.app import App
 from .._app.attempt import RunningTask
-from .._app.task import AsyncTask
 
 
 def setup(app: App) -> None:
@@ -37,15 +36,19 @@ def ensure_django() -> None:
 
 
 def manage_connections(app: App) -> None:
-    """Treats each job of ``app`` as Django treats a request."""
+    """Treats each job of ``app`` as Django treats a request.
 
-    def cover_async_tasks() -> None:
+    The application's middleware can query too, so it runs inside ours. In eager mode, a job uses
+    its caller's connections, which are left alone.
+    """
+
+    def cover_coroutines() -> None:
         # Asynchronous middleware slows down every job, so it is added only where it is needed.
-        if any(isinstance(task, AsyncTask) for task in app._tasks.values()):
-            app.middleware(_connections_of_coroutine)
+        if app._needs_event_loop:
+            app._hooks.add_middleware(partial(_connections_of_coroutine, app), is_outermost=True)
 
-    app.middleware(_connections_of_thread)
-    app._loaders.append(cover_async_tasks)
+    app._hooks.add_middleware(partial(_connections_of_thread, app), is_outermost=True)
+    app._loaders.append(cover_coroutines)
     app._run_eagerly = _run_with_callers_connections
 
 
@@ -58,8 +61,8 @@ def _run_with_callers_connections(coroutine: Coroutine[Any, Any, Any]) -> Any:
     return async_to_sync(run)()
 
 
-def _connections_of_thread(_task: RunningTask) -> Iterator[None]:
-    if _is_on_event_loop():
+def _connections_of_thread(app: App, _task: RunningTask) -> Iterator[None]:
+    if app._test_queue is not None or _is_on_event_loop():
         yield
         return
     reset_queries()
@@ -70,20 +73,16 @@ def _connections_of_thread(_task: RunningTask) -> Iterator[None]:
         _close_stale_connections(check=False)
 
 
-async def _connections_of_coroutine(_task: RunningTask) -> AsyncIterator[None]:
+async def _connections_of_coroutine(app: App, _task: RunningTask) -> AsyncIterator[None]:
+    if app._test_queue is not None:
+        yield
+        return
     # As under ASGI, the job's queries get a thread of their own, and thus their own connections.
     async with ThreadSensitiveContext():
         try:
             yield
         finally:
-            await sync_to_async(_close_connections)()
-
-
-def _close_connections() -> None:
-    for connection in connections.all(initialized_only=True):
-        # In eager mode, the job runs inside the transaction of its caller.
-        if not connection.in_atomic_block:
-            connection.close()
+            await sync_to_async(connections.close_all)()
 
 
 def _close_stale_connections(*, check: bool) -> None:
@@ -93,9 +92,6 @@ def _close_stale_connections(*, check: bool) -> None:
     the thread was idle costs the next job no attempt.
     """
     for connection in connections.all(initialized_only=True):
-        # In eager mode, the job runs inside the transaction of its caller.
-        if connection.in_atomic_block:
-            continue
         connection.close_if_unusable_or_obsolete()
         if check and connection.connection is not None and not connection.is_usable():
             connection.close()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from contextvars import Context, ContextVar, copy_context
 from functools import partial
@@ -21,6 +21,7 @@ from .._app.event_loop import (
     run_in_other_thread,
     run_in_this_thread,
 )
+from .._app.hooks import using_variables
 from .._app.json_form.unset import dump_marked
 from .._app.task import AsyncTask, DefinedTask
 from .._dispatcher import logger
@@ -80,7 +81,7 @@ class EagerQueue(RecordingQueue):
             job.state, job.running, job.waits_for = "assigned", running, "it is still running"
             job.started_ms = now_ms()
             try:
-                with _set(self._variables):
+                with using_variables(self._variables):
                     job.result = await self._attempt(task, running, payload, may_suspend)
             except (Exception, SystemExit, asyncio.CancelledError) as error:
                 if running._is_cancelled:
@@ -168,11 +169,3 @@ def _prepare_retry(job: StoredJob, running: RunningTask, error: BaseException) -
 
 def _changes(before: Context, after: Context) -> dict[ContextVar[Any], Any]:
     return {it: value for it, value in after.items() if it not in before or before[it] is not value}
-
-
-@contextmanager
-def _set(variables: Mapping[ContextVar[Any], Any]) -> Iterator[None]:
-    with ExitStack() as stack:
-        for variable, value in variables.items():
-            stack.callback(variable.reset, variable.set(value))
-        yield
