@@ -34,7 +34,10 @@ export async function runAttempt(
   const { handler } = definition;
   let outcome: AttemptOutcome = { type: "give_back" };
   let invalid: { readonly error: unknown } | undefined;
+  const hasMiddleware = hooks.middleware.length > 0;
   const call = async (): Promise<unknown> => {
+    // A middleware may have waited, for example for a connection, until the attempt was over.
+    if (hasMiddleware) attempt.source.signal.throwIfAborted();
     // A thenable, such as a query builder, starts its work in `then`, which needs the context too.
     const result = await handler(...args);
     // Middleware must see an invalid result as a failure, for example to roll a transaction back.
@@ -47,7 +50,6 @@ export async function runAttempt(
     return result;
   };
   try {
-    const hasMiddleware = hooks.middleware.length > 0;
     await runAs(attempt, publish, hasMiddleware ? (task) => hooks.around(task, call) : call);
     return outcome;
   } catch (error) {
@@ -68,15 +70,18 @@ function outcomeOf({ name, conversions, connection }: Definition, result: unknow
   throw argument.invalid(`${subject} has ${bytes} bytes, the limit is ${MAX_PAYLOAD_BYTES}`);
 }
 
+/** Returns the name of an error, or that of its class if the class does not set `name`. */
+export function errorType(error: Error): string {
+  return (error.name === "Error" && error.constructor?.name) || error.name;
+}
+
 /** Describes a thrown value as Node does in the first line of a stack trace. */
 export function describeThrown(thrown: unknown): string {
   const isError = thrown instanceof Error || types.isNativeError(thrown);
   if (typeof thrown === "string") return thrown.toWellFormed();
   if (isError) {
-    // A subclass that does not set `name` would be reported as a plain Error.
-    const type = (thrown.name === "Error" && thrown.constructor?.name) || "Error";
     return String(thrown)
-      .replace(/^Error\b/, () => type)
+      .replace(/^Error\b/, () => errorType(thrown))
       .toWellFormed();
   }
   // Other properties are left out, because they may contain secrets.

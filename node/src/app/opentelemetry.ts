@@ -17,7 +17,7 @@ import {
 import * as argument from "../argument";
 import { GiveBackError } from "../recipes/tasks/failure";
 import type { App } from "./app";
-import { describeThrown } from "./attempt";
+import { describeThrown, errorType } from "./attempt";
 
 /** Options for `instrument`. */
 export interface InstrumentOptions {
@@ -101,7 +101,7 @@ function inject(span: Span, metadata: Record<string, string | undefined>): void 
 
 function recordFailure(span: Span, error: unknown): void {
   const message = describeThrown(error);
-  span.setAttribute("error.type", error instanceof Error ? error.name : "_OTHER");
+  span.setAttribute("error.type", error instanceof Error ? errorType(error) : "_OTHER");
   span.recordException(error instanceof Error ? error : message);
   span.setStatus({ code: SpanStatusCode.ERROR, message });
 }

@@ -61,6 +61,22 @@ test("faulty middleware fails the attempt", async (t) => {
   assert.throws(() => app.lifespan(function* () {}), /must not be a generator/);
 });
 
+test("a job that is cancelled while its middleware waits does not start", async (t) => {
+  const [app, events, handler] = [newApp(t), new EventTarget(), t.mock.fn()];
+  app.middleware(async ({ signal }, next) => {
+    events.dispatchEvent(new Event("waiting"));
+    await once(signal, "abort");
+    await next().finally(() => events.dispatchEvent(new Event("ended")));
+  });
+  const job = await app.task("charge", handler).submit();
+  const [waiting, ended] = [once(events, "waiting"), once(events, "ended")];
+  await app.worker();
+  await waiting;
+  await job.cancel();
+  await ended;
+  assert.equal(handler.mock.callCount(), 0);
+});
+
 test("middleware sees a result that is too large as a failure", async (t) => {
   const app = newApp(t);
   let isCommitted = false;

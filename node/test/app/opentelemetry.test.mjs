@@ -52,6 +52,15 @@ test("giving a job back is not an error", async (t) => {
   assert.deepEqual(codes, Array(3).fill(SpanStatusCode.UNSET));
 });
 
+test("a failed span names the class of an error that sets no name", async (t) => {
+  class CardDeclined extends Error {}
+  const app = tracedApp(t);
+  const charge = app.task("charge", () => Promise.reject(new CardDeclined()), { maxAttempts: 1 });
+  await app.worker();
+  await assert.rejects((await charge.submit()).result());
+  assert.equal(exporter.getFinishedSpans().at(-1).attributes["error.type"], "CardDeclined");
+});
+
 test("baggage is carried unless it is too large", async (t) => {
   const app = tracedApp(t);
   const read = app.task("read", () => [
