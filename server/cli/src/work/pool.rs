@@ -306,9 +306,9 @@ impl Pool {
         self.commands.push(PoolCommand::Resign);
         for (id, child) in &mut self.children {
             child.is_retiring = true;
-            // In an orderly stop, a loading child is closed like an idle one, because it may have
-            // lifespans to clean up.
-            if child.is_loading() && !matches!(self.phase, PoolPhase::Stopping { .. }) {
+            // In an orderly stop or restart, a loading child is closed like an idle one, because it
+            // may have lifespans to clean up.
+            if child.is_loading() && matches!(self.phase, PoolPhase::Failed(_)) {
                 child.phase = ChildPhase::Killed(Verdict::stopping());
                 self.commands.push(PoolCommand::Kill(*id));
             }

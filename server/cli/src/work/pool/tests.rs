@@ -217,7 +217,7 @@ fn changed_tasks_end_the_pool_after_its_running_tasks() {
     scene.wait(FIRST_DELAY);
     let child = scene.last_child;
     scene.pool.on_ready(child, ("/app", vec![("other".to_owned(), false)]), true, scene.now);
-    assert_eq!(scene.plan(), ["Resign".to_owned(), format!("Kill({child})")]);
+    assert_eq!(scene.plan(), ["Resign".to_owned(), format!("Close({child})")]);
     scene.crash(child);
     assert_eq!(scene.wait(3_600 * SECOND), NOTHING);
     assert_eq!(scene.answer(1), ["Done t-1", "Close(1)"]);
