@@ -10,7 +10,7 @@ const [host, port] = process.argv[2].split(":");
 const connection = { host, port: Number(port), maxRetriesPerRequest: null };
 
 const rows = {
-  /** Start a worker that runs four tasks at a time */
+  /** Start a worker that runs four jobs at a time */
   async work() {
     const work = async (job) => job.data * 2;
     const worker = new Worker("app", work, { connection, concurrency: 4 });
@@ -18,7 +18,7 @@ const rows = {
     return typeof worker.close;
   },
 
-  /** Submit a task and wait for its result */
+  /** Submit a job and wait for its result */
   async submit(queue, events) {
     const job = await queue.add("double", 21);
     const result = await job.waitUntilFinished(events);
@@ -26,7 +26,7 @@ const rows = {
     return result;
   },
 
-  /** Delay a task by one second, and allow three attempts with exponential backoff */
+  /** Delay a job by one second, and allow three attempts with exponential backoff */
   async later(queue, events) {
     const backoff = { type: "exponential", delay: 1000 };
     const job = await queue.add("double", 21, { delay: 1000, attempts: 3, backoff });
@@ -41,14 +41,14 @@ const rows = {
     return job.id === (await queue.add("double", 21, { jobId: "monday" })).id;
   },
 
-  /** Submit a batch of tasks */
+  /** Submit a batch of jobs */
   async many(queue, events) {
     const jobs = await queue.addBulk([1, 2].map((data) => ({ name: "double", data })));
 
     return Promise.all(jobs.map((job) => job.waitUntilFinished(events)));
   },
 
-  /** Get the status of a task */
+  /** Get the status of a job */
   async state(queue, events) {
     const job = await queue.add("double", 21);
     await job.waitUntilFinished(events);
@@ -57,7 +57,7 @@ const rows = {
     return isDone;
   },
 
-  /** Cancel a task */
+  /** Cancel a job */
   async cancel(queue) {
     const job = await queue.add("double", 21, { delay: 3_600_000 });
     await job.remove();

@@ -32,7 +32,7 @@ def fail(reason: str) -> None:
 
 
 def define(app: Celery) -> object:
-    """Register a task handler"""
+    """Define a task"""
 
     @app.task
     def triple(number: int) -> int:
@@ -43,24 +43,24 @@ def define(app: Celery) -> object:
 
 
 def call(app: Celery) -> object:
-    """Submit a task and wait for its result"""
+    """Submit a job and wait for its result"""
     return double.delay(21).get(timeout=20)
 
 
 def later(app: Celery) -> object:
-    """Delay a task by one second, and expire it if it has not started within a minute"""
+    """Delay a job by one second, and expire it if it has not started within a minute"""
     task = double.apply_async((21,), countdown=1, expires=60)
 
     return task.get(timeout=20)
 
 
 def many(app: Celery) -> object:
-    """Submit a batch of tasks"""
+    """Submit a batch of jobs"""
     return group(double.s(number) for number in range(3))().get(timeout=20)
 
 
 def state(app: Celery) -> object:
-    """Get the status of a task"""
+    """Get the status of a job"""
     task = double.delay(21)
     state = task.state
 
@@ -69,7 +69,7 @@ def state(app: Celery) -> object:
 
 
 def failure(app: Celery) -> object:
-    """Get the error of a failed task"""
+    """Get the error of a failed job"""
     try:
         fail.delay("no disk").get(timeout=20)
     except OSError as error:
@@ -79,7 +79,7 @@ def failure(app: Celery) -> object:
 
 
 def cancel(app: Celery) -> object:
-    """Cancel a task"""
+    """Cancel a job"""
     task = double.apply_async((21,), countdown=3600)
     task.revoke()
 
