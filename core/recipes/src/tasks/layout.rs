@@ -15,6 +15,7 @@
 //!                                first one creates
 //! <root>/paused                  persistent: pauses the queue while it exists
 //! <root>/resting/<id>            persistent: pauses one worker while it exists
+//! <root>/keep-ids                persistent: makes replays keep IDs; created when a workflow fails
 //! ```
 //! A task keeps its name as it moves. At any zxid, it is under exactly one of `tasks`, `assign`,
 //! `results` and `dead`. Claiming clients of release 55977a68 also create `scout` and `standby`,
@@ -164,6 +165,10 @@ impl Layout {
 
     pub(crate) fn paused(&self) -> String {
         self.path(&["paused"])
+    }
+
+    pub(crate) fn keep_ids(&self) -> String {
+        self.path(&["keep-ids"])
     }
 
     pub(crate) fn paused_workers(&self) -> String {

@@ -70,8 +70,8 @@ pub(crate) enum QueueCommand {
     Dead(DeadArgs),
     /// Resubmits dead letters and prints the new task IDs.
     ///
-    /// A task that has made others fail, or has failed because of another, keeps its ID. The tasks
-    /// that failed because of it wait for it again.
+    /// Once any task of the queue has failed because of another, a replayed task keeps its ID. The
+    /// tasks that failed because of it wait for it again.
     Replay(Replay),
     /// Deletes results and dead letters, along with their idempotency keys.
     Forget(Selection),

@@ -51,6 +51,8 @@ fn latest_task_zxid(client: &Client, layout: &Layout) -> impl Future<Output = i6
 /// Everything that the multi of a replay needs.
 struct ReplayPlan {
     dead: DeadTask,
+    /// Whether other tasks may know this one by its ID, so that a new ID would break a workflow.
+    keeps_id: bool,
     /// The idempotence key that the new task takes over, and the version of its znode.
     key: Option<(Key, i32)>,
     /// The header of the new task.
@@ -85,7 +87,11 @@ impl Replay<'_> {
         let (key, head) = retry_on_disconnect(self.client, || self.key_of(&dead, &head)).await?;
         let path =
             retry_on_disconnect(self.client, || new_task_path(self.client, self.layout)).await?;
-        Ok(ReplayPlan { dead, key, head, path })
+        let marker = self.layout.keep_ids();
+        let keeps_id = dead.head.dependents.is_some()
+            || dead.head.failed_input.is_some()
+            || retry_on_disconnect(self.client, || self.client.exists(&marker)).await?.is_some();
+        Ok(ReplayPlan { dead, keeps_id, key, head, path })
     }
 
     /// Carries out a plan. The first multi is sent when the future is first polled.
@@ -103,8 +109,7 @@ impl Replay<'_> {
     ) -> Result<TaskId, Error> {
         let mut backoff = Backoff::new();
         loop {
-            // Other tasks know this one by its ID, so a new ID would cut the workflow in two.
-            if plan.dead.head.dependents.is_some() || plan.dead.head.failed_input.is_some() {
+            if plan.keeps_id {
                 Box::pin(Retry::run(self.client, self.layout, self.task)).await?;
                 return Ok(self.task.clone());
             }
@@ -155,7 +160,7 @@ impl Replay<'_> {
     }
 
     async fn attempt(&self, plan: &ReplayPlan) -> Result<TaskId, Error> {
-        let ReplayPlan { dead, key, head, path } = plan;
+        let ReplayPlan { dead, key, head, path, .. } = plan;
         let delete = MultiOp::Delete {
             path: self.layout.dead_letter(self.task),
             version: dead.stat.version,

@@ -112,8 +112,8 @@ impl TaskQueue {
     /// disconnect, and only one task is created even if several clients replay the dead letter
     /// concurrently.
     ///
-    /// A task that has failed because of an input, or has made other tasks fail, keeps its ID. The
-    /// call then acts like [`TaskQueue::retry`].
+    /// Once any task of the queue has failed because of an input, every task keeps its ID. The call
+    /// then acts like [`TaskQueue::retry`].
     ///
     /// # Errors
     /// Returns `NO_NODE` if the task has no dead letter. Also fails if the session ends or the

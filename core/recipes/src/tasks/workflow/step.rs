@@ -15,7 +15,8 @@ use super::inputs::missing_input;
 use crate::base::bulk::window;
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::{decode, encode};
-use crate::base::znode::none_if_missing;
+use crate::base::session::{ErrorClass, classify};
+use crate::base::znode::{create_path, none_if_missing};
 use crate::tasks::clock::now;
 use crate::tasks::dead_letter::NewDeadLetter;
 use crate::tasks::layout::Layout;
@@ -195,6 +196,7 @@ impl StepRunner {
         dependents: &[CompactId],
         ending: Ending,
     ) -> Result<(), Error> {
+        self.keep_ids().await?;
         let consequence = match ending {
             Ending::Missing => Consequence { reason: missing_input(input), ..Default::default() },
             Ending::Unreadable => {
@@ -215,6 +217,19 @@ impl StepRunner {
             outcome = join_all(writes).await.into_iter().fold(outcome, Result::and);
         }
         outcome
+    }
+
+    /// Makes all replays in the queue keep IDs. A failed dependent leaves the graph, so the dead
+    /// letters of its other inputs do not show that it knows them by their IDs.
+    async fn keep_ids(&self) -> Result<(), Error> {
+        match create_path(&self.client, &self.layout.keep_ids()).await {
+            // The dependents must not keep waiting because the queue is full.
+            Err(error) if classify(&error) == ErrorClass::Rejected => {
+                tracing::warn!(%error, "cannot make replays keep IDs; use retry for workflows");
+                Ok(())
+            }
+            outcome => outcome,
+        }
     }
 
     async fn fail_dependent(

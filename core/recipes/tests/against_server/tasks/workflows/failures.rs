@@ -91,6 +91,21 @@ async fn task_with_two_failed_inputs_needs_both_retried() {
 }
 
 #[tokio::test]
+async fn input_that_fails_after_its_dependent_keeps_its_id_in_a_replay() {
+    let flow = Flow::start(1).await;
+    let parts = [flow.submit(plain()).await, flow.submit(plain()).await];
+    let total = flow.gather(&parts, plain()).await;
+    flow.fail(&parts[0], "first").await;
+    flow.reason(&total).await;
+    flow.fail(&parts[1], "second").await;
+    for (part, result) in [(&parts[1], "2"), (&parts[0], "1")] {
+        assert_eq!(flow.queue.replay(part).await.unwrap(), *part);
+        flow.complete(part, result).await;
+    }
+    assert_eq!(flow.complete(&total, "").await, "[1,2]");
+}
+
+#[tokio::test]
 async fn retry_revives_more_than_one_request_holds_and_survives_a_lost_reply() {
     let flow = Flow::start(1).await;
     let input = flow.submit(stuck()).await;
