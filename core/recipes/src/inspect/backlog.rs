@@ -21,6 +21,8 @@ pub struct BacklogCount {
     blocked: u64,
     /// The time at which the first of the delayed tasks becomes due.
     next_due_ms: Option<i64>,
+    /// Whether a task has a key. A submit can then replace its delay without changing either list.
+    has_keys: bool,
     oldest: Option<OldestTask>,
 }
 
@@ -99,6 +101,7 @@ impl Inspector<'_> {
         // A master has yet to turn an invalid record into a dead letter, so it counts as due.
         let head = decode::<TaskHead>(data).map(|(head, _)| head).unwrap_or_default();
         let (mut due_ms, mut reads) = (due_since_ms(&head, stat), 1);
+        count.has_keys |= !head.key.is_empty();
         // The newest input is the most likely to be unfinished.
         for input in head.awaited().into_iter().rev() {
             reads += 1;
@@ -122,6 +125,7 @@ impl Inspector<'_> {
     pub fn is_current(&self, count: &BacklogCount) -> bool {
         self.start_count().is_ok_and(|now| {
             now.tasks_zxid == count.tasks_zxid
+                && !count.has_keys
                 && (count.blocked == 0 || now.results_zxid == count.results_zxid)
                 && count.next_due_ms.is_none_or(|due_ms| due_ms > self.tree.now_ms())
         })

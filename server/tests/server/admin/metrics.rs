@@ -125,6 +125,13 @@ async fn long_backlog_is_counted_exactly_in_the_background() {
     submit(5, Duration::from_millis(1_500)).await;
     wait_until(&server, |text| of_queue(text, "oldest_due_job_age_seconds") > Some(0.0)).await;
     wait_for(&server, &[("due_jobs", 5), ("delayed_jobs", 800)]).await;
+
+    // A replacement changes a job's delay, but not the list of jobs.
+    let keyed = TaskOptions::new().key("k").replace(true);
+    queue.submit_with("".into(), keyed.clone().delay(HOUR)).await.unwrap();
+    wait_for(&server, &[("due_jobs", 5), ("delayed_jobs", 801)]).await;
+    queue.submit_with("".into(), keyed).await.unwrap();
+    wait_for(&server, &[("due_jobs", 6), ("delayed_jobs", 800)]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
