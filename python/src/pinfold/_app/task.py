@@ -186,7 +186,16 @@ class RemoteTask(Generic[P, R]):
             payload, options = self._prepare_job(args, {})
             payloads.append(payload)
             each.append(options)
-        return await self._send_many(call, payloads, each) if each else []
+        if not each:
+            return []
+        if not each[0].get("replace"):
+            return await self._send_many(call, payloads, each)
+        # A batch cannot have two payloads for a key. Separate submits would keep the last one.
+        keys = [options.get("key") for options in each]
+        last = {key: at for at, key in enumerate(keys)}
+        payloads, each = [payloads[at] for at in last.values()], [each[at] for at in last.values()]
+        jobs = dict(zip(last, await self._send_many(call, payloads, each), strict=True))
+        return [jobs[key] for key in keys]
 
     async def _send_many(
         self, call: Call, payloads: list[bytes], each: list[dict[str, Any]]
