@@ -399,6 +399,7 @@ impl<'a> Supervisor<'a> {
         self.monitor.record_start(&task.name, || worker.terms(&task).unwrap_or_default().waited);
         self.trace_ids.extend(trace_id(&details).map(|id| ((task.task.clone(), task.token), id)));
         handle.send(&SupervisorMessage::start(*id, &task, details));
+        self.pool.on_sent(child, *id, task.payload.len());
     }
 
     /// Records the ending of a task, or returns the task to the queue if it never ran.

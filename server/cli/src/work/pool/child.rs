@@ -154,8 +154,10 @@ pub(super) struct Slot {
     pub(super) is_async: bool,
     /// Whether the task needs the child to itself.
     pub(super) is_exclusive: bool,
-    /// Whether the child has reported that it calls the handler.
+    /// Whether the child has reported that it calls the handler, or is receiving a large payload.
     pub(super) is_confirmed: bool,
+    /// The extra time that the child has to receive a large payload. It is zero once it has.
+    pub(super) transfer_time: Duration,
     pub(super) stage: SlotStage,
 }
 
@@ -167,7 +169,7 @@ impl Slot {
     }
 
     pub(super) fn confirm(&mut self, now: Instant) {
-        self.is_confirmed = true;
+        (self.is_confirmed, self.transfer_time) = (true, Duration::ZERO);
         if let SlotStage::Running { since, reported_at } = &mut self.stage {
             *since = now.min(*since);
             *reported_at = *since;
@@ -275,6 +277,12 @@ impl PoolChild {
 
     pub(super) fn owes_confirmation(&self) -> bool {
         self.slots.iter().any(|slot| slot.is_sent() && !slot.is_confirmed)
+            || !self.transfer_time().is_zero()
+    }
+
+    /// Returns the extra time that the child has for the payloads that it is receiving.
+    pub(super) fn transfer_time(&self) -> Duration {
+        self.slots.iter().map(|slot| slot.transfer_time).sum()
     }
 
     pub(super) fn take_slot(&mut self, run: u64) -> Option<Slot> {

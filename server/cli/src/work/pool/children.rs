@@ -220,7 +220,7 @@ impl Pool {
         if let Some((_, reason)) = child.fault.take_if(|(at, _)| *at <= now) {
             return self.stop_runs(id, &Verdict::Doubtful(reason), now);
         }
-        let silence = now.saturating_duration_since(child.responded_at);
+        let silence = now.saturating_duration_since(child.responded_at + child.transfer_time());
         if silence < CONFIRMATION_TIMEOUT || !child.owes_confirmation() {
             return;
         }

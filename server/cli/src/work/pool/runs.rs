@@ -16,10 +16,25 @@ use super::{ChildId, Ending, Pool, PoolCommand, after};
 /// How long a handler has for its clean-up before its child is killed, unless `--cancel-grace`
 /// applies.
 pub(super) const CLEANUP_TIME: Duration = Duration::from_secs(1);
+/// The lowest rate at which a healthy child receives a payload, in bytes per second.
+const MIN_TRANSFER_RATE: usize = 1 << 20;
 
 impl Pool {
     fn slot(&mut self, id: ChildId, run: u64) -> Option<&mut Slot> {
         self.children.get_mut(&id)?.slots.iter_mut().find(|slot| slot.run.id == run)
+    }
+
+    /// Notes the size of the payload that a child has been sent, including the results of inputs.
+    ///
+    /// Receiving a large payload can exceed a limit on time or memory. That must use an attempt,
+    /// because it would happen again in every child.
+    pub(in crate::work) fn on_sent(&mut self, id: ChildId, run: u64, bytes: usize) {
+        if bytes >= MIN_TRANSFER_RATE
+            && let Some(slot) = self.slot(id, run).filter(|slot| !slot.is_confirmed)
+        {
+            slot.transfer_time = Duration::from_secs((bytes / MIN_TRANSFER_RATE) as u64);
+            slot.is_confirmed = true;
+        }
     }
 
     /// Handles a child's report that it is calling the handler of a run.

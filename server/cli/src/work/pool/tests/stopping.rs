@@ -97,6 +97,20 @@ fn child_that_does_not_confirm_a_start_is_replaced_at_no_cost_to_the_task() {
 }
 
 #[test]
+fn receiving_a_large_payload_may_take_longer_and_is_part_of_the_attempt() {
+    let send = || {
+        let mut scene = Scene::new(settings(1, 1));
+        scene.send(1, "sync", AttemptTerms::default());
+        let run = scene.run_of(1);
+        scene.pool.on_sent(1, run, 20 << 20);
+        assert_eq!(scene.wait(20 * SECOND), NOTHING);
+        scene
+    };
+    assert!(send().crash(1).contains(&"Failed t-1".to_owned()));
+    assert!(send().wait(BLOCKED_TIMEOUT).contains(&"Cancel t-1 1s".to_owned()));
+}
+
+#[test]
 fn handler_may_block_a_shared_child_for_a_limited_time() {
     let mut scene = Scene::new(settings(1, 4));
     scene.start(1, "async", AttemptTerms::default());
