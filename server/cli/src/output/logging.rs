@@ -34,10 +34,11 @@ fn install<W>(filter: EnvFilter, shows_module: bool, writer: W)
 where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {
+    let allows_color = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
     let logger = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .fmt_fields(EscapedFields)
-        .with_ansi(*STDERR_IS_TERMINAL)
+        .with_ansi(*STDERR_IS_TERMINAL && allows_color)
         .with_target(shows_module)
         .with_writer(writer)
         // Don't let the logger report its own write errors. If writing to standard error fails, the
