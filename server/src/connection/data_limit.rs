@@ -113,7 +113,8 @@ impl DataLimit {
         if self.limit == 0 || matches!(ops, [] | [Op::Delete { .. }]) {
             return Ok(0);
         }
-        let at_most = (request_bytes + ops.len() * Footprint::ZNODE_BYTES) as i64;
+        let overhead: usize = ops.iter().map(|op| Footprint::overhead(op.path())).sum();
+        let at_most = (request_bytes + overhead) as i64;
         if self.used() + self.reserved.load(Relaxed) + at_most <= self.warning_level() {
             self.reserved.fetch_add(at_most, Relaxed);
             return Ok(at_most);

@@ -14,9 +14,12 @@ use crate::node::{Node, Owner};
 
 /// The number of digits that a sequential create appends to the path.
 const SEQUENCE_DIGITS: usize = 10;
+/// The bytes that an unfinished task counts in advance for its result or dead letter. Without them,
+/// the outcomes of a backlog of small tasks would outgrow the server's reserve and stop the queue.
+const OUTCOME_BYTES: usize = 512;
 
 /// An estimate of memory in bytes, or a change to it. The estimate consists of the paths, the data,
-/// each distinct ACL, and [`Footprint::ZNODE_BYTES`] for each znode.
+/// each distinct ACL, and the [overhead](Footprint::overhead) of each znode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Footprint {
@@ -31,6 +34,15 @@ pub struct Footprint {
 impl Footprint {
     /// The memory for a znode's stat, its index entries and its allocations, in bytes.
     pub const ZNODE_BYTES: usize = 256;
+
+    /// Returns the bytes that a znode at `path` counts in addition to its path and its data. The
+    /// path may lack its sequence number.
+    pub fn overhead(path: &str) -> usize {
+        let mut names = path.as_bytes().rsplit(|byte| *byte == b'/');
+        let is_unfinished_task = matches!(names.next(), Some([b't', b'-', ..]))
+            && (matches!(names.next(), Some(b"tasks")) || matches!(names.next(), Some(b"assign")));
+        Footprint::ZNODE_BYTES + if is_unfinished_task { OUTCOME_BYTES } else { 0 }
+    }
 
     /// Returns the sum of all parts.
     pub fn total(&self) -> i64 {
@@ -67,8 +79,8 @@ impl Shape {
         Shape { is_ephemeral, data_bytes: node.data_length() }
     }
 
-    fn footprint(self, path_bytes: usize) -> Footprint {
-        let bytes = (Footprint::ZNODE_BYTES + path_bytes + self.data_bytes) as i64;
+    fn footprint(self, path: &str) -> Footprint {
+        let bytes = (Footprint::overhead(path) + path.len() + self.data_bytes) as i64;
         match self {
             Shape { is_ephemeral: true, .. } => Footprint { ephemeral: bytes, empty: 0, stored: 0 },
             Shape { data_bytes: 0, .. } => Footprint { ephemeral: 0, empty: bytes, stored: 0 },
@@ -87,7 +99,7 @@ pub(super) struct Meter {
 
 impl Meter {
     pub(super) fn add(&mut self, path: &str, node: &Node) {
-        self.footprint += Shape::of(node).footprint(path.len());
+        self.footprint += Shape::of(node).footprint(path);
         if !acl::is_for_everyone(&node.acl) {
             let users = self.acl_users.entry(Arc::as_ptr(&node.acl) as usize).or_default();
             if *users == 0 {
@@ -98,7 +110,7 @@ impl Meter {
     }
 
     pub(super) fn remove(&mut self, path: &str, node: &Node) {
-        self.footprint -= Shape::of(node).footprint(path.len());
+        self.footprint -= Shape::of(node).footprint(path);
         let address = Arc::as_ptr(&node.acl) as usize;
         if let Some(users) = self.acl_users.get_mut(&address) {
             *users -= 1;
@@ -155,7 +167,7 @@ impl StateMachine {
                     growth.creates_item |=
                         !new.is_ephemeral && (mode.is_sequential() || new.data_bytes > 0);
                     if mode.is_sequential() {
-                        growth.change += new.footprint(path.len() + SEQUENCE_DIGITS);
+                        growth.change += new.footprint(&format!("{path}{:0SEQUENCE_DIGITS$}", 0));
                         (None, None)
                     } else {
                         changed.insert(path, Some(new));
@@ -176,8 +188,8 @@ impl StateMachine {
                 }
                 Op::SetAcl { .. } | Op::Check { .. } => (None, None),
             };
-            growth.change -= before.map(|old| old.footprint(path.len())).unwrap_or_default();
-            growth.change += after.map(|new| new.footprint(path.len())).unwrap_or_default();
+            growth.change -= before.map(|old| old.footprint(path)).unwrap_or_default();
+            growth.change += after.map(|new| new.footprint(path)).unwrap_or_default();
             first_op = first_op.or((growth.change.total() > total).then_some(index));
         }
         Growth { first_op: first_op.unwrap_or(0), ..growth }
@@ -243,6 +255,16 @@ mod tests {
             }
             let restored = StateMachine::restore(machine.snapshot().blocks()).unwrap();
             prop_assert_eq!(restored.footprint(), machine.footprint());
+        }
+    }
+
+    #[test]
+    fn only_unfinished_tasks_count_their_outcome() {
+        for path in ["/tasks/t-", "/q/tasks/t-0000000001", "/q/assign/w/t-0000000001"] {
+            assert_eq!(Footprint::overhead(path), Footprint::ZNODE_BYTES + OUTCOME_BYTES, "{path}");
+        }
+        for path in ["", "/", "/t-1", "/q/tasks/other", "/q/assign/t-1", "/tasks/results/t-1"] {
+            assert_eq!(Footprint::overhead(path), Footprint::ZNODE_BYTES, "{path}");
         }
     }
 

@@ -125,8 +125,37 @@ async fn queue_on_a_full_server_can_be_operated_and_reports_progress() {
         assert_eq!(data.len() > size, is_stored);
         worker.complete(&held, Bytes::new()).await.unwrap();
     }
-    assert!(team.queue.purge(&PurgeOptions::new()).await.unwrap() > 100);
+    assert!(team.queue.purge(&PurgeOptions::new()).await.unwrap() > 80);
     team.submit(TaskOptions::new()).await;
+}
+
+#[tokio::test]
+async fn small_tasks_that_fill_a_server_leave_room_for_larger_results() {
+    let team = Team::with_setting("pinfold.dataBytes", "50000").await;
+    let refused = team.queue.submit_many(vec![Bytes::new(); 200]).await.unwrap_err();
+    assert!(refused.is(QuotaExceeded), "{refused}");
+    let accepted = team.count("tasks").await;
+    assert!(accepted > 40, "{accepted}");
+    for _ in 0..accepted {
+        team.queue.claim("w").await.unwrap().complete(vec![0; 800].into()).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn tasks_that_fill_a_quota_leave_room_for_their_failure_tasks() {
+    for (name, limit) in [("countHardLimit", 80), ("byteHardLimit", 60_000)] {
+        let team = Team::start().await;
+        team.set_limit(name, limit).await;
+        let (options, mut accepted) = (TaskOptions::new().on_failure("alert"), Vec::new());
+        while let Ok(task) = team.queue.submit_with(Bytes::new(), options.clone()).await {
+            accepted.push(task);
+        }
+        assert!(accepted.len() > 20, "{name}: {accepted:?}");
+        for task in &accepted {
+            assert!(team.queue.cancel(task, &"x".repeat(300)).await.unwrap());
+        }
+        assert_eq!(team.count("tasks").await, accepted.len());
+    }
 }
 
 #[tokio::test]

@@ -3,6 +3,7 @@
 //! Workers and masters register as znodes, and a task's record grows on its way to a result. If
 //! submitters filled the quota, no task could finish and nothing would free any room.
 
+use std::cmp::max_by_key;
 use std::iter::successors;
 
 use bytes::Bytes;
@@ -21,8 +22,10 @@ use crate::tasks::record::TaskHead;
 
 /// The reserve is a tenth of the limit. For a small limit it is a quarter, up to this amount.
 const SMALL_RESERVE: Usage = Usage { znodes: 64, bytes: 64 << 10 };
-/// The bytes by which each waiting task is expected to grow when it finishes.
-const GROWTH_BYTES: i64 = 512;
+/// The amount by which a task is expected to grow when it finishes.
+const GROWTH: Usage = Usage { znodes: 0, bytes: 512 };
+/// The growth of a task with `on_failure`, which includes that second task and its result.
+const GROWTH_WITH_FAILURE_TASK: Usage = Usage { znodes: 1, bytes: 3 * GROWTH.bytes };
 /// An upper bound on the data of an idempotence key's znode, in bytes.
 const KEY_BYTES: i64 = 96;
 /// A submitter uses one part in this many of the free room before it reads the usage again.
@@ -42,7 +45,12 @@ impl Usage {
     fn of_task((head, payload): &(TaskHead, Bytes)) -> Usage {
         let keys = i64::from(!head.key.is_empty());
         let record = (encode(head, b"").len() + payload.len()) as i64;
-        Usage { znodes: 1 + keys, bytes: record + GROWTH_BYTES + keys * KEY_BYTES }
+        let growth = Usage::growth(head);
+        Usage { znodes: 1 + keys + growth.znodes, bytes: record + keys * KEY_BYTES + growth.bytes }
+    }
+
+    fn growth(head: &TaskHead) -> Usage {
+        if head.links.on_failure().is_empty() { GROWTH } else { GROWTH_WITH_FAILURE_TASK }
     }
 
     /// Parses the fields with these names in ZooKeeper's format for limits and usage.
@@ -113,6 +121,9 @@ pub(super) struct HardQuota {
     owner: String,
     limits: Usage,
     share: Usage,
+    /// The room that is left free for each waiting task. The submitter does not read the backlog,
+    /// so it assumes the largest growth among its own tasks.
+    growth: Usage,
     /// The time at which the usage must be read again, even if some of the share is left.
     expires: Instant,
 }
@@ -123,7 +134,7 @@ impl HardQuota {
         let limits = Usage::parse(limits, ["countHardLimit", "byteHardLimit"], UNLIMITED);
         let (owner, share, expires) = (owner.to_owned(), Usage::default(), Instant::now());
         let is_hard = limits.znodes.min(limits.bytes) < UNLIMITED;
-        is_hard.then_some(HardQuota { owner, limits, share, expires })
+        is_hard.then_some(HardQuota { owner, limits, share, growth: GROWTH, expires })
     }
 
     /// Returns how many of `tasks` may be sent now, which is at least one.
@@ -135,6 +146,9 @@ impl HardQuota {
     ) -> Result<usize, Error> {
         let mut tasks = tasks.peekable();
         let first = tasks.peek().map_or(Usage::default(), |task| Usage::of_task(task));
+        if let Some((head, _)) = tasks.peek() {
+            self.expect_growth(head);
+        }
         if Instant::now() >= self.expires || !self.share.covers(first) {
             let stats = client.get(&quota_path(&self.owner, "stats"));
             let waiting = count_waiting(client, layout);
@@ -143,7 +157,17 @@ impl HardQuota {
             let waiting = none_if_rejected(waiting.await)?.unwrap_or(0) as i64;
             self.renew_share(used, waiting, first).map_err(|it| it.with_path(layout.root()))?;
         }
-        Ok(tasks.take_while(|task| self.share.take(Usage::of_task(task))).count())
+        Ok(tasks.take_while(|task| self.take_room(task)).count())
+    }
+
+    /// Takes the room for `task` from the share. Returns `false` if too little is left.
+    fn take_room(&mut self, task: &(TaskHead, Bytes)) -> bool {
+        self.expect_growth(&task.0);
+        self.share.take(Usage::of_task(task))
+    }
+
+    fn expect_growth(&mut self, head: &TaskHead) {
+        self.growth = max_by_key(self.growth, Usage::growth(head), |growth| growth.bytes);
     }
 
     /// Takes a new share of the free room, which covers at least `cost`.
@@ -168,8 +192,8 @@ impl HardQuota {
             );
             Err(Error::new(QuotaExceeded, message))
         };
-        let znodes = reserve(limits.znodes, SMALL_RESERVE.znodes);
-        let bytes = reserve(limits.bytes, SMALL_RESERVE.bytes) + waiting * GROWTH_BYTES;
+        let znodes = reserve(limits.znodes, SMALL_RESERVE.znodes) + waiting * self.growth.znodes;
+        let bytes = reserve(limits.bytes, SMALL_RESERVE.bytes) + waiting * self.growth.bytes;
         self.share = Usage {
             znodes: share("znodes", limits.znodes, used.znodes, znodes, cost.znodes)?,
             bytes: share("bytes", limits.bytes, used.bytes, bytes, cost.bytes)?,
