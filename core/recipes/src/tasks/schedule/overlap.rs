@@ -4,7 +4,7 @@
 //! chooses the ID. A master therefore remembers the tasks that it has submitted, and searches the
 //! queue once for the tasks of earlier masters.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -13,10 +13,13 @@ use pinfold_client::{Client, Error, MultiResult, Outcome};
 use tokio::sync::Semaphore;
 
 use crate::base::bulk::window;
+use crate::base::packed_map::PackedMap;
 use crate::base::payload::decode;
 use crate::base::znode::none_if_unreadable;
+use crate::tasks::layout::listing::{FULL_PAGE, Listing};
 use crate::tasks::layout::{Layout, QueueNode};
 use crate::tasks::locate::{Location, locate};
+use crate::tasks::master::compact::CompactId;
 use crate::tasks::record::{IdHead, TaskId};
 
 /// The maximum number of concurrent reads during a search.
@@ -92,38 +95,48 @@ impl<'a> LatestTasks<'a> {
     /// Reads the waiting and assigned tasks, and records those that a schedule has submitted.
     async fn search(&self) -> Result<(), Error> {
         self.client.sync(self.layout.root()).await?;
-        let mut read = BTreeSet::new();
+        let mut read = PackedMap::default();
         for _ in 0..SEARCH_ROUNDS {
             let mut parents = vec![self.layout.tasks()];
-            let workers = self.children(&self.layout.assign()).await?;
+            let listed = self.client.get_children(&self.layout.assign()).await;
+            let (workers, _) = none_if_unreadable(listed)?.unwrap_or_default();
             parents.extend(workers.iter().map(|worker| self.layout.assignments(worker)));
             for parent in parents {
-                let names = self.children(&parent).await?;
-                let tasks = names.iter().filter_map(|name| TaskId::parse(name));
-                let unread: Vec<_> = tasks.filter(|task| !read.contains(task)).collect();
-                let reads = stream::iter(unread).map(|task| self.read_task(&parent, task));
-                let found: Vec<_> =
-                    reads.buffered(window(self.client, MAX_IN_FLIGHT)).try_collect().await?;
-                read.extend(found.into_iter().flatten());
+                self.search_parent(&parent, &mut read).await?;
             }
         }
         Ok(())
     }
 
-    async fn children(&self, path: &str) -> Result<Vec<String>, Error> {
-        Ok(none_if_unreadable(self.client.get_children(path).await)?.unwrap_or_default().0)
+    /// Reads the tasks under `parent` that are not in `read` yet, and adds them to it. The backlog
+    /// can be long, so this keeps only one page of names in memory.
+    async fn search_parent(
+        &self,
+        parent: &str,
+        read: &mut PackedMap<CompactId>,
+    ) -> Result<(), Error> {
+        let mut listing = Listing::ascending(parent.to_owned(), FULL_PAGE);
+        while let Some(mut tasks) = none_if_unreadable(listing.next(self.client).await)?.flatten() {
+            tasks.retain(|task| !read.contains(*task));
+            let reads = stream::iter(tasks).map(|task| self.read_task(parent, task));
+            let found: Vec<_> =
+                reads.buffered(window(self.client, MAX_IN_FLIGHT)).try_collect().await?;
+            found.into_iter().flatten().for_each(|task| read.add(task));
+        }
+        Ok(())
     }
 
-    /// Records `task` if a schedule has submitted it. Returns `None` if the task has moved.
-    async fn read_task(&self, parent: &str, task: TaskId) -> Result<Option<TaskId>, Error> {
+    /// Records the task `id` if a schedule has submitted it. Returns `None` if the task has moved.
+    async fn read_task(&self, parent: &str, id: CompactId) -> Result<Option<CompactId>, Error> {
+        let task = id.expand();
         let found = none_if_unreadable(self.client.get(&format!("{parent}/{task}")).await)?;
         let Some((data, _)) = found else { return Ok(None) };
         if let Ok((head, _)) = decode::<IdHead>(&data)
             && let Some((schedule, _)) = head.id.rsplit_once('@')
         {
-            self.record(schedule, task.clone());
+            self.record(schedule, task);
         }
-        Ok(Some(task))
+        Ok(Some(id))
     }
 
     fn record(&self, schedule: &str, task: TaskId) {
