@@ -185,7 +185,18 @@ impl Upkeep {
         Ok(files.into_iter().filter(|it| it.1 && is_missing(it.0)).map(|it| it.0).collect())
     }
 
-    /// Checks that the identity file is intact, and that `myid` and the lock file still exist.
+    /// Returns `true` if `myid` has changed since startup and holds no ID. Another ID is not
+    /// damage, because an operator may have written it for the next start.
+    fn has_lost_myid(&self) -> bool {
+        let Some(original) = &self.myid else { return false };
+        let is_id = |line: &str| line.trim().parse::<u64>().is_ok();
+        match read_text(&*self.fs, &self.path.join(MYID_FILE)) {
+            Ok(text) => text != *original && !text.lines().next().is_some_and(is_id),
+            Err(error) => error.is_unreadable(),
+        }
+    }
+
+    /// Checks that the identity file and `myid` are intact, and that the lock file still exists.
     ///
     /// # Errors
     ///
@@ -194,6 +205,9 @@ impl Upkeep {
     pub fn verify_identity(&self) -> Result<()> {
         if let Some(name) = self.deleted_files()?.first() {
             return Err(Error::incomplete(&self.path, format!("{name} is missing")));
+        }
+        if self.has_lost_myid() {
+            return Err(Error::corrupt(&self.path.join(MYID_FILE), 0, "it holds no server ID"));
         }
         match read_identity(&*self.fs, &self.path) {
             Ok((identity, _)) if identity == self.identity => Ok(()),
@@ -216,19 +230,19 @@ impl Upkeep {
     }
 
     /// Keeps a copy of the identity file in `quarantine`, and writes the file again. Also restores
-    /// `myid` and the lock if their files have been deleted.
+    /// a damaged or deleted `myid`, and the lock if its file has been deleted.
     ///
     /// # Errors
     ///
     /// Returns [`Error::Locked`] if another process has taken over the directory, and
     /// [`Error::Unwritable`] or [`Error::Io`] if a file operation fails.
     pub fn rewrite_identity(&self, quarantine: &mut Quarantine) -> Result<()> {
-        let deleted = self.deleted_files()?;
-        if deleted.contains(&LOCK_FILE) {
+        if self.deleted_files()?.contains(&LOCK_FILE) {
             let lock = lock(&*self.fs, &self.path)?;
             *self.new_lock.lock().unwrap_or_else(PoisonError::into_inner) = Some(lock);
         }
-        if let Some(id) = self.myid.as_ref().filter(|_| deleted.contains(&MYID_FILE)) {
+        if let Some(id) = self.myid.as_ref().filter(|_| self.has_lost_myid()) {
+            quarantine.copy(MYID_FILE)?;
             let path = self.path.join(MYID_FILE);
             let file = self.fs.create(&path).context("create", &path)?;
             file.write_at(id.as_bytes(), 0).context("write", &path)?;

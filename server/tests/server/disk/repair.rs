@@ -164,6 +164,11 @@ fn running_server_rewrites_deleted_files_from_memory() {
         wait_until(name, || repairs(&server.address()) > count && dir.path().join(name).exists());
     }
     assert_eq!(fs::read_to_string(dir.path().join("myid")).unwrap(), "1\n");
+    for damaged in [&b""[..], b"\0\0\0\0", b"\xff\n"] {
+        let (path, temporary) = (dir.path().join("myid"), dir.path().join("myid.new"));
+        fs::write(&temporary, damaged).and_then(|()| fs::rename(&temporary, &path)).unwrap();
+        wait_until("myid is rewritten", || fs::read(&path).is_ok_and(|id| id == b"1\n"));
+    }
     assert!(Server::builder().data_dir(dir.path()).start().is_err(), "the lock is held again");
     client.create("/after", "");
     server.crash();
