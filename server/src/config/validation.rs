@@ -15,12 +15,12 @@ impl Config {
     pub fn require_data_dir(&self) -> Result<(), ServerError> {
         const KEY: &str = "dataDir";
         let Some(file) = self.origins.file.as_ref() else { return Ok(()) };
-        if self.origins.place(KEY).is_some() {
-            return Ok(());
-        }
-        let (place, reason) = match self.origins.find_ignoring_case(KEY) {
-            Some(place) => (place, "setting names are case-sensitive"),
-            None => (
+        let places = (self.origins.place(KEY), self.origins.find_ignoring_case(KEY));
+        let (place, reason) = match places {
+            (Some(_), _) if !self.data_dir.as_os_str().is_empty() => return Ok(()),
+            (Some(place), _) => (place, "its value is empty"),
+            (None, Some(place)) => (place, "setting names are case-sensitive"),
+            (None, None) => (
                 &**file,
                 "set it to the data directory, or pass --data-dir; earlier releases defaulted to \
                  ./pinfold-data",
@@ -112,6 +112,7 @@ mod tests {
             let config = Config::parse(text, "zoo.cfg").unwrap();
             config.require_data_dir().map_err(|error| error.to_string())
         };
+        assert!(require("dataDir=").unwrap_err().contains("line 1: dataDir is not set: its value"));
         assert!(require("").unwrap_err().starts_with("zoo.cfg: dataDir is not set"));
         let text = require("tickTime=2000\ndatadir=./w/data\n").unwrap_err();
         assert!(text.starts_with("zoo.cfg, line 2: dataDir") && text.contains("case-"), "{text}");
