@@ -47,6 +47,7 @@ export async function runAttempt(
       invalid = { error };
       throw error;
     }
+    if (outcome.type === "forward") await jobOfOutput(result)?.checkTask(undefined);
     return result;
   };
   try {

@@ -105,6 +105,16 @@ inBothModes("fan-outs finish on one slot", (app, echo) => {
   };
 });
 
+inBothModes("a returned output of another task is refused", (app, echo) => {
+  const secret = app.task("secret", () => "secret");
+  const delegate = app.task("delegate", (id) => echo.job(id).output, { maxAttempts: 1 });
+  const resultOf = async ({ id }) => (await delegate.submit(id)).result();
+  return async () => {
+    assert.equal(await resultOf(await echo.submit(1)), 1);
+    await assert.rejects(resultOf(await secret.submit()), /is not a job of task "?echo/);
+  };
+});
+
 inBothModes("retry revives what failed because of the job", (app, echo) => {
   let value = null;
   const fragile = app.task("fragile", () => value.length, { maxAttempts: 1 });

@@ -213,6 +213,22 @@ def test_output_of_another_task_is_refused(app: pinfold.App) -> None:
         task.submit(task.job(secret.id).output)
 
 
+def test_returned_output_of_another_task_is_refused(app: pinfold.App, running: Mode) -> None:
+    secret, task = app.task(lambda: "secret", name="secret"), app.task(echo)
+
+    def delegate(id: str) -> Any:
+        return task.job(id).output
+
+    async def delegate_async(id: str) -> Any:
+        return delegate(id)
+
+    handlers = [app.task(it, max_attempts=1) for it in (delegate, delegate_async)]
+    with running(app):
+        for handler in handlers:
+            assert handler.submit(task.submit(1).id).result() == 1
+            assert "is not a job of task echo" in failure(handler.submit(secret.submit().id)).reason
+
+
 @pytest.mark.parametrize(
     "use",
     [

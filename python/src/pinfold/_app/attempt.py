@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from .._client.limit import seconds
 from .._recipes.tasks.failure import Fatal, Forward, GiveBack, trace
 from .._vocabulary import ClaimLostError, ForkedError
+from .connection import Call, complete, within
 from .event_loop import RunCoroutine
 from .json_form.output import Output
 from .json_form.values import MismatchError, checked, dump, to_plain
@@ -161,7 +162,9 @@ def run(
             if inspect.isawaitable(result):
                 # A decorator has hidden that the function is a coroutine function.
                 result = run_coroutine(cancellable(running, lambda: result))
-        return _encode(task, result)
+        if type(result) is Output:
+            return complete(_check_output(task, result, task._app._connection.call_blocking))
+        return task._signature.encode_result(result)
 
     if not (hooks := task._app._hooks).middleware:
         return _conclude(call())
@@ -180,7 +183,9 @@ async def run_async(
     async def call() -> bytes | Output:
         with _entered(running):
             result = await cancellable(running, lambda: task._function(*args, **kwargs))
-        return _encode(task, result)
+        if type(result) is Output:
+            return await _check_output(task, result, task._app._connection.call_async)
+        return task._signature.encode_result(result)
 
     if not (hooks := task._app._hooks).middleware:
         return _conclude(await call())
@@ -190,14 +195,14 @@ async def run_async(
     return _conclude(result)
 
 
-def _encode(task: DefinedTask[..., Any], result: object) -> bytes | Output:
-    if type(result) is not Output:
-        return task._signature.encode_result(result)
+async def _check_output(task: DefinedTask[..., Any], output: Output, call: Call) -> Output:
+    """Returns the output that a handler has returned, after the checks that an input gets."""
     try:
-        task._check_origin([result._job])
+        task._check_origin([output._job])
     except ValueError as error:
         raise Fatal(str(error)) from None
-    return result
+    await output._job._check_task(within(call, None))
+    return output
 
 
 def _conclude(result: bytes | Output) -> bytes:
