@@ -8,8 +8,8 @@ use tokio::sync::oneshot;
 
 use super::convert::{to_children, to_data, to_exists};
 use crate::shared::{Call, Completion};
-use crate::watches::{Target, WatchKey};
 use crate::watches::channel::event_channel;
+use crate::watches::{Target, WatchKey};
 use crate::{Client, Error, Pending, Request, Response, Watch};
 
 impl Client {
