@@ -170,7 +170,8 @@ fn running_server_rewrites_deleted_files_from_memory() {
         wait_until("myid is rewritten", || fs::read(&path).is_ok_and(|id| id == b"1\n"));
     }
     assert!(Server::builder().data_dir(dir.path()).start().is_err(), "the lock is held again");
-    client.create("/after", "");
+    // The first client sends no pings, and the repairs can outlast its session.
+    RawClient::connect(&server.address()).create("/after", "");
     server.crash();
     server.restart().unwrap();
     let mut client = RawClient::connect(&server.address());
