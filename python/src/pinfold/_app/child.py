@@ -76,12 +76,19 @@ class _Channel:
 
     def send(self, frame: Frame) -> None:
         """Sends a frame. If the supervisor has gone, the second thread ends the process."""
+        self.send_json(json.dumps(frame))
+
+    def send_json(self, frame: str) -> None:
+        """Sends a frame that is already serialized."""
         if os.getpid() != self._process:
             return
-        data = memoryview(f"{json.dumps(frame)}\n".encode())
-        with self._sending, suppress(ConnectionError):
-            while data:
-                data = data[os.write(_SOCKET, data) :]
+        data = memoryview(f"{frame}\n".encode())
+        try:
+            with self._sending:
+                while data:
+                    data = data[os.write(_SOCKET, data) :]
+        except ConnectionError:
+            return
 
     def receive(self) -> list[Frame] | None:
         """Waits for input, and returns its complete frames. Returns ``None`` at the end."""
@@ -190,13 +197,13 @@ class _Child:
         return self._starts.get()
 
     def _wake_main_thread(self, start: Frame | None) -> None:
-        def interrupt() -> None:
-            if self._interrupted is not None and not self._interrupted.done():
-                self._interrupted.set_result(None)
-
         self._starts.put(start)
         if self._loop is not None:
-            self._loop.call_soon_threadsafe(interrupt)
+            self._loop.call_soon_threadsafe(self._interrupt_loop)
+
+    def _interrupt_loop(self) -> None:
+        if self._interrupted is not None and not self._interrupted.done():
+            self._interrupted.set_result(None)
 
     def _start(self, start: Frame) -> None:
         assert self._app is not None, "the supervisor sent a task before the process was ready"
@@ -217,7 +224,7 @@ class _Child:
     def _confirm(self, start: Frame) -> None:
         """Reports that a handler is about to run. Only the handler's own thread can know that."""
         if start.get("confirm"):
-            self._channel.send({"type": "started", "run": start["run"]})
+            self._channel.send_json(f'{{"type":"started","run":{start["run"]}}}')
 
     def _run(self, app: App, start: Frame) -> None:
         run, name = start["run"], start["name"]
@@ -309,9 +316,11 @@ def _is_machinery(module: dict[str, Any]) -> bool:
 
 def _flush() -> None:
     for stream in (sys.stdout, sys.stderr):
-        # The application may have closed or replaced the stream.
-        with suppress(Exception):
+        try:
             stream.flush()
+        except Exception:
+            # The application may have closed or replaced the stream.
+            continue
 
 
 @contextmanager

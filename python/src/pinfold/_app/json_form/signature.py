@@ -177,10 +177,11 @@ class Signature:
         return result
 
     def _encode_result(self, value: Any) -> Any:
-        with suppress(OmittedFieldError):
+        try:
             return self._result.encode(value)
-        # The handler has done its work, and a model omits a field to keep it from the caller.
-        token = may_omit_fields.set(True)
+        except OmittedFieldError:
+            # The handler has done its work, and a model omits a field to keep it from the caller.
+            token = may_omit_fields.set(True)
         try:
             return self._result.encode(value)
         finally:
