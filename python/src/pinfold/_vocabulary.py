@@ -665,7 +665,7 @@ class SessionClosedRequireSaslAuthError(Error):
 
 
 class QuotaExceededError(Error):
-    """The write would exceed a quota."""
+    """The write would exceed a quota or the limit on data."""
 
     code = -125
     name = "QUOTA_EXCEEDED"

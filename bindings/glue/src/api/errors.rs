@@ -234,7 +234,7 @@ pub(super) static ERRORS: &[ErrorCode] = &[
     error(
         -125,
         "QUOTA_EXCEEDED",
-        "The write would exceed a quota.",
+        "The write would exceed a quota or the limit on data.",
         "Only after freeing space or raising the quota.",
     ),
     error(

@@ -32,6 +32,7 @@ use crate::tasks::layout::Layout;
 use crate::tasks::record::{TaskHead, TaskId};
 use crate::tasks::settlement::is_conflict_at;
 pub(crate) use admission::Admission;
+use admission::explain_refusal;
 use checkpoint::Checkpoint;
 pub(crate) use key::{Key, check_distinct_keys, task_of};
 use numbering::{LAST_SEQUENCE, numbers_exhausted};
@@ -295,7 +296,7 @@ impl<'a> Submission<'a> {
             }
             Err(error) => {
                 self.todo.insert(sent.index);
-                return Err(error);
+                return Err(explain_refusal(error, self.layout));
             }
         }
         Ok(())

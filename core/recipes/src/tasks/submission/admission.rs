@@ -9,6 +9,7 @@ mod quota;
 use std::time::Duration;
 
 use bytes::Bytes;
+use pinfold_client::ErrorCode::QuotaExceeded;
 use pinfold_client::{Client, Error, ErrorKind};
 use tokio::time::Instant;
 
@@ -93,6 +94,16 @@ impl Admission {
             _ => Ok(usize::MAX),
         }
     }
+}
+
+/// Names the possible limits if the server has had no room for a task. It sends only an error code.
+pub(super) fn explain_refusal(error: Error, layout: &Layout) -> Error {
+    if !error.is(QuotaExceeded) {
+        return error;
+    }
+    let message = "quota exceeded: the servers' data has reached pinfold.dataBytes, or a hard \
+                   quota is full";
+    Error::new(QuotaExceeded, message).with_path(layout.root())
 }
 
 /// Returns the number of waiting tasks, including delayed ones. The request is sent at once.

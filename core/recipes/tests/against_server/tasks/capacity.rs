@@ -112,6 +112,7 @@ async fn queue_on_a_full_server_can_be_operated_and_reports_progress() {
     let first = team.submit(TaskOptions::new()).await;
     let refused = team.queue.submit_many(vec![Bytes::new(); 1_000]).await.unwrap_err();
     assert!(refused.is(QuotaExceeded), "{refused}");
+    assert!(refused.message().contains("pinfold.dataBytes"), "{refused}");
     team.queue.pause().await.unwrap();
     assert!(team.queue.cancel(&first, "not needed").await.unwrap());
     team.queue.resume().await.unwrap();
