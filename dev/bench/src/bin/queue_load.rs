@@ -1,12 +1,11 @@
 //! `pinfold-queue-load`, which runs tasks on a queue that keeps old results.
 
-use std::io::Write;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use bytes::Bytes;
-use clap::Parser;
+use clap::{Parser, Subcommand};
 use hdrhistogram::Histogram;
 use pinfold_bench::{Latency, Measurement};
 use pinfold_client::{Acl, Client, CreateMode, MultiOp, Options, SessionState};
@@ -27,44 +26,68 @@ const EXPIRY_INTERVAL: Duration = Duration::from_micros(21_600);
 /// How long the master may still take to delete a result after a very short measurement.
 const DELETION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Fill a queue with results, print a line, wait for one, run tasks, and print the result as JSON
+/// Run tasks on a queue that keeps old results
 #[derive(Parser)]
 #[command(name = "pinfold-queue-load")]
 struct Args {
     /// Address of the server
     address: String,
-    /// Number of results that the queue keeps
-    results: u32,
-    /// Number of sessions that submit tasks
-    submitters: usize,
-    /// Number of unfinished tasks per submitter
-    window: usize,
-    /// Duration of the measurement
-    seconds: f64,
+    #[command(subcommand)]
+    step: Step,
+}
+
+#[derive(Subcommand)]
+enum Step {
+    /// Fill the queue with results
+    Fill {
+        /// Number of results
+        results: u32,
+        /// Total duration of the measurements that will follow
+        seconds: f64,
+    },
+    /// Print a line, run tasks, and print the measurement as JSON
+    Run {
+        /// Number of sessions that submit tasks
+        submitters: usize,
+        /// Number of unfinished tasks per submitter
+        window: usize,
+        /// Duration of the measurement
+        seconds: f64,
+    },
 }
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
-    let args = Args::parse();
-    let duration = Duration::from_secs_f64(args.seconds);
-    let mut clients = Vec::new();
-    for _ in 0..1 + WORKERS + args.submitters {
-        clients.push(Client::connect(Options::new(&args.address)).await?);
+    let Args { address, step } = Args::parse();
+    match step {
+        Step::Fill { results, seconds } => {
+            let client = Client::connect(Options::new(&address)).await?;
+            fill(&client, results, Duration::from_secs_f64(seconds)).await
+        }
+        Step::Run { submitters, window, seconds } => {
+            let mut clients = Vec::new();
+            for _ in 0..1 + WORKERS + submitters {
+                clients.push(Client::connect(Options::new(&address)).await?);
+            }
+            let measured = run(&clients, window, Duration::from_secs_f64(seconds)).await?;
+            println!("{}", serde_json::to_string(&measured)?);
+            // The next measurement must not wait for these sessions to expire.
+            for client in clients {
+                client.close().await?;
+            }
+            Ok(())
+        }
     }
+}
+
+/// Runs a master on the first client, the workers on the next ones, and submitters on the rest.
+async fn run(clients: &[Client], window: usize, duration: Duration) -> Result<Measurement> {
     let (master, workers, submitters) =
         (&clients[0], &clients[1..=WORKERS], &clients[1 + WORKERS..]);
-    let filling = Instant::now();
-    fill(master, args.results, duration).await?;
-    println!("filled");
-    std::io::stdout().flush()?;
-    let go = tokio::task::spawn_blocking(|| std::io::stdin().read_line(&mut String::new()));
-    while !go.is_finished() {
-        // The server only checks whether a snapshot is due when it applies a write.
-        master.set(ROOT, "", -1).await?;
-        tokio::time::sleep(EXPIRY_INTERVAL).await;
-    }
     // The oldest results expire from now on. The others outlast the measurement.
-    let retention = Some(filling.elapsed().max(2 * duration));
+    let oldest = oldest_result(master).await?;
+    let retention = Some(oldest.as_ref().map_or(2 * duration, |(_, age)| *age));
+    println!("started");
 
     // The measurement includes the election, as after a change of master.
     let (started, options) =
@@ -75,7 +98,7 @@ async fn main() -> Result<()> {
         working.spawn(work(client.clone(), format!("w{index}")));
     }
     for queue in submitters.iter().map(|client| TaskQueue::new(client.clone(), ROOT)) {
-        for _ in 0..args.window {
+        for _ in 0..window {
             submitting.spawn(submit_until(queue.clone(), started + duration));
         }
     }
@@ -95,8 +118,8 @@ async fn main() -> Result<()> {
     let (operations, seconds) = (latencies.len(), started.elapsed().as_secs_f64());
     let expired = clients.iter().filter(|client| client.state() == SessionState::Expired).count();
     ensure!(expired == 0, "{expired} of {} sessions expired", clients.len());
-    if let (Some(_), mut watch) = master.exists_watch(&result_path(0)).await?
-        && args.results > 0
+    if let Some((path, _)) = oldest
+        && let (Some(_), mut watch) = master.exists_watch(&path).await?
     {
         let deleted = tokio::time::timeout(DELETION_TIMEOUT, watch.next()).await;
         deleted.context("the master did not delete the oldest result")?;
@@ -104,18 +127,19 @@ async fn main() -> Result<()> {
     let [p50, p99, p999, max] =
         [0.5, 0.99, 0.999, 1.0].map(|at| latencies.value_at_quantile(at) as f64);
     let (per_second, latency) = (operations as f64 / seconds, Latency { p50, p99, p999, max });
-    let measured =
-        Measurement { operations, seconds, per_second, latency, ..Measurement::default() };
-    println!("{}", serde_json::to_string(&measured)?);
-    // We exit without shutting the workers down, because the harness kills the server next.
-    std::process::exit(0)
+    Ok(Measurement { operations, seconds, per_second, latency, ..Measurement::default() })
 }
 
-fn result_path(number: u32) -> String {
-    format!("{RESULTS}/t-{number:010}")
+/// Returns the path and the age of the oldest result, if there is one.
+async fn oldest_result(client: &Client) -> Result<Option<(String, Duration)>> {
+    ensure_path(client, RESULTS).await?;
+    let (names, _) = client.get_children_after(RESULTS, "", 1).await?;
+    let Some(path) = names.first().map(|name| format!("{RESULTS}/{name}")) else { return Ok(None) };
+    let (_, stat) = client.get(&path).await?;
+    Ok(Some((path, Duration::from_millis(client.wall_ms().abs_diff(stat.ctime)))))
 }
 
-/// Creates `count` results. The first ones are spread over twice the `duration` of the measurement.
+/// Creates `count` results. For `duration`, they are created at the rate at which they expire.
 async fn fill(client: &Client, count: u32, duration: Duration) -> Result<()> {
     let tasks = format!("{ROOT}/tasks");
     ensure_path(client, &tasks).await?;
@@ -125,10 +149,11 @@ async fn fill(client: &Client, count: u32, duration: Duration) -> Result<()> {
         let times = format!(r#""submitted":{now},"started":{now},"ended":{now}"#);
         let record =
             format!("{{\"attempt\":1,\"worker\":\"w0\",\"id\":\"a-{number}\",{times}}}\n3");
-        MultiOp::create(result_path(number), record, CreateMode::Persistent, &Acl::open_unsafe())
+        let path = format!("{RESULTS}/t-{number:010}");
+        MultiOp::create(path, record, CreateMode::Persistent, &Acl::open_unsafe())
     };
     let (mut numbers, started) = (0..count, Instant::now());
-    while started.elapsed() < 2 * duration
+    while started.elapsed() < duration
         && let Some(number) = numbers.next()
     {
         client.multi(vec![create(number)]).await?;
