@@ -24,7 +24,7 @@ export async function runAttempt(
 ): Promise<AttemptOutcome> {
   let args: unknown[];
   try {
-    args = decodeCall(definition.name, payload, definition.conversions);
+    args = decodeCall(definition.subject, payload, definition.conversions);
     definition.checkCount(args);
   } catch (error) {
     // Another worker may run a version of the task that fits, unless the payload is not JSON.
@@ -59,8 +59,10 @@ export async function runAttempt(
 }
 
 /** Returns the outcome of a handler that has returned `result`. Throws if that is invalid. */
-function outcomeOf({ name, conversions, connection }: Definition, result: unknown): AttemptOutcome {
-  const [subject, job] = [`the result of task ${JSON.stringify(name)}`, jobOfOutput(result)];
+function outcomeOf(definition: Definition, result: unknown): AttemptOutcome {
+  const { conversions, connection } = definition;
+  const subject = `the result of ${definition.subject}`;
+  const job = jobOfOutput(result);
   if (job) {
     checkOrigin(subject, job, connection);
     return { type: "forward", task: job.id, reason: job.id };

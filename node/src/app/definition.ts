@@ -11,6 +11,8 @@ export type Handler = (...args: unknown[]) => unknown;
 
 export class Definition {
   readonly name: string;
+  /** The words that name the task in an error message. */
+  readonly subject: string;
   /** The current name of the task, if `name` is a former one. */
   readonly aliasOf: string | undefined;
   readonly handler: Handler;
@@ -29,6 +31,7 @@ export class Definition {
     { conversions, connection, names }: Route,
   ) {
     this.name = name;
+    this.subject = `task ${JSON.stringify(name)}`;
     this.aliasOf = name === names[0] ? undefined : names[0];
     this.handler = handler;
     this.schedules = schedules;
@@ -46,8 +49,7 @@ export class Definition {
     const max = this.#maxArguments;
     if (args.every((value, index) => index < max || value === undefined)) return;
     throw argument.invalid(
-      `task ${JSON.stringify(this.name)} takes ${max} argument${max === 1 ? "" : "s"}, ` +
-        `but got ${args.length}`,
+      `${this.subject} takes ${max} argument${max === 1 ? "" : "s"}, but got ${args.length}`,
     );
   }
 }

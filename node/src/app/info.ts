@@ -115,7 +115,7 @@ export function toJobInfo(
   const time = (ms: number): Date | null => (ms ? new Date(ms) : null);
   let args: unknown[] | null = null;
   try {
-    args = payload === null ? null : decodeCall(job.name, String(payload), conversions);
+    args = payload === null ? null : decodeCall("the job", String(payload), conversions);
   } catch {
     // Python and the lower layer can submit other payloads.
   }

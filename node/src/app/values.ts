@@ -26,6 +26,8 @@ interface Writer {
 /** The size limit of the queue for a payload or a result. */
 export const MAX_PAYLOAD_BYTES = 1_000_000;
 
+/** The fields of a payload. Only Python uses the last one. */
+const CALL_FIELDS = ["args", "kwargs", "ignore_unknown_fields"];
 const TYPE_MARK = "$pinfold.type";
 const NO_CONVERSIONS: Conversions = new Map();
 
@@ -115,13 +117,14 @@ function parse(subject: string, text: string): unknown {
   return value;
 }
 
-/** Returns the arguments in the payload of a task. */
-export function decodeCall(task: string, payload: string, conversions: Conversions): unknown[] {
-  const subject = `the payload of task ${JSON.stringify(task)}`;
+/** Returns the arguments in a payload. `owner` names its task or job in errors. */
+export function decodeCall(owner: string, payload: string, conversions: Conversions): unknown[] {
+  const subject = `the payload of ${owner}`;
   const call = decodeValue(subject, payload, conversions);
   if (isPlainObject(call)) {
-    const { args = [], kwargs = {}, ignore_unknown_fields: _forPython, ...unknown } = call;
-    if (Array.isArray(args) && isPlainObject(kwargs) && Object.keys(unknown).length === 0) {
+    const { args = [], kwargs = {} } = call;
+    const isKnown = Object.keys(call).every((field) => CALL_FIELDS.includes(field));
+    if (isKnown && Array.isArray(args) && isPlainObject(kwargs)) {
       const names = Object.keys(kwargs);
       if (names.length === 0) return args;
       throw argument.invalid(

@@ -3,10 +3,9 @@
 import { performance } from "node:perf_hooks";
 import type { Client } from "../client";
 import { runUntilSignal } from "../host/signals";
-import { currentTask } from "../recipes/tasks/context";
 import { EndingError, GiveBackError } from "../recipes/tasks/failure";
 import { Master } from "../recipes/tasks/master";
-import { type Assignment, type TaskFunction, Worker } from "../recipes/tasks/worker";
+import { type AttemptFunction, Worker } from "../recipes/tasks/worker";
 import * as record from "../record";
 import { runAttempt } from "./attempt";
 import type { Definition } from "./definition";
@@ -70,12 +69,10 @@ async function register(
   const names = definitions.map(({ name }) => name);
   const schedules = JSON.stringify(definitions.flatMap((definition) => definition.schedules));
   await client.inbox.recipe("schedule_declare", () => [root, names, schedules], record.done);
-  const functions = Object.fromEntries(
-    definitions.map((one) => [one.name, asFunction(one, hooks)]),
-  );
+  const functions = new Map(definitions.map((one) => [one.name, asFunction(one, hooks)]));
   const master = await Master.start(client, root, retention);
   try {
-    const worker = await Worker.start(client, root, { ...options, abilities }, functions);
+    const worker = await Worker.serve(client, root, { ...options, abilities }, () => functions);
     await worker.outlastOutages();
     return { worker, ended: stopTogether(worker, master) };
   } catch (error) {
@@ -105,25 +102,21 @@ function mustWait(id: string, earlier: Running | undefined): boolean {
   return false;
 }
 
-function asFunction(definition: Definition, hooks: Hooks): TaskFunction {
+function asFunction(definition: Definition, hooks: Hooks): AttemptFunction {
   const running = new Map<string, Running>();
-  return async (assignment: Assignment) => {
-    const { task: id, name, attempt, token, payload } = assignment;
-    const details = currentTask.getStore()?.details;
-    if (!details || mustWait(id, running.get(id))) throw new GiveBackError();
+  return (source) => {
+    const { task: id, item: name, attempt, token, payload } = source.event;
+    if (mustWait(id, running.get(id))) throw new GiveBackError();
     const own: Running = {};
     running.set(id, own);
-    const [entries, maxAttempts, submittedAtMs] = details;
+    const [entries, maxAttempts, submittedAtMs] = source.details;
     const metadata = entries.length === 0 ? {} : Object.fromEntries(entries);
-    const outcome = await runAttempt(
-      definition,
-      hooks,
-      payload.toString(),
-      { id, name, attempt, token, source: assignment, metadata, maxAttempts, submittedAtMs },
-      (progress) => void assignment.progress(progress),
-    );
-    if (running.get(id) === own) running.delete(id);
-    if (outcome.type === "done") return outcome.result;
-    throw new EndingError(outcome);
+    const context = { id, name, attempt, token, source, metadata, maxAttempts, submittedAtMs };
+    const publish = (progress: Buffer): void => void source.progress(progress);
+    return runAttempt(definition, hooks, payload.toString(), context, publish).then((outcome) => {
+      if (running.get(id) === own) running.delete(id);
+      if (outcome.type === "done") return outcome.result;
+      throw new EndingError(outcome);
+    });
   };
 }

@@ -25,7 +25,7 @@ export class Runner {
   readonly #definitions: ReadonlyMap<string, Definition>;
   readonly #hooks: Hooks;
   /** The run that started the calling code. */
-  readonly #origin = new AsyncLocalStorage<Run>();
+  readonly #origin = new AsyncLocalStorage<Run | undefined>();
   /** The runs whose outcome has not been sent, by number. */
   readonly #open = new Map<number, Run>();
   readonly #waiting: Run[] = [];
@@ -111,7 +111,7 @@ export class Runner {
     if (this.#hasTurn) return;
     this.#hasTurn = true;
     // Leave the context of the calling task, which would otherwise be charged for this code.
-    this.#origin.exit(setImmediate, () => {
+    this.#origin.run(undefined, setImmediate, () => {
       this.#hasTurn = false;
       this.#queueOutcomes();
       const run = this.#waiting.shift();
@@ -158,7 +158,7 @@ export class Runner {
     for (const [{ start, hasFailed }, outcome] of this.#finished.splice(0)) {
       this.#open.delete(start.run);
       // The supervisor already has the outcome of a failed attempt, and only waits for its end.
-      this.#channel.queue({ ...(hasFailed ? { type: "give_back" } : outcome), run: start.run });
+      this.#channel.queue({ run: start.run, ...(hasFailed ? { type: "give_back" } : outcome) });
     }
   }
 

@@ -1,7 +1,6 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { PinfoldError } from "../../error";
 import type { Inbox } from "../../inbox";
-import type { TaskDetails } from "../../native";
 
 /** @internal A task whose handler runs. */
 export interface TaskContext {
@@ -11,7 +10,6 @@ export interface TaskContext {
   readonly worker: string;
   /** Whether the worker still has it. */
   readonly isAssigned: () => boolean;
-  readonly details: TaskDetails;
 }
 
 /** @internal The task whose handler runs here, or has begun what runs here. */

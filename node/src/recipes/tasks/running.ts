@@ -1,4 +1,8 @@
-// The state behind the `signal` and `isHeld` properties of an assignment.
+// The state of an attempt, and the assignment that shows it to a handler.
+
+import type { TaskDetails } from "../../native";
+import type { RecipeEvent } from "../../vocabulary";
+import type { Assignment } from "./worker";
 
 const RUNNING = Symbol("running");
 
@@ -25,13 +29,23 @@ const IS_HELD = {
 
 /** @internal An attempt whose handler has been called. */
 export class Running {
-  readonly token: bigint;
+  /** The event that assigned the task. */
+  readonly event: RecipeEvent;
+  readonly details: TaskDetails;
+  readonly progress: Assignment["progress"];
   readonly #holds: () => boolean;
   /** Created on first use, because most handlers never look at their signal. */
   #controller: AbortController | undefined;
 
-  constructor(token: bigint, holds: () => boolean) {
-    this.token = token;
+  constructor(
+    event: RecipeEvent,
+    details: TaskDetails,
+    progress: Assignment["progress"],
+    holds: () => boolean,
+  ) {
+    this.event = event;
+    this.details = details;
+    this.progress = progress;
     this.#holds = holds;
   }
 
@@ -54,11 +68,14 @@ export class Running {
     this.#controller.abort(reason);
   }
 
-  /** Adds `signal` and `isHeld` to `target` as own properties, so that spreading copies them. */
-  expose<T extends object>(target: T): T & Pick<Running, "signal" | "isHeld"> {
+  /** Returns an assignment whose members are own properties, so that spreading copies them. */
+  toAssignment(): Assignment {
+    const { task, payload, attempt, token, item: name } = this.event;
+    const json = <Value>(): Value => JSON.parse(payload.toString()) as Value;
+    const target = { task, payload, attempt, token, name, json, progress: this.progress };
     Object.defineProperty(target, RUNNING, { value: this });
     Object.defineProperty(target, "signal", SIGNAL);
     Object.defineProperty(target, "isHeld", IS_HELD);
-    return target as T & Pick<Running, "signal" | "isHeld">;
+    return target as Assignment;
   }
 }

@@ -90,6 +90,9 @@ export type TaskFunction = (assignment: Assignment) => unknown;
 /** A function for each name that tasks are submitted with; `""` is for those without one. */
 export type TaskFunctions = Readonly<Record<string, TaskFunction>>;
 
+/** @internal Runs an attempt like a `TaskFunction`, but without the cost of an `Assignment`. */
+export type AttemptFunction = (running: Running) => unknown;
+
 const START: argument.Names<WorkerOptions> = { id: 1, capacity: 1, abilities: 1, signal: 1 };
 
 /** A worker: handles the tasks that the master gives to it. */
@@ -99,7 +102,7 @@ export class Worker extends Recipe {
   readonly #inbox: Inbox;
   readonly #root: string;
   readonly #recipe: number;
-  readonly #functions: ReadonlyMap<string, TaskFunction>;
+  readonly #functions: ReadonlyMap<string, AttemptFunction>;
   readonly #running = new Map<string, Running>();
 
   /** Use `Worker.start`. */
@@ -108,7 +111,7 @@ export class Worker extends Recipe {
     root: string,
     recipe: number,
     id: string,
-    functions: ReadonlyMap<string, TaskFunction>,
+    functions: ReadonlyMap<string, AttemptFunction>,
   ) {
     super(inbox);
     this.#inbox = inbox;
@@ -141,14 +144,24 @@ export class Worker extends Recipe {
     options: WorkerOptions,
     given: TaskFunction | TaskFunctions,
   ): Promise<Worker> {
+    return Worker.serve(client, root, options, () => byName(given));
+  }
+
+  /** @internal Starts a worker. If `getFunctions` throws, the promise rejects. */
+  static serve(
+    client: Client,
+    root: string,
+    options: WorkerOptions,
+    getFunctions: () => ReadonlyMap<string, AttemptFunction>,
+  ): Promise<Worker> {
     const inbox = Inbox.of(client);
     let id: string;
-    let functions: ReadonlyMap<string, TaskFunction>;
+    let functions: ReadonlyMap<string, AttemptFunction>;
     return inbox.recipe(
       "worker_serve",
       ({ capacity = 1, abilities = [], ...rest }) => {
         id = argument.text("id", rest.id ?? native.defaultId());
-        functions = byName(given);
+        functions = getFunctions();
         return [
           argument.text("root", root),
           id,
@@ -280,46 +293,39 @@ export class Worker extends Recipe {
         break;
       case "session_lost":
       case "ended":
-        for (const [task, { token }] of [...this.#running]) this.#abort(task, token, event.kind);
+        for (const [task, running] of [...this.#running]) {
+          this.#abort(task, running.event.token, event.kind);
+        }
         break;
     }
   }
 
-  #begin({ task, payload, attempt, token, item: name }: RecipeEvent, details: TaskDetails): void {
-    const running = new Running(token, () =>
-      this.#inbox.native.holdsTask(this.#recipe, task, token),
-    );
-    this.#running.set(task, running);
+  #begin(event: RecipeEvent, details: TaskDetails): void {
+    const { task, token } = event;
     let reports: ProgressReports | undefined;
-    const assignment: Assignment = running.expose({
-      task,
-      payload,
-      attempt,
-      token,
-      name,
-      json: <Value>() => JSON.parse(payload.toString()) as Value,
-      progress: (data: unknown) => {
-        reports ??= new ProgressReports((report) =>
-          this.#tell("worker_progress", task, () => [report, token]),
-        );
-        return this.#progress(task, reports, data);
-      },
-    });
+    const progress = (data: unknown): Promise<void> => {
+      reports ??= new ProgressReports((report) =>
+        this.#tell("worker_progress", task, () => [report, token]),
+      );
+      return this.#progress(task, reports, data);
+    };
+    const holds = (): boolean => this.#inbox.native.holdsTask(this.#recipe, task, token);
+    const running = new Running(event, details, progress, holds);
+    this.#running.set(task, running);
     const context = {
       inbox: this.#inbox,
       root: this.#root,
       worker: this.id,
-      details,
       isAssigned: () => this.#running.get(task) === running,
     };
-    void currentTask.run(context, () => this.#attempt(assignment, running));
+    void currentTask.run(context, () => this.#attempt(running));
   }
 
-  async #attempt(assignment: Assignment, running: Running): Promise<void> {
-    const { task, token, name } = assignment;
+  async #attempt(running: Running): Promise<void> {
+    const { task, token, item: name } = running.event;
     let report: Promise<void> | undefined;
     try {
-      const answer = await this.#functions.get(name)?.(assignment);
+      const answer = await this.#functions.get(name)?.(running);
       const result = once(() => written("the result", answer ?? ""));
       // The reply only serves to abort the signal if the commit fails.
       if (running.hasSignal) report = this.#tell("worker_complete", task, () => [result, token]);
@@ -368,20 +374,20 @@ export class Worker extends Recipe {
 
   #abort(task: string, token: bigint, reason: string): void {
     const running = this.#running.get(task);
-    if (running?.token !== token) return;
+    if (running?.event.token !== token) return;
     this.#running.delete(task);
     running.abort(lost(reason));
   }
 }
 
 /** The functions that a worker is given; each name has one. */
-function byName(given: TaskFunction | TaskFunctions): ReadonlyMap<string, TaskFunction> {
+function byName(given: TaskFunction | TaskFunctions): ReadonlyMap<string, AttemptFunction> {
   const functions = typeof given === "function" ? { "": given } : Object(given);
   const named = Object.entries<TaskFunction>(functions);
   if (named.length === 0 || named.some(([, one]) => typeof one !== "function")) {
     throw argument.invalid("handler must be a function, or an object of functions by name");
   }
-  return new Map(named);
+  return new Map(named.map(([name, one]) => [name, (running) => one(running.toAssignment())]));
 }
 
 /** Texts and bytes as they are, anything else as JSON. */
