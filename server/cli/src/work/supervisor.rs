@@ -1,11 +1,12 @@
 //! The event loop, which feeds the pool with events and carries out its commands.
 
 use std::collections::HashMap;
+use std::iter::{from_fn, once};
 use std::rc::Rc;
 use std::time::Duration;
 
 use futures::future::{FutureExt, LocalBoxFuture, OptionFuture};
-use futures::stream::{FuturesUnordered, StreamExt};
+use futures::stream::{FuturesUnordered, Stream, StreamExt};
 use pinfold_recipes::{Assignment, TaskId, WorkerEvent};
 use pinfold_system::private_memory;
 use tokio::sync::mpsc::{Receiver, channel};
@@ -27,6 +28,8 @@ use crate::output::log_details;
 
 /// The number of events that can wait for the loop. A child that sends more is slowed down.
 const MAX_QUEUED_EVENTS: usize = 1_024;
+/// The number of waiting events that the loop handles before it turns to its other work.
+const EVENTS_PER_PLAN: usize = 64;
 /// The shortest time to wait for outcomes to be recorded after the last child has exited.
 const MIN_COMMIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a handler has for its clean-up if another worker may already have its task.
@@ -102,6 +105,7 @@ impl<'a> Supervisor<'a> {
         mut sources: Option<&mut SourceWatcher>,
     ) -> Result<PoolEnd, Failure> {
         let mut timer = std::pin::pin!(sleep_until(self.pool.wake_at()));
+        let mut events = Vec::new();
         loop {
             self.execute_commands();
             if self.pool.has_ended() {
@@ -123,13 +127,18 @@ impl<'a> Supervisor<'a> {
                     tracing::info!(?path, "a source file has changed; restarting all processes");
                     self.pool.stop(PoolEnd::Changed, Instant::now());
                 }
-                Some((run, may_run)) = self.starts.next() => {
-                    self.pool.on_start_recorded(run, may_run, Instant::now());
+                Some(first) = self.starts.next() => {
+                    let now = Instant::now();
+                    for (run, may_run) in once(first).chain(ready_items(&mut self.starts)) {
+                        self.pool.on_start_recorded(run, may_run, now);
+                    }
                 }
-                Some(()) = self.writes.next() => {}
+                Some(()) = self.writes.next() => ready_items(&mut self.writes).for_each(drop),
                 Some(event) = offer => self.on_worker_event(event),
                 Some(opened) = OptionFuture::from(self.connecting.as_mut()) => self.on_open(opened),
-                Some((child, event)) = self.events.1.recv() => self.on_process_event(child, event),
+                1.. = self.events.1.recv_many(&mut events, EVENTS_PER_PLAN) => {
+                    events.drain(..).for_each(|(child, event)| self.on_process_event(child, event));
+                }
             }
         }
     }
@@ -418,4 +427,9 @@ impl<'a> Supervisor<'a> {
             }
         }));
     }
+}
+
+/// Returns the items that `stream` can yield without waiting.
+fn ready_items<S: Stream + Unpin>(stream: &mut S) -> impl Iterator<Item = S::Item> {
+    from_fn(|| stream.next().now_or_never().flatten())
 }
