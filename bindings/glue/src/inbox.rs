@@ -24,6 +24,10 @@ const CALLER_CHECK_INTERVAL: Duration = Duration::from_millis(5);
 /// The number of tasks that a binding must start in a row to show that they do not block it.
 const TASKS_PER_RESPONSE: u32 = 32;
 
+/// The time for which a task's result shows that the host is responsive. It covers the writes
+/// between two steps of a chain.
+const RESULT_LIFETIME: Duration = Duration::from_millis(5);
+
 /// A queue of items that the session task pushes and the binding drains.
 #[derive(Default)]
 pub struct Inbox {
@@ -61,6 +65,8 @@ struct Queue {
     responses: u64,
     /// The number of tasks that the binding has started since its last response.
     tasks_since_response: u32,
+    /// The time of the binding's latest result, unless it has called a handler since.
+    finished_at: Option<Instant>,
     /// The number of threads that are blocked on the `filled` condition variable. We skip the
     /// notification if this count is 0, because a notification always costs a system call.
     sleepers: usize,
@@ -256,12 +262,23 @@ impl Inbox {
     pub(crate) fn record_task(&self) {
         self.liveness.record_activity();
         let mut queue = lock(&self.queue);
+        queue.finished_at = None;
         queue.tasks_since_response += 1;
         if queue.tasks_since_response == TASKS_PER_RESPONSE {
             queue.count_response();
             drop(queue);
             self.drained.notify_waiters();
         }
+    }
+
+    /// Notes that the binding has reported the result of a task.
+    pub(crate) fn record_result(&self, now: Instant) {
+        lock(&self.queue).finished_at = Some(now);
+    }
+
+    /// Returns `true` if the binding has just reported a result, and has called no handler since.
+    pub(crate) fn has_just_finished_task(&self) -> bool {
+        lock(&self.queue).finished_at.is_some_and(|at| at.elapsed() < RESULT_LIFETIME)
     }
 
     /// Removes up to `max` items and returns them in order.

@@ -1,5 +1,7 @@
 //! The calls that a binding makes for each task. They take effect at once, and have no ticket.
 
+use std::time::Instant;
+
 use bytes::Bytes;
 
 use super::Client;
@@ -36,6 +38,7 @@ impl Client {
     /// Commits the result of a task, like `worker_complete` but without a reply.
     pub fn complete_task(&self, worker: u64, task: &str, token: i64, result: Bytes) {
         if self.check_open().is_ok() {
+            self.0.inbox.record_result(Instant::now());
             self.0.recipes.complete_task(worker, task, token, result);
         }
     }

@@ -3,7 +3,8 @@
 //! A task passes through three steps, so that a hung host is left with no started tasks:
 //!
 //! 1. When the worker receives an offer, we wake the host and wait for it to drain the inbox. If it
-//!    does not, the worker returns the offer by itself.
+//!    does not, the worker returns the offer by itself. A result that the host has just reported
+//!    counts as its response, unless a start in vain would harm the task.
 //! 2. Once the host has responded, we record the start and put an `Assigned` event into the inbox.
 //! 3. Just before the host calls the handler, [`HostedWorker::admit`] checks that the task is still
 //!    held. If the host takes too long to get there, we release the task and never admit it.
@@ -65,19 +66,21 @@ impl Recipe for HostedWorker {
     async fn next(&self) -> Option<RecipeEvent> {
         let pipeline = &mut *self.pipeline.lock().await;
         loop {
-            let deadline = self.next_deadline(&mut pipeline.deadlines);
-            let overdue = async { sleep_until(deadline?).map(Some).await };
+            let overdue =
+                async { sleep_until(self.next_deadline(&mut pipeline.deadlines)?).map(Some).await };
             let event = tokio::select! {
                 biased;
-                failed = self.worker.next_failure() => Some(failure_event(failed)),
-                event = self.worker.next_offer() => self.on_event(event?, pipeline),
                 Some((task, is_started)) = pipeline.starts.next() => {
                     self.on_start(task, is_started, pipeline)
                 }
+                failed = self.worker.next_failure() => Some(failure_event(failed)),
+                event = self.worker.next_offer() => self.on_event(event?, pipeline),
                 () = self.inbox.probe_until_response(pipeline.responses),
                     if !pipeline.offers.is_empty() =>
                 {
-                    self.begin_offers(pipeline);
+                    for offer in std::mem::take(&mut pipeline.offers) {
+                        self.begin(offer, pipeline);
+                    }
                     None
                 }
                 Some(()) = overdue => {
@@ -124,6 +127,12 @@ impl HostedWorker {
         match event {
             WorkerEvent::Assigned(offer) => {
                 if pipeline.offers.is_empty() {
+                    if self.inbox.has_just_finished_task()
+                        && self.worker.terms(&offer).is_some_and(|terms| terms.may_start_early)
+                    {
+                        self.begin(offer, pipeline);
+                        return None;
+                    }
                     pipeline.responses = self.inbox.responses();
                 }
                 pipeline.offers.push(offer);
@@ -142,21 +151,19 @@ impl HostedWorker {
         }
     }
 
-    /// Requests the start of all waiting offers. The worker records them in one write.
-    fn begin_offers(&self, pipeline: &mut Pipeline) {
-        for offer in pipeline.offers.drain(..) {
-            let shortened = self.worker.delivery_timeout(&offer);
-            let mut undelivered = lock(&self.undelivered);
-            // The handler of an earlier task may block the host, so a later task must be released
-            // before its time limit expires. The first task waits longer, which ensures that even a
-            // slow host receives some tasks.
-            let patience = if undelivered.is_empty() { OFFER_TIMEOUT } else { shortened };
-            let entry = Undelivered { task: offer.task.clone(), is_queued: false, patience };
-            undelivered.insert(offer.token, entry);
-            drop(undelivered);
-            let start = self.worker.begin(&offer);
-            pipeline.starts.push_back(start.map(|started| (offer, started.is_ok())).boxed());
-        }
+    /// Requests the start of an offer. The worker records consecutive starts in one write.
+    fn begin(&self, offer: Assignment, pipeline: &mut Pipeline) {
+        let shortened = self.worker.delivery_timeout(&offer);
+        let mut undelivered = lock(&self.undelivered);
+        // The handler of an earlier task may block the host, so a later task must be released
+        // before its time limit expires. The first task waits longer, which ensures that even a
+        // slow host receives some tasks.
+        let patience = if undelivered.is_empty() { OFFER_TIMEOUT } else { shortened };
+        let entry = Undelivered { task: offer.task.clone(), is_queued: false, patience };
+        undelivered.insert(offer.token, entry);
+        drop(undelivered);
+        let start = self.worker.begin(&offer);
+        pipeline.starts.push_back(start.map(|started| (offer, started.is_ok())).boxed());
     }
 
     /// Returns the `Assigned` event for a task, unless its start failed or it has been revoked.
