@@ -6,8 +6,12 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::{Parser, ValueEnum};
+use mimalloc::MiMalloc;
 use pinfold_sim::{Bug, Report, RunConfig, Scenario, Violation, run_range, shrink};
 use serde_json::json;
+
+#[global_allocator]
+static ALLOCATOR: MiMalloc = MiMalloc;
 
 /// The maximum number of runs spent on shrinking the fault schedule after a violation.
 const MAX_SHRINK_RUNS: usize = 60;
