@@ -103,8 +103,11 @@ pub(crate) fn to_caller(chroot: &str, path: String) -> String {
 
 /// Removes the chroot like [`to_caller`], without copying the path.
 pub(crate) fn caller_path<'a>(chroot: &str, path: &'a str) -> &'a str {
+    if chroot.is_empty() {
+        return path;
+    }
     match path.strip_prefix(chroot) {
-        Some("") if !chroot.is_empty() => "/",
+        Some("") => "/",
         Some(rest) if rest.starts_with('/') => rest,
         _ => path,
     }

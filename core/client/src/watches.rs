@@ -260,9 +260,9 @@ impl Watches {
         self.deliver_one_shot(kind, server_path, change);
         self.deliver_persistent(kind, server_path, change);
         if matches!(kind, EventType::NodeCreated | EventType::NodeDeleted)
-            && let (Some(parent), Some(path)) =
-                (path::parent(server_path), path::parent(change.path))
+            && let Some(parent) = path::parent(server_path)
             && self.merged.is_recursive(parent)
+            && let Some(path) = path::parent(change.path)
         {
             let change = Change { kind: EventKind::ChildrenChanged, path, data: None, ..change };
             self.deliver(EventType::NodeChildrenChanged, parent, change);

@@ -77,7 +77,8 @@ pub fn parent(path: &str) -> Option<&str> {
     if path == "/" {
         return None;
     }
-    match path.rfind('/')? {
+    // A name is too short for `rfind` to pay off.
+    match path.bytes().rposition(|byte| byte == b'/')? {
         0 => Some("/"),
         slash => Some(&path[..slash]),
     }

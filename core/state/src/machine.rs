@@ -258,7 +258,10 @@ impl StateMachine {
     }
 
     fn multi(&mut self, write: &mut Write<'_>, ops: &[Op]) -> Outcome {
-        self.tree.begin();
+        // A create or a delete changes the znode and its parent.
+        let changes = 2 * ops.iter().filter(|op| !matches!(op, Op::Check { .. })).count();
+        self.tree.begin(changes);
+        write.events.reserve(changes);
         let mut done = Vec::with_capacity(ops.len());
         for (index, op) in ops.iter().enumerate() {
             match self.write(write, op) {

@@ -225,9 +225,9 @@ impl Tree {
     }
 
     /// Starts a transaction. All changes are recorded in the undo log until `commit` or `roll_back`
-    /// is called.
-    pub(crate) fn begin(&mut self) {
-        self.undo = Some(Vec::new());
+    /// is called. The log starts with room for `changes` changes.
+    pub(crate) fn begin(&mut self, changes: usize) {
+        self.undo = Some(Vec::with_capacity(changes));
     }
 
     pub(crate) fn commit(&mut self) {

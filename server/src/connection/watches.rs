@@ -267,11 +267,10 @@ impl WatchIndex {
     fn fire_with_parents(&mut self, path: &str, notified: &mut Notified) {
         self.fire(path, notified);
         let mut at = path;
-        while self.recursive > 0 && at.len() > 1 {
-            at = match at.rfind('/') {
-                Some(slash) => &at[..slash.max(1)],
-                None => return,
-            };
+        while self.recursive > 0
+            && let Some(parent) = pinfold_proto::path::parent(at)
+        {
+            at = parent;
             let watchers = self.by_path.get(at).into_iter().flatten();
             for (watcher, modes) in watchers.filter(|(_, modes)| **modes & RECURSIVE != 0) {
                 *notified.entry(*watcher).or_default() |= modes & WITH_DATA != 0;

@@ -12,6 +12,7 @@ use pinfold_recipes::{
     Cause, Latency, QueueCounts, QueueReport, TaskId, TaskOptions, TaskQueue, TaskResult,
     TaskStatus,
 };
+use rustc_hash::FxHashMap;
 use serde::Deserialize;
 use serde::de::value::MapDeserializer;
 use serde_json::Value as Json;
@@ -186,7 +187,7 @@ fn with_own_options(
 }
 
 fn parse_inputs(object: &str) -> Result<Vec<(String, TaskId)>, Error> {
-    let inputs: BTreeMap<String, String> = serde_json::from_str(object)
+    let inputs: FxHashMap<String, String> = serde_json::from_str(object)
         .map_err(|error| Error::invalid_argument(format!("invalid inputs: {error}")))?;
     inputs.into_iter().map(|(pointer, task)| Ok((pointer, task_id(&task)?))).collect()
 }

@@ -26,8 +26,11 @@ use crate::wire::created::NewNode;
 use crate::wire::{self, ServerVersion};
 use crate::{Error, Request, Response, hosts};
 
-/// The buffer space to reserve for each read, in bytes.
+/// The buffer space to reserve for reads, in bytes.
 const READ_CHUNK: usize = 64 * 1024;
+/// The free buffer space below which more is reserved, in bytes. Responses keep parts of the buffer
+/// alive, so a reservation usually allocates.
+const MIN_READ: usize = READ_CHUNK / 4;
 /// The size of the write buffer, in bytes, at which the client stops encoding more requests.
 pub(super) const WRITE_HIGH_WATER: usize = 1 << 20;
 /// The size of a response header, in bytes.
@@ -151,7 +154,9 @@ impl Connection {
 
     /// Reads from the socket into the input buffer. Returns `false` if no data was available.
     fn fill(&mut self) -> Result<bool, Disconnect> {
-        self.input.reserve(READ_CHUNK);
+        if self.input.capacity() - self.input.len() < MIN_READ {
+            self.input.reserve(READ_CHUNK);
+        }
         match self.stream.try_read_buf(&mut self.input) {
             Ok(0) => Err(Disconnect::Broken("the server closed the connection".to_owned())),
             Ok(_) => {

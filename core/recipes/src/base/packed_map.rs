@@ -64,10 +64,20 @@ impl<K: Copy + Ord, V> PackedMap<K, V> {
 
     /// Returns the chunk and the position of `key`, or those at which it would be inserted.
     fn search(&self, key: K) -> Result<(usize, usize), (usize, usize)> {
+        // A queue appends to its maps, and mostly looks up and removes their first entries.
+        let (Some((first, _)), Some((last, _))) = (self.first(), self.last()) else {
+            return Err((0, 0));
+        };
+        if key <= *first {
+            return if key == *first { Ok((0, 0)) } else { Err((0, 0)) };
+        }
+        if key > *last {
+            let index = self.chunks.len() - 1;
+            return Err((index, self.chunks[index].len()));
+        }
         let is_before = |chunk: &Chunk<K, V>| chunk.back().is_some_and(|(last, _)| *last < key);
-        let index = self.chunks.partition_point(is_before).min(self.chunks.len().saturating_sub(1));
-        let Some(chunk) = self.chunks.get(index) else { return Err((0, 0)) };
-        let found = chunk.binary_search_by_key(&key, |(key, _)| *key);
+        let index = self.chunks.partition_point(is_before);
+        let found = self.chunks[index].binary_search_by_key(&key, |(key, _)| *key);
         found.map(|at| (index, at)).map_err(|at| (index, at))
     }
 

@@ -21,7 +21,7 @@ pub const MAX_PAYLOAD: usize = 1_000_000;
 const REQUEST_OVERHEAD: usize = 1_048_575 - MAX_PAYLOAD;
 
 /// The size that is enough for the header of most records, in bytes.
-const TYPICAL_HEADER_BYTES: usize = 256;
+const TYPICAL_HEADER_BYTES: usize = 512;
 
 /// Returns the maximum size of a payload or result for `client`, in bytes.
 ///
@@ -51,9 +51,14 @@ pub(crate) fn encode<H: Serialize>(head: &H, body: &[u8]) -> Bytes {
 /// Splits a record into its header and body, without copying the body. Returns a description of the
 /// problem if the record is malformed.
 pub(crate) fn decode<H: DeserializeOwned>(data: &Bytes) -> Result<(H, Bytes), String> {
+    let (head, body) = split(data)?;
+    Ok((serde_json::from_str(head).map_err(|error| format!("not a record: {error}"))?, body))
+}
+
+/// Splits a record like [`decode`], but does not parse the header.
+pub(crate) fn split(data: &Bytes) -> Result<(&str, Bytes), String> {
     let end = memchr::memchr(b'\n', data).ok_or("not a record: the header line is missing")?;
-    let head =
-        serde_json::from_slice(&data[..end]).map_err(|error| format!("not a record: {error}"))?;
+    let head = str::from_utf8(&data[..end]).map_err(|error| format!("not a record: {error}"))?;
     Ok((head, data.slice(end + 1..)))
 }
 

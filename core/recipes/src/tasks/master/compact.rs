@@ -13,7 +13,7 @@ use crate::tasks::record::TaskId;
 const MAX_DIGITS: u32 = 19;
 
 /// A task ID as its position among all IDs, which are ordered by length and then by number.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct CompactId(u64);
 
 impl CompactId {

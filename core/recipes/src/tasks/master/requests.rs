@@ -190,14 +190,14 @@ impl<'a> Requests<'a> {
             limit.add_to(&mut head.needs);
         }
         let assignment = self.layout.assignment(&worker, &ready.task);
-        let mut ops = vec![
+        let removal = [
             self.check.clone(),
             MultiOp::Check { path: self.layout.worker(&worker), version: -1 },
             MultiOp::Delete { path: self.layout.task(&ready.task), version: ready.version },
         ];
-        ops.extend(create_assignment_ops(assignment, &head, &ready.payload));
-        ops.extend(window.map(|write| self.window_op(&write)));
-        let pending = self.client.multi(ops);
+        let creation = create_assignment_ops(assignment, &head, &ready.payload);
+        let ops = removal.into_iter().chain(creation).chain(window.map(|it| self.window_op(&it)));
+        let pending = self.client.multi(ops.collect());
         Box::pin(async move {
             let outcome = pending.await.map(drop);
             Reply::Assigned { worker, ready, outcome }

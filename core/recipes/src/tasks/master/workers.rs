@@ -1,9 +1,10 @@
 //! The master's view of the live workers, and the rules for which of them may receive a task.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rustc_hash::{FxHashMap, FxHashSet};
 use tokio::time::Instant;
 
 use crate::tasks::key_limit::KeyLimit;
@@ -53,8 +54,8 @@ pub(crate) struct WorkerState {
     /// they finish, because its capacity may have dropped.
     pub(crate) reads: u32,
     /// The assignments in flight.
-    pub(crate) pending: BTreeMap<TaskId, AssignmentTerms>,
-    pub(crate) assigned: BTreeSet<TaskId>,
+    pub(crate) pending: FxHashMap<TaskId, AssignmentTerms>,
+    pub(crate) assigned: FxHashSet<TaskId>,
     pub(crate) suspects: Suspects,
     pub(crate) throttle: Throttle,
 }

@@ -115,6 +115,10 @@ impl Slots {
 
     /// Records that the application is about to run the task in a slot.
     pub(crate) fn start(&mut self, key: AssignmentKey) {
+        if let Some(occupant @ Occupant::Offer(_)) = self.taken.get_mut(&key) {
+            *occupant = Occupant::Handler;
+            return;
+        }
         self.free(&key);
         self.taken.insert(key, Occupant::Handler);
     }

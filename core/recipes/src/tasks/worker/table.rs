@@ -12,11 +12,12 @@
 
 mod interruption;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use pinfold_client::Client;
+use rustc_hash::FxHashMap;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -105,7 +106,7 @@ impl Entry {
 /// The tasks that are assigned to a worker, and the slots of its handlers.
 #[derive(Debug)]
 pub(crate) struct TaskTable {
-    entries: BTreeMap<TaskId, Entry>,
+    entries: FxHashMap<TaskId, Entry>,
     // The entries in three of the stages, in order of assignment.
     waiting: BTreeSet<AssignmentKey>,
     starting: BTreeSet<AssignmentKey>,
@@ -121,7 +122,7 @@ pub(crate) struct TaskTable {
 impl TaskTable {
     pub(crate) fn new(capacity: u32, prefetch: Prefetch) -> TaskTable {
         TaskTable {
-            entries: BTreeMap::new(),
+            entries: FxHashMap::default(),
             waiting: BTreeSet::new(),
             starting: BTreeSet::new(),
             recorded: BTreeSet::new(),
@@ -217,17 +218,22 @@ impl TaskTable {
         }
     }
 
+    /// Returns the matching tasks that are not being settled, oldest first.
+    fn select(&self, is_match: impl Fn(&Entry) -> bool) -> Vec<TaskId> {
+        let matching = self.entries.iter().filter(|(_, entry)| !entry.settling && is_match(entry));
+        let mut tasks: Vec<TaskId> = matching.map(|(task, _)| task.clone()).collect();
+        tasks.sort_unstable();
+        tasks
+    }
+
     /// Returns the tasks that are not being settled, oldest first.
     pub(crate) fn open_tasks(&self) -> Vec<TaskId> {
-        let open = self.entries.iter().filter(|(_, entry)| !entry.settling);
-        open.map(|(task, _)| task.clone()).collect()
+        self.select(|_| true)
     }
 
     /// Returns the tasks that the application is running and has not begun to settle.
     pub(crate) fn running_tasks(&self) -> Vec<TaskId> {
-        let is_running = |entry: &Entry| !entry.settling && matches!(entry.stage, Stage::Running);
-        let running = self.entries.iter().filter(|(_, entry)| is_running(entry));
-        running.map(|(task, _)| task.clone()).collect()
+        self.select(|entry| matches!(entry.stage, Stage::Running))
     }
 
     /// Moves an entry to a new stage, and returns it.
@@ -476,16 +482,14 @@ impl TaskTable {
     /// Returns the tasks that the worker cannot start soon, and that other workers should run.
     pub(crate) fn surplus(&self) -> Vec<TaskId> {
         let is_blocked = self.slots.is_blocked() && self.prefetch.depth() == 0;
-        let is_surplus = |entry: &Entry| match entry.stage {
+        self.select(|entry| match entry.stage {
             Stage::Waiting => self.is_stalled() || is_blocked,
             Stage::Offered | Stage::Recorded => self.is_stalled(),
             Stage::Refused => true,
             Stage::Starting(_) | Stage::Resolving(_) | Stage::Running | Stage::Interrupted(_) => {
                 false
             }
-        };
-        let surplus = self.entries.iter().filter(|(_, entry)| !entry.settling && is_surplus(entry));
-        surplus.map(|(task, _)| task.clone()).collect()
+        })
     }
 
     /// Marks the surplus tasks as being settled and returns them.

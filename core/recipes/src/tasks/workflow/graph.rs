@@ -248,10 +248,10 @@ impl Graph {
 
     fn on_done(&mut self, task: CompactId, at: Moment) {
         self.remove(task);
-        if !self.is_awaited(task) {
-            return;
+        match self.inputs.get_mut(task) {
+            Some(done_at) if *done_at == Moment::NEVER => *done_at = at,
+            _ => return,
         }
-        self.inputs.insert(task, at);
         for task in self.dependents_of(task).collect::<Vec<_>>() {
             let Some(dependent) = self.dependents.get_mut(task).filter(|it| it.pending > 0) else {
                 continue;

@@ -1,17 +1,18 @@
 //! Reads the inputs of a task: when it is submitted, when it starts, and to report its status.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
 use pinfold_client::ErrorCode::NoNode;
 use pinfold_client::{Client, Error};
+use rustc_hash::FxHashMap;
 use serde::de::IgnoredAny;
 
 use super::pointers::PLACEHOLDER;
 use crate::base::bulk::{get_batch, read_batch_len, read_each, window};
 use crate::base::failpoint::{Failpoint, is_planted};
-use crate::base::payload::{MAX_PAYLOAD, decode};
+use crate::base::payload::{MAX_PAYLOAD, split};
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, classify, invalid_argument};
 use crate::tasks::layout::Layout;
@@ -174,10 +175,10 @@ impl HeldTask {
     async fn read_results(
         &self,
         client: &Client,
-    ) -> Result<BTreeMap<CompactId, Bytes>, Unresolved> {
+    ) -> Result<FxHashMap<CompactId, Bytes>, Unresolved> {
         let inputs = self.head.links.outputs();
         let (mut unsent, mut in_flight, mut sent) = (&inputs[..], VecDeque::new(), 0);
-        let (mut results, mut bytes) = (BTreeMap::new(), 0_usize);
+        let (mut results, mut bytes) = (FxHashMap::default(), 0_usize);
         loop {
             let average = bytes.checked_div(results.len()).unwrap_or(MAX_PAYLOAD);
             while !unsent.is_empty() && sent - results.len() < window(client, MAX_IN_FLIGHT) {
@@ -219,7 +220,7 @@ fn unreadable(input: CompactId, error: Error) -> Unresolved {
 /// Returns the result in a record. It must be one JSON value, because any other text could change
 /// the meaning of the payload around it.
 fn json_result(input: CompactId, record: &Bytes) -> Result<Bytes, Unresolved> {
-    let checked = decode::<IgnoredAny>(record).and_then(|(_, result)| {
+    let checked = split(record).and_then(|(_, result)| {
         let text = str::from_utf8(&result).map_err(|error| error.to_string())?;
         serde_json::from_str::<IgnoredAny>(text).map_err(|error| error.to_string())?;
         Ok(result)

@@ -1,7 +1,6 @@
 //! The worker of each task, from its assignment until the master has seen its outcome.
 
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
+use rustc_hash::FxHashMap;
 
 use crate::tasks::record::TaskId;
 
@@ -14,7 +13,7 @@ struct Owner {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Owners(BTreeMap<TaskId, Owner>);
+pub(super) struct Owners(FxHashMap<TaskId, Owner>);
 
 impl Owners {
     pub(super) fn insert(&mut self, task: TaskId, worker: String) {
@@ -38,15 +37,15 @@ impl Owners {
 
     /// Forgets a task unless a worker still holds it.
     pub(super) fn remove_former(&mut self, task: &TaskId) {
-        if let Entry::Occupied(entry) = self.0.entry(task.clone())
-            && entry.get().is_former
-        {
-            entry.remove();
+        if self.0.get(task).is_some_and(|owner| owner.is_former) {
+            self.0.remove(task);
         }
     }
 
-    /// Returns each task with its current or former worker.
+    /// Returns each task with its current or former worker, oldest first.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&TaskId, &String)> {
-        self.0.iter().map(|(task, owner)| (task, &owner.worker))
+        let mut owners: Vec<_> = self.0.iter().map(|(task, owner)| (task, &owner.worker)).collect();
+        owners.sort_unstable();
+        owners.into_iter()
     }
 }
