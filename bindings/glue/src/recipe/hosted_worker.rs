@@ -29,6 +29,10 @@ use super::running::Recipe;
 use crate::inbox::Inbox;
 use crate::{RecipeEvent, RecipeEventKind as Kind};
 
+/// How long the host has for the first undelivered task at least. A task with a tiny time limit
+/// would otherwise return to the queue for ever.
+const MIN_FIRST_PATIENCE: Duration = Duration::from_millis(100);
+
 pub(super) struct HostedWorker {
     pub(super) worker: Worker,
     inbox: Arc<Inbox>,
@@ -155,10 +159,12 @@ impl HostedWorker {
     fn begin(&self, offer: Assignment, pipeline: &mut Pipeline) {
         let shortened = self.worker.delivery_timeout(&offer);
         let mut undelivered = lock(&self.undelivered);
-        // The handler of an earlier task may block the host, so a later task must be released
-        // before its time limit expires. The first task waits longer, which ensures that even a
-        // slow host receives some tasks.
-        let patience = if undelivered.is_empty() { OFFER_TIMEOUT } else { shortened };
+        // If the host blocks, the task must be released before its time limit expires. The first
+        // task waits longer, so that a host that is merely slow still receives some tasks.
+        let patience = match undelivered.is_empty() {
+            true => (2 * shortened).clamp(MIN_FIRST_PATIENCE, OFFER_TIMEOUT),
+            false => shortened,
+        };
         let entry = Undelivered { task: offer.task.clone(), is_queued: false, patience };
         undelivered.insert(offer.token, entry);
         drop(undelivered);

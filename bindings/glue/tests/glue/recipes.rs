@@ -199,6 +199,31 @@ fn observer_is_notified_of_leader_changes() {
     assert_eq!(event(&client, observer).kind, RecipeEventKind::Ended);
 }
 
+#[test]
+fn task_keeps_its_attempt_if_the_host_hangs_right_after_the_start() {
+    let server = Server::start(ServerOptions::default()).unwrap();
+    let (hung, other) = (open(&server), open(&server));
+    let start = |client, name, id: &str| call(client, name, vec!["/app".into(), id.into()]);
+    start(&other, "master_start", "m").unwrap();
+    start(&hung, "worker_start", "hung").unwrap();
+    hung.drain(usize::MAX);
+    let (_, submit) = API.recipe("task_queue_submit").unwrap();
+    let arguments = submit.args.iter().map(|arg| match arg.name {
+        "root" => "/app".into(),
+        "payload" => Bytes::new().into(),
+        // The limit ends before a worker would return a task that has none.
+        "start_to_close_ms" => 2_800_i64.into(),
+        _ => Argument::Absent,
+    });
+    call(&other, submit.name, arguments.collect()).unwrap();
+    // The host responds to the offer, and leaves the started task in its inbox.
+    assert!(hung.wait(TIMEOUT));
+    assert_eq!(hung.drain(usize::MAX), []);
+    let worker = start(&other, "worker_start", "other").unwrap().handle().unwrap();
+    let assigned = event(&other, worker);
+    assert_eq!((assigned.kind, assigned.attempt), (RecipeEventKind::Assigned, 1));
+}
+
 /// Drains the inbox until the client has closed, and returns all items.
 fn drain_until_closed(client: &Client) -> Vec<Item> {
     let mut items = Vec::new();
