@@ -132,7 +132,6 @@ async fn run(clients: &[Client], window: usize, duration: Duration) -> Result<Me
 
 /// Returns the path and the age of the oldest result, if there is one.
 async fn oldest_result(client: &Client) -> Result<Option<(String, Duration)>> {
-    ensure_path(client, RESULTS).await?;
     let (names, _) = client.get_children_after(RESULTS, "", 1).await?;
     let Some(path) = names.first().map(|name| format!("{RESULTS}/{name}")) else { return Ok(None) };
     let (_, stat) = client.get(&path).await?;

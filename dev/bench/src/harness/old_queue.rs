@@ -49,6 +49,7 @@ impl Harness<'_> {
             ours.rounds.push(self.run_queue(&mut old, row, restarts)?);
             signal(&mut old, Signal::STOP)?;
             let mut empty = self.start(Kind::Pinfold, row, "")?;
+            step::run(self.queue_load(&empty, "fill").args(["0", "0"]))?;
             baseline.rounds.push(self.run_queue(&mut empty, row, restarts)?);
         }
         Ok(vec![ours, baseline])
