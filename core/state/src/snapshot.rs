@@ -66,11 +66,6 @@ impl StateMachine {
         }
     }
 
-    /// Returns the size that a snapshot would have in bytes, without its sessions and ACLs.
-    pub fn snapshot_size(&self) -> u64 {
-        self.tree.bytes() + self.tree.len() as u64 * NODE_BYTES
-    }
-
     /// Returns a 64-bit digest of the state.
     ///
     /// Equal states have equal digests, and different states have different digests unless the
@@ -238,9 +233,6 @@ impl Iterator for Walk {
     }
 }
 
-/// The size of a serialized znode without its path, its data and its ACL, in bytes.
-const NODE_BYTES: u64 = 72;
-
 /// An iterator that serializes znodes into blocks.
 struct NodeBlocks {
     walk: Walk,
@@ -282,24 +274,5 @@ impl Iterator for NodeBlocks {
             self.put(&mut block, &path, &node);
         }
         (!block.is_empty()).then(|| block.freeze())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn snapshot_size_grows_as_the_snapshot_does() {
-        let unaccounted = |state: &StateMachine| {
-            let written: usize = state.snapshot().blocks().map(|block| block.len()).sum();
-            written as u64 - state.snapshot_size()
-        };
-        let mut state = StateMachine::new();
-        let before = unaccounted(&state);
-        let root = state.node_at(ROOT).unwrap().clone();
-        let node = Node { data: Some(Arc::from(&b"data"[..])), children: None, ..root };
-        state.tree.insert(&"/a".into(), ROOT, node, |_| {});
-        assert_eq!(unaccounted(&state), before);
     }
 }

@@ -135,7 +135,7 @@ impl Pipeline {
     /// replay at startup, so none starts before that has finished.
     pub(super) fn count_applied(&mut self, entries: u64, bytes: u64) {
         self.snapshots.applied(entries, bytes);
-        let state_bytes = self.shared.state().snapshot_size();
+        let state_bytes = self.shared.state().data_size();
         if self.snapshots.is_due(state_bytes) && self.shared.is_running() {
             self.write_snapshot();
         }
