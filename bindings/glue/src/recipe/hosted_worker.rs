@@ -4,7 +4,7 @@
 //!
 //! 1. When the worker receives an offer, we wake the host and wait for it to drain the inbox. If it
 //!    does not, the worker returns the offer by itself. A result that the host has just reported
-//!    counts as its response, unless a start in vain would harm the task.
+//!    counts as its response if the task's terms allow an early start.
 //! 2. Once the host has responded, we record the start and put an `Assigned` event into the inbox.
 //! 3. Just before the host calls the handler, [`HostedWorker::admit`] checks that the task is still
 //!    held. If the host takes too long to get there, we release the task and never admit it.
@@ -29,7 +29,7 @@ use super::running::Recipe;
 use crate::inbox::Inbox;
 use crate::{RecipeEvent, RecipeEventKind as Kind};
 
-/// How long the host has for the first undelivered task at least. A task with a tiny time limit
+/// The minimum time to wait for the delivery of the first task. A task with a tiny time limit
 /// would otherwise return to the queue for ever.
 const MIN_FIRST_PATIENCE: Duration = Duration::from_millis(100);
 
