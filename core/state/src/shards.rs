@@ -116,6 +116,9 @@ impl Shards {
     /// In a large map, each step of a lookup misses the cache. Taking one step for all paths before
     /// the next step lets the processor wait for these misses at the same time.
     pub(crate) fn get_all(&self, paths: &[ArcStr]) -> Vec<(ArcStr, Arc<Node>)> {
+        for path in paths {
+            black_box(path.as_bytes().last().copied());
+        }
         let hashes: Vec<u32> = paths.iter().map(|path| self.hash(path)).collect();
         let shards: Vec<&Shard> =
             hashes.iter().map(|it| &*self.shards[self.shard_of(*it)]).collect();
@@ -128,10 +131,18 @@ impl Shards {
         for (shard, position) in shards.iter().zip(positions) {
             black_box(position.map(|at| Arc::as_ptr(&shard.slots[at].node)));
         }
-        let found = shards.iter().zip(hashes).zip(paths).filter_map(|((shard, hash), path)| {
-            Some((path.clone(), shard.slots[shard.find(hash, path)?].node.clone()))
-        });
-        found.collect()
+        let found = shards
+            .iter()
+            .zip(hashes)
+            .zip(paths)
+            .filter_map(|((shard, hash), path)| Some(&shard.slots[shard.find(hash, path)?]));
+        let found: Vec<&Slot> = found.collect();
+        // An atomic increment waits for its own miss, so load all znodes before cloning any.
+        for Slot { node, .. } in &found {
+            black_box((Arc::strong_count(node), node.owner));
+            black_box(node.data.as_ref().map(|data| (data.first().copied(), data.last().copied())));
+        }
+        found.into_iter().map(|slot| (slot.path.clone(), slot.node.clone())).collect()
     }
 
     /// Returns a mutable reference to a znode, copying its shard first if the shard is shared.

@@ -265,7 +265,7 @@ impl Iterator for NodeBlocks {
     type Item = Bytes;
 
     fn next(&mut self) -> Option<Bytes> {
-        let mut block = BytesMut::with_capacity(1024);
+        let mut block = BytesMut::with_capacity(BLOCK_BYTES + 1024);
         while block.len() <= BLOCK_BYTES {
             let Some((path, node)) = self.walk.next() else { break };
             if block.is_empty() {

@@ -8,6 +8,12 @@
 //!
 //! Each block checksum is salted with the block number and with the index and term of the snapshot.
 //! A snapshot is written to a temporary file and only renamed to its final name once it is durable.
+//!
+//! In version 2, the highest bit of a block's length marks its data as compressed with Snappy. The
+//! lengths, checksums and totals describe the stored bytes. A file without such a block has
+//! version 1.
+
+mod compression;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -21,6 +27,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use crate::datadir::Quarantine;
 use crate::error::{Context, Error, Result};
 use crate::filesystem::{File, FileSystem};
+use compression::{COMPRESSED, Compressor, decompress};
 
 /// The default and minimum number of snapshots that a server retains.
 pub const KEPT_SNAPSHOTS: usize = 3;
@@ -28,7 +35,8 @@ pub const KEPT_SNAPSHOTS: usize = 3;
 /// The maximum size of a snapshot block, in bytes.
 pub const MAX_BLOCK: usize = 64 << 20;
 
-const MAGIC: &[u8; 8] = b"PINFSNP1";
+const MAGIC: &[u8; 8] = b"PINFSNP2";
+const MAGIC_UNCOMPRESSED: &[u8; 8] = b"PINFSNP1";
 const HEADER: usize = 40;
 const BLOCK_HEADER: usize = 8;
 const TRAILER: usize = 24;
@@ -152,7 +160,7 @@ impl SnapshotStore {
         let temporary = self.dir.join(id.name()).with_extension(format!("{number}.tmp"));
         let file = self.fs.create(&temporary).context("create", &temporary)?;
         let mut buffer = BytesMut::with_capacity(FLUSH_THRESHOLD);
-        buffer.put_slice(&header(self.cluster, id, note));
+        buffer.put_slice(&header(MAGIC_UNCOMPRESSED, self.cluster, id, note));
         buffer.put_slice(note);
         let store = self.clone();
         let (written, blocks, bytes, is_finished) = (0, 0, 0, false);
@@ -162,6 +170,8 @@ impl SnapshotStore {
             temporary,
             file,
             buffer,
+            compressor: Compressor::new(),
+            compressed_header: Some(header(MAGIC, self.cluster, id, note)),
             written,
             blocks,
             bytes,
@@ -198,9 +208,8 @@ impl SnapshotStore {
     /// Returns [`Error::Corrupt`] if the snapshot is corrupt, or [`Error::Io`] if it cannot be
     /// read.
     pub fn open_checked(&self, id: SnapshotId) -> Result<SnapshotReader> {
-        for block in self.open_unchecked(id)? {
-            block?;
-        }
+        let mut reader = self.open_unchecked(id)?;
+        while reader.next_stored()?.is_some() {}
         self.open_unchecked(id)
     }
 
@@ -283,6 +292,9 @@ pub struct SnapshotWriter {
     temporary: PathBuf,
     file: Box<dyn File>,
     buffer: BytesMut,
+    compressor: Compressor,
+    /// The header of version 2, until the first compressed block makes it replace the other one.
+    compressed_header: Option<[u8; HEADER]>,
     written: u64,
     blocks: u64,
     bytes: u64,
@@ -312,12 +324,15 @@ impl SnapshotWriter {
         if size > limit {
             return Err(Error::TooLarge { what: "a snapshot block", size, limit });
         }
-        let checksum = checksum(self.id, self.blocks, size as u32, data);
-        self.buffer.put_u32_le(size as u32);
-        self.buffer.put_u32_le(checksum);
+        let (length, data) = self.compressor.encode(data, self.written);
+        if let Some(header) = self.compressed_header.take_if(|_| length & COMPRESSED != 0) {
+            self.file.write_at(&header, 0).context("write", &self.temporary)?;
+        }
+        self.buffer.put_u32_le(length);
+        self.buffer.put_u32_le(checksum(self.id, self.blocks, length, data));
         self.buffer.put_slice(data);
         self.blocks += 1;
-        self.bytes += size as u64;
+        self.bytes += data.len() as u64;
         if self.buffer.len() >= FLUSH_THRESHOLD {
             thread::sleep(self.flush()?);
         }
@@ -394,9 +409,11 @@ impl SnapshotReader {
         }
         file.read_at(&mut head, 0).context("read", path)?;
         let length = u32::from_le_bytes([head[32], head[33], head[34], head[35]]) as usize;
-        if &head[..8] != MAGIC || length > MAX_NOTE || size < (HEADER + length) as u64 {
+        let magic = [MAGIC, MAGIC_UNCOMPRESSED].into_iter().find(|magic| head.starts_with(*magic));
+        let has_note = length <= MAX_NOTE && size >= (HEADER + length) as u64;
+        let (Some(magic), true) = (magic, has_note) else {
             return Err(Error::corrupt(path, 0, "invalid snapshot header"));
-        }
+        };
         let mut note = vec![0; length];
         file.read_at(&mut note, HEADER as u64).context("read", path)?;
         let number = |at: usize| {
@@ -405,7 +422,7 @@ impl SnapshotReader {
             u64::from_le_bytes(bytes)
         };
         let (cluster, id) = (number(8), SnapshotId { index: number(16), term: number(24) });
-        if head != header(cluster, id, &note) {
+        if head != header(magic, cluster, id, &note) {
             return Err(Error::corrupt(
                 path,
                 8,
@@ -468,21 +485,32 @@ impl SnapshotReader {
 
     fn next_block(&mut self) -> Result<Option<Bytes>> {
         let start = self.at;
+        let Some((data, is_compressed)) = self.next_stored()? else { return Ok(None) };
+        let block = if is_compressed { decompress(&data) } else { Ok(data) };
+        block.map(Some).map_err(|error| {
+            Error::corrupt(&self.path, start, format!("cannot decompress a block: {error}"))
+        })
+    }
+
+    /// Returns the verified bytes of the next block, and whether they are compressed.
+    fn next_stored(&mut self) -> Result<Option<(Bytes, bool)>> {
+        let start = self.at;
         let head = self.read(BLOCK_HEADER)?;
         let length = u32::from_le_bytes([head[0], head[1], head[2], head[3]]);
         let is_end = length == TRAILER_MARK;
-        if !is_end && length as usize > MAX_BLOCK {
+        let size = if is_end { TRAILER - BLOCK_HEADER } else { (length & !COMPRESSED) as usize };
+        if size > MAX_BLOCK {
             return Err(Error::corrupt(&self.path, start, "a block length exceeds the maximum"));
         }
-        let data = self.read(if is_end { TRAILER - BLOCK_HEADER } else { length as usize })?;
+        let data = self.read(size)?;
         if head[4..] != checksum(self.id, self.blocks, length, &data).to_le_bytes() {
             let reason = format!("the checksum of block {} does not match", self.blocks);
             return Err(Error::corrupt(&self.path, start, reason));
         }
         if !is_end {
             self.blocks += 1;
-            self.bytes += u64::from(length);
-            return Ok(Some(data));
+            self.bytes += size as u64;
+            return Ok(Some((data, length & COMPRESSED != 0)));
         }
         let totals = [self.blocks.to_le_bytes(), self.bytes.to_le_bytes()].concat();
         if data[..] != totals || self.at != self.size {
@@ -505,9 +533,9 @@ impl Iterator for SnapshotReader {
     }
 }
 
-fn header(cluster: u64, id: SnapshotId, note: &[u8]) -> [u8; HEADER] {
+fn header(magic: &[u8; 8], cluster: u64, id: SnapshotId, note: &[u8]) -> [u8; HEADER] {
     let mut header = [0; HEADER];
-    header[..8].copy_from_slice(MAGIC);
+    header[..8].copy_from_slice(magic);
     header[8..16].copy_from_slice(&cluster.to_le_bytes());
     header[16..24].copy_from_slice(&id.index.to_le_bytes());
     header[24..32].copy_from_slice(&id.term.to_le_bytes());

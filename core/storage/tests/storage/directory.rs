@@ -400,3 +400,30 @@ fn unfinished_snapshot_is_not_listed_and_is_deleted() {
     assert_eq!((store.list().unwrap(), files()), (vec![id], 1));
     store.open_checked(id).unwrap();
 }
+
+#[test]
+fn only_the_blocks_after_the_first_32_mib_are_compressed() {
+    let root = TempDir::new().unwrap();
+    let store = open(root.path()).unwrap().snapshots().unwrap();
+    let (leading, repetitive) = (vec![1; 32 << 20], vec![2; 1 << 20]);
+    let write_and_verify = |index, blocks: &[&[u8]]| {
+        let reader = store.open_checked(snapshot(&store, index, blocks)).unwrap();
+        let path = reader.path().to_owned();
+        assert!(reader.map(Result::unwrap).eq(blocks.iter().copied()));
+        (fs::read(&path).unwrap(), path)
+    };
+    let (bytes, _) = write_and_verify(1, &[&repetitive, &leading, b"incompressible"]);
+    assert!(bytes.starts_with(b"PINFSNP1"));
+
+    let (mut bytes, path) = write_and_verify(2, &[&leading, &repetitive, b"", b"x", &repetitive]);
+    assert!(bytes.starts_with(b"PINFSNP2"));
+    assert!(bytes.len() < leading.len() + repetitive.len() / 4, "{} bytes", bytes.len());
+
+    // The checksum also covers the bit that marks a block as compressed.
+    let second_block = 40 + b"note".len() + 8 + leading.len();
+    assert_eq!(std::mem::take(&mut bytes[second_block + 3]), 0x80);
+    fs::write(path, bytes).unwrap();
+    let (reader, errors) = store.latest_valid().unwrap();
+    assert_eq!(reader.unwrap().id().index, 1);
+    assert!(errors[0].to_string().contains("the checksum of block 1 does not match"), "{errors:?}");
+}
