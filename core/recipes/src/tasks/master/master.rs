@@ -165,7 +165,7 @@ impl Master {
             is_muted: Arc::clone(&is_muted),
             client: client.clone(),
         };
-        let task = tokio::spawn(candidate.run(stopped));
+        let task = candidate.spawn(stopped);
         Ok(Master { events, answers, is_muted, stop, task: Some(task) })
     }
 
@@ -241,6 +241,12 @@ struct Candidacy {
 }
 
 impl Candidacy {
+    /// Starts the master's task. An `async fn` is compiled in each crate that awaits it, together
+    /// with everything that it spawns. Spawning from this function compiles the master only once.
+    fn spawn(self, stopped: watch::Receiver<bool>) -> JoinHandle<Result<(), Error>> {
+        tokio::spawn(self.run(stopped))
+    }
+
     async fn run(mut self, mut stopped: watch::Receiver<bool>) -> Result<(), Error> {
         let outcome = loop {
             let mut leadership = None;

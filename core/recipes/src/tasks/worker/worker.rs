@@ -99,7 +99,7 @@ impl Worker {
             published: published_tx,
             owns_pause_marker: AtomicBool::new(false),
         };
-        let task = Some(tokio::spawn(worker_loop.run(registered, stopped.clone())));
+        let task = Some(worker_loop.spawn(registered, stopped.clone()));
         let settler =
             Settler { held_tasks: Arc::clone(&held_tasks), current: current.clone(), stopped };
         let settler = settler.spawn();

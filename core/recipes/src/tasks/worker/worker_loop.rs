@@ -18,6 +18,7 @@ use pinfold_client::ErrorCode::{BadVersion, NoNode, NotEmpty};
 use pinfold_client::ErrorKind::{Closed, Protocol};
 use pinfold_client::{Client, Error, MultiOp, SessionState};
 use tokio::sync::watch;
+use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use crate::base::bulk::window;
@@ -122,7 +123,17 @@ pub(crate) enum Intake {
 }
 
 impl WorkerLoop {
-    pub(crate) async fn run(
+    /// Starts the loop's task. If an `async fn` spawned it, each crate that awaits that function
+    /// would compile the loop again.
+    pub(crate) fn spawn(
+        self,
+        registration: Registration,
+        stopped: watch::Receiver<bool>,
+    ) -> JoinHandle<Result<(), Error>> {
+        tokio::spawn(self.run(registration, stopped))
+    }
+
+    async fn run(
         mut self,
         registration: Registration,
         stopped: watch::Receiver<bool>,
