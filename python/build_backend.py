@@ -32,6 +32,10 @@ EXECUTABLE_CRATE = "server/cli"
 # Link-time optimisation would generate the code of the server twice, for the executable and for the
 # module. Without it, the two builds share that work.
 os.environ.setdefault("CARGO_PROFILE_RELEASE_LTO", "false")
+# Each codegen unit compiles its own copy of the futures that it awaits, so more units than the
+# cores can use only add work. Two of the large crates are compiled at a time.
+CODEGEN_UNITS = min(max((os.cpu_count() or 1) // 2, 1), 16)
+os.environ.setdefault("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", str(CODEGEN_UNITS))
 if sys.platform == "linux":
     # Cargo.toml explains why other systems must not strip.
     os.environ.setdefault("CARGO_PROFILE_RELEASE_STRIP", "symbols")
@@ -89,6 +93,8 @@ def build_sdist(directory: str, settings: Any = None) -> str:
 def build_executable() -> None:
     """Builds the executable with cargo and copies it to where maturin will package it."""
     command = ["cargo", "build", "--release", "--package", "pinfold", "--bin", "pinfold"]
+    # The module's largest dependency is compiled in parallel, and maturin reuses it.
+    command += ["--package", "pinfold-glue", "--lib"]
     message_format = "--message-format=json-render-diagnostics"
     cargo = subprocess.run(
         [*command, message_format], cwd=WORKSPACE, stdout=subprocess.PIPE, check=True

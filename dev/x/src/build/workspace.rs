@@ -203,4 +203,18 @@ mod tests {
             assert!(different.is_empty(), "{name} needs more features of {different:#?}");
         }
     }
+
+    /// pip builds them separately, so a difference would compile the server twice.
+    #[test]
+    fn the_program_and_the_python_module_enable_the_same_features() {
+        let select = |packages: &[&str]| features(&[packages, &["--edges=normal,build"]].concat());
+        let program = select(&["-p", "pinfold", "-p", "pinfold-glue"]);
+        let module = select(&["-p", "pinfold-python"]);
+        let name = |line: &str| line.split(" [").next().unwrap().to_owned();
+        let shared: BTreeSet<_> =
+            select(&["-p", "pinfold-glue"]).iter().map(|it| name(it)).collect();
+        let different: Vec<_> =
+            module.difference(&program).filter(|it| shared.contains(&name(it))).collect();
+        assert!(different.is_empty(), "the program has other features of {different:#?}");
+    }
 }
