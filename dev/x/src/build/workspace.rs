@@ -186,7 +186,7 @@ mod tests {
     use crate::step;
     use std::collections::BTreeSet;
 
-    /// Returns each crate that a selection compiles for the target, with its features.
+    /// Returns each crate that a selection compiles, with its features.
     fn features(selection: &[&str]) -> BTreeSet<String> {
         let mut tree = cargo(&["tree", "--locked", "--prefix=none", "--format={p} [{f}]"]);
         let text = step::output(tree.args(selection)).unwrap();
@@ -195,10 +195,10 @@ mod tests {
 
     #[test]
     fn every_selection_of_packages_enables_the_same_features() {
-        let all = features(&["--workspace", "--edges=normal,dev,no-proc-macro"]);
+        let all = features(&["--workspace", "--edges=normal,build,dev"]);
         for package in packages().unwrap() {
             let name = package.name.as_str();
-            let selected = features(&["-p", name, "-p", FEATURES, "--edges=normal,no-proc-macro"]);
+            let selected = features(&["-p", name, "-p", FEATURES, "--edges=normal,build"]);
             let different: Vec<_> = selected.difference(&all).collect();
             assert!(different.is_empty(), "{name} needs more features of {different:#?}");
         }
