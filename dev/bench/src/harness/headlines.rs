@@ -17,6 +17,8 @@ const HEADLINES: &[(&str, &str, Metric)] = &[
     ("Drain a backlog on three servers, Node", "tasks-node-3", Throughput),
     ("Fan-in of 10,000 parts, Node", "fan-in-node", Throughput),
     ("Chain of 1,000 steps, Node", "chain-node", Throughput),
+    ("Fan-in of 10,000 parts, Python", "fan-in-python", Throughput),
+    ("Chain of 1,000 steps, Python", "chain-python", Throughput),
     ("Durable writes", "set", Throughput),
     ("Reads", "get", Throughput),
     ("Server CPU time per read", "get", ServerCpu),
