@@ -103,7 +103,9 @@ pub(super) fn explain_refusal(error: Error, layout: &Layout) -> Error {
     }
     let message = "quota exceeded: the servers' data has reached pinfold.dataBytes, or a hard \
                    quota is full";
-    Error::new(QuotaExceeded, message).with_path(error.path().unwrap_or(layout.root()))
+    Error::new(QuotaExceeded, message)
+        .with_path(error.path().unwrap_or(layout.root()))
+        .with_op_index(error.op_index())
 }
 
 /// Returns the number of waiting tasks, including delayed ones. The request is sent at once.
