@@ -193,7 +193,7 @@ impl SnapshotStore {
             match self.open_checked(id) {
                 Ok(reader) => return Ok((Some(reader), errors)),
                 Err(error) => {
-                    tracing::warn!(%error, "skipping an unreadable snapshot");
+                    tracing::warn!(error = %error.without_remedy(), "skipping an unreadable snapshot");
                     errors.push(error);
                 }
             }
