@@ -13,7 +13,7 @@ use pinfold_recipes::{
     Master, MasterOptions, TaskOptions, TaskQueue, Worker, WorkerEvent, WorkerOptions,
     advance_sequences, ensure_path,
 };
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, spawn_blocking};
 
 const ROOT: &str = "/old-queue";
 const RESULTS: &str = "/old-queue/results";
@@ -21,6 +21,7 @@ const WORKERS: usize = 4;
 const WORKER_CAPACITY: u32 = 32;
 /// The number of results that one multi creates.
 const RESULTS_PER_MULTI: usize = 1_000;
+const DAY: Duration = Duration::from_secs(86_400);
 /// The interval at which results expire. It is that of a queue that keeps 4,000,000 for a day.
 const EXPIRY_INTERVAL: Duration = Duration::from_micros(21_600);
 /// How long the master may still take to delete a result after a very short measurement.
@@ -45,13 +46,13 @@ enum Step {
         /// Total duration of the measurements that will follow
         seconds: f64,
     },
-    /// Print a line, run tasks, and print the measurement as JSON
+    /// Run tasks for one turn per line of input, and then print the measurement as JSON
     Run {
         /// Number of sessions that submit tasks
         submitters: usize,
         /// Number of unfinished tasks per submitter
         window: usize,
-        /// Duration of the measurement
+        /// Duration of a turn
         seconds: f64,
     },
 }
@@ -86,36 +87,35 @@ async fn run(clients: &[Client], window: usize, duration: Duration) -> Result<Me
         (&clients[0], &clients[1..=WORKERS], &clients[1 + WORKERS..]);
     // The oldest results expire from now on. The others outlast the measurement.
     let oldest = oldest_result(master).await?;
-    let retention = Some(oldest.as_ref().map_or(2 * duration, |(_, age)| *age));
-    println!("started");
+    let retention = Some(oldest.as_ref().map_or(DAY, |(_, age)| *age));
 
     // The measurement includes the election, as after a change of master.
-    let (started, options) =
-        (Instant::now(), MasterOptions { retention, ..MasterOptions::new("m") });
+    let mut turn = next_turn().await?;
+    let options = MasterOptions { retention, ..MasterOptions::new("m") };
     let _master = Master::start(master, ROOT, options).await?;
     let (mut working, mut submitting) = (JoinSet::new(), JoinSet::new());
     for (index, client) in workers.iter().enumerate() {
         working.spawn(work(client.clone(), format!("w{index}")));
     }
-    for queue in submitters.iter().map(|client| TaskQueue::new(client.clone(), ROOT)) {
-        for _ in 0..window {
+    let queues: Vec<_> = submitters.iter().map(|it| TaskQueue::new(it.clone(), ROOT)).collect();
+    let (mut latencies, mut seconds) = (Histogram::<u64>::new(3)?, 0.0);
+    while let Some(started) = turn {
+        for queue in queues.iter().cycle().take(queues.len() * window) {
             submitting.spawn(submit_until(queue.clone(), started + duration));
         }
-    }
-    let mut latencies = Histogram::<u64>::new(3)?;
-    loop {
-        tokio::select! {
-            submitter = submitting.join_next() => match submitter {
-                Some(outcome) => latencies.add(outcome??)?,
-                None => break,
-            },
-            Some(worker) = working.join_next() => {
-                worker??;
-                bail!("a worker stopped before the end of the run");
+        while !submitting.is_empty() {
+            tokio::select! {
+                Some(outcome) = submitting.join_next() => latencies.add(outcome??)?,
+                Some(worker) = working.join_next() => {
+                    worker??;
+                    bail!("a worker stopped before the end of the run");
+                }
             }
         }
+        seconds += started.elapsed().as_secs_f64();
+        turn = next_turn().await?;
     }
-    let (operations, seconds) = (latencies.len(), started.elapsed().as_secs_f64());
+    let operations = latencies.len();
     let expired = clients.iter().filter(|client| client.state() == SessionState::Expired).count();
     ensure!(expired == 0, "{expired} of {} sessions expired", clients.len());
     if let Some((path, _)) = oldest
@@ -128,6 +128,13 @@ async fn run(clients: &[Client], window: usize, duration: Duration) -> Result<Me
         [0.5, 0.99, 0.999, 1.0].map(|at| latencies.value_at_quantile(at) as f64);
     let (per_second, latency) = (operations as f64 / seconds, Latency { p50, p99, p999, max });
     Ok(Measurement { operations, seconds, per_second, latency, ..Measurement::default() })
+}
+
+/// Prints a line and waits for a line of input. Returns its time, or `None` if the input has ended.
+async fn next_turn() -> Result<Option<Instant>> {
+    println!("ready");
+    let line = spawn_blocking(|| std::io::stdin().lines().next()).await?;
+    Ok(line.transpose()?.map(|_| Instant::now()))
 }
 
 /// Returns the path and the age of the oldest result, if there is one.
