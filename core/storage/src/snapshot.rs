@@ -193,7 +193,8 @@ impl SnapshotStore {
             match self.open_checked(id) {
                 Ok(reader) => return Ok((Some(reader), errors)),
                 Err(error) => {
-                    tracing::warn!(error = %error.without_remedy(), "skipping an unreadable snapshot");
+                    let cause = error.without_remedy();
+                    tracing::warn!(error = %cause, "skipping an unreadable snapshot");
                     errors.push(error);
                 }
             }
