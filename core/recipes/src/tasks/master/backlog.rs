@@ -71,8 +71,6 @@ pub(crate) struct Backlog {
     unread: PackedMap<CompactId>,
     /// The tasks whose read was rejected, ordered by the time of the next try.
     rereads: PackedMap<(Moment, CompactId)>,
-    /// The number of tasks from a listing whose records have not arrived yet.
-    unranked_listed: usize,
     rounds: Rounds,
     /// The expected size in bytes of each read in flight, keyed by task and generation.
     reading: BTreeMap<(CompactId, u64), usize>,
@@ -110,7 +108,6 @@ impl Backlog {
             generation: 0,
             unread: PackedMap::default(),
             rereads: PackedMap::default(),
-            unranked_listed: 0,
             rounds: Rounds::default(),
             reading: BTreeMap::new(),
             bytes_in_flight: 0,
@@ -130,11 +127,6 @@ impl Backlog {
     /// Sets the abilities of the workers. Only the tasks that one of them can run are offered.
     pub(crate) fn serve(&mut self, abilities: &AbilitySets) {
         self.bytes -= self.lanes.serve(abilities);
-    }
-
-    /// Returns `true` if every task from a listing has been read, so its priority is known.
-    pub(crate) fn is_listing_ranked(&self) -> bool {
-        self.unranked_listed == 0
     }
 
     /// Returns `true` if a watch event reported this generation of the task and it has not been
@@ -170,7 +162,6 @@ impl Backlog {
     fn insert_unread(&mut self, task: CompactId, source: Source) {
         self.remove_slot(task);
         self.generation = self.generation.checked_add(1).unwrap_or(1);
-        self.unranked_listed += usize::from(source == Source::Listing);
         if source.is_first_read() {
             self.rounds.on_added();
         }
@@ -212,7 +203,6 @@ impl Backlog {
                 if source.is_first_read() {
                     self.rounds.on_read(generation);
                 }
-                self.unranked_listed -= usize::from(source == Source::Listing);
             }
             Some(Slot::Read(metadata)) => {
                 self.expiring.remove((metadata.expires, task));
@@ -287,7 +277,6 @@ impl Backlog {
             return self.remove_slot(task);
         };
         if let Slot::Unread { generation, source } = *slot {
-            self.unranked_listed -= usize::from(source == Source::Listing);
             if source.is_first_read() {
                 self.rounds.on_read(generation);
             }

@@ -185,6 +185,10 @@ impl LeaderLoop<'_> {
         let (mut unsent, mut in_flight) = (VecDeque::new(), InFlight::new());
         let mut clock = self.clock.subscribe();
         let (mut disconnected, mut ended, mut work) = (false, false, 0);
+        // Tasks that were submitted during the scan must be ranked together with the listed ones.
+        while let Some(event) = watch.try_next() {
+            self.handle_event(scheduler, expiries, &event, &mut out);
+        }
         loop {
             if !disconnected {
                 scheduler.plan(self.strategy, &mut out);

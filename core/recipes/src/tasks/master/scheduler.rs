@@ -25,7 +25,7 @@ use crate::tasks::clock::poller::ClockReading;
 use crate::tasks::layout::QueueNode;
 use crate::tasks::master::assignment_request::AssignmentRequests;
 use crate::tasks::master::backlog::unknown::UnknownFunctions;
-use crate::tasks::master::backlog::{Backlog, Ready};
+use crate::tasks::master::backlog::{Backlog, ReadMarks, Ready};
 use crate::tasks::master::deadlines::{Deadlines, FoundStarts, Overdue};
 use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::limiter::{Limiter, WindowWrite};
@@ -59,6 +59,8 @@ pub(crate) struct Scheduler {
     deadlines: Deadlines,
     /// The time at which the scheduler was created.
     created: Instant,
+    /// The backlog's marks at the first plan. The tasks that were known then are ranked first.
+    first_marks: Option<ReadMarks>,
     /// The time at which to plan again, if a time limit holds back a task.
     replan_at: Option<Instant>,
     is_paused: bool,
@@ -114,6 +116,7 @@ impl Scheduler {
             limiter: Limiter::new(now),
             deadlines: Deadlines::default(),
             created: now,
+            first_marks: None,
             replan_at: None,
             is_paused: false,
             is_muted: false,

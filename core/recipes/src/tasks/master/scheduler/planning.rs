@@ -45,8 +45,8 @@ impl Scheduler {
         self.requests.retain(|task, generation| self.backlog.is_current(task, generation));
         self.workers.reservations.retain(|lane, _| self.backlog.rank(lane, 0).is_some());
         self.replan_at = None;
-        let ranked_at = self.created + MAX_RANKING_DELAY;
-        if self.now < ranked_at && !self.backlog.is_listing_ranked() {
+        let (marks, ranked_at) = (self.backlog.read_marks(), self.created + MAX_RANKING_DELAY);
+        if self.now < ranked_at && !marks.has_read(*self.first_marks.get_or_insert(marks)) {
             self.replan_at = Some(ranked_at);
         } else if !self.is_paused && self.rejections.has_elapsed(self.now) {
             self.assign_ready(strategy, out);
@@ -59,7 +59,7 @@ impl Scheduler {
         }
         let reads = self.deadlines.next_reads().into_iter();
         out.extend(reads.map(|(worker, tasks)| Action::ReadStarts { worker, tasks }));
-        self.graph.pins().set_marks(self.backlog.read_marks());
+        self.graph.pins().set_marks(marks);
         // Every waiting task must be read, because any of them could have the highest priority.
         let fetches = self.backlog.next_reads(READY_BYTES);
         out.extend((!fetches.is_empty()).then_some(Action::Fetch(fetches)));

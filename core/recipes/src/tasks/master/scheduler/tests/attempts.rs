@@ -352,11 +352,15 @@ fn tasks_that_no_worker_can_run_are_not_considered() {
 
 #[test]
 fn new_master_reads_the_priorities_before_it_assigns() {
-    for is_read_slow in [false, true] {
+    for (last_listed, is_read_slow) in [(2, false), (2, true), (1, false), (0, false)] {
         let workers = [("a".to_owned(), (1, head(1)))].into();
-        let scan = Scan { backlog: listed(1..=2), workers, ..Scan::default() };
+        let scan = Scan { backlog: listed(1..=last_listed), workers, ..Scan::default() };
         let now = Instant::now();
         let mut scheduler = Scheduler::from_scan(scan, &Scheduler::new(now), now, &mut Vec::new());
+        // The other tasks were submitted during the scan.
+        for n in last_listed + 1..=2 {
+            scheduler.on_event(QueueNode::Task(task(n)), EventKind::Created, &mut Vec::new());
+        }
         scheduler.planned();
         scheduler.on_task_read(&task(1), 1, Some(ready(1, 1)));
         assert_eq!(scheduler.step(), "");
