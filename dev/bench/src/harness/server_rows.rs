@@ -11,7 +11,7 @@ use xtask::step;
 use super::Harness;
 use super::cluster::{Cluster, Kind};
 use super::comparison::Series;
-use super::rows::Row;
+use super::rows::{Method, Row};
 use super::target::Baseline;
 
 const WARMUP_SECONDS: f64 = 0.5;
@@ -31,6 +31,8 @@ const CATCH_UP_SECONDS: f64 = 5.0;
 const UNDISTURBED_SECONDS: f64 = 3.0;
 /// The maximum number of znodes that a row creates with `--quick`.
 const QUICK_NODES: u64 = 2000;
+/// The requests per second of a steady load with `--quick`, which runs an unoptimised server.
+const QUICK_RATE: &str = "2000";
 
 impl Harness<'_> {
     /// Returns Pinfold, followed by the available servers that the row compares it with.
@@ -73,7 +75,9 @@ impl Harness<'_> {
         ]);
         command.args(["--bytes", &row.bytes.to_string(), "--nodes", &row.nodes.to_string()]);
         command.args(["--warm", &warmup.to_string(), "--seconds", &seconds.to_string()]);
-        command.args(["--rate", STEADY_RATE]);
+        // Only the full rate causes snapshots within a quick run.
+        let is_light = self.quick && !matches!(row.method, Method::Snapshots);
+        command.args(["--rate", if is_light { QUICK_RATE } else { STEADY_RATE }]);
         command
     }
 

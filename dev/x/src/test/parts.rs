@@ -39,7 +39,6 @@ pub(super) const EXTENDED: &[Stage] = &[
         lanes: &[KOTLIN_LANE, CROSS_LANGUAGE_LANE, COMPUTE_LANE, WAITING_LANE],
         shared: SERVER_PARTS,
     },
-    Stage { lanes: &[&[PACKAGES]], shared: &[] },
 ];
 
 const CHECK: Part = Part::new("check", "Run the formatters, linters and type checkers")
@@ -122,14 +121,15 @@ const WAITING_LANE: &[Part] = &[
     Part::new("older-recipes", "Test caches on releases with and without persistent watches")
         .runs("conformance recipes")
         .options("--zookeeper 3.4.14,3.6.4 -- data::cache", "--zookeeper all"),
-    Part::new("migration", "Move the data of a killed Apache ZooKeeper to Pinfold and back")
-        .runs("conformance migration")
-        .options("--zookeeper 3.4.14,3.9.5 --kafka", "--zookeeper all --kafka"),
 ];
 
 /// The parts that can run beside any other.
 const SERVER_PARTS: &[Part] = &[
     Part::new("cpp", "Test the C++ wrapper and examples").runs("build capi --test --language cpp"),
+    Part::new("migration", "Move the data of a killed Apache ZooKeeper to Pinfold and back")
+        .runs("conformance migration")
+        .options("--zookeeper 3.4.14,3.9.5 --kafka", "--zookeeper all --kafka"),
+    Part::new("console", "Test the web console in Chromium").runs("part console"),
     Part::new("harnesses", "Run the tests of the harnesses and the seed inputs of the fuzzers")
         .runs("part rust --harnesses")
         .arguments_after("--"),
@@ -156,22 +156,21 @@ const SERVER_PARTS: &[Part] = &[
     Part::new("zoo-cfg", "Start Pinfold and Apache ZooKeeper with published zoo.cfg files")
         .runs("conformance configurations")
         .options("--quick", ""),
-    Part::new("frameworks", "Test Django and FastAPI on PostgreSQL, and Fastify")
-        .runs("packages --debug frameworks"),
-    Part::new("console", "Test the web console in Chromium").runs("part console"),
 ];
 
-/// The simulations, which share a lightly optimised build.
+/// The simulations, which share a lightly optimised build, and the parts that write the same wheel.
+///
+/// `planted-bugs` also runs the first seeds of each scenario, so the others add only a few.
 const COMPUTE_LANE: &[Part] = &[
     Part::new("planted-bugs", "Check that the simulation finds every planted bug")
         .runs("part planted-bugs")
         .arguments_after("--"),
     Part::new("sim-requests", "Simulate ensembles and clients under faults, with more seeds")
         .runs("sim")
-        .options("--quick-build --seeds 4..12", "--seeds 1000..1100"),
+        .options("--quick-build --seeds 4..6", "--seeds 1000..1100"),
     Part::new("sim-recipes", "Simulate locks, elections and task queues under faults")
         .runs("sim --scenario recipes")
-        .options("--quick-build --seeds 2..8", "--seeds 0..1000"),
+        .options("--quick-build --seeds 2..4", "--seeds 0..1000"),
     Part::new("sim-workers", "Simulate workers that crash, hang, fail everything or start late")
         .runs("sim --scenario workers")
         .options("--quick-build --seeds 2..8", "--seeds 0..1000"),
@@ -189,13 +188,12 @@ const COMPUTE_LANE: &[Part] = &[
         .options("--quick-build --seeds 3..5", "--seeds 0..1000"),
     Part::new("sim-lifecycle", "Simulate staggered starts, lost disks and membership changes")
         .runs("sim --scenario lifecycle")
-        .options("--quick-build --seeds 4..12", "--seeds 0..1000"),
-];
-
-/// This part must run alone, because it compiles the Node package in place.
-const PACKAGES: Part =
+        .options("--quick-build --seeds 4..6", "--seeds 0..1000"),
+    Part::new("frameworks", "Test Django and FastAPI on PostgreSQL, and Fastify")
+        .runs("packages --debug frameworks"),
     Part::new("packages", "Install and test the packages outside of the checkout")
-        .runs("packages --debug");
+        .runs("packages --debug"),
+];
 
 /// Returns the parts of a level in display order.
 pub(super) fn of(level: &'static [Stage]) -> impl Iterator<Item = &'static Part> {
