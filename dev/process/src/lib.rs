@@ -14,7 +14,10 @@ use std::time::Duration;
 pub use server::{SUPER_DIGEST, ServerProcess};
 
 /// Options for a JVM that exits before its optimising compiler would have paid for itself.
-pub const SHORT_LIVED_JVM: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
+///
+/// The first option also shrinks the code cache to a size that the Kotlin compiler overflows.
+pub const SHORT_LIVED_JVM: [&str; 3] =
+    ["-XX:TieredStopAtLevel=1", "-XX:ReservedCodeCacheSize=240m", "-XX:+UseSerialGC"];
 
 /// Returns a command that starts a JVM for a test. Benchmarks must not use it.
 pub fn java() -> Command {

@@ -84,7 +84,9 @@ pub(crate) fn quick_simulation(subcommand: &str) -> Command {
     let mut command = development(subcommand, &["pinfold-sim"]);
     for name in SIMULATED {
         let table = format!("--config=profile.dev.package.pinfold-{name}");
-        command.args([format!("{table}.opt-level=1"), format!("{table}.strip='none'")]);
+        // With several codegen units, rustc would optimise each crate a second time to link them.
+        let settings = ["opt-level=1", "codegen-units=1", "strip='none'"];
+        command.args(settings.map(|setting| format!("{table}.{setting}")));
     }
     command
 }
@@ -134,8 +136,11 @@ pub fn binary(name: &str) -> Result<PathBuf> {
 }
 
 /// Builds the `pinfold` program in the development profile and returns its path.
+///
+/// Only the first call in a process runs cargo.
 pub fn server_binary() -> Result<PathBuf> {
-    binary("pinfold")
+    static BINARY: OnceLock<Result<PathBuf>> = OnceLock::new();
+    step::once(&BINARY, || binary("pinfold"))
 }
 
 /// Builds `binaries` from `packages` in the release profile and returns the output directory. If

@@ -54,10 +54,11 @@ fn test_python(job: &Job) -> Result<()> {
         pip_install(&interpreter).arg("--no-index").arg(wheel::file(job, PythonAbi::Stable)),
     )?;
 
+    let bytecode = job.dir("bytecode")?;
     let module = |arguments: &[&str]| {
         let mut command = Command::new(&interpreter);
         command.current_dir(workspace::root()).arg("-m").args(arguments);
-        step::run(step::prepend_path(&mut command, &bin).env("PYTHONDONTWRITEBYTECODE", "1"))
+        step::run(step::prepend_path(&mut command, &bin).env("PYTHONPYCACHEPREFIX", &bytecode))
     };
     let mypy = ["mypy", "--strict", "--cache-dir", "target/mypy-frameworks"];
     module(&[&mypy[..], &FRAMEWORK_SOURCES].concat())?;

@@ -37,11 +37,12 @@ pub(super) fn headers(prefix: &Path) -> Result<()> {
         fs::write(&source, text)?;
         let mut command = Command::new(compiler);
         command.args([standard, "-pedantic", "-Wall", "-Wextra", "-Werror", "-fsyntax-only"]);
-        step::output(command.arg("-I").arg(prefix.join("include")).arg(&source))?;
+        command.arg("-I").arg(prefix.join("include")).arg(&source);
         if header.ends_with("hpp") {
             step::output(command.args(["-Wconversion", "-Wsign-conversion", "-Wshadow"]))?;
-            step::output(command.arg("-fno-exceptions"))?;
+            command.arg("-fno-exceptions");
         }
+        step::output(&mut command)?;
     }
     Ok(())
 }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Compiler flags for every C and C++ source in this repository.
-const FLAGS: &[&str] = &["-D_GNU_SOURCE", "-g", "-Wall", "-Wextra", "-Werror"];
+const FLAGS: &[&str] = &["-D_GNU_SOURCE", "-g1", "-Wall", "-Wextra", "-Werror"];
 
 /// Compiler flags that detect use after free, buffer overruns, leaks and undefined behaviour.
 const SANITIZERS: &[&str] = &["-fsanitize=address,undefined", "-fno-omit-frame-pointer"];
