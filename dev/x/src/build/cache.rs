@@ -64,15 +64,31 @@ pub fn venv(name: &str, requirements: &[&str]) -> Result<PathBuf> {
     step::require(&["python3"])?;
     let entry = get_or_create(&format!("venv-{name}"), &requirements.join("\n"), |dir| {
         eprintln!("creating the Python environment {}", dir.display());
-        step::run(Command::new("python3").args(["-m", "venv"]).arg(dir))?;
+        step::run(Command::new("python3").args(["-m", "venv", "--without-pip"]).arg(dir))?;
         if requirements.is_empty() {
             return Ok(());
         }
-        let mut pip = Command::new(dir.join("bin/python"));
-        pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"]);
-        step::run(pip.args(requirements))
+        let mut pip = pip()?;
+        pip.arg("--python").arg(dir.join("bin/python"));
+        step::run(pip.args(["install", "--no-compile"]).args(requirements))
     })?;
     Ok(entry.join("bin/python"))
+}
+
+/// Returns a quiet pip command. All environments share it, because installing pip takes seconds.
+pub(crate) fn pip() -> Result<Command> {
+    /// The first release with the option `--python`.
+    const PIP: &str = "pip>=22.3";
+    let command = |dir: &Path| {
+        let mut pip = Command::new(dir.join("bin/python"));
+        pip.args(["-m", "pip", "--quiet", "--disable-pip-version-check"]);
+        pip
+    };
+    let entry = get_or_create("pip", PIP, |dir| {
+        step::run(Command::new("python3").args(["-m", "venv"]).arg(dir))?;
+        step::run(command(dir).args(["install", PIP]))
+    })?;
+    Ok(command(&entry))
 }
 
 /// Installs `packages` from conda-forge below the cache entry `dir`, and returns their prefix.

@@ -1,7 +1,7 @@
 //! Runs the examples on interpreters other than this machine's default ones: Python and Node for
 //! another target, and free-threaded Python.
 
-use super::toolchain::{self, PythonAbi};
+use super::toolchain::PythonAbi;
 use super::trial::Trial;
 use super::{Job, Kind, Step, Unavailable, emulator, node, wheel};
 use crate::build::target::{OperatingSystem, Target};
@@ -74,9 +74,8 @@ fn test_wheel(job: &Job, abi: PythonAbi, python: &Path) -> Result<PathBuf> {
 
 /// Returns a command that installs wheels into `dir` without running their interpreter.
 fn pip_install(dir: &Path) -> Result<Command> {
-    let mut pip = toolchain::tool("pip")?;
-    pip.args(["install", "--quiet", "--disable-pip-version-check", "--no-compile"]);
-    pip.args(["--only-binary=:all:", "--target"]).arg(dir);
+    let mut pip = cache::pip()?;
+    pip.args(["install", "--no-compile", "--only-binary=:all:", "--target"]).arg(dir);
     Ok(pip)
 }
 

@@ -58,11 +58,11 @@ pub(super) fn peers() -> Vec<Size> {
 fn kazoo() -> Result<Size> {
     let python = cache::venv("kazoo", &[KAZOO])?;
     let wheel = cache::get_or_create("kazoo-wheel", KAZOO, |dir| {
-        let mut pip = std::process::Command::new(&python);
-        pip.current_dir(dir).args(["-m", "pip", "download", "--quiet", "--no-deps", KAZOO]);
-        step::output(&mut pip).map(drop)
+        step::run(cache::pip()?.current_dir(dir).args(["download", "--no-deps", KAZOO]))
     })?;
     let installed = python::site_packages(&python)?.join("kazoo");
+    // An ordinary installation includes the bytecode.
+    step::run(std::process::Command::new(python).args(["-m", "compileall", "-q"]).arg(&installed))?;
     Size::new(KAZOO, Some(&newest(&wheel, ".whl")?), &[installed])
 }
 
