@@ -15,7 +15,7 @@ pub use server::{SUPER_DIGEST, ServerProcess};
 
 /// Options for a JVM that exits before its optimising compiler would have paid for itself.
 ///
-/// The first option also shrinks the code cache to a size that the Kotlin compiler overflows.
+/// `TieredStopAtLevel` shrinks the code cache, so we restore its size for the Kotlin compiler.
 pub const SHORT_LIVED_JVM: [&str; 3] =
     ["-XX:TieredStopAtLevel=1", "-XX:ReservedCodeCacheSize=240m", "-XX:+UseSerialGC"];
 

@@ -130,7 +130,7 @@ async fn run(clients: &[Client], window: usize, duration: Duration) -> Result<Me
     Ok(Measurement { operations, seconds, per_second, latency, ..Measurement::default() })
 }
 
-/// Prints a line and waits for a line of input. Returns its time, or `None` if the input has ended.
+/// Waits for the harness to start a turn. Returns the start time, or `None` after the last turn.
 async fn next_turn() -> Result<Option<Instant>> {
     println!("ready");
     let line = spawn_blocking(|| std::io::stdin().lines().next()).await?;

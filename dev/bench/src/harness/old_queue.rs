@@ -25,8 +25,8 @@ use super::target::Baseline;
 const MIN_TURNS: u32 = 45;
 /// The minimum duration of the only turn in a round with a restart.
 const MIN_RESTART_SECONDS: f64 = 15.0;
-/// The time in which results expire, as a multiple of the old queue's turns. It includes the empty
-/// queue's turns, and the time to finish the tasks of each turn.
+/// The seconds that pass for each second of the old queue's turns. Results keep expiring during
+/// the empty queue's turns, and while the last tasks of a turn finish.
 const ELAPSED_PER_TURN: f64 = 2.3;
 /// The time limit for one snapshot of the old queue.
 const SNAPSHOT_SECONDS: u32 = 600;

@@ -158,9 +158,10 @@ const SERVER_PARTS: &[Part] = &[
         .options("--quick", ""),
 ];
 
-/// The simulations, which share a lightly optimised build, and the parts that write the same wheel.
+/// The simulations, which share a lightly optimised build, followed by the package tests.
 ///
-/// `planted-bugs` also runs the first seeds of each scenario, so the others add only a few.
+/// `planted-bugs` also runs the first seeds of each scenario, so the `sim-*` parts add only a few.
+/// `frameworks` and `packages` must share a lane, because they write the same wheel.
 const COMPUTE_LANE: &[Part] = &[
     Part::new("planted-bugs", "Check that the simulation finds every planted bug")
         .runs("part planted-bugs")

@@ -59,7 +59,7 @@ pub(crate) struct Scheduler {
     deadlines: Deadlines,
     /// The time at which the scheduler was created.
     created: Instant,
-    /// The backlog's marks at the first plan. The tasks that were known then are ranked first.
+    /// The backlog's marks at the first plan. Assignments wait until those tasks have been read.
     first_marks: Option<ReadMarks>,
     /// The time at which to plan again, if a time limit holds back a task.
     replan_at: Option<Instant>,
