@@ -19,8 +19,6 @@ defaults:
 
 env:
   RUST_VERSION: "1.95"
-  CARGO_INCREMENTAL: "0"
-  CARGO_PROFILE_DEV_DEBUG: "false"
 
 jobs:
   build:
@@ -93,7 +91,7 @@ jobs:
         if: endsWith(matrix.target, '-musl')
         run: |
           docker run --rm --init --privileged --volume "$PWD:/source" --workdir /source \
-            --env CI --env CARGO_INCREMENTAL --env CARGO_PROFILE_DEV_DEBUG \
+            --env CI \
             "rust:$RUST_VERSION-alpine" .github/test-platform.sh "$TARGET" dist
 
   image:

@@ -18,7 +18,6 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 env:
-  CARGO_INCREMENTAL: "0"
   PINFOLD_CACHE: /var/cache/pinfold
 
 jobs:

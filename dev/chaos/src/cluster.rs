@@ -33,13 +33,13 @@ const DISK_FAULT_FILE: &str = "disk";
 
 /// The parameters of a cluster on the loopback interface.
 #[derive(Clone, Copy, Debug)]
-pub struct Config<'a> {
+pub(crate) struct Config<'a> {
     /// Number of servers. A single server runs in standalone mode.
-    pub size: usize,
+    pub(crate) size: usize,
     /// Additional lines for every zoo.cfg, each ending in a newline.
-    pub settings: &'a str,
+    pub(crate) settings: &'a str,
     /// Whether to route peer traffic through relays and enable disk fault injection.
-    pub is_faulty: bool,
+    pub(crate) is_faulty: bool,
 }
 
 #[derive(Debug)]
@@ -53,7 +53,7 @@ struct Server {
 
 /// A group of servers, each of which may be running or stopped. Dropping it stops all of them.
 #[derive(Debug)]
-pub struct Cluster {
+pub(crate) struct Cluster {
     /// The server binary that [`Cluster::start`] runs.
     pub(crate) program: PathBuf,
     /// The relay for each `(from, to)` pair of servers. Empty unless [`Config::is_faulty`] is set.
@@ -80,7 +80,11 @@ impl Cluster {
     }
 
     /// Starts a cluster on free loopback ports and waits until all of its servers serve clients.
-    pub async fn on_loopback(program: &Path, dir: &Path, config: Config<'_>) -> Result<Cluster> {
+    pub(crate) async fn on_loopback(
+        program: &Path,
+        dir: &Path,
+        config: Config<'_>,
+    ) -> Result<Cluster> {
         let free_addresses = || (0..config.size).map(|_| format!("127.0.0.1:{}", free_port()));
         let mut cluster = Cluster::new(program, dir, free_addresses())?;
         let peers: Vec<String> = free_addresses().collect();
@@ -122,7 +126,7 @@ impl Cluster {
     }
 
     /// Returns the client address of server `id` as `host:port`.
-    pub fn address(&self, id: usize) -> &str {
+    pub(crate) fn address(&self, id: usize) -> &str {
         &self.servers[id - 1].address
     }
 
@@ -157,7 +161,7 @@ impl Cluster {
     }
 
     /// Starts a stopped server without waiting for it to serve.
-    pub fn start(&mut self, id: usize) -> Result<()> {
+    pub(crate) fn start(&mut self, id: usize) -> Result<()> {
         let (dir, address) = (self.dir(id), self.address(id));
         let mut command = Command::new(&self.program);
         // Run the server in a separate process group, so that it does not receive Ctrl-C. The
@@ -181,7 +185,7 @@ impl Cluster {
     }
 
     /// Kills server `id` with SIGKILL. Fails if any server has exited unexpectedly.
-    pub fn kill(&mut self, id: usize) -> Result<()> {
+    pub(crate) fn kill(&mut self, id: usize) -> Result<()> {
         self.check()?;
         self.servers[id - 1].process = None;
         Ok(())
@@ -289,7 +293,10 @@ impl Cluster {
     }
 
     /// Waits until the servers `ids` serve clients. Fails if any server exits unexpectedly.
-    pub async fn wait_serving(&mut self, ids: impl IntoIterator<Item = usize>) -> Result<()> {
+    pub(crate) async fn wait_serving(
+        &mut self,
+        ids: impl IntoIterator<Item = usize>,
+    ) -> Result<()> {
         for id in ids {
             let mode = || self.check().map(|()| self.mode(id));
             wait_for(&format!("server {id} to serve"), SERVING_TIMEOUT, mode).await?;

@@ -10,7 +10,7 @@ mod model;
 mod writer;
 
 use crate::cluster::{Cluster, Config};
-use crate::harness::{self, ScenarioArgs};
+use crate::harness::ScenarioArgs;
 use anyhow::{Context, Result};
 use fastrand::Rng;
 use model::Totals;
@@ -48,7 +48,7 @@ struct Report {
 /// Runs the scenario. Fails if the server loses or invents data, or does not recover.
 pub fn run(args: &Args) -> Result<()> {
     let program = args.scenario.server.program()?;
-    harness::run(args.scenario.folder.as_deref(), async |dir| {
+    xtask::scenario::run(args.scenario.folder.as_deref(), async |dir| {
         let mut cluster = Cluster::on_loopback(&program, dir, CONFIG).await?;
         args.scenario.print(&run_rounds(&mut cluster, args.rounds, args.scenario.seed).await?)
     })

@@ -1,11 +1,11 @@
 //! `cargo x chaos ensemble`: runs a local ensemble for manual experiments.
 
 use crate::cluster::{Cluster, Config};
-use crate::harness::{self, Interrupted};
 use anyhow::{Result, bail};
 use std::path::PathBuf;
 use std::time::Duration;
 use xtask::build::server::ServerArgs;
+use xtask::scenario::Interrupted;
 
 /// Run an ensemble on the loopback interface until Ctrl-C
 ///
@@ -32,7 +32,7 @@ pub fn run(args: &Args) -> Result<()> {
     let program = args.server.program()?;
     let settings: String = args.settings.iter().map(|line| format!("{line}\n")).collect();
     let config = Config { size: args.servers.into(), settings: &settings, is_faulty: false };
-    let result = harness::run(args.folder.as_deref(), async |dir| {
+    let result = xtask::scenario::run(args.folder.as_deref(), async |dir| {
         let mut cluster = Cluster::on_loopback(&program, dir, config).await?;
         for id in cluster.ids() {
             let mode = cluster.mode(id).unwrap_or_else(|| "not serving".to_owned());

@@ -8,7 +8,7 @@ mod injection;
 mod overload;
 
 use crate::cluster::{Cluster, Config};
-use crate::harness::{self, ScenarioArgs};
+use crate::harness::ScenarioArgs;
 use crate::workload::history::Counts;
 use crate::workload::{SessionPolicy, Workload};
 use anyhow::{Result, bail};
@@ -68,7 +68,7 @@ pub fn run(args: &Args) -> Result<()> {
     }
     let program = args.scenario.server.program()?;
     let config = Config { size: args.nodes.into(), settings: SETTINGS, is_faulty: true };
-    harness::run(args.scenario.folder.as_deref(), async |dir| {
+    xtask::scenario::run(args.scenario.folder.as_deref(), async |dir| {
         let mut cluster = Cluster::on_loopback(&program, dir, config).await?;
         let report = run_faults(&mut cluster, args).await?;
         args.scenario.print(&report)?;

@@ -11,14 +11,14 @@
 //! | [`recovery`] | 1 to 5 | backups, lost disks, restores | a ledger of acknowledged writes |
 //! | [`runbook`] | 3 | the symptoms in docs/runbook.md | a ledger of acknowledged writes |
 //!
-//! Every scenario manages its servers through a [`cluster::Cluster`] and runs inside
-//! [`harness::run`]. The [`ensemble`] subcommand starts a cluster for manual experiments.
+//! Every scenario manages its servers through a `Cluster` and runs inside
+//! [`xtask::scenario::run`]. The [`ensemble`] subcommand starts a cluster for manual experiments.
 
-pub mod cluster;
+mod cluster;
 pub mod crash;
 pub mod ensemble;
 pub mod faults;
-pub mod harness;
+mod harness;
 pub mod lifecycle;
 pub mod outages;
 pub mod recovery;

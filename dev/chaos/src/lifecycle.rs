@@ -10,22 +10,20 @@ mod deployment;
 
 use crate::cluster::Cluster;
 use crate::cluster::network::Network;
-use crate::harness::{self, ScenarioArgs};
-use anyhow::{Context, Result, ensure};
+use crate::harness::ScenarioArgs;
+use anyhow::{Result, ensure};
 use cases::Case;
 use clap::ValueEnum;
+use clap::builder::PossibleValuesParser;
 use deployment::{CaseReport, Deployment};
 use std::path::PathBuf;
-use std::process::Command;
 use std::sync::Arc;
 use std::{fmt, fs};
+use xtask::build::release::{RELEASES, Release, run_cargo};
 use xtask::build::{cache, workspace};
-use xtask::step;
 
 /// Number of hosts that are available to a test case.
 const HOSTS: usize = 6;
-/// The released commits, from oldest to newest.
-const RELEASES: [&str; 2] = ["267d2b5", "10b8943"];
 
 /// Take ensembles through first starts, configuration changes, disk losses and operator mistakes
 ///
@@ -41,7 +39,7 @@ pub struct Args {
     #[arg(long, conflicts_with = "only")]
     quick: bool,
     /// Run only a rolling upgrade of three servers from this release [default: the oldest]
-    #[arg(long, value_name = "RELEASE", value_parser = RELEASES)]
+    #[arg(long, value_name = "RELEASE", value_parser = PossibleValuesParser::new(RELEASES))]
     #[arg(conflicts_with_all = ["only", "quick"])]
     upgrade: Option<Option<String>>,
     #[command(flatten)]
@@ -77,7 +75,7 @@ pub fn run(args: &Args) -> Result<()> {
     let program = args.scenario.server.program()?;
     // Create the network before the runtime, so that the runtime's threads inherit the namespace.
     let network = Arc::new(Network::create(HOSTS)?);
-    harness::run(args.scenario.folder.as_deref(), async |dir| {
+    xtask::scenario::run(args.scenario.folder.as_deref(), async |dir| {
         let mut report = Report { cases: Vec::new() };
         for case in &cases {
             let cluster = Cluster::on_network(&program, &dir.join(case.name()), network.clone())?;
@@ -97,23 +95,13 @@ pub fn run(args: &Args) -> Result<()> {
 /// Returns the path of the server binary of a released commit, which is built once and cached.
 fn build_release(commit: &str) -> Result<PathBuf> {
     let dir = cache::get_or_create(&format!("server-{commit}"), commit, |dir| {
-        eprintln!("building the server of {commit} for the first time; this may take ten minutes");
-        let (source, target) = (dir.join("source"), dir.join("target"));
-        let worktree = |arguments: &[&str]| {
-            let mut git = Command::new("git");
-            git.current_dir(workspace::root()).arg("worktree").args(arguments).arg(&source);
-            git
-        };
-        // We pass `--force` because an interrupted build may have left this worktree registered
-        // with Git.
-        step::run(worktree(&["add", "--quiet", "--force", "--detach"]).arg(commit))?;
+        eprintln!("building the server of {commit} for the first time; this takes a few minutes");
+        let release = Release::extract(commit)?;
         // The package that contains the binary differs between releases.
         let mut build = workspace::cargo(&["build", "--workspace", "--bin", "pinfold"]);
-        step::run(build.current_dir(&source).arg("--target-dir").arg(&target))?;
-        let moved = fs::rename(target.join("debug/pinfold"), dir.join("pinfold"));
-        moved.context("cannot move the server binary into the cache")?;
-        fs::remove_dir_all(&target).with_context(|| format!("cannot delete {target:?}"))?;
-        step::run(&mut worktree(&["remove", "--force"]))
+        let target = run_cargo(&release.path(""), &mut build)?;
+        fs::copy(target.join("release/pinfold"), dir.join("pinfold"))?;
+        Ok(())
     })?;
     Ok(dir.join("pinfold"))
 }

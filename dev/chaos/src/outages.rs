@@ -6,7 +6,7 @@
 //! compares each program's memory, threads and file descriptors over time to detect leaks.
 
 use crate::cluster::{Cluster, Config};
-use crate::harness::{self, ScenarioArgs};
+use crate::harness::ScenarioArgs;
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeMap;
 use std::process::Stdio;
@@ -109,7 +109,7 @@ pub fn run(args: &Args) -> Result<()> {
     let programs = LANGUAGES.iter().map(|language| languages::outages(language));
     let programs: Vec<Program> = programs.collect::<Result<_>>()?;
     let server = args.scenario.server.program()?;
-    harness::run(args.scenario.folder.as_deref(), async |dir| {
+    xtask::scenario::run(args.scenario.folder.as_deref(), async |dir| {
         let mut cluster = Cluster::on_loopback(&server, dir, CONFIG).await?;
         let processes = programs.iter().map(|program| Process::spawn(program, cluster.address(1)));
         let mut processes: Vec<Process> = processes.collect::<Result<_>>()?;

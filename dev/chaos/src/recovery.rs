@@ -9,7 +9,6 @@ mod operator;
 mod plan;
 
 use crate::cluster::Cluster;
-use crate::harness;
 use crate::site::{self, Site};
 use anyhow::{Context, Result};
 use operator::Operator;
@@ -54,7 +53,7 @@ pub fn run(args: &Args) -> Result<()> {
     site::run_in_parallel("recovery", args.seeds.clone(), args.jobs.into(), |seed, network| {
         let (name, plan) = (format!("seed-{seed}"), Plan::draw(seed, args.steps));
         let folder = args.folder.as_ref().map(|folder| folder.join(&name));
-        let result = harness::run(folder.as_deref(), async |dir| {
+        let result = xtask::scenario::run(folder.as_deref(), async |dir| {
             run_sequence(&plan, Cluster::on_network(&program, dir, network)?, dir).await
         });
         let (next, steps) = (seed + 1, args.steps);

@@ -9,7 +9,6 @@ mod security;
 mod terminal;
 
 use crate::cluster::Cluster;
-use crate::harness;
 use crate::site::{self, Site};
 use anyhow::{Context, Result, anyhow, ensure};
 use clap::ValueEnum;
@@ -64,7 +63,7 @@ pub fn run(args: &Args) -> Result<()> {
         let name = anchor(&section.title);
         let first = older.as_ref().filter(|_| *procedure == Procedure::ARollingUpgrade);
         let folder = args.folder.as_ref().map(|folder| folder.join(&name));
-        let result = harness::run(folder.as_deref(), async |dir| {
+        let result = xtask::scenario::run(folder.as_deref(), async |dir| {
             let cluster = Cluster::on_network(first.unwrap_or(&program), dir, network)?;
             let tls = if args.plain { String::new() } else { security::prepare(dir) };
             let settings = format!("reconfigEnabled={}\n{tls}", args.reconfig);

@@ -16,6 +16,7 @@ pub mod languages;
 pub mod maven;
 pub mod node;
 pub mod python;
+pub mod release;
 pub mod server;
 pub mod target;
 pub mod third_party;

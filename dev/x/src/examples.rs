@@ -6,8 +6,6 @@ use crate::{files, step};
 use anyhow::Result;
 use std::process::Command;
 
-pub use crate::step::difference;
-
 /// Run the programs in examples/ and compare their output with expected.txt
 #[derive(clap::Args)]
 pub(crate) struct Args {

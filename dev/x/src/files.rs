@@ -1,11 +1,13 @@
 //! File system operations for build outputs.
 
+use crate::step;
 use anyhow::Result;
 use fs_err as fs;
 use std::ffi::OsStr;
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 /// Returns the sorted paths of the entries in `dir` whose names end with `suffix`.
 pub(crate) fn list(dir: &Path, suffix: &str) -> Result<Vec<PathBuf>> {
@@ -69,4 +71,27 @@ pub fn remove_dir(dir: &Path) -> Result<()> {
         fs::remove_dir_all(dir)?;
     }
     Ok(())
+}
+
+/// Waits for an exclusive lock on the file at `path`, and holds it until the result is dropped.
+///
+/// Parts of `cargo x test` that run in parallel use it to prepare shared files only once.
+pub(crate) fn lock(path: &Path) -> Result<fs::File> {
+    let file = fs::File::create(path)?;
+    file.lock()?;
+    Ok(file)
+}
+
+/// Extracts a tar archive, which may be compressed, into the directory `destination`.
+pub fn unpack(archive: &Path, destination: &Path) -> Result<()> {
+    step::output(Command::new("tar").arg("-xf").arg(archive).arg("-C").arg(destination)).map(drop)
+}
+
+/// Returns all files below `dir`, sorted by path.
+pub fn below(dir: &Path) -> Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for path in list(dir, "")? {
+        files.extend(if path.is_dir() { below(&path)? } else { vec![path] });
+    }
+    Ok(files)
 }

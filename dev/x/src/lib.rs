@@ -9,12 +9,13 @@
 pub mod build;
 mod check;
 pub mod cli;
-pub mod examples;
+mod examples;
 pub mod files;
 mod fuzz;
 mod guides;
 mod packages;
 pub mod processes;
+pub mod scenario;
 pub mod step;
 pub mod test;
 mod tidy;

@@ -1,6 +1,6 @@
 //! Builds and starts the server and the test harnesses, which parse their own arguments.
 
-use crate::build::workspace;
+use crate::build::{node, workspace};
 use crate::step;
 use anyhow::{Context, Result};
 use std::ffi::OsString;
@@ -25,10 +25,12 @@ pub(crate) fn run(name: &str, args: Args) -> Result<()> {
 pub(crate) fn demo(args: Args) -> Result<()> {
     // The demo would build each of these on demand, but one build keeps all cores busy.
     let modules = ["pinfold-c", "pinfold-node", "pinfold-python"];
-    let programs = ["pinfold", "pinfold-chaos", "pinfold-examples"];
+    let programs = ["pinfold", "pinfold-demo", "pinfold-examples"];
     let mut build = workspace::development("build", &[modules, programs].concat());
     build.args(["--lib", "--bin=pinfold", "--bin=pinfold-demo", "--bin=master_worker"]);
-    step::run(&mut build)?;
+    let typescript = std::thread::spawn(node::compile);
+    let built = step::run(&mut build);
+    built.and(typescript.join().expect("the TypeScript build does not panic"))?;
     exec(&workspace::debug_dir()?.join("pinfold-demo"), args)
 }
 

@@ -8,7 +8,7 @@ mod application;
 
 use super::Args;
 use crate::cluster::{Cluster, Config};
-use crate::harness::{self, SERVING_TIMEOUT, SESSION_TIMEOUT, connect, wait_for};
+use crate::harness::{SERVING_TIMEOUT, SESSION_TIMEOUT, connect, wait_for};
 use anyhow::{Context, Result, ensure};
 use application::{Application, Counts};
 use pinfold_client::Client;
@@ -43,7 +43,7 @@ struct Report {
 pub(super) fn run(args: &Args, cap_mib: u64) -> Result<()> {
     let program = args.scenario.server.program()?;
     let config = Config { size: args.nodes.into(), settings: SETTINGS, is_faulty: false };
-    harness::run(args.scenario.folder.as_deref(), async |dir| {
+    xtask::scenario::run(args.scenario.folder.as_deref(), async |dir| {
         let program = capped(&program, dir, cap_mib)?;
         let mut cluster = Cluster::on_loopback(&program, dir, config).await?;
         let mut report = Report { nodes: args.nodes, cap_mib, ..Report::default() };

@@ -2,12 +2,12 @@
 
 use super::HOSTS;
 use crate::cluster::network::Network;
-use crate::harness::Interrupted;
 use anyhow::{Result, bail};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Instant;
+use xtask::scenario::Interrupted;
 use xtask::step;
 
 /// Calls `test` for each of `items` on up to `jobs` threads, each in its own private network.

@@ -17,8 +17,8 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use xtask::build::third_party::{java_program, zookeeper_mt_program};
 use xtask::build::{cache, workspace, zookeeper};
-use xtask::examples::difference;
 use xtask::step;
+use xtask::step::difference;
 
 /// Run kazoo, libzookeeper_mt, zkCli, Java and Curator against both servers, including TLS, SASL
 /// and shared locks

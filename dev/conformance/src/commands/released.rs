@@ -24,14 +24,9 @@ use anyhow::{Context, Result, bail};
 use clap::ValueEnum;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::SystemTime;
-use tempfile::TempDir;
+use xtask::build::release::{RELEASES, Release};
 use xtask::build::workspace;
 use xtask::step::{self, Steps};
-
-/// The released commits, oldest first.
-const RELEASES: &[&str] = &["267d2b5", "10b8943", "55977a68"];
 
 /// The intentional differences from the releases. Each entry is a released commit and the exact
 /// message that a check reports for the difference.
@@ -111,12 +106,6 @@ enum Check {
     SharedQueue,
 }
 
-/// The sources of a released commit, extracted into a temporary directory.
-struct Release {
-    commit: &'static str,
-    sources: TempDir,
-}
-
 /// Compares the working tree with one release and returns a message for each incompatibility.
 type Comparison = Box<dyn Fn(&Release) -> Result<Vec<String>>>;
 
@@ -144,7 +133,7 @@ pub(crate) fn run(args: Args) -> Result<()> {
         match check.prepare() {
             Ok(compare) => {
                 for release in &releases {
-                    let outcome = compare(release).and_then(|found| release.verdict(found));
+                    let outcome = compare(release).and_then(|found| verdict(release, found));
                     step::record_result(
                         &format!("{name} {}", release.commit),
                         outcome,
@@ -192,50 +181,13 @@ impl Check {
     }
 }
 
-impl Release {
-    fn extract(commit: &'static str) -> Result<Release> {
-        let (archive, sources) = (tempfile::NamedTempFile::new()?, tempfile::tempdir()?);
-        let mut git = Command::new("git");
-        git.current_dir(workspace::root()).args(["archive", commit, "--output"]);
-        step::output(git.arg(archive.path())).with_context(|| {
-            format!("cannot read release {commit}; in a shallow clone, run `git fetch --unshallow`")
-        })?;
-        unpack(archive.path(), sources.path())?;
-        Ok(Release { commit, sources })
+/// Returns an error that lists the `differences` that are not in [`ACCEPTED`], if any.
+fn verdict(release: &Release, mut differences: Vec<String>) -> Result<()> {
+    differences.retain(|difference| !ACCEPTED.contains(&(&release.commit, difference)));
+    if !differences.is_empty() {
+        bail!("removed or changed since the release:\n  {}", differences.join("\n  "));
     }
-
-    /// Returns the absolute path of a file or directory in the release's sources.
-    fn path(&self, relative: &str) -> PathBuf {
-        self.sources.path().join(relative)
-    }
-
-    /// Returns an error that lists the `differences` that are not in [`ACCEPTED`], if any.
-    fn verdict(&self, mut differences: Vec<String>) -> Result<()> {
-        differences.retain(|difference| !ACCEPTED.contains(&(self.commit, difference)));
-        if !differences.is_empty() {
-            bail!("removed or changed since the release:\n  {}", differences.join("\n  "));
-        }
-        Ok(())
-    }
-}
-
-/// Runs cargo in `sources`, which must be a temporary copy, and returns the target directory.
-///
-/// All releases use one target directory and the same settings, to share compiled dependencies.
-fn run_cargo(sources: &Path, cargo: &mut Command) -> Result<PathBuf> {
-    // Cargo detects changed sources only by modification time.
-    for file in files_below(sources)? {
-        fs::File::open(file)?.set_modified(SystemTime::now())?;
-    }
-    let target = workspace::target_dir()?.join("released");
-    // The development profiles of the releases differ, and override some packages by name.
-    cargo.args(["--quiet", "--locked", "--release"]).env("RUSTFLAGS", "--cfg tokio_unstable");
-    cargo.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0").env("CARGO_PROFILE_RELEASE_LTO", "false");
-    cargo.env("CARGO_PROFILE_RELEASE_STRIP", "none").env_remove("RUSTC_WORKSPACE_WRAPPER");
-    // rustdoc's JSON output is unstable. Build scripts read this variable, so it is always set.
-    cargo.env("RUSTC_BOOTSTRAP", "1");
-    step::run(cargo.current_dir(sources).arg("--target-dir").arg(&target))?;
-    Ok(target)
+    Ok(())
 }
 
 /// Returns the directory that holds the lists and the data archives.
@@ -245,25 +197,6 @@ fn fixtures() -> PathBuf {
 
 fn read(path: &Path) -> Result<String> {
     fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
-}
-
-/// Extracts a tar archive, which may be compressed, into the directory `destination`.
-fn unpack(archive: &Path, destination: &Path) -> Result<()> {
-    step::output(Command::new("tar").arg("-xf").arg(archive).arg("-C").arg(destination)).map(drop)
-}
-
-/// Returns all files below `directory`, sorted by path.
-fn files_below(directory: &Path) -> Result<Vec<PathBuf>> {
-    let entries = fs::read_dir(directory);
-    let mut files = Vec::new();
-    for entry in entries.with_context(|| format!("cannot list {}", directory.display()))? {
-        match entry?.path() {
-            path if path.is_dir() => files.extend(files_below(&path)?),
-            path => files.push(path),
-        }
-    }
-    files.sort();
-    Ok(files)
 }
 
 /// Splits source code into its identifiers, keywords and numbers.

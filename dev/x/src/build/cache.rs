@@ -42,9 +42,7 @@ pub fn get_or_create(
     fill: impl FnOnce(&Path) -> Result<()>,
 ) -> Result<PathBuf> {
     let entry = dir()?.join(name);
-    // Parts of `cargo x test` that run in parallel may need the same entry.
-    let lock = std::fs::File::create(dir()?.join(format!("{name}.lock")))?;
-    lock.lock().with_context(|| format!("cannot lock {}", entry.display()))?;
+    let _guard = files::lock(&dir()?.join(format!("{name}.lock")))?;
     if !files::has_text(&entry.join(STAMP), key) {
         files::remove_dir(&entry)?;
         fs::create_dir_all(&entry)?;

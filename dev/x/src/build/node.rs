@@ -98,9 +98,7 @@ fn build(steps: &mut Steps, build_module: impl FnOnce() -> Result<PathBuf>) -> R
 ///
 /// The compiler rewrites every file, which would break programs that are loading the package.
 pub fn compile() -> Result<()> {
-    // Parts of `cargo x test` that run in parallel may need the package.
-    let lock = std::fs::File::create(workspace::target_dir()?.join("typescript.lock"))?;
-    lock.lock()?;
+    let _guard = files::lock(&workspace::target_dir()?.join("typescript.lock"))?;
     let stamp = workspace::target_dir()?.join("typescript.stamp");
     let mut inputs = workspace::files()?;
     inputs.retain(|file| file.starts_with("node") && !file.starts_with("node/test"));
@@ -130,6 +128,7 @@ pub(crate) fn module_name(target: Target) -> String {
 
 /// Runs `npm ci`, unless the lock file is unchanged since the last installation.
 pub fn dependencies() -> Result<()> {
+    let _guard = files::lock(&workspace::target_dir()?.join("npm.lock"))?;
     let lock = fs::read_to_string(package().join("package-lock.json"))?;
     let stamp = package().join("node_modules/.pinfold-lock");
     if !files::has_text(&stamp, &lock) {

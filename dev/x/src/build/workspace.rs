@@ -17,10 +17,11 @@ const CLIPPY: &str = "clippy-driver";
 const FEATURES: &str = "pinfold-features";
 
 /// The packages that `cargo x test` leaves to the extended tests.
-pub(crate) const HARNESSES: [&str; 6] = [
+pub(crate) const HARNESSES: [&str; 7] = [
     "pinfold-bench",
     "pinfold-chaos",
     "pinfold-conformance",
+    "pinfold-demo",
     "pinfold-fuzz",
     "pinfold-sim",
     "pinfold-uniffi",

@@ -28,8 +28,8 @@ pub(super) struct Part {
 
 /// The level that `cargo x test` runs.
 pub(super) const BASIC: &[Stage] = &[
-    Stage { lanes: &[&[CHECK], &[CLIPPY]], shared: &[] },
-    Stage { lanes: &[&[PYTHON], &[NODE], &[RUST], C_LANE], shared: BASIC_SIMULATIONS },
+    Stage { lanes: &[&[CLIPPY]], shared: &[] },
+    Stage { lanes: &[&[PYTHON], &[NODE], &[RUST], C_LANE], shared: &[CHECK, SIMULATION] },
 ];
 
 /// The level that `cargo x test --extended` runs.
@@ -66,10 +66,9 @@ const C_LANE: &[Part] = &[
 ];
 
 /// One seed takes several seconds, so a normal run has only a few.
-const BASIC_SIMULATIONS: &[Part] =
-    &[Part::new("sim", "Simulate ensembles and clients under faults")
-        .runs("sim")
-        .options("--debug --seeds 2..4", "--seeds 0..1000")];
+const SIMULATION: Part = Part::new("sim", "Simulate ensembles and clients under faults")
+    .runs("sim")
+    .options("--debug --seeds 2..4", "--seeds 0..1000");
 
 const HARNESS_CLIPPY: Part =
     Part::new("harness-clippy", "Build the test harnesses with clippy").runs("check clippy");

@@ -2,8 +2,9 @@
 //! that the page lists. The page must also list every released version as readable.
 
 use super::list::{self, Entries};
-use super::{Comparison, RELEASES, read, words};
+use super::{Comparison, read, words};
 use anyhow::{Context, Result, ensure};
+use xtask::build::release::RELEASES;
 use xtask::build::workspace;
 
 pub(super) const LIST: &str = "formats.txt";

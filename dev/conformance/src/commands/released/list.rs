@@ -3,10 +3,11 @@
 //! The line `a, b: text` is short for the two entries `a: text` and `b: text`. The line `# COMMIT`
 //! starts the section of a release. A section does not repeat the entries of earlier sections.
 
-use super::{RELEASES, Release, fixtures, read};
+use super::{fixtures, read};
 use anyhow::{Context, Result};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use xtask::build::release::{RELEASES, Release};
 
 /// A set of list entries. Each entry pairs a subject, such as `tickTime`, with a statement about
 /// that subject, such as `defaults to 3000`.
@@ -22,7 +23,7 @@ pub(super) fn broken(
     mut holds: impl FnMut(&str, &str) -> bool,
 ) -> Result<Vec<String>> {
     let text = read(&fixtures().join(list))?;
-    let section = section(&text, release.commit)
+    let section = section(&text, &release.commit)
         .with_context(|| format!("{list} has no section `# {}`", release.commit))?;
     let broken = parse(section).into_iter().filter(|(subject, claim)| !holds(subject, claim));
     Ok(broken.map(|(subject, claim)| format!("{subject}: {claim}")).collect())

@@ -7,13 +7,14 @@
 //! an assertion from `compatible.ts`. As a result, the released signatures refer to the current
 //! types. A program that was written for the release would use the current types too.
 
-use super::{Comparison, files_below, read, words};
+use super::{Comparison, read, words};
 use anyhow::{Result, bail};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 use xtask::build::{node, workspace};
+use xtask::files;
 use xtask::step;
 
 /// The modules that `package.json` exports.
@@ -58,7 +59,7 @@ fn compare(released: &Path, current: &Path) -> Result<Vec<String>> {
         }
         roots.push(file);
     }
-    for file in files_below(released)? {
+    for file in files::below(released)? {
         fs::write(&file, with_assertions(&read(&file)?, &exports, current))?;
     }
     let mut check = tsc(released);

@@ -2,7 +2,7 @@
 //! released examples. The full check uses the `public-api` crate to list and compare all public
 //! items.
 
-use super::{Comparison, RELEASES, files_below, read, run_cargo, words};
+use super::{Comparison, read, words};
 use anyhow::{Context, Result};
 use cargo_metadata::Message;
 use public_api::PublicItem;
@@ -12,7 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use xtask::build::release::{RELEASES, run_cargo};
 use xtask::build::{cache, workspace};
+use xtask::files;
 use xtask::step;
 
 /// The crates that programs depend on.
@@ -58,7 +60,7 @@ pub(super) fn prepare_examples() -> Result<Comparison> {
     }
     Ok(Box::new(move |release| {
         let (output, mut errors) = (tempfile::tempdir()?, Vec::new());
-        let mut examples = files_below(&release.path("examples"))?;
+        let mut examples = files::below(&release.path("examples"))?;
         examples.retain(|file| file.extension().is_some_and(|extension| extension == "rs"));
         for example in examples {
             let mut rustc = Command::new("rustc");
@@ -91,7 +93,7 @@ pub(super) fn prepare_api() -> Result<Comparison> {
             cache::get_or_create(&name, &toolchain, |json| document(&release.path(""), json, ""))?;
         let mut released = public_items(&json, &aliases)?;
         // A member that a later release has added cannot be removed again.
-        let is_newest = RELEASES.last() == Some(&release.commit);
+        let is_newest = RELEASES.last() == Some(&release.commit.as_str());
         released.retain(|item| is_newest || !item.contains(HAS_ONLY));
         let missing = released.difference(&current);
         Ok(missing.filter(|item| !is_auto_trait_of_hidden_type(item, &current)).cloned().collect())

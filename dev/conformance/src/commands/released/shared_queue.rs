@@ -5,7 +5,7 @@
 //! and both masters must run the schedules that either version has stored. Only a current worker
 //! may run a task with inputs.
 
-use super::{Comparison, RELEASES, Release, read, run_cargo};
+use super::{Comparison, read};
 use anyhow::{Context, Result, anyhow, ensure};
 use bytes::Bytes;
 use pinfold_client::{Client, Options};
@@ -18,6 +18,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
+use xtask::build::release::{RELEASES, Release, run_cargo};
 use xtask::build::{cache, workspace};
 
 const SOURCE: &str = "dev/conformance/drivers/queue_process.rs";

@@ -4,7 +4,7 @@
 //! `N.cfg` for each server. It also contains either the data directories, as the servers left them
 //! when they were killed, or a directory `backup` that `pinfold backup` created.
 
-use super::{Comparison, files_below, fixtures, read, unpack};
+use super::{Comparison, fixtures, read};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -23,6 +23,7 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 use xtask::build::workspace;
+use xtask::files;
 use xtask::step;
 
 /// The credentials of the super user, who can read every znode.
@@ -56,8 +57,8 @@ struct Expected {
 pub(super) fn prepare() -> Result<Comparison> {
     let binary = workspace::server_binary()?;
     Ok(Box::new(move |release| {
-        let prefix = fixtures().join(release.commit).to_string_lossy().into_owned();
-        let mut archives = files_below(&fixtures())?;
+        let prefix = fixtures().join(&release.commit).to_string_lossy().into_owned();
+        let mut archives = files::below(&fixtures())?;
         archives.retain(|file| file.to_string_lossy().starts_with(&prefix));
         ensure!(!archives.is_empty(), "no data archive matches {prefix}-*");
         // The archives are checked concurrently, because each check mostly waits.
@@ -79,8 +80,8 @@ fn concurrently<T: Send>(paths: &[PathBuf], task: impl Fn(&Path) -> T + Sync) ->
 
 fn check_archive(binary: &Path, archive: &Path) -> Result<()> {
     let unpacked = tempfile::tempdir()?;
-    unpack(archive, unpacked.path())?;
-    let files = files_below(unpacked.path())?;
+    files::unpack(archive, unpacked.path())?;
+    let files = files::below(unpacked.path())?;
     let file = files.iter().find(|file| file.ends_with("expected.json"));
     let file = file.context("the archive has no expected.json")?;
     let expected: Expected = serde_json::from_str(&read(file)?).context("invalid expected.json")?;

@@ -78,10 +78,8 @@ async fn kill_server(application: &mut Application, kills: &mut Kills) -> Result
     application.submitter.submit(100);
     application.update().await?;
     let (done, killed) = (application.counts.done, Instant::now());
-    application.cluster.kill(1)?;
     application.progress.log("kill -9 the server; restarting it on the same data");
-    application.cluster.start(1)?;
-    application.cluster.wait_serving([1]).await?;
+    application.server.restart()?;
     application.update().await?;
     while application.counts.done <= done && !application.is_idle() {
         ensure!(killed.elapsed() < RECOVERY_TIMEOUT, "work did not resume after the restart");

@@ -85,6 +85,8 @@ impl Corpus {
 
 fn default_dirs() -> Result<Vec<PathBuf>> {
     let mut query = MetadataCommand::new();
+    // Otherwise cargo would download the dependencies of every other platform.
+    query.other_options(["--filter-platform=host-tuple".to_owned()]);
     let manifest = workspace::root().join("Cargo.toml");
     let metadata = query.manifest_path(manifest).exec().context("cargo metadata")?;
     let dependencies = metadata.packages.iter().filter(|package| package.source.is_some());

@@ -3,9 +3,9 @@
 use crate::corpus::Corpus;
 use crate::counts::{self, Counts};
 use crate::progress::Progress;
+use crate::server::Server;
 use crate::submitter::{ROOT, Submitter};
 use anyhow::{Context, Result};
-use pinfold_chaos::cluster::{Cluster, Config};
 use pinfold_client::{Client, Options};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -17,9 +17,6 @@ use xtask::step::Steps;
 
 /// Delay between two updates of the application's state.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The server uses a short tick, which allows short session timeouts. Short timeouts let a standby
-/// take over quickly when the leading master is killed.
-const SERVER: Config = Config { size: 1, settings: "tickTime=200\n", is_faulty: false };
 /// The languages in which the demo runs both a master and a worker.
 const MASTER_LANGUAGES: [&str; 2] = ["python", "node"];
 
@@ -55,15 +52,15 @@ pub(crate) struct Application {
     pub(crate) elected: Instant,
     /// The task counts from the last successful update.
     pub(crate) counts: Counts,
-    pub(crate) cluster: Cluster,
+    pub(crate) server: Server,
     output: UnboundedReceiver<OutputLine>,
 }
 
 impl Application {
     /// Starts the server, the masters and the workers, which keep their files in `dir`.
     pub(crate) async fn start(programs: &Programs, corpus: &Corpus, dir: &Path) -> Result<Self> {
-        let cluster = Cluster::on_loopback(&programs.server, dir, SERVER).await?;
-        let address = cluster.address(1);
+        let server = Server::start(&programs.server, dir)?;
+        let address = server.address();
         let client = Client::connect(Options::new(address)).await.context("cannot connect")?;
         let progress = Progress::new(corpus.files.len());
         progress.log(&format!("server on {address}, data and logs in {}", dir.display()));
@@ -82,7 +79,7 @@ impl Application {
             master: String::new(),
             elected: Instant::now(),
             counts: Counts::default(),
-            cluster,
+            server,
             output,
         })
     }

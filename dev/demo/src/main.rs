@@ -6,18 +6,18 @@ mod counts;
 mod kills;
 mod progress;
 mod report;
+mod server;
 mod submitter;
 
 use anyhow::{Result, ensure};
 use application::{Application, Programs};
 use clap::Parser;
 use corpus::Corpus;
-use pinfold_chaos::harness;
 use report::Report;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// The number of files to sample from the default directories, which hold over 20,000.
+/// The number of files to sample from the default directories.
 const DEFAULT_TASKS: usize = 3000;
 
 /// Count the words in a directory tree with a Python and a Node master and workers in four
@@ -56,7 +56,7 @@ fn run(args: &Args) -> Result<()> {
     let total = corpus.files.len();
     eprintln!("{total} files, {} bytes", corpus.total.bytes);
     let kept = args.keep.then(|| tempfile::tempdir().map(|dir| dir.keep())).transpose()?;
-    let report = harness::run(kept.as_deref(), async |dir| {
+    let report = xtask::scenario::run(kept.as_deref(), async |dir| {
         let mut application = Application::start(&programs, &corpus, dir).await?;
         let mut kills = None;
         if !args.no_chaos {
