@@ -28,6 +28,9 @@ EXECUTABLE = HERE / "pinfold._native.data/scripts/pinfold"
 WORKSPACE = HERE if (HERE / "Cargo.toml").exists() else HERE.parent
 # The crate that builds the executable.
 EXECUTABLE_CRATE = "server/cli"
+# The crates of the command line are optimised for size, which compiles faster. The server's code is
+# generated in other crates.
+COMMAND_LINE_CRATES = ["pinfold", "clap_builder", "notify", "rustyline"]
 
 # Link-time optimisation would generate the code of the server twice, for the executable and for the
 # module. Without it, the two builds share that work.
@@ -39,6 +42,8 @@ os.environ.setdefault("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", str(CODEGEN_UNITS))
 if sys.platform == "linux":
     # Cargo.toml explains why other systems must not strip.
     os.environ.setdefault("CARGO_PROFILE_RELEASE_STRIP", "symbols")
+    # rustc is about 5% faster when its allocator uses transparent huge pages.
+    os.environ.setdefault("MALLOC_CONF", "thp:always")
 
 
 def get_requires_for_build_wheel(_settings: Any = None) -> list[str]:
@@ -95,6 +100,10 @@ def build_executable() -> None:
     command = ["cargo", "build", "--release", "--package", "pinfold", "--bin", "pinfold"]
     # The module's largest dependency is compiled in parallel, and maturin reuses it.
     command += ["--package", "pinfold-glue", "--lib"]
+    strip = os.environ.get("CARGO_PROFILE_RELEASE_STRIP", "none")
+    for name in COMMAND_LINE_CRATES:
+        table = f"--config=profile.release.package.{name}"
+        command += [f"{table}.opt-level='s'", f"{table}.strip='{strip}'"]
     message_format = "--message-format=json-render-diagnostics"
     cargo = subprocess.run(
         [*command, message_format], cwd=WORKSPACE, stdout=subprocess.PIPE, check=True

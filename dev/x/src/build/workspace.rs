@@ -70,6 +70,10 @@ pub fn development(subcommand: &str, packages: &[&str]) -> Command {
     if has_clippy() {
         command.env("RUSTC_WORKSPACE_WRAPPER", CLIPPY);
     }
+    if cfg!(target_os = "linux") {
+        // rustc is about 5% faster when its allocator uses transparent huge pages.
+        command.env("MALLOC_CONF", "thp:always");
+    }
     match packages {
         [] => command.arg("--workspace"),
         _ => command.args(packages.iter().chain(&[FEATURES]).flat_map(|name| ["-p", name])),
