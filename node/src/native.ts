@@ -173,6 +173,8 @@ interface NativeModule {
   /** `options` are in the order of the API table. `env` fills in those that an App leaves out. */
   open(options: unknown[], env: object | null, wake: () => void): NativeClient | NativeError;
   checkMetadata(entries: [string, string][]): NativeError | null;
+  /** Takes the arguments of `task_queue_submit`. */
+  checkTaskOptions(args: unknown[]): NativeError | null;
   /** Returns the fields `hosts` and `client` that a child reports to `pinfold work`, as JSON. */
   describeOptions(options: unknown[], env: object): string | NativeError;
   startServer(

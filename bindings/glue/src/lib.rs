@@ -57,3 +57,14 @@ pub use waker::Waker;
 pub fn check_metadata(entries: Vec<(String, String)>) -> Result<(), Error> {
     Ok(pinfold_recipes::TaskOptions::new().metadata(entries).validate()?)
 }
+
+/// Checks the task options among the `arguments` of `task_queue_submit`, without a client.
+///
+/// # Errors
+///
+/// Returns `INVALID_ARGUMENT` if a submission would reject the options.
+#[doc(hidden)]
+pub fn check_task_options(arguments: Vec<Argument>) -> Result<(), Error> {
+    let mut call = RecipeCall::new("task_queue_submit", arguments)?;
+    Ok(recipe::task_queue::task_options(&mut call)?.validate()?)
+}

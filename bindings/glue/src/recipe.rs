@@ -20,7 +20,7 @@ mod retention;
 mod running;
 mod schedule;
 mod services;
-mod task_queue;
+pub(crate) mod task_queue;
 mod tree;
 mod worker;
 

@@ -1,4 +1,4 @@
-//! Converts client options, which JavaScript passes in the order of the API table.
+//! Converts and checks options, which JavaScript passes in the order of the API table.
 
 use napi::ValueType;
 use napi::bindgen_prelude::{Either, Object, Unknown};
@@ -7,7 +7,7 @@ use pinfold_glue::api::API;
 use pinfold_glue::{Error, Options};
 
 use crate::error::{ErrorFields, catch_panic, to_fields};
-use crate::recipe::convert_argument;
+use crate::recipe::{convert_argument, convert_arguments};
 
 /// Converts the options that are not `undefined`. The results nest as in [`convert_argument`].
 pub(crate) fn convert(values: Vec<Unknown<'_>>) -> napi::Result<Result<Options, Error>> {
@@ -44,4 +44,11 @@ pub(crate) fn describe_options(
 #[napi]
 pub(crate) fn check_metadata(entries: Vec<(String, String)>) -> Option<ErrorFields> {
     catch_panic(|| pinfold_glue::check_metadata(entries)).err().map(to_fields)
+}
+
+/// Checks the options among the arguments of `task_queue_submit`. Returns the error, if any.
+#[napi]
+pub(crate) fn check_task_options(arguments: Vec<Unknown<'_>>) -> napi::Result<Option<ErrorFields>> {
+    let arguments = convert_arguments("task_queue_submit", arguments)?;
+    Ok(catch_panic(|| pinfold_glue::check_task_options(arguments?)).err().map(to_fields))
 }

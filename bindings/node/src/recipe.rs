@@ -19,15 +19,8 @@ impl NativeClient {
     /// `undefined` or `null` argument takes its default value.
     #[napi]
     pub fn recipe(&self, name: String, arguments: Vec<Unknown<'_>>) -> napi::Result<Submitted> {
-        let args = API.recipe(&name).map(|(_, operation)| operation.args).unwrap_or_default();
-        let mut list = Vec::with_capacity(arguments.len());
-        for (argument, arg) in arguments.into_iter().zip(args) {
-            list.push(convert_argument(arg, argument)?);
-        }
-        Ok(self.submit(|| {
-            let list: Result<_, _> = list.into_iter().collect();
-            Op::recipe(&name, list?)
-        }))
+        let arguments = convert_arguments(&name, arguments)?;
+        Ok(self.submit(|| Op::recipe(&name, arguments?)))
     }
 
     /// Cancels a recipe operation. Returns `true` if the operation was still pending.
@@ -113,4 +106,17 @@ pub(crate) fn convert_argument(
         }
         _ => Argument::Number(i64::from_unknown(value)?),
     }))
+}
+
+/// Converts the arguments of the operation `name`. The results nest as in [`convert_argument`].
+pub(crate) fn convert_arguments(
+    name: &str,
+    values: Vec<Unknown<'_>>,
+) -> napi::Result<Result<Vec<Argument>, pinfold_glue::Error>> {
+    let args = API.recipe(name).map(|(_, operation)| operation.args).unwrap_or_default();
+    let mut list = Vec::with_capacity(values.len());
+    for (value, arg) in values.into_iter().zip(args) {
+        list.push(convert_argument(arg, value)?);
+    }
+    Ok(list.into_iter().collect())
 }

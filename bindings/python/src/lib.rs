@@ -43,6 +43,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(log::next_log_record, module)?)?;
     module.add_function(wrap_pyfunction!(log::end_log, module)?)?;
     module.add_function(wrap_pyfunction!(check_metadata, module)?)?;
+    module.add_function(wrap_pyfunction!(op::check_task_options, module)?)?;
     module.add_function(wrap_pyfunction!(default_id, module)?)?;
     module.add("VERSION", env!("CARGO_PKG_VERSION"))?;
     item::add_constants(module)

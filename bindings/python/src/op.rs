@@ -146,8 +146,20 @@ impl Op {
     #[staticmethod]
     #[pyo3(signature = (name, *arguments))]
     fn recipe(name: &str, arguments: &Bound<'_, PyTuple>) -> PyResult<Op> {
-        let args = API.recipe(name).map(|(_, operation)| operation.args).unwrap_or_default();
-        let inner = glue::Op::recipe(name, argument::convert_arguments(args, arguments)?);
+        let inner = glue::Op::recipe(name, recipe_arguments(name, arguments)?);
         Ok(Op { inner: inner.map_err(|error| error::to_py_err(arguments.py(), &error))? })
     }
+}
+
+/// Checks the options among the arguments of `task_queue_submit` as a submission does.
+#[pyfunction]
+#[pyo3(signature = (*arguments))]
+pub(crate) fn check_task_options(arguments: &Bound<'_, PyTuple>) -> PyResult<()> {
+    glue::check_task_options(recipe_arguments("task_queue_submit", arguments)?)
+        .map_err(|error| error::to_py_err(arguments.py(), &error))
+}
+
+fn recipe_arguments(name: &str, values: &Bound<'_, PyTuple>) -> PyResult<Vec<glue::Argument>> {
+    let args = API.recipe(name).map(|(_, operation)| operation.args).unwrap_or_default();
+    argument::convert_arguments(args, values)
 }

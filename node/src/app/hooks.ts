@@ -143,8 +143,8 @@ export class Hooks {
   }
 }
 
-/** @internal Checks the metadata of a job as a submission does. */
-export function checkMetadata(metadata: Readonly<Record<string, string>> | undefined): void {
+/** Checks the metadata of a job as a submission does. */
+function checkMetadata(metadata: Readonly<Record<string, string>> | undefined): void {
   const error = native.checkMetadata(argument.properties("metadata", metadata));
   if (error) throw PinfoldError.fromNative(error);
 }

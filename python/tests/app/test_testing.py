@@ -195,3 +195,21 @@ def test_variable_of_an_asynchronous_middleware_ends_with_it(app: pinfold.App) -
     read = app.task(lambda: pool.get(), name="read")
     with eager(app):
         assert (read.submit().result(), pool.get()) == ("borrowed", "")
+
+
+@pytest.mark.parametrize("mode", [eager, recording])
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        ({"key": "k" * 256}, "key has 261 bytes"),
+        ({"needs": ["n" * 3000]}, "needs has 3000 bytes"),
+        ({"max_starts": 1, "period": 400 * 86_400}, "366 days"),
+    ],
+)
+def test_options_are_checked_as_in_a_real_submission(
+    app: pinfold.App, mode: Any, options: dict[str, Any], message: str
+) -> None:
+    task = app.remote("mail", **options)
+    with mode(app) as jobs, pytest.raises(pinfold.InvalidArgumentError, match=message):
+        task.submit()
+    assert not jobs

@@ -280,7 +280,7 @@ fn counts(counts: QueueCounts) -> Record {
 }
 
 /// Takes the submit options of a call. They are passed by name, so this function lists none.
-pub(super) fn task_options(call: &mut RecipeCall) -> Result<TaskOptions, Error> {
+pub(crate) fn task_options(call: &mut RecipeCall) -> Result<TaskOptions, Error> {
     let set = API.option_sets.iter().find(|set| set.name == "submit_options");
     let options = set.map_or(&[][..], |set| set.options);
     let mut values = Vec::with_capacity(options.len());

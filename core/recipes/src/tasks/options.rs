@@ -289,7 +289,7 @@ impl TaskOptions {
     pub fn validate(&self) -> Result<(), Error> {
         self.check()?;
         self.key_policy()?;
-        self.after_ids()?;
+        count_inputs(&Links::new(Default::default(), self.after_ids()?, ""))?;
         self.stored_needs().map(drop)
     }
 
@@ -403,12 +403,7 @@ impl TaskOptions {
         let inputs = inputs.collect::<Result<Vec<_>, Error>>()?;
         let placeholders = find_placeholders(payload, &inputs).map_err(invalid_argument)?;
         let links = Links::new(placeholders, self.after_ids()?, &self.on_failure);
-        let count = links.inputs().len();
-        if count > MAX_INPUTS {
-            return Err(invalid_argument(format!(
-                "the task has {count} inputs, but the limit is {MAX_INPUTS}"
-            )));
-        }
+        let count = count_inputs(&links)?;
         // A header has no room of its own for thousands of IDs.
         let (bytes, limit) = (payload.len() + links.stored_len(), max_payload(client));
         if self.has_inputs() && bytes > limit {
@@ -514,6 +509,17 @@ impl TaskOptions {
 fn input_id(task: &str) -> Result<CompactId, Error> {
     let invalid = || format!("invalid input {task:?}: a task ID is \"t-\" followed by its number");
     CompactId::parse(task).ok_or_else(|| invalid_argument(invalid()))
+}
+
+/// Returns the number of distinct inputs, or `INVALID_ARGUMENT` if it exceeds the limit.
+fn count_inputs(links: &Links) -> Result<usize, Error> {
+    let count = links.inputs().len();
+    if count > MAX_INPUTS {
+        return Err(invalid_argument(format!(
+            "the task has {count} inputs, but the limit is {MAX_INPUTS}"
+        )));
+    }
+    Ok(count)
 }
 
 /// Converts a duration to whole milliseconds, saturating on overflow.

@@ -2,6 +2,8 @@
 
 import * as argument from "../../argument";
 import { lost, PinfoldError } from "../../error";
+import { native } from "../../native";
+import { submitOptions } from "../../recipes/tasks/queue";
 import type { App } from "../app";
 import { runAttempt } from "../attempt";
 import { JOB_STATES, type JobCounts, type JobInfo, type JobState, type Page } from "../info";
@@ -11,7 +13,6 @@ import type { Conversions } from "../serializer";
 import type { Call } from "../task";
 import { decodeValue, MAX_PAYLOAD_BYTES, revive } from "../values";
 import { MemoryJob, StoredJob } from "./job";
-import { checkSubmitOptions } from "./options";
 
 /** One job that an App has submitted during a test. */
 export interface SubmittedJob {
@@ -30,7 +31,6 @@ export interface SubmittedJob {
 const DEFAULT_ATTEMPTS = 3;
 /** The attempt after which a job stays waiting, so that endless retries cannot hang a test. */
 const MAX_ATTEMPTS = 100;
-const MAX_INPUTS = 10_000;
 
 /** @internal Keeps the jobs of an App. An eager queue also runs each job inside `submit`. */
 export class TestQueue {
@@ -54,10 +54,7 @@ export class TestQueue {
     conversions: Conversions,
   ): Promise<Job<Result>[]> {
     // The servers accept or refuse a batch as a whole.
-    for (const call of calls) {
-      checkSubmitOptions(call.options);
-      this.#inputsOf(call);
-    }
+    for (const call of calls) this.#inputsOf(call);
     const jobs: Job<Result>[] = [];
     // Eager jobs may share the caller's transaction, so they must not overlap.
     for (const call of calls) {
@@ -171,15 +168,15 @@ export class TestQueue {
   /** Returns the jobs that a submission depends on, and rejects what the servers reject. */
   #inputsOf({ payload, options, inputs }: Call): StoredJob[] {
     const ids = [...new Set([...inputs.map(({ job }) => job.id), ...(options.after ?? [])])];
+    // The core applies the same rules to `inputs` and `after`.
+    const values = submitOptions({ ...options, after: ids });
+    const error = native.checkTaskOptions([this.#app.root, Buffer.alloc(0), ...values]);
+    if (error) throw PinfoldError.fromNative(error);
     const [bytes, missing] = [Buffer.byteLength(payload), ids.find((id) => !this.#jobs.has(id))];
     const problem =
       (bytes > MAX_PAYLOAD_BYTES &&
         `the payload has ${bytes} bytes, the limit is ${MAX_PAYLOAD_BYTES}`) ||
-      (ids.length > MAX_INPUTS &&
-        `the task has ${ids.length} inputs, but the limit is ${MAX_INPUTS}`) ||
-      (missing && `input ${missing} does not exist or has expired`) ||
-      (options.replace && !options.key && "replace needs a key, which names the task to replace") ||
-      (options.replace && ids.length > 0 && "replace cannot be combined with inputs");
+      (missing && `input ${missing} does not exist or has expired`);
     if (problem) throw argument.invalid(problem);
     return ids.sort().map((id) => this.find(id));
   }

@@ -18,11 +18,10 @@ from .._app.json_form.signature import Signature
 from .._app.json_form.values import dump
 from .._app.management import Query
 from .._app.task import RemoteTask
-from .._native import check_metadata
+from .._native import check_task_options
+from .._recipes.tasks.queue import submit_options
 from .._vocabulary import InvalidArgumentError, NoNodeError
 from ._job import MemoryJob, StoredJob, now_ms
-
-_MAX_INPUTS = 10_000
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -78,7 +77,6 @@ class RecordingQueue:
     ) -> tuple[str, StoredJob | None]:
         """Returns the ID that a submission gets, and the job if it is new or has been replaced."""
         metadata, key = options.get("metadata", {}), options.get("key")
-        check_metadata(metadata)
         job = StoredJob("", payload, options, self._inputs_of(options))
         args, kwargs = task._signature.decode_arguments(job.fill_in())
         with self._lock:
@@ -112,17 +110,13 @@ class RecordingQueue:
         """Returns the jobs that a submission depends on, and rejects what the servers reject."""
         ids = {it._job.id for it in options.get("inputs", {}).values()}
         ids.update(options.get("after", ()))
-        if len(ids) > _MAX_INPUTS:
-            problem = f"the task has {len(ids)} inputs, but the limit is {_MAX_INPUTS}"
-        elif missing := [id for id in ids if id not in self._jobs]:
-            problem = f"input {min(missing)} does not exist or has expired"
-        elif options.get("replace") and not options.get("key"):
-            problem = "replace needs a key, which names the task to replace"
-        elif options.get("replace") and ids:
-            problem = "replace cannot be combined with inputs"
-        else:
-            return [self._jobs[id] for id in sorted(ids)]
-        raise InvalidArgumentError(problem)
+        # The core applies the same rules to `inputs` and `after`.
+        plain = {**options, "after": list(ids)}
+        plain.pop("inputs", None)
+        check_task_options(self.app.root, b"", *submit_options(plain))
+        if missing := [id for id in ids if id not in self._jobs]:
+            raise InvalidArgumentError(f"input {min(missing)} does not exist or has expired")
+        return [self._jobs[id] for id in sorted(ids)]
 
     async def _advance(self, call: Call, jobs: Sequence[StoredJob]) -> None:
         """Takes waiting jobs as far as they can go, followed by the jobs that depend on them."""
