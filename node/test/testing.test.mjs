@@ -50,7 +50,9 @@ test(
 );
 
 const clients = [];
-after(() => assert.deepEqual([...new Set(clients.map(({ state }) => state))], ["closed"]));
+after(() => {
+  for (const { state } of clients) assert.equal(state, "closed");
+});
 
 test(
   "a session survives injected link faults, a clock step and a crash",
