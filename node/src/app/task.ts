@@ -148,7 +148,16 @@ export function submitter<Args extends unknown[], Result>(
           (Array.isArray(args) ? args : argument.list(`${subject}: calls[${index}]`, args)) as Args,
         ),
       );
-      return prepared.length === 0 ? [] : send(prepared);
+      if (prepared.length === 0) return [];
+      if (!defaults.key) return send(prepared);
+      // A batch cannot have two payloads for a key. Separate submits would keep the same one.
+      const byKey = new Map<unknown, Call>();
+      for (const call of prepared) {
+        if (defaults.replace || !byKey.has(call.options.key)) byKey.set(call.options.key, call);
+      }
+      const jobs = await send([...byKey.values()]);
+      const jobOfKey = new Map([...byKey.keys()].map((key, index) => [key, jobs[index]]));
+      return prepared.map((call) => jobOfKey.get(call.options.key) as Job<Result>);
     },
     job: (id) =>
       connection.testQueue?.job(id, conversions, names) ??
@@ -174,34 +183,16 @@ async function submitCalls(
   if (calls.length === 1 && inputs.length === 0) {
     return [await new TaskQueue(client, root).submit(payload, { ...options, signal })];
   }
-  if (!options.key) return submitBatch(client, root, calls, signal);
-  // A batch cannot have two payloads for a key. Separate submits would keep the same one.
-  const byKey = new Map<unknown, Call>();
-  for (const call of calls) {
-    if (options.replace || !byKey.has(call.options.key)) byKey.set(call.options.key, call);
-  }
-  const ids = await submitBatch(client, root, [...byKey.values()], signal);
-  const idOfKey = new Map([...byKey.keys()].map((key, index) => [key, ids[index]]));
-  return calls.map((call) => idOfKey.get(call.options.key) as string);
-}
-
-function submitBatch(
-  client: Client,
-  root: string,
-  batch: readonly Call[],
-  signal: AbortSignal | undefined,
-): Promise<string[]> {
-  const { options } = batch[0] as Call;
-  const hasInputs = batch.some((call) => call.inputs.length > 0);
+  const hasInputs = calls.some((call) => call.inputs.length > 0);
   // Building the text is several times faster than an object with thousands of keys.
   const place = ({ pointer, job }: Input): string => `${JSON.stringify(pointer)}:"${job.id}"`;
   const args = (): unknown[] => [
     root,
-    batch.map((call) => Buffer.from(call.payload)),
-    options.key ? batch.map((call) => call.options.key) : [],
-    options.metadata ? batch.map((call) => JSON.stringify(call.options.metadata)) : [],
-    options.limitKey ? batch.map((call) => call.options.limitKey) : [],
-    hasInputs ? batch.map((call) => `{${call.inputs.map(place).join(",")}}`) : [],
+    calls.map((call) => Buffer.from(call.payload)),
+    options.key ? calls.map((call) => call.options.key) : [],
+    options.metadata ? calls.map((call) => JSON.stringify(call.options.metadata)) : [],
+    options.limitKey ? calls.map((call) => call.options.limitKey) : [],
+    hasInputs ? calls.map((call) => `{${call.inputs.map(place).join(",")}}`) : [],
     ...submitOptions({ ...options, key: undefined }),
   ];
   return client.inbox.recipe("task_queue_submit_each", args, record.paths, { signal }, SIGNAL);

@@ -1,7 +1,7 @@
 // Tests that a handler receives the value that was submitted, and that callers are protected.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { withRecording } from "../../dist/testing.js";
+import { withEager, withRecording } from "../../dist/testing.js";
 import { App, Client, LeaderElection, Server, TaskQueue } from "../../index.mjs";
 import { connect, failing, hosts } from "../fixtures.mjs";
 
@@ -175,7 +175,17 @@ test("the test modes accept the same options as the servers", async (t) => {
     for (const options of invalid) {
       await assert.rejects(submit(options), failing("INVALID_ARGUMENT"), JSON.stringify(options));
     }
+    await assert.rejects(submit({ maxStarts: 1 }), /cannot submit task "send"/);
+    const aborted = app.remote("send").options({ signal: AbortSignal.abort() });
+    await assert.rejects(aborted.submit(), failing("CANCELLED"));
   };
   await check();
   await withRecording(app, check)(t);
+});
+
+test("eager mode runs only the last call of a batch that replaces a key", async (t) => {
+  const [app, seen] = [newApp(t), []];
+  const save = app.task("save", (value) => seen.push(value), { key: "a", replace: true });
+  await withEager(app, () => save.submitMany([[1], [2]]))(t);
+  assert.deepEqual(seen, [2]);
 });

@@ -213,3 +213,10 @@ def test_options_are_checked_as_in_a_real_submission(
     with mode(app) as jobs, pytest.raises(pinfold.InvalidArgumentError, match=message):
         task.submit()
     assert not jobs
+
+
+def test_invalid_job_rejects_its_whole_batch(app: pinfold.App) -> None:
+    task = app.remote("mail", key=lambda to: to)
+    with recording(app) as jobs, pytest.raises(pinfold.InvalidArgumentError, match="key has"):
+        task.submit_many([("a",), ("k" * 300,)])
+    assert not jobs

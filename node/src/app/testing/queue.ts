@@ -2,13 +2,14 @@
 
 import * as argument from "../../argument";
 import { lost, PinfoldError } from "../../error";
+import { cancelled } from "../../inbox";
 import { native } from "../../native";
 import { submitOptions } from "../../recipes/tasks/queue";
 import type { App } from "../app";
 import { runAttempt } from "../attempt";
 import { JOB_STATES, type JobCounts, type JobInfo, type JobState, type Page } from "../info";
 import type { Job } from "../job";
-import type { JobOptions } from "../options";
+import type { CallOptions, JobOptions } from "../options";
 import type { Conversions } from "../serializer";
 import type { Call } from "../task";
 import { decodeValue, MAX_PAYLOAD_BYTES, revive } from "../values";
@@ -50,9 +51,10 @@ export class TestQueue {
   /** Stores each job unless its key is in use. `given` holds the user's own options. */
   async submit<Result>(
     calls: readonly Call[],
-    given: object,
+    given: Pick<CallOptions, "signal">,
     conversions: Conversions,
   ): Promise<Job<Result>[]> {
+    if (given.signal?.aborted) throw cancelled(given.signal, "aborted before it was submitted");
     // The servers accept or refuse a batch as a whole.
     for (const call of calls) this.#inputsOf(call);
     const jobs: Job<Result>[] = [];
@@ -171,13 +173,15 @@ export class TestQueue {
     // The core applies the same rules to `inputs` and `after`.
     const values = submitOptions({ ...options, after: ids });
     const error = native.checkTaskOptions([this.#app.root, Buffer.alloc(0), ...values]);
-    if (error) throw PinfoldError.fromNative(error);
     const [bytes, missing] = [Buffer.byteLength(payload), ids.find((id) => !this.#jobs.has(id))];
     const problem =
+      (error && PinfoldError.fromNative(error).message) ||
       (bytes > MAX_PAYLOAD_BYTES &&
         `the payload has ${bytes} bytes, the limit is ${MAX_PAYLOAD_BYTES}`) ||
       (missing && `input ${missing} does not exist or has expired`);
-    if (problem) throw argument.invalid(problem);
+    if (problem) {
+      throw argument.invalid(`cannot submit task ${JSON.stringify(options.name)}: ${problem}`);
+    }
     return ids.sort().map((id) => this.find(id));
   }
 

@@ -204,8 +204,7 @@ class RemoteTask(Generic[P, R]):
         if has_inputs or "after" in each[0]:
             await self._link(call, each)
         if (queue := self._app._test_queue) is not None:
-            calls = zip(payloads, each, strict=True)
-            return [await queue.submit(call, self, *job) for job in calls]
+            return await queue.submit(call, self, list(zip(payloads, each, strict=True)))
         inputs = [_encode_inputs(options.pop("inputs", {})) for options in each if has_inputs]
         keys = [key for options in each if (key := options.pop("key", None))]
         limit_keys = [options["limit_key"] for options in each if "limit_key" in options]

@@ -65,12 +65,17 @@ class RecordingQueue:
             self.app._test_queue = previous
 
     async def submit(
-        self, call: Call, task: RemoteTask[..., Any], payload: bytes, options: Mapping[str, Any]
-    ) -> Job[Any]:
-        """Stores a job unless its key is in use."""
-        id, job = self._store(task, payload, options)
-        await self._advance(call, [job] if job else [])
-        return MemoryJob(self, id, task._signature)
+        self, call: Call, task: RemoteTask[..., Any], batch: list[tuple[bytes, dict[str, Any]]]
+    ) -> list[Job[Any]]:
+        """Stores each job unless its key is in use. One invalid job rejects the whole batch."""
+        for _, options in batch:
+            self._inputs_of(options)
+        jobs: list[Job[Any]] = []
+        for payload, options in batch:
+            id, job = self._store(task, payload, options)
+            await self._advance(call, [job] if job else [])
+            jobs.append(MemoryJob(self, id, task._signature))
+        return jobs
 
     def _store(
         self, task: RemoteTask[..., Any], payload: bytes, options: Mapping[str, Any]
