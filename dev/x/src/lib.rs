@@ -1,10 +1,10 @@
 //! The build tool behind `cargo x`.
 //!
 //! This crate builds, checks, tests and packages the project. It does not link the product, so that
-//! it compiles quickly and still runs when the product does not compile. The generators (`dev/gen`)
-//! and the test harnesses (`dev/sim`, `dev/chaos`, `dev/conformance` and `dev/bench`) are separate
-//! programs that `cargo x` builds on demand and starts. They use this library to build the packages
-//! that they test, and to report test counts to `cargo x test`.
+//! it compiles quickly and still runs when the product does not compile. The generators, the demo
+//! and the test harnesses are separate programs in `dev` that `cargo x` builds on demand and
+//! starts. They use this library to build the packages that they test, and to report test counts to
+//! `cargo x test`.
 
 pub mod build;
 mod check;

@@ -38,15 +38,29 @@ impl Release {
     }
 }
 
+/// The target directory of the releases. No other release is built while the value exists.
+pub struct TargetDir {
+    path: PathBuf,
+    _lock: fs_err::File,
+}
+
+impl TargetDir {
+    /// Returns the absolute path of a build output.
+    pub fn join(&self, relative: &str) -> PathBuf {
+        self.path.join(relative)
+    }
+}
+
 /// Runs cargo in `sources`, which must be a temporary copy, and returns the target directory.
 ///
 /// All releases use one target directory and the same settings, to share compiled dependencies.
-pub fn run_cargo(sources: &Path, cargo: &mut Command) -> Result<PathBuf> {
+pub fn run_cargo(sources: &Path, cargo: &mut Command) -> Result<TargetDir> {
+    let target = workspace::target_dir()?.join("released");
+    let lock = files::lock(&target.with_extension("lock"))?;
     // Cargo detects changed sources only by modification time.
     for file in files::below(sources)? {
         fs::File::open(file)?.set_modified(SystemTime::now())?;
     }
-    let target = workspace::target_dir()?.join("released");
     // The development profiles of the releases differ, and override some packages by name.
     cargo.args(["--quiet", "--locked", "--release"]).env("RUSTFLAGS", "--cfg tokio_unstable");
     cargo.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0").env("CARGO_PROFILE_RELEASE_LTO", "false");
@@ -54,5 +68,5 @@ pub fn run_cargo(sources: &Path, cargo: &mut Command) -> Result<PathBuf> {
     // rustdoc's JSON output is unstable. Build scripts read this variable, so it is always set.
     cargo.env("RUSTC_BOOTSTRAP", "1");
     step::run(cargo.current_dir(sources).arg("--target-dir").arg(&target))?;
-    Ok(target)
+    Ok(TargetDir { path: target, _lock: lock })
 }

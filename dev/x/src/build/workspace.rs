@@ -70,6 +70,8 @@ pub fn development(subcommand: &str, packages: &[&str]) -> Command {
     if has_clippy() {
         command.env("RUSTC_WORKSPACE_WRAPPER", CLIPPY);
     }
+    // The module uses the stable ABI. If PyO3 looked for Python, a new PATH would rebuild it.
+    command.env("PYO3_NO_PYTHON", "1");
     if cfg!(target_os = "linux") {
         // rustc is about 5% faster when its allocator uses transparent huge pages.
         command.env("MALLOC_CONF", "thp:always");
