@@ -109,7 +109,7 @@ impl fmt::Display for Report {
         let once = if self.is_exactly_once() { "exactly once" } else { "NOT EXACTLY ONCE" };
         row("tasks", &format!("{files} files, {results} results: {once}"))?;
         row("dead, left over", &format!("{dead}, {left}"))?;
-        row("re-assigned", &format!("{reassigned} tasks"))?;
+        row("started again", &format!("{reassigned} tasks"))?;
         if let Some(kills @ Kills { master, successor, worker, worker_tasks, .. }) = &self.kills {
             let gap = seconds(kills.master_gap_ms);
             row("master killed", &format!("{master}; {successor} took over after {gap:.1} s"))?;
