@@ -122,8 +122,14 @@ impl Relay {
     }
 
     /// Resumes normal forwarding, including any data that was held back.
+    ///
+    /// A pending [`Relay::close_after`] then only cuts its connection. A test can see the effect of
+    /// the request on another connection, and call this method, before the relay has the reply.
     pub fn open(&self) {
-        self.state.send_modify(|state| state.mode = Mode::Open);
+        self.state.send_modify(|state| {
+            state.mode = Mode::Open;
+            state.trap = state.trap.map(|trap| Trap { closes: false, ..trap });
+        });
     }
 
     /// Breaks all connections and rejects new ones until [`Relay::open`] is called.
@@ -353,7 +359,7 @@ fn read_i32(frame: &Bytes, offset: usize) -> i32 {
 mod tests {
     use std::time::Duration;
 
-    use super::Relay;
+    use super::{Mode, Relay};
     use crate::wire::{Connection, ConnectionError};
 
     #[test]
@@ -373,5 +379,23 @@ mod tests {
         relay.open();
         let _through = open();
         accept();
+    }
+
+    #[test]
+    fn opening_before_the_trapped_reply_leaves_the_relay_open() {
+        let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let relay = Relay::to(&server.local_addr().unwrap().to_string()).unwrap();
+        let mut client = Connection::open(relay.address(), Duration::from_secs(30)).unwrap();
+        let mut end = Connection::of(server.accept().unwrap().0, Duration::from_secs(30)).unwrap();
+        let (xid, op) = (7_i32, 14_i32);
+        relay.close_after([op, op]);
+        for frame in [b"handshake".to_vec(), [xid.to_be_bytes(), op.to_be_bytes()].concat()] {
+            client.send_frame(&frame).unwrap();
+            assert_eq!(end.frame().unwrap(), frame);
+        }
+        relay.open();
+        end.send_frame(&xid.to_be_bytes()).unwrap();
+        assert!(matches!(client.frame(), Err(ConnectionError::Closed)));
+        assert_eq!(relay.state.borrow().mode, Mode::Open);
     }
 }
