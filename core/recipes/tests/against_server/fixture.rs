@@ -9,12 +9,11 @@ use pinfold_recipes::{
     Assignment, Master, MasterEvent, MasterOptions, TaskId, TaskQueue, Worker, WorkerEvent,
     WorkerOptions,
 };
-use pinfold_server::embedded::Server;
+use pinfold_server::embedded::{Builder, Server};
 use pinfold_testkit::relay::Relay;
 use tokio::task::JoinHandle;
 
-/// The session timeout of test clients. It is short to keep expiry tests fast. The server allows
-/// such a short timeout because its tick is 100 ms.
+/// The timeout of [`connect_with_short_session`]. The server allows it because its tick is 100 ms.
 pub(crate) const SESSION_TIMEOUT: Duration = Duration::from_millis(1_000);
 
 /// The opcodes of the create requests, for tests that drop the connection after one.
@@ -37,8 +36,8 @@ impl Fixture {
         if let Ok(hosts) = std::env::var("PINFOLD_TEST_HOSTS") {
             return Fixture { _server: None, hosts };
         }
-        let server =
-            Server::builder().tick_time_ms(100).start().expect("failed to start the server");
+        let builder = Server::builder().tick_time_ms(100).property("maxSessionTimeout", "20000");
+        let server = builder.and_then(Builder::start).expect("failed to start the server");
         let hosts = server.address();
         Fixture { _server: Some(server), hosts }
     }
@@ -65,7 +64,13 @@ impl Fixture {
     }
 }
 
+/// Connects with a session that outlasts the disconnects of a test, even on a busy machine.
 pub(crate) async fn connect(hosts: &str) -> Client {
+    Client::connect(Options::new(hosts)).await.expect("failed to connect")
+}
+
+/// Connects a client for a test that waits for its session timeout.
+pub(crate) async fn connect_with_short_session(hosts: &str) -> Client {
     let mut options = Options::new(hosts);
     options.session_timeout = SESSION_TIMEOUT;
     Client::connect(options).await.expect("failed to connect")

@@ -12,12 +12,12 @@ use pinfold_recipes::{
 use pinfold_server::embedded::Server;
 use pinfold_testkit::relay::Relay;
 
-use crate::fixture::{Fixture, connect, wait_for_expiry};
+use crate::fixture::{Fixture, connect_with_short_session, wait_for_expiry};
 
 /// Connects a client through a proxy that the test can close.
 async fn connect_via_proxy(fixture: &Fixture) -> (Relay, Client) {
     let relay = fixture.proxy();
-    let client = connect(relay.address()).await;
+    let client = connect_with_short_session(relay.address()).await;
     (relay, client)
 }
 

@@ -20,11 +20,8 @@ pub(crate) struct Args {
     arguments: Vec<String>,
 }
 
-/// The zoo.cfg lines that allow short sessions, as the embedded server of the tests does.
-///
-/// We must set `maxSessionTimeout` explicitly. ZooKeeper 3.4 compares the minimum with the maximum
-/// before it applies the default maximum.
-const SETTINGS: &str = "tickTime=100\nminSessionTimeout=500\nmaxSessionTimeout=2000\n";
+/// The zoo.cfg lines that allow short and long sessions, as the embedded server of the tests does.
+const SETTINGS: &str = "tickTime=100\nminSessionTimeout=500\nmaxSessionTimeout=20000\n";
 
 pub(crate) fn run(args: Args) -> Result<()> {
     if let Some(address) = &args.server {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use pinfold_recipes::{Group, GroupEvent};
 
-use crate::fixture::{Fixture, children, connect, wait_for_expiry};
+use crate::fixture::{Fixture, children, connect_with_short_session, wait_for_expiry};
 
 #[tokio::test]
 async fn group_reports_joins_updates_and_departures() {
@@ -20,7 +20,7 @@ async fn group_reports_joins_updates_and_departures() {
     assert_eq!((member.id.as_str(), member.capacity, member.token), ("a", 2, a.token()));
     assert_eq!(members.next().await, Some(GroupEvent::Initialized));
 
-    let theirs = connect(proxy.address()).await;
+    let theirs = connect_with_short_session(proxy.address()).await;
     let b = Group::new(theirs.clone(), &path).join("b", Bytes::new(), 1).await.unwrap();
     assert!(b.token() > a.token() && b.is_member());
     assert!(matches!(members.next().await, Some(GroupEvent::Joined(member)) if member.id == "b"));
@@ -71,7 +71,7 @@ async fn stale_member_cannot_update_its_replacement() {
     let path = fixture.root("group");
     let (direct, proxy) = (fixture.client().await, fixture.proxy());
     let group = Group::new(direct.clone(), &path);
-    let theirs = Group::new(connect(proxy.address()).await, &path);
+    let theirs = Group::new(connect_with_short_session(proxy.address()).await, &path);
     let lost = theirs.join("a", Bytes::from("old"), 1).await.unwrap();
     proxy.silence();
     direct.delete(lost.path(), -1).await.unwrap();

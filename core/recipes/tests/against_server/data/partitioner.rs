@@ -6,7 +6,7 @@ use bytes::Bytes;
 use pinfold_client::{Acl, Client, CreateMode, MultiOp, Perms};
 use pinfold_recipes::{Group, PartitionEvent, Partitioner};
 
-use crate::fixture::{Fixture, children, connect, wait_for_expiry};
+use crate::fixture::{Fixture, children, connect_with_short_session, wait_for_expiry};
 
 const ITEMS: usize = 24;
 
@@ -141,11 +141,7 @@ async fn unclaimable_item_does_not_block_other_items() {
 async fn new_member_loads_a_large_group_before_claiming() {
     let fixture = Fixture::start();
     let path = fixture.root("partition");
-    // If this session expires on a loaded machine, `a` rightly gets every item. The server grants
-    // at most 2 s.
-    let mut options = pinfold_client::Options::new(fixture.hosts.as_str());
-    options.session_timeout = std::time::Duration::from_secs(2);
-    let (others, client) = (Client::connect(options).await.unwrap(), fixture.client().await);
+    let (others, client) = (fixture.client().await, fixture.client().await);
     let group = Group::new(others.clone(), &format!("{path}/members"));
     // Give the member `other` such a large capacity that it gets every item. The partitioner loads
     // `other` after most of the remaining members.
@@ -168,7 +164,7 @@ async fn isolated_member_loses_its_items_before_they_are_reassigned() {
     let fixture = Fixture::start();
     let path = fixture.root("partition");
     let (direct, proxy) = (fixture.client().await, fixture.proxy());
-    let theirs = connect(proxy.address()).await;
+    let theirs = connect_with_short_session(proxy.address()).await;
     let isolated = join(&theirs, &path, "a", 1).await;
     process_events(&isolated, |count| count == ITEMS).await;
     proxy.silence();

@@ -4,7 +4,9 @@ use bytes::Bytes;
 use pinfold_client::{Acl, CreateMode};
 use pinfold_recipes::{NodeEvent, NodeMode, PersistentNode};
 
-use crate::fixture::{CREATES, Fixture, children, connect, wait_for_expiry};
+use crate::fixture::{
+    CREATES, Fixture, children, connect, connect_with_short_session, wait_for_expiry,
+};
 
 /// Waits for the next `Kept` event and returns its path and token.
 async fn next_kept(node: &PersistentNode) -> (String, i64) {
@@ -47,7 +49,7 @@ async fn znode_is_recreated_in_a_new_session() {
     let fixture = Fixture::start();
     let path = fixture.root("node");
     let (direct, proxy) = (fixture.client().await, fixture.proxy());
-    let client = connect(proxy.address()).await;
+    let client = connect_with_short_session(proxy.address()).await;
     let node = PersistentNode::start(&client, &path, "one", NodeMode::Ephemeral).unwrap();
     let (_, token) = next_kept(&node).await;
     proxy.silence();
@@ -71,7 +73,7 @@ async fn pending_update_does_not_delay_the_gone_event() {
     let fixture = Fixture::start();
     let path = fixture.root("node");
     let (direct, proxy) = (fixture.client().await, fixture.proxy());
-    let client = connect(proxy.address()).await;
+    let client = connect_with_short_session(proxy.address()).await;
     let node = PersistentNode::start(&client, &path, "one", NodeMode::Ephemeral).unwrap();
     next_kept(&node).await;
     proxy.silence();
@@ -95,7 +97,7 @@ async fn pending_updates_survive_session_expiry() {
     let fixture = Fixture::start();
     let root = fixture.root("node");
     let (direct, proxy) = (fixture.client().await, fixture.proxy());
-    let client = connect(proxy.address()).await;
+    let client = connect_with_short_session(proxy.address()).await;
     let path = |i: usize| format!("{root}/{i}");
     let start = |i| PersistentNode::start(&client, &path(i), "one", NodeMode::Persistent).unwrap();
     let nodes: Vec<PersistentNode> = (0..64).map(start).collect();

@@ -4,7 +4,9 @@ use pinfold_client::{Acl, CreateMode};
 use pinfold_recipes::{Barrier, DoubleBarrier};
 use tokio::task::JoinSet;
 
-use crate::fixture::{Fixture, MULTI, children, connect, wait_for_expiry};
+use crate::fixture::{
+    Fixture, MULTI, children, connect, connect_with_short_session, wait_for_expiry,
+};
 
 #[tokio::test]
 async fn barrier_blocks_until_it_is_removed() {
@@ -137,7 +139,7 @@ async fn expired_member_counts_as_having_left() {
     let fixture = Fixture::start();
     let path = fixture.root("double");
     let (a, proxy) = (fixture.client().await, fixture.proxy());
-    let b = connect(proxy.address()).await;
+    let b = connect_with_short_session(proxy.address()).await;
     let barrier = DoubleBarrier::new(a.clone(), &path, 2);
     let theirs = DoubleBarrier::new(b.clone(), &path, 2);
     let (ours, theirs) = tokio::join!(barrier.enter(), theirs.enter());

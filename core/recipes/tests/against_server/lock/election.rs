@@ -5,7 +5,9 @@ use pinfold_client::{Client, MultiOp, WatcherType};
 use pinfold_recipes::LeaderElection;
 use pinfold_server::embedded::{Link, Server};
 
-use crate::fixture::{CREATES, Fixture, children, connect, wait_for_expiry};
+use crate::fixture::{
+    CREATES, Fixture, children, connect, connect_with_short_session, wait_for_expiry,
+};
 
 #[tokio::test]
 async fn leadership_passes_to_the_next_candidate() {
@@ -79,7 +81,7 @@ async fn isolated_leader_stops_before_the_next_is_elected() {
     let fixture = Fixture::start();
     let path = fixture.root("election");
     let proxy = fixture.proxy();
-    let (a, b) = (connect(proxy.address()).await, fixture.client().await);
+    let (a, b) = (connect_with_short_session(proxy.address()).await, fixture.client().await);
     let leadership = LeaderElection::new(a.clone(), &path).campaign(Bytes::new()).await.unwrap();
     proxy.silence();
     let next = LeaderElection::new(b, &path);
@@ -96,7 +98,11 @@ async fn isolated_leader_stops_before_the_next_is_elected() {
 async fn leadership_is_lost_on_session_expiry_or_a_paused_link() {
     let server = Server::builder().tick_time_ms(100).start().unwrap();
     let hosts = server.address();
-    let (a, b, c) = (connect(&hosts).await, connect(&hosts).await, connect(&hosts).await);
+    let (a, b, c) = (
+        connect_with_short_session(&hosts).await,
+        connect_with_short_session(&hosts).await,
+        connect_with_short_session(&hosts).await,
+    );
     let campaign = async |client: &Client| {
         LeaderElection::new(client.clone(), "/election").campaign(Bytes::new()).await.unwrap()
     };
@@ -183,7 +189,7 @@ async fn terms_continue_after_session_expiry() {
     let fixture = Fixture::start();
     let path = fixture.root("election");
     let (direct, proxy) = (fixture.client().await, fixture.proxy());
-    let client = connect(proxy.address()).await;
+    let client = connect_with_short_session(proxy.address()).await;
     let mut terms = LeaderElection::new(client.clone(), &path).terms("A");
     let first = terms.next().await.unwrap();
     let token = first.token();

@@ -9,7 +9,9 @@ use pinfold_client::{Acl, Client, CreateMode, MultiOp, Options};
 use pinfold_recipes::{Hold, Lock, LockLayout, Participant, ReadWriteLock, Semaphore};
 use pinfold_server::embedded::Server;
 
-use crate::fixture::{CREATES, Fixture, MULTI, children, connect, wait_for_expiry};
+use crate::fixture::{
+    CREATES, Fixture, MULTI, children, connect, connect_with_short_session, wait_for_expiry,
+};
 
 fn data(text: &'static str) -> Bytes {
     Bytes::from_static(text.as_bytes())
@@ -222,7 +224,7 @@ async fn isolated_holder_stops_before_the_next_acquires() {
     let fixture = Fixture::start();
     let path = fixture.root("lock");
     let proxy = fixture.proxy();
-    let (a, b) = (connect(proxy.address()).await, fixture.client().await);
+    let (a, b) = (connect_with_short_session(proxy.address()).await, fixture.client().await);
     let hold = Lock::new(a.clone(), &path).acquire(Bytes::new()).await.unwrap();
     proxy.silence();
     let next = Lock::new(b, &path);

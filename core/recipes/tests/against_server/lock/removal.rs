@@ -4,7 +4,6 @@ use std::sync::Mutex;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use pinfold_client::{Client, Options};
 use pinfold_recipes::{Lock, ReadWriteLock, Semaphore};
 
 use crate::fixture::{Fixture, children};
@@ -37,8 +36,7 @@ async fn tokens_grow_while_contenders_race_with_the_removal() {
     let fixture = Fixture::start();
     let (path, tokens) = (fixture.root("lock"), Mutex::new(Vec::new()));
     let contend = async |_| {
-        let client = Client::connect(Options::new(&fixture.hosts));
-        let lock = Lock::new(client.await.unwrap(), &path).remove_when_empty(true);
+        let lock = Lock::new(fixture.client().await, &path).remove_when_empty(true);
         for _ in 0..30 {
             if let Some(hold) = lock.try_acquire(Bytes::new()).await.unwrap() {
                 tokens.lock().unwrap().push(hold.token());

@@ -4,7 +4,9 @@ use bytes::Bytes;
 use pinfold_client::{Acl, Client, CreateMode, MultiOp, Perms};
 use pinfold_recipes::{LockingQueue, Queue};
 
-use crate::fixture::{Fixture, MULTI, children, connect, wait_for_expiry};
+use crate::fixture::{
+    Fixture, MULTI, children, connect, connect_with_short_session, wait_for_expiry,
+};
 
 /// Waits until exactly `count` consumers are waiting for an item.
 async fn wait_for_consumers(client: &Client, path: &str, count: usize) {
@@ -19,7 +21,7 @@ async fn stale_consumer_cannot_use_a_recreated_claim() {
     let (direct, proxy) = (fixture.client().await, fixture.proxy());
     let theirs = LockingQueue::new(direct.clone(), &path);
     theirs.put("item").await.unwrap();
-    let isolated = LockingQueue::new(connect(proxy.address()).await, &path);
+    let isolated = LockingQueue::new(connect_with_short_session(proxy.address()).await, &path);
     for completes in [false, true] {
         let lost = isolated.consume().await.unwrap();
         let version = async || direct.exists(lost.path()).await.unwrap().unwrap().version;
@@ -131,7 +133,7 @@ async fn item_of_an_expired_consumer_goes_to_the_next() {
     let fixture = Fixture::start();
     let path = fixture.root("locking");
     let (direct, proxy) = (fixture.client().await, fixture.proxy());
-    let theirs = connect(proxy.address()).await;
+    let theirs = connect_with_short_session(proxy.address()).await;
     let queue = LockingQueue::new(direct.clone(), &path);
     queue.put("a").await.unwrap();
     let lost = LockingQueue::new(theirs.clone(), &path).consume().await.unwrap();

@@ -4,7 +4,9 @@ use bytes::Bytes;
 use pinfold_client::{Acl, Client, CreateMode};
 use pinfold_recipes::{Counter, Lock, PriorityQueue, Queue};
 
-use crate::fixture::{Fixture, MULTI, children, connect, wait_for_expiry};
+use crate::fixture::{
+    Fixture, MULTI, children, connect, connect_with_short_session, wait_for_expiry,
+};
 
 fn text(data: &Bytes) -> String {
     String::from_utf8_lossy(data).into_owned()
@@ -61,7 +63,8 @@ async fn items_are_taken_in_fifo_order() {
 async fn cancelled_take_does_not_skip_an_item() {
     let fixture = Fixture::start();
     let proxy = fixture.proxy();
-    let queue = Queue::new(connect(proxy.address()).await, &fixture.root("queue"));
+    let queue =
+        Queue::new(connect_with_short_session(proxy.address()).await, &fixture.root("queue"));
     queue.put_many(["a", "b", "c"].map(Bytes::from).to_vec()).await.unwrap();
     assert_eq!(queue.take().await.unwrap().data, "a");
     proxy.silence();
@@ -230,7 +233,7 @@ async fn stalled_first_waiter_does_not_block_other_consumers() {
     // Hold the lock indefinitely, which simulates a first waiter that is disconnected.
     let lock = Lock::new(client.clone(), &format!("{path}-handles/line"));
     let first = lock.acquire(Bytes::new()).await.unwrap();
-    let queue = Queue::new(fixture.client().await, &path);
+    let queue = Queue::new(connect_with_short_session(&fixture.hosts).await, &path);
     let consumer = queue.clone();
     let second = tokio::spawn(async move { consumer.take().await });
     wait_for_consumers(&client, &path, 2).await;
@@ -244,7 +247,7 @@ async fn waiting_take_fails_when_the_session_expires() {
     let fixture = Fixture::start();
     let path = fixture.root("queue");
     let (direct, proxy) = (fixture.client().await, fixture.proxy());
-    let theirs = connect(proxy.address()).await;
+    let theirs = connect_with_short_session(proxy.address()).await;
     let queue = Queue::new(theirs.clone(), &path);
     let first = tokio::spawn(async move { queue.take().await });
     wait_for_consumers(&direct, &path, 1).await;

@@ -1,7 +1,7 @@
 //! Tests of masters and workers against a real server, including failovers and lost replies.
 
 use bytes::Bytes;
-use pinfold_client::{Acl, Client, CreateMode, Options, Outcome, WatcherType};
+use pinfold_client::{Acl, CreateMode, Outcome, WatcherType};
 use pinfold_recipes::{
     Cause, Master, MasterEvent, MasterOptions, Question, SubmitOptions, TaskQueue, Worker,
     WorkerEvent, WorkerOptions,
@@ -9,8 +9,8 @@ use pinfold_recipes::{
 use pinfold_server::embedded::Server;
 
 use crate::fixture::{
-    Fixture, MULTI, all_results, children, connect, next_assignment, spawn_echo_worker,
-    start_master, start_worker, wait_for_expiry, wait_until_elected,
+    Fixture, MULTI, all_results, children, connect, connect_with_short_session, next_assignment,
+    spawn_echo_worker, start_master, start_worker, wait_for_expiry, wait_until_elected,
 };
 
 fn payloads(count: u32) -> Vec<Bytes> {
@@ -21,15 +21,12 @@ fn payloads(count: u32) -> Vec<Bytes> {
 async fn every_task_is_assigned_and_completed_once() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
-    // The counts below are exact only if no connection is lost. A busy ZooKeeper can stall for
-    // longer than the fixture's session timeout, so these clients use the default timeout.
-    let connect = async || Client::connect(Options::new(&fixture.hosts)).await.expect("connect");
-    let client = connect().await;
+    let client = fixture.client().await;
     let master = start_master(&client, &root, "m1").await;
     wait_until_elected(&master).await;
     let mut workers = Vec::new();
     for id in ["w1", "w2", "w3"] {
-        workers.push(spawn_echo_worker(start_worker(&connect().await, &root, id, 8).await));
+        workers.push(spawn_echo_worker(start_worker(&fixture.client().await, &root, id, 8).await));
     }
     let queue = TaskQueue::new(client, &root);
     let payloads = payloads(300);
@@ -84,7 +81,8 @@ async fn assignment_parents_of_vanished_workers_are_deleted() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
     let (client, proxy) = (fixture.client().await, fixture.proxy());
-    let lost = start_worker(&connect(proxy.address()).await, &root, "lost", 1).await;
+    let lost =
+        start_worker(&connect_with_short_session(proxy.address()).await, &root, "lost", 1).await;
     for name in ["old", "older"] {
         let (parent, open) = (format!("{root}/assign/{name}"), Acl::open_unsafe());
         client
@@ -168,7 +166,7 @@ async fn standby_master_takes_over_from_stored_state() {
     let root = fixture.root("app");
     let proxy = fixture.proxy();
     let user = fixture.client().await;
-    let first = start_master(&connect(proxy.address()).await, &root, "m1").await;
+    let first = start_master(&connect_with_short_session(proxy.address()).await, &root, "m1").await;
     let token = wait_until_elected(&first).await;
     let second = start_master(&fixture.client().await, &root, "m2").await;
     let w1 = start_worker(&fixture.client().await, &root, "w1", 2).await;
@@ -233,7 +231,7 @@ async fn reassigned_task_has_one_result() {
     let leader = start_master(&client, &root, "m").await;
     wait_until_elected(&leader).await;
     let proxy = fixture.proxy();
-    let cut_off = connect(proxy.address()).await;
+    let cut_off = connect_with_short_session(proxy.address()).await;
     let w1 = start_worker(&cut_off, &root, "w1", 1).await;
     let queue = TaskQueue::new(client.clone(), &root);
     let options = SubmitOptions::default();
@@ -281,7 +279,7 @@ async fn commit_is_maybe_applied_if_result_is_forgotten_before_next_session() {
     let (client, proxy) = (fixture.client().await, fixture.proxy());
     let leader = start_master(&client, &root, "m").await;
     wait_until_elected(&leader).await;
-    let cut_off = connect(proxy.address()).await;
+    let cut_off = connect_with_short_session(proxy.address()).await;
     let worker = start_worker(&cut_off, &root, "w", 1).await;
     let queue = TaskQueue::new(client, &root);
     let task = queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
@@ -343,7 +341,7 @@ async fn vanished_worker_counts_as_a_failed_attempt() {
     let options = MasterOptions { max_attempts: 1, ..MasterOptions::new("m") };
     let leader = Master::start(&client, &root, options).await.expect("start a master");
     let proxy = fixture.proxy();
-    let w = start_worker(&connect(proxy.address()).await, &root, "w", 1).await;
+    let w = start_worker(&connect_with_short_session(proxy.address()).await, &root, "w", 1).await;
     let queue = TaskQueue::new(client, &root);
     let options = SubmitOptions::default();
     let task = queue.submit(Bytes::from_static(b"p"), options).await.expect("submit");

@@ -10,7 +10,9 @@ use pinfold_recipes::{
 };
 use serde_json::{Value, json};
 
-use crate::fixture::{Fixture, connect, next_assignment, start_master, start_worker};
+use crate::fixture::{
+    Fixture, connect_with_short_session, next_assignment, start_master, start_worker,
+};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -190,7 +192,7 @@ async fn master_keeps_unknown_fields_when_it_reclaims_a_task() {
     let task = submit_later_task(&client, &root).await;
     let _master = start_master(&client, &root, "m").await;
     let relay = fixture.proxy();
-    let vanishing = connect(relay.address()).await;
+    let vanishing = connect_with_short_session(relay.address()).await;
     let first = start_worker(&vanishing, &root, "first", 1).await;
     next_assignment(&first).await;
     relay.silence();

@@ -7,8 +7,8 @@ use futures::FutureExt;
 use pinfold_recipes::{Latency, QueueCounts, SubmitOptions, TaskId, TaskQueue};
 
 use crate::fixture::{
-    Fixture, SESSION_TIMEOUT, connect, next_assignment, start_master, start_worker,
-    wait_until_elected,
+    Fixture, SESSION_TIMEOUT, connect_with_short_session, next_assignment, start_master,
+    start_worker, wait_until_elected,
 };
 
 async fn submitted(queue: &TaskQueue) -> TaskId {
@@ -240,11 +240,11 @@ async fn stopping_does_not_wait_for_unreachable_servers() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
     let proxy = fixture.proxy();
-    let leader = start_master(&connect(proxy.address()).await, &root, "m").await;
+    let leader = start_master(&connect_with_short_session(proxy.address()).await, &root, "m").await;
     wait_until_elected(&leader).await;
     let [a, b, c] = ["a", "b", "c"].map(|id| {
         let (address, root) = (proxy.address(), root.clone());
-        async move { start_worker(&connect(address).await, &root, id, 1).await }
+        async move { start_worker(&connect_with_short_session(address).await, &root, id, 1).await }
     });
     let (a, b, c) = tokio::join!(a, b, c);
     let queue = TaskQueue::new(fixture.client().await, &root);

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use pinfold_client::{Client, Options, Outcome};
 use pinfold_recipes::{MAX_PAYLOAD, QueueCounts, SubmitOptions, TaskQueue, submit};
 
-use crate::fixture::{CREATES, Fixture, MULTI, children, connect};
+use crate::fixture::{CREATES, Fixture, MULTI, children, connect, connect_with_short_session};
 
 #[tokio::test]
 async fn workers_claim_tasks_without_a_master() {
@@ -114,7 +114,7 @@ async fn claiming_worker_reclaims_tasks_of_a_vanished_worker() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let proxy = fixture.proxy();
-    let lost = TaskQueue::new(connect(proxy.address()).await, &root);
+    let lost = TaskQueue::new(connect_with_short_session(proxy.address()).await, &root);
     let task = lost.submit(Bytes::from_static(b"p"), SubmitOptions::default()).await;
     let task = task.expect("submit");
     let claim = lost.claim("a").await.expect("claim a task");

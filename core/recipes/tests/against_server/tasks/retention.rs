@@ -3,22 +3,18 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use pinfold_client::{Acl, Client, CreateMode, MultiOp, Options};
+use pinfold_client::{Acl, Client, CreateMode, MultiOp};
 use pinfold_recipes::{
     Master, MasterBuilder, MasterOptions, TaskId, TaskOptions, TaskQueue, advance_sequences,
 };
 use pinfold_server::embedded::Server;
 use pinfold_testkit::relay::Relay;
 
-use crate::fixture::{CREATES, Fixture, MULTI, children, wait_until_elected};
+use crate::fixture::{CREATES, Fixture, MULTI, children, connect, wait_until_elected};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 /// The number of results in an old queue. Their names alone take 16 bytes each.
 const KEPT: u32 = 20_000;
-
-async fn connect(hosts: &str) -> Client {
-    Client::connect(Options::new(hosts)).await.expect("connect")
-}
 
 async fn lead(client: &Client, root: &str, builder: MasterBuilder) -> Master {
     let master = builder.start(client, root).await.expect("start a master");

@@ -2,12 +2,14 @@
 //! deadlines.
 
 use bytes::Bytes;
-use pinfold_client::{Client, Options};
+use pinfold_client::Client;
 use pinfold_recipes::{
     Cause, Failure, SubmitOptions, TaskQueue, Worker, WorkerEvent, WorkerOptions,
 };
 
-use crate::fixture::{Fixture, next_assignment, start_master, start_worker, wait_until_elected};
+use crate::fixture::{
+    Fixture, connect, next_assignment, start_master, start_worker, wait_until_elected,
+};
 
 fn body(text: &'static str) -> Bytes {
     Bytes::from_static(text.as_bytes())
@@ -183,10 +185,7 @@ async fn worker_detects_reassignment_during_a_disconnect() {
     let root = fixture.root("app");
     let (client, proxy) = (fixture.client().await, fixture.proxy());
     let _leader = start_master(&client, &root, "m").await;
-    let mut client_options = Options::new(proxy.address());
-    client_options.session_timeout = std::time::Duration::from_secs(20);
-    let w =
-        start_worker(&Client::connect(client_options).await.expect("connect"), &root, "w", 1).await;
+    let w = start_worker(&connect(proxy.address()).await, &root, "w", 1).await;
     let queue = TaskQueue::new(client.clone(), &root);
     let options = SubmitOptions { start_to_close_ms: 300, initial_backoff_ms: 0, ..plain() };
     let task = queue.submit(body("p"), options).await.expect("submit");

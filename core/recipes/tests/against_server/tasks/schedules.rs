@@ -8,8 +8,8 @@ use pinfold_recipes::{
 };
 
 use crate::fixture::{
-    Fixture, MULTI, children, connect, next_assignment, start_master, start_worker,
-    wait_until_elected,
+    Fixture, MULTI, children, connect, connect_with_short_session, next_assignment, start_master,
+    start_worker, wait_until_elected,
 };
 
 /// Waits until at least `count` tasks are waiting.
@@ -50,7 +50,8 @@ async fn failover_neither_skips_nor_repeats_due_times() {
     let (root, client, proxy) = (fixture.root("app"), fixture.client().await, fixture.proxy());
     let schedules = Schedules::new(client.clone(), &root);
     schedules.add("often", &Schedule::every(100, "p")).await.expect("add the schedule");
-    let first = start_master(&connect(proxy.address()).await, &root, "first").await;
+    let first =
+        start_master(&connect_with_short_session(proxy.address()).await, &root, "first").await;
     wait_until_elected(&first).await;
     waiting(&client, &root, 3).await;
     let second = start_master(&fixture.client().await, &root, "second").await;

@@ -9,7 +9,9 @@ use pinfold_recipes::{Queue, SubmitOptions, TaskId, TaskQueue, delete_tree};
 use pinfold_server::embedded::Server;
 use tokio::time::Instant;
 
-use crate::fixture::{CREATES, Fixture, MULTI, children, connect, wait_for_expiry};
+use crate::fixture::{
+    CREATES, Fixture, MULTI, children, connect, connect_with_short_session, wait_for_expiry,
+};
 
 fn keyed(key: &str) -> SubmitOptions {
     SubmitOptions { key: Some(key.to_owned()), ..SubmitOptions::default() }
@@ -17,11 +19,6 @@ fn keyed(key: &str) -> SubmitOptions {
 
 async fn submit(queue: &TaskQueue) -> Result<TaskId, Error> {
     queue.submit(Bytes::new(), SubmitOptions::default()).await
-}
-
-/// Connects with a session that outlasts the disconnects of a test, even on a busy machine.
-async fn connect_with_long_session(hosts: &str) -> Client {
-    Client::connect(Options::new(hosts)).await.expect("connect")
 }
 
 /// Waits for the next task, completes it and returns its ID.
@@ -34,7 +31,7 @@ async fn complete_next(queue: &TaskQueue) -> TaskId {
 #[tokio::test]
 async fn concurrent_submissions_keep_their_order_in_a_new_queue() {
     let fixture = Fixture::start();
-    let client = connect_with_long_session(&fixture.hosts).await;
+    let client = connect(&fixture.hosts).await;
     let queue = TaskQueue::new(client, &fixture.root("queue"));
     let tasks = join_all((0..1_000).map(|_| submit(&queue))).await;
     let tasks: Vec<TaskId> = tasks.into_iter().collect::<Result<_, _>>().expect("submit");
@@ -45,7 +42,7 @@ async fn concurrent_submissions_keep_their_order_in_a_new_queue() {
 async fn task_is_found_after_its_queue_was_recreated() {
     let fixture = Fixture::start();
     let (root, proxy, direct) = (fixture.root("queue"), fixture.proxy(), fixture.client().await);
-    let queue = TaskQueue::new(connect_with_long_session(proxy.address()).await, &root);
+    let queue = TaskQueue::new(connect(proxy.address()).await, &root);
     queue.submit_many(vec![Bytes::new(); 5]).await.expect("submit");
     // The numbers of the new queue are lower than those that the handle has seen.
     delete_tree(&direct, &root).await.expect("delete the queue");
@@ -91,7 +88,7 @@ async fn task_that_was_forgotten_before_the_reconnect_is_not_sent_again() {
     for (options, ops) in [(SubmitOptions::default(), CREATES), (keyed("k"), MULTI)] {
         let (root, proxy) = (fixture.root("queue"), fixture.proxy());
         let direct = TaskQueue::new(fixture.client().await, &root);
-        let queue = TaskQueue::new(connect_with_long_session(proxy.address()).await, &root);
+        let queue = TaskQueue::new(connect(proxy.address()).await, &root);
         submit(&queue).await.expect("submit");
         complete_next(&direct).await;
         proxy.close_after(ops);
@@ -114,7 +111,7 @@ async fn lost_request_is_sent_again_although_older_results_were_deleted() {
     let direct = TaskQueue::new(fixture.client().await, &root);
     submit(&direct).await.expect("submit");
     let old = complete_next(&direct).await;
-    let queue = TaskQueue::new(connect_with_long_session(proxy.address()).await, &root);
+    let queue = TaskQueue::new(connect(proxy.address()).await, &root);
     submit(&queue).await.expect("submit");
     proxy.lose_requests();
     let others = async {
@@ -134,7 +131,7 @@ async fn lost_request_is_sent_again_although_older_results_were_deleted() {
 async fn task_is_found_in_a_new_session() {
     let fixture = Fixture::start();
     let (root, proxy) = (fixture.root("queue"), fixture.proxy());
-    let client = connect(proxy.address()).await;
+    let client = connect_with_short_session(proxy.address()).await;
     let queue = TaskQueue::new(client.clone(), &root);
     let first = submit(&queue).await.expect("submit");
     proxy.close_after(CREATES);
@@ -168,7 +165,7 @@ async fn partly_applied_batches_report_maybe_applied() {
     // Always use an embedded server, because ZooKeeper does not enforce quotas by default.
     let builder = Server::builder().property("enforceQuota", "true").expect("set the property");
     let server = builder.start().expect("start a server");
-    let client = connect_with_long_session(&server.address()).await;
+    let client = connect(&server.address()).await;
     for root in ["/tasks", "/items"] {
         for path in [root.to_owned(), format!("/zookeeper/quota{root}/zookeeper_limits")] {
             pinfold_recipes::ensure_path(&client, &path).await.expect("create the path");
@@ -208,7 +205,7 @@ async fn only_the_default_backoff_limit_yields_to_a_longer_initial_backoff() {
 #[tokio::test]
 async fn ids_do_not_repeat_after_the_tasks_znode_is_deleted() {
     let fixture = Fixture::start();
-    let (client, root) = (connect_with_long_session(&fixture.hosts).await, fixture.root("queue"));
+    let (client, root) = (connect(&fixture.hosts).await, fixture.root("queue"));
     let [first, second] = [(); 2].map(|()| TaskQueue::new(client.clone(), &root));
     let mut tasks = Vec::new();
     for _ in 0..3 {

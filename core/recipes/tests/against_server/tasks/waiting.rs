@@ -6,7 +6,7 @@ use bytes::Bytes;
 use pinfold_recipes::{Cause, SubmitOptions, TaskQueue, delete_tree};
 use tokio::time::sleep;
 
-use crate::fixture::{Fixture, connect, wait_for_expiry};
+use crate::fixture::{Fixture, connect_with_short_session, wait_for_expiry};
 
 #[tokio::test]
 async fn result_and_progress_continue_in_a_new_session() {
@@ -14,7 +14,7 @@ async fn result_and_progress_continue_in_a_new_session() {
     let (root, proxy) = (fixture.root("queue"), fixture.proxy());
     let direct = TaskQueue::new(fixture.client().await, &root);
     let task = direct.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
-    let client = connect(proxy.address()).await;
+    let client = connect_with_short_session(proxy.address()).await;
     let queue = TaskQueue::new(client.clone(), &root);
     let mut progress = queue.progress(&task);
     let work = async {

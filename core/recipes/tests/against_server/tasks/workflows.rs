@@ -5,7 +5,7 @@ mod failures;
 use std::time::Duration;
 
 use bytes::Bytes;
-use pinfold_client::{Acl, Client, CreateMode, ErrorKind, Options};
+use pinfold_client::{Acl, Client, CreateMode, ErrorKind};
 use pinfold_recipes::{
     Assignment, HandlerOutcome, MAX_INPUTS, MAX_PAYLOAD, Master, MasterBuilder, MasterOptions,
     TaskId, TaskOptions, TaskQueue, TaskState, Worker, WorkerOptions, from_json,
@@ -26,7 +26,7 @@ struct Flow {
 impl Flow {
     async fn start(capacity: u32) -> Flow {
         let fixture = Fixture::start();
-        let client = Client::connect(Options::new(&fixture.hosts)).await.expect("connect");
+        let client = fixture.client().await;
         let root = fixture.root("flow");
         let options = WorkerOptions::new("w", capacity).with_functions(["", "alert"]);
         let worker = Worker::start(&client, &root, options).await.expect("start a worker");

@@ -5,7 +5,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_recipes::{Cause, SubmitOptions, TaskQueue, WorkerEvent};
 
-use crate::fixture::{Fixture, connect, next_assignment, start_master, start_worker};
+use crate::fixture::{
+    Fixture, connect_with_short_session, next_assignment, start_master, start_worker,
+};
 
 #[tokio::test]
 async fn suspect_stays_one_on_another_worker() {
@@ -85,7 +87,8 @@ async fn last_attempt_is_revoked_only_when_a_server_reports_the_expiry() {
     let fixture = Fixture::start();
     let (client, root, proxy) = (fixture.client().await, fixture.root("cut-off"), fixture.proxy());
     let _master = start_master(&client, &root, "m").await;
-    let worker = start_worker(&connect(proxy.address()).await, &root, "w", 2).await;
+    let worker =
+        start_worker(&connect_with_short_session(proxy.address()).await, &root, "w", 2).await;
     worker.outlast_outages();
     let queue = TaskQueue::new(client.clone(), &root);
     let once = SubmitOptions { max_attempts: Some(1), ..SubmitOptions::default() };
