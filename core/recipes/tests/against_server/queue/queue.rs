@@ -63,8 +63,7 @@ async fn items_are_taken_in_fifo_order() {
 async fn cancelled_take_does_not_skip_an_item() {
     let fixture = Fixture::start();
     let proxy = fixture.proxy();
-    let queue =
-        Queue::new(connect_with_short_session(proxy.address()).await, &fixture.root("queue"));
+    let queue = Queue::new(connect(proxy.address()).await, &fixture.root("queue"));
     queue.put_many(["a", "b", "c"].map(Bytes::from).to_vec()).await.unwrap();
     assert_eq!(queue.take().await.unwrap().data, "a");
     proxy.silence();
