@@ -28,6 +28,7 @@ const CASES: &[Gap] = &[
 const RECIPE_TESTS: &[Gap] = &[
     ("contender_without_read_permission_leaves_the_queue", (3, 6), "needs `getAllChildrenNumber`"),
     ("paused_queue_assigns_no_tasks_to_workers", (3, 6), EMULATED),
+    ("resumed_queue_starts_with_its_most_urgent_task", (3, 6), EMULATED),
 ];
 
 /// Cases that pass on every release, because the client uses a fallback on older ones.

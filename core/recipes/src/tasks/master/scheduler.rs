@@ -57,10 +57,9 @@ pub(crate) struct Scheduler {
     have_abilities_changed: bool,
     limiter: Limiter,
     deadlines: Deadlines,
-    /// The time at which the scheduler was created.
-    created: Instant,
-    /// The backlog's marks at the first plan. Assignments wait until those tasks have been read.
-    first_marks: Option<ReadMarks>,
+    /// The tasks that must be read before any is assigned, and the deadline for reading them. This
+    /// is `None` while the queue is paused or has no workers.
+    ranking: Option<(ReadMarks, Instant)>,
     /// The time at which to plan again, if a time limit holds back a task.
     replan_at: Option<Instant>,
     is_paused: bool,
@@ -115,8 +114,7 @@ impl Scheduler {
             have_abilities_changed: true,
             limiter: Limiter::new(now),
             deadlines: Deadlines::default(),
-            created: now,
-            first_marks: None,
+            ranking: None,
             replan_at: None,
             is_paused: false,
             is_muted: false,
@@ -285,7 +283,10 @@ impl Scheduler {
             (QueueNode::Progress(task), EventKind::Created | EventKind::DataChanged) => {
                 self.deadlines.heartbeat(&task, self.now);
             }
-            (QueueNode::Paused, EventKind::Created) => self.is_paused = true,
+            (QueueNode::Paused, EventKind::Created) => {
+                self.is_paused = true;
+                self.ranking = None;
+            }
             (QueueNode::Paused, EventKind::Deleted) => self.is_paused = false,
             _ => {}
         }
@@ -383,6 +384,9 @@ impl Scheduler {
     fn worker_left(&mut self, worker: String, out: &mut Vec<Action>) {
         let Some(state) = self.workers.states.remove(&worker) else { return };
         self.have_abilities_changed = true;
+        if self.workers.states.is_empty() {
+            self.ranking = None;
+        }
         self.limiter.on_worker_left(&worker, self.now);
         out.push(Action::Emit(MasterEvent::WorkerLeft { worker: worker.clone() }));
         let mut tasks: Vec<TaskId> = state.assigned.into_iter().collect();

@@ -34,9 +34,11 @@ async fn revoked(worker: &Worker) -> (i64, Cause, String) {
     }
 }
 
+/// Returns tasks whose order does not depend on when the delay of `late` ends.
 fn batch() -> Vec<(Bytes, SubmitOptions)> {
     vec![
-        (body("late"), SubmitOptions { delay_ms: 700, priority: 9, ..plain() }),
+        (body("tomorrow"), SubmitOptions { delay_ms: 86_400_000, priority: 9, ..plain() }),
+        (body("late"), SubmitOptions { delay_ms: 700, priority: -2, ..plain() }),
         (body("low"), SubmitOptions { priority: -1, ..plain() }),
         (body("first"), plain()),
         (body("second"), plain()),
@@ -64,6 +66,24 @@ async fn master_assigns_by_priority_delay_and_ability() {
     assert_eq!(order, ["high", "first", "second", "low", "late"]);
     let g = worker_with(&client, &root, "g", &["cpu", "gpu"]).await;
     assert_eq!(next_assignment(&g).await.payload, "gpu");
+}
+
+#[tokio::test]
+async fn resumed_queue_starts_with_its_most_urgent_task() {
+    let fixture = Fixture::start();
+    let root = fixture.root("app");
+    let client = fixture.client().await;
+    let _leader = start_master(&client, &root, "m").await;
+    let w = start_worker(&client, &root, "w", 1).await;
+    let queue = TaskQueue::new(client.clone(), &root);
+    queue.submit(body("p"), plain()).await.expect("submit");
+    w.complete(&next_assignment(&w).await, Bytes::new()).await.expect("commit the result");
+    queue.pause().await.expect("pause");
+    let mut burst = vec![(body("normal"), plain()); 1_000];
+    burst.push((body("urgent"), SubmitOptions { priority: 1, ..plain() }));
+    queue.submit_batch(burst).await.expect("submit");
+    queue.resume().await.expect("resume");
+    assert_eq!(next_assignment(&w).await.payload, "urgent");
 }
 
 #[tokio::test]

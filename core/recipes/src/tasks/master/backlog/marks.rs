@@ -1,8 +1,8 @@
 //! Tracks up to which generation a backlog has read all of its tasks.
 //!
 //! Retention must not delete a result before the master has read the tasks that may need it, and a
-//! new master reads the priorities before it assigns. A busy backlog always has unread tasks, so it
-//! advances a mark in rounds: each round waits for the tasks that were unread when it began.
+//! master reads the priorities before it starts to assign. A busy backlog always has unread tasks,
+//! so it advances a mark in rounds: each waits for the tasks that were unread when it began.
 
 /// The progress of a backlog's reads, in generations.
 #[derive(Clone, Copy, Debug, Default)]

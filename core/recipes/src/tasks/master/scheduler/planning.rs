@@ -13,7 +13,7 @@ use crate::tasks::master::workers::{AssignmentTerms, Eligible, choose};
 use crate::tasks::placement::RECONSIDER_INTERVAL;
 use crate::tasks::record::TaskId;
 
-/// The longest time for which a new scheduler assigns nothing because it is still reading the
+/// The longest time for which the scheduler assigns nothing because it is still reading the
 /// priorities of the waiting tasks.
 pub(super) const MAX_RANKING_DELAY: Duration = Duration::from_secs(5);
 
@@ -45,13 +45,17 @@ impl Scheduler {
         self.requests.retain(|task, generation| self.backlog.is_current(task, generation));
         self.workers.reservations.retain(|lane, _| self.backlog.rank(lane, 0).is_some());
         self.replan_at = None;
-        let (marks, ranked_at) = (self.backlog.read_marks(), self.created + MAX_RANKING_DELAY);
-        if self.now < ranked_at && !marks.has_read(*self.first_marks.get_or_insert(marks)) {
-            self.replan_at = Some(ranked_at);
-        } else if !self.is_paused && self.rejections.has_elapsed(self.now) {
-            self.assign_ready(strategy, out);
-            if self.workers.finish_rounds() {
+        let marks = self.backlog.read_marks();
+        if !self.is_paused && !self.workers.states.is_empty() {
+            let (known, deadline) =
+                *self.ranking.get_or_insert((marks, self.now + MAX_RANKING_DELAY));
+            if self.now < deadline && !marks.has_read(known) {
+                self.replan_at = Some(deadline);
+            } else if self.rejections.has_elapsed(self.now) {
                 self.assign_ready(strategy, out);
+                if self.workers.finish_rounds() {
+                    self.assign_ready(strategy, out);
+                }
             }
         }
         for name in self.unknown_functions.check(&self.backlog, self.now) {

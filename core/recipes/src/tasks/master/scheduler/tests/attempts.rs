@@ -377,6 +377,42 @@ fn new_master_reads_the_priorities_before_it_assigns() {
 }
 
 #[test]
+fn only_the_first_worker_waits_for_unread_priorities() {
+    let mut scheduler = scheduler(&[("gone", 1)], 0);
+    scheduler.on_event(QueueNode::Worker("gone".into()), EventKind::Deleted, &mut Vec::new());
+    (1..=2).for_each(|n| scheduler.submit(n, |_| {}));
+    let join = |scheduler: &mut Scheduler, worker: &str| {
+        scheduler.on_event(QueueNode::Worker(worker.into()), EventKind::Created, &mut Vec::new());
+        scheduler.on_worker_read(worker, head(1), &mut Vec::new());
+    };
+    scheduler.wait(MAX_RANKING_DELAY);
+    scheduler.on_event(QueueNode::Task(task(3)), EventKind::Created, &mut Vec::new());
+    join(&mut scheduler, "a");
+    assert_eq!(scheduler.step(), "");
+    let mut urgent = ready(3, 3);
+    urgent.head.priority = 1;
+    scheduler.on_task_read(&task(3), 3, Some(urgent));
+    assert_eq!(scheduler.step(), "3a");
+    scheduler.on_event(QueueNode::Task(task(4)), EventKind::Created, &mut Vec::new());
+    join(&mut scheduler, "b");
+    assert_eq!(scheduler.step(), "1b");
+}
+
+#[test]
+fn resumed_queue_waits_for_unread_priorities_for_a_limited_time() {
+    let mut scheduler = scheduler(&[("a", 1)], 0);
+    scheduler.on_event(QueueNode::Paused, EventKind::Created, &mut Vec::new());
+    scheduler.submit(1, |_| {});
+    scheduler.wait(MAX_RANKING_DELAY);
+    scheduler.on_event(QueueNode::Task(task(2)), EventKind::Created, &mut Vec::new());
+    scheduler.on_event(QueueNode::Paused, EventKind::Deleted, &mut Vec::new());
+    assert_eq!(scheduler.step(), "");
+    assert_eq!(scheduler.next_timer(), Some(scheduler.now + MAX_RANKING_DELAY));
+    scheduler.wait(MAX_RANKING_DELAY);
+    assert_eq!(scheduler.step(), "1a");
+}
+
+#[test]
 fn task_keeps_its_place_if_the_assignment_parent_is_missing() {
     let mut scheduler = scheduler(&[("a", 1)], 2);
     let (_, worker, ready) = scheduler.assignments().remove(0);
