@@ -45,19 +45,19 @@ pub(crate) fn generate(is_check: bool) -> Result<()> {
     step::run(Command::new(workspace::binary("pinfold-gen")?).args(is_check.then_some("--check")))
 }
 
-/// Runs the simulation. It is fully optimised unless the arguments include `--debug` or
-/// `--quick-build`.
+/// Runs the simulation. It is fully optimised unless the arguments include `--debug`,
+/// `--quick-build` or `--help`.
 pub(crate) fn run_simulation(mut args: Args) -> Result<()> {
     let mut take = |flag: &str| args.arguments.extract_if(.., |word| word == flag).count() > 0;
     let (is_debug, is_quick) = (take("--debug"), take("--quick-build"));
-    if is_debug {
+    if is_debug || args.arguments.iter().any(|word| word == "--help" || word == "-h") {
         return run("pinfold-sim", args);
     }
     if is_quick {
         step::run(workspace::quick_simulation("build").args(["--bin", "pinfold-sim"]))?;
         return exec(&workspace::debug_dir()?.join("pinfold-sim"), args);
     }
-    let mut build = workspace::cargo(&["build", "-q", "-p", "pinfold-sim"]);
+    let mut build = workspace::cargo(&["build", "-p", "pinfold-sim"]);
     // The simulation needs `--cfg tokio_unstable` from .cargo/config.toml. Cargo ignores the flags
     // in that file if RUSTFLAGS is set, so we add the flag here.
     if let Ok(flags) = std::env::var("RUSTFLAGS") {
