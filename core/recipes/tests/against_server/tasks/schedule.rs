@@ -55,6 +55,7 @@ async fn master_assigns_by_priority_delay_and_ability() {
     let leader = start_master(&client, &root, "m").await;
     wait_until_elected(&leader).await;
     let queue = TaskQueue::new(client.clone(), &root);
+    let submitted = tokio::time::Instant::now();
     queue.submit_batch(batch()).await.expect("submit");
     let w = worker_with(&client, &root, "w", &[]).await;
     let mut order = Vec::new();
@@ -64,6 +65,7 @@ async fn master_assigns_by_priority_delay_and_ability() {
         w.complete(&assignment, assignment.payload.clone()).await.expect("commit the result");
     }
     assert_eq!(order, ["high", "first", "second", "low", "late"]);
+    assert!(submitted.elapsed().as_millis() >= 690, "the delayed task started early");
     let g = worker_with(&client, &root, "g", &["cpu", "gpu"]).await;
     assert_eq!(next_assignment(&g).await.payload, "gpu");
 }
@@ -76,6 +78,7 @@ async fn resumed_queue_starts_with_its_most_urgent_task() {
     let _leader = start_master(&client, &root, "m").await;
     let w = start_worker(&client, &root, "w", 1).await;
     let queue = TaskQueue::new(client.clone(), &root);
+    // A completed task shows that the master has finished its scan and is assigning.
     queue.submit(body("p"), plain()).await.expect("submit");
     w.complete(&next_assignment(&w).await, Bytes::new()).await.expect("commit the result");
     queue.pause().await.expect("pause");
@@ -91,12 +94,14 @@ async fn claims_follow_priority_delay_and_ability() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
+    let submitted = tokio::time::Instant::now();
     queue.submit_batch(batch()).await.expect("submit");
     for expected in ["high", "first", "second", "low", "late"] {
         let claim = queue.claim("w").await.expect("claim a task");
         assert_eq!(claim.payload, expected);
         claim.complete(Bytes::new()).await.expect("commit the result");
     }
+    assert!(submitted.elapsed().as_millis() >= 690, "the delayed task started early");
     let claim = queue.claim_able("g", &["gpu".to_owned()]).await.expect("claim a task");
     assert_eq!(claim.payload, "gpu");
     claim.release().await.expect("release the task");
