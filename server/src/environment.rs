@@ -83,6 +83,13 @@ pub trait World: fmt::Debug + Send + Sync {
     /// Called when the server `id` becomes the leader for `term`.
     fn leads(&self, id: NodeId, term: u64);
 
+    /// Called when the server `id` has replayed its log, with the number of membership changes
+    /// after its commit index.
+    fn recovered(&self, _id: NodeId, _uncommitted_changes: usize) {}
+
+    /// Called when the server has appended a membership change, but has not synced it yet.
+    fn appended_membership(&self) {}
+
     /// Called when the server `id` has applied a log entry. `place` is the index and term of the
     /// entry, and `zxid` is the zxid that it was assigned.
     fn applied(&self, id: NodeId, place: (u64, u64), entry: &[u8], zxid: i64);
@@ -298,6 +305,11 @@ impl Environment {
             Some(_) => Ok(work()),
             None => Ok(tokio::task::spawn_blocking(work).await?),
         }
+    }
+
+    /// Returns the simulation, which observes the server, or `None` on a real system.
+    pub(crate) fn observer(&self) -> Option<&dyn World> {
+        self.world.as_deref()
     }
 
     pub(crate) fn leads(&self, id: NodeId, term: u64) {

@@ -221,7 +221,13 @@ impl LogStore for DiskLog {
                 data: data.clone(),
             })
             .collect();
-        self.log.append(&records).map_err(classify)
+        self.log.append(&records).map_err(classify)?;
+        if let Some(world) = self.environment.observer()
+            && entries.iter().any(|entry| entry.kind == EntryKind::Membership)
+        {
+            world.appended_membership();
+        }
+        Ok(())
     }
 
     fn begin_sync(&mut self) {

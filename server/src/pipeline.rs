@@ -27,7 +27,9 @@ mod timers;
 
 use std::sync::Arc;
 
-use pinfold_replication::{Consensus, Error as ConsensusError, NodeId, RaftNode, ReadState};
+use pinfold_replication::{
+    Consensus, EntryKind, Error as ConsensusError, NodeId, RaftNode, ReadState,
+};
 use pinfold_state::{Body, Entry};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::{Instant, timeout_at};
@@ -110,6 +112,11 @@ impl Pipeline {
     /// returns.
     pub(crate) fn recover(&mut self) -> Result<(), ServerError> {
         self.run_until_idle()?;
+        if let Some(world) = self.shared.environment.observer() {
+            let uncommitted = self.consensus.entries_after(self.consensus.status().commit)?;
+            let changes = uncommitted.iter().filter(|entry| entry.kind == EntryKind::Membership);
+            world.recovered(self.consensus.id(), changes.count());
+        }
         self.review_formation(&self.recorded_members())?;
         if self.log.membership().is_single(self.consensus.id()) && !self.postpones_election() {
             self.consensus.campaign()?;

@@ -1,10 +1,11 @@
 //! Runs a server as a task in a simulation instead of on its own threads.
 
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 
 use pinfold_replication::NodeId;
 use pinfold_state::StateMachine;
 use pinfold_storage::Claim;
+use tokio::sync::watch;
 
 use crate::bootstrap::{Bootstrap, Recovered};
 use crate::config::Config;
@@ -23,13 +24,15 @@ pub type Boxed<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 /// Runs a server until `stop` completes or the server fails.
 ///
 /// The current runtime must be single-threaded. Tasks that the server spawns keep running until the
-/// runtime is dropped.
+/// runtime is dropped. The pipeline stands still while `may_run` is `false`, as if it were waiting
+/// for the disk.
 pub fn serve(
     config: Config,
     environment: Environment,
     stop: Boxed<()>,
+    may_run: watch::Receiver<bool>,
 ) -> Boxed<Result<(), ServerError>> {
-    Box::pin(run(config, environment, stop))
+    Box::pin(run(config, environment, stop, may_run))
 }
 
 /// Initializes a data directory like [`adopt`](crate::log_store::adopt), in `environment`.
@@ -46,7 +49,12 @@ pub fn adopt(
     crate::log_store::adopt_in(environment, claim, id, state)
 }
 
-async fn run(config: Config, environment: Environment, stop: Boxed<()>) -> Result<(), ServerError> {
+async fn run(
+    config: Config,
+    environment: Environment,
+    stop: Boxed<()>,
+    mut may_run: watch::Receiver<bool>,
+) -> Result<(), ServerError> {
     let bootstrap = Bootstrap::begin(config, environment)?;
     let sender = bootstrap.shared.pipeline();
     tokio::spawn(async move {
@@ -54,7 +62,17 @@ async fn run(config: Config, environment: Environment, stop: Boxed<()>) -> Resul
         let _ = sender.send(Message::Stop);
     });
     let Recovered { mut pipeline, directory, .. } = bootstrap.start().await?;
-    let ended = pipeline.run().await;
+    let ended = {
+        let mut running = pin!(pipeline.run());
+        loop {
+            let is_running = *may_run.borrow_and_update();
+            tokio::select! {
+                biased;
+                Ok(()) = may_run.changed() => {}
+                ended = &mut running, if is_running => break ended,
+            }
+        }
+    };
     pipeline.finish();
     drop(directory);
     ended

@@ -28,6 +28,10 @@ use writes::Writes;
 /// The state of all invariant checks for one run.
 #[derive(Default)]
 pub(crate) struct Checks {
+    /// The virtual time since the start of the run, in milliseconds.
+    pub(crate) now_ms: u64,
+    /// The number of completed changes to the members.
+    pub(crate) membership_changes: u64,
     pub(crate) consensus: Consensus,
     pub(crate) model: ReferenceModel,
     pub(crate) sessions: Sessions,
@@ -45,9 +49,12 @@ impl Checks {
         self.sessions = Sessions::default();
         for (id, session) in state.sessions().iter() {
             self.sessions.on_opened(id, session.timeout_ms as u64);
+            // A server expires the session if its client has seen the discarded history.
+            self.sessions.allow_end(id);
         }
         self.forming = Some(state.sessions().iter().map(|(id, _)| id).collect());
         self.consensus = Consensus::restored();
+        self.consensus.on_fault(false);
         self.model = ReferenceModel::restored(state);
     }
 
@@ -142,10 +149,14 @@ impl Checks {
                 if error == 0 =>
             {
                 self.sessions.on_opened(session, *timeout_ms as u64);
+                return self.sessions.check_moved(session);
+            }
+            Body::Activate { .. } => {
+                self.membership_changes += 1;
                 return Ok(());
             }
             Body::CloseSession if applied.outcome == Outcome::SessionClosed => {
-                self.sessions.on_ended(session, entry.time_ms)?;
+                self.sessions.on_ended(session, self.now_ms)?;
                 if let Some(path) = self.model.ephemeral_of(session) {
                     return Err(format!("ephemeral {path} outlived its session {session:#x}"));
                 }

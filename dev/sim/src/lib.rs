@@ -23,20 +23,22 @@
 //! model. The `checks` module contains the following:
 //!
 //! - `consensus`: Each term has at most one leader. All servers apply the same entries with the
-//!   same zxids and reach the same state.
+//!   same zxids and reach the same state. A slow link causes no election.
 //! - `writes`: Each acknowledged write appears in the log once, with the zxid and result from its
-//!   reply. It is ordered after every write that was acknowledged before it was sent.
+//!   reply. It is ordered after every write that was acknowledged before it was sent. No reply
+//!   is older than a lease.
 //! - `outcomes`: If a write is reported as applied or as not applied, the log agrees.
 //! - `reads`: Each read returns exactly the state as of the zxid in its reply.
 //! - `recorder`: Replies arrive in request order, and a session never observes an older state than
 //!   it has already seen.
 //! - `watches`: Each watch delivers its events once and in order. An event arrives before any reply
 //!   that reflects the change, even across reconnections.
-//! - `sessions`: An active session never expires, and a live session is never reported as expired.
-//!   Ending a session deletes exactly its own ephemeral znodes.
+//! - `sessions`: No session expires within its timeout of a request that was answered, or long
+//!   after it. A live session is never reported as expired, and never loses its connection to an
+//!   abandoned handshake. Ending a session deletes exactly its own ephemeral znodes.
 //!
 //! In addition, `simulation.rs` checks that writes resume and that every server catches up once the
-//! faults have ended.
+//! faults have ended. No server may start with a membership that is two changes old.
 //!
 //! In [`Scenario::Recipes`], the clients use the recipes, which are checked by `checks/recipes`:
 //!

@@ -34,8 +34,9 @@ struct Arguments {
     #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(20..))]
     seconds: u64,
     /// Initial number of servers; two more may join. The storage scenario always starts with one
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=9))]
-    nodes: u64,
+    /// [default: 3 or 5 by seed for requests and recipes, otherwise 3]
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..=9))]
+    nodes: Option<u64>,
     /// Plant a bug to verify that it is caught; `list` shows the bugs and `count` tries each one
     #[arg(long)]
     bug: Option<String>,
@@ -186,9 +187,9 @@ fn print_violation(arguments: &Arguments, config: &RunConfig, violation: Violati
     let RunConfig { seed, servers, seconds, .. } = config;
     let scenario = config.scenario.to_possible_value();
     let scenario = scenario.as_ref().map_or("requests", |value| value.get_name());
-    let command = format!(
-        "cargo x sim --scenario {scenario} --seed {seed} --nodes {servers} --seconds {seconds}{bug}"
-    );
+    let nodes = servers.map_or(String::new(), |servers| format!(" --nodes {servers}"));
+    let command =
+        format!("cargo x sim --scenario {scenario} --seed {seed}{nodes} --seconds {seconds}{bug}");
     let Violation { at_ms, message, trace, .. } = violation.clone();
     if !arguments.json {
         println!("violation: {violation}");

@@ -4,9 +4,9 @@ use std::fmt;
 
 use clap::ValueEnum;
 
-use crate::Bug;
 use crate::faults::schedule::{ScheduledFault, plan};
 use crate::simulation::Simulation;
+use crate::{Bug, Random};
 
 /// The number of clients in a run.
 pub(crate) const CLIENTS: u64 = 4;
@@ -81,10 +81,12 @@ pub struct RunConfig {
     pub seed: u64,
     /// The scenario to simulate.
     pub scenario: Scenario,
-    /// The initial number of servers. [`Scenario::Storage`] ignores this and starts with one.
-    pub servers: u64,
+    /// The initial number of servers. With `None`, the seed chooses three or five in
+    /// [`Scenario::Requests`] and [`Scenario::Recipes`], and the other scenarios have three.
+    /// [`Scenario::Storage`] always starts with one.
+    pub servers: Option<u64>,
     /// The virtual duration of the run, in seconds. It is raised to the scenario's minimum if
-    /// needed.
+    /// needed, and extended if the seed has long sessions.
     pub seconds: u64,
     /// The bug to plant, if any.
     pub bug: Option<Bug>,
@@ -93,16 +95,43 @@ pub struct RunConfig {
 impl RunConfig {
     /// Returns the number of servers that the ensemble starts with.
     pub(crate) fn initial_servers(&self) -> u64 {
-        if self.scenario == Scenario::Storage { 1 } else { self.servers }
+        match (self.scenario, self.servers) {
+            (Scenario::Storage, _) => 1,
+            (_, Some(servers)) => servers,
+            (_, None) => self.draw(1, &[3, 5]),
+        }
+    }
+
+    /// Returns the timeout to which the servers raise shorter sessions, or 0 if they keep their
+    /// default.
+    pub(crate) fn min_session_ms(&self) -> u64 {
+        self.draw(2, &[0, 0, 0, 0, 0, 0, 0, 10_000, 10_000, 30_000])
+    }
+
+    /// Returns `true` if each server has a client that keeps sending `sync`.
+    pub(crate) fn has_sync_probes(&self) -> bool {
+        self.scenario == Scenario::Requests && self.draw(3, &[false, true])
+    }
+
+    /// Returns the seed's choice for the parameter with this number. Only the two general scenarios
+    /// vary their parameters; the others use the first choice.
+    fn draw<T: Copy>(&self, parameter: u64, choices: &[T]) -> T {
+        match self.scenario {
+            Scenario::Requests | Scenario::Recipes => {
+                *Random::new(self.seed ^ (parameter << 56)).pick(choices)
+            }
+            _ => choices[0],
+        }
     }
 
     pub(crate) fn end_ms(&self) -> u64 {
-        (self.seconds * 1000).max(self.scenario.min_duration_ms())
+        self.recovery_from_ms() + self.scenario.recovery_ms() + 2 * self.min_session_ms()
     }
 
     /// Returns the time at which faults end and the recovery period begins.
     pub(crate) fn recovery_from_ms(&self) -> u64 {
-        self.end_ms() - self.scenario.recovery_ms()
+        let duration_ms = (self.seconds * 1000).max(self.scenario.min_duration_ms());
+        duration_ms - self.scenario.recovery_ms() + self.min_session_ms()
     }
 
     pub(crate) fn closing_ms(&self) -> u64 {
@@ -185,7 +214,7 @@ impl fmt::Display for Violation {
 
 /// Returns the fault schedule for `config`.
 pub fn schedule(config: &RunConfig) -> Vec<ScheduledFault> {
-    plan(config.seed, config.scenario, config.initial_servers(), config.recovery_from_ms())
+    plan(config)
 }
 
 /// Runs the simulation with the fault schedule derived from the seed.

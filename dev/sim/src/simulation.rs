@@ -1,6 +1,7 @@
 //! The main loop, which advances the servers, the clients and the operator in lockstep.
 
 mod damage;
+mod delays;
 mod injection;
 mod recovery;
 
@@ -16,7 +17,7 @@ use crate::run::{CLIENTS, CLOSING_MS, RunConfig, SPARES, Scenario};
 use crate::workload::operator::{self, Reconfiguration};
 use crate::workload::recipes::unreliable::{self, Script};
 use crate::workload::recipes::{capacity, limits, workflows};
-use crate::workload::{recipes, requests};
+use crate::workload::{probes, recipes, requests};
 use crate::world::actor::{Actor, STEP_MS};
 use crate::world::network::{Host, HostId, Network};
 use crate::world::phase::{CurrentPhase, Phase};
@@ -25,7 +26,7 @@ use crate::{CrashKind, Random};
 use damage::PlannedDamage;
 use injection::FollowUp;
 
-/// The host ID of the operator's machine.
+/// The host ID of the operator's machine, which also runs the probes.
 const OPERATOR: HostId = 99;
 /// Client host IDs start after this value. Every client process gets a new ID.
 const CLIENT_HOSTS: HostId = 100;
@@ -64,6 +65,9 @@ pub(crate) struct Simulation {
     is_suspended: bool,
     /// The next damage to each server's files, keyed by server ID.
     planned_damage: BTreeMap<u64, PlannedDamage>,
+    /// The last log index as of the last review of the sessions, and the numbers of leaders,
+    /// crashes and membership changes at that time.
+    reviewed: (u64, (usize, u64, u64)),
     /// The number of times a file was damaged or deleted.
     pub(crate) damaged_files: u64,
 }
@@ -95,6 +99,7 @@ impl Simulation {
             backup: None,
             is_suspended: false,
             planned_damage: BTreeMap::new(),
+            reviewed: Default::default(),
             damaged_files: 0,
         };
         for id in 1..=config.initial_servers() + SPARES {
@@ -107,6 +112,9 @@ impl Simulation {
             simulation.clients.push(client);
         }
         let host = Host { network: simulation.network.clone(), id: OPERATOR };
+        for server in (1..=config.initial_servers()).filter(|_| config.has_sync_probes()) {
+            simulation.operator.spawn(probes::keep_syncing(host.clone(), server));
+        }
         simulation.operator.spawn(operator::run(host, config.initial_servers(), changes));
         simulation
     }
@@ -184,6 +192,10 @@ impl Simulation {
             if self.now_ms == end_ms - PROGRESS_MS {
                 progress = self.progress();
             }
+            self.recorder.with(|checks| checks.now_ms = self.now_ms);
+            if self.now_ms.is_multiple_of(delays::REVIEW_MS) {
+                self.review_sessions()?;
+            }
             self.inject_faults();
             self.inflict_damage();
             self.network.step(self.now_ms);
@@ -234,8 +246,6 @@ impl Simulation {
                     ));
                 }
             }
-            let open = checks.model.state().sessions().iter().map(|(id, _)| id);
-            checks.sessions.check_open(open, self.now_ms)?;
             match self.config.scenario {
                 Scenario::Requests | Scenario::Storage => Ok(()),
                 Scenario::Damage => self.check_repaired(),

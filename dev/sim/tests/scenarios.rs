@@ -6,7 +6,7 @@
 use pinfold_sim::{Bug, Report, RunConfig, Scenario, run, run_range, run_with, schedule, shrink};
 
 const REQUESTS: RunConfig =
-    RunConfig { seed: 0, scenario: Scenario::Requests, servers: 3, seconds: 30, bug: None };
+    RunConfig { seed: 0, scenario: Scenario::Requests, servers: None, seconds: 30, bug: None };
 const RECIPES: RunConfig = RunConfig { scenario: Scenario::Recipes, seconds: 60, ..REQUESTS };
 const LIFECYCLE: RunConfig = RunConfig { scenario: Scenario::Lifecycle, seconds: 60, ..REQUESTS };
 const RECOVERY: RunConfig = RunConfig { scenario: Scenario::Recovery, seconds: 50, ..REQUESTS };
@@ -15,7 +15,7 @@ const WORKERS: RunConfig = RunConfig { scenario: Scenario::Workers, ..REQUESTS }
 const LIMITS: RunConfig = RunConfig { scenario: Scenario::Limits, ..REQUESTS };
 const CAPACITY: RunConfig = RunConfig { scenario: Scenario::Capacity, ..REQUESTS };
 const WORKFLOWS: RunConfig = RunConfig { scenario: Scenario::Workflows, ..REQUESTS };
-const STORAGE: RunConfig = RunConfig { scenario: Scenario::Storage, servers: 1, ..REQUESTS };
+const STORAGE: RunConfig = RunConfig { scenario: Scenario::Storage, ..REQUESTS };
 
 /// Asserts that the first `seeds` seeds pass, and returns their combined report.
 fn assert_passes(config: RunConfig, seeds: u64) -> Report {
@@ -35,7 +35,7 @@ fn assert_caught(config: RunConfig, seeds: u64, name: &str, expected: &str) {
 
 #[test]
 fn requests_pass_with_three_and_five_servers() {
-    for servers in [3, 5] {
+    for servers in [Some(3), Some(5)] {
         let report = assert_passes(RunConfig { servers, ..REQUESTS }, 2);
         assert!(report.replies > 4000, "{report:?}");
         assert!(report.events > 100, "{report:?}");

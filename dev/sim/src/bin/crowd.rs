@@ -27,7 +27,7 @@ use serde::Serialize;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::runtime::Builder;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::sync::{Mutex, oneshot};
+use tokio::sync::{Mutex, oneshot, watch};
 
 /// The capacity of each direction of a client connection, in bytes.
 const BUFFER_BYTES: usize = 4096;
@@ -179,7 +179,7 @@ fn run(arguments: &Arguments) -> Result<String, Box<dyn std::error::Error>> {
         let stopped = Box::pin(async {
             let _ = stopped.await;
         });
-        let served = simulation::serve(config, environment, stopped);
+        let served = simulation::serve(config, environment, stopped, watch::channel(true).1);
         runtime.block_on(served).map_err(io::Error::other)
     });
     let runtime = Builder::new_current_thread().enable_all().build()?;

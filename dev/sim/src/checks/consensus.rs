@@ -1,7 +1,7 @@
 //! Checks that the servers agree with each other.
 //!
 //! Each term has at most one leader. All servers must apply the same entries with the same zxids
-//! and reach the same state.
+//! and reach the same state. Slow links and the faults of clients must not cause an election.
 
 use std::collections::BTreeMap;
 
@@ -17,6 +17,8 @@ pub(crate) struct Consensus {
     digests: BTreeMap<u64, (u64, u64)>,
     /// The log index of the latest digest reported by each server.
     applied_indexes: BTreeMap<u64, u64>,
+    /// Whether all faults so far must leave the leader in place, or `None` before the first fault.
+    keeps_leader: Option<bool>,
 }
 
 impl Consensus {
@@ -45,8 +47,23 @@ impl Consensus {
         self.leaders.last_key_value().map_or(0, |(_, server)| *server)
     }
 
-    /// Records that `server` is the leader of `term`. Fails if the term already has another leader.
+    /// Returns the number of terms that had a leader.
+    pub(crate) fn terms(&self) -> usize {
+        self.leaders.len()
+    }
+
+    /// Records a fault. `keeps_leader` is `true` if the fault is no reason for an election.
+    pub(crate) fn on_fault(&mut self, keeps_leader: bool) {
+        *self.keeps_leader.get_or_insert(true) &= keeps_leader;
+    }
+
+    /// Records that `server` is the leader of `term`. Fails if the term already has another leader,
+    /// or if there was no reason for an election.
     pub(crate) fn on_leader(&mut self, server: u64, term: u64) -> Result<(), String> {
+        verify!(
+            self.keeps_leader != Some(true) || self.entries.is_empty(),
+            "server {server} was elected in term {term}, although the leader was healthy"
+        )?;
         match self.leaders.insert(term, server) {
             Some(other) if other != server => {
                 Err(format!("servers {other} and {server} both lead in term {term}"))

@@ -32,6 +32,9 @@ struct History {
     violation: Option<String>,
     totals: Totals,
     connections: BTreeMap<u64, ClientConnection>,
+    /// The session of each connection, and whether a server has read its handshake. A server can
+    /// still read from a connection that its client has closed.
+    sessions: BTreeMap<u64, (i64, bool)>,
     /// The zxid of the latest reply received by each session.
     last_zxids: BTreeMap<i64, i64>,
 }
@@ -68,6 +71,8 @@ struct ClientConnection {
     /// The time at which the client sent its connect request, if it has.
     handshake_sent_ms: Option<u64>,
     is_open: bool,
+    /// Whether the server is in read-only mode, in which its replies promise nothing about time.
+    is_read_only: bool,
     requests: VecDeque<Request>,
     watches: Watches,
 }
@@ -89,6 +94,7 @@ impl Recorder {
             violation: None,
             totals: Totals { replies: 0, events: 0, trace: 0xcbf2_9ce4_8422_2325 },
             connections: BTreeMap::new(),
+            sessions: BTreeMap::new(),
             last_zxids: BTreeMap::new(),
         })))
     }
@@ -140,14 +146,18 @@ impl Recorder {
     pub(crate) fn on_sent(&self, connection: u64, now_ms: u64, bytes: &[u8]) {
         let mut history = self.history();
         history.totals.hash(&[1, connection, now_ms], bytes);
-        let History { checks, connections, .. } = &mut *history;
-        let connection = connections.entry(connection).or_default();
+        let History { checks, connections, sessions, .. } = &mut *history;
+        let (number, connection) = (connection, connections.entry(connection).or_default());
         connection.sent.extend_from_slice(bytes);
         while let Ok(Some(frame)) = FRAMES.decode(&mut connection.sent) {
             if connection.handshake_sent_ms.is_none() {
                 connection.handshake_sent_ms = Some(now_ms);
-                if let Ok(ConnectRequest { session_id, .. }) = ConnectRequest::decode(&frame) {
-                    connection.session = (session_id != 0).then_some(session_id);
+                if let Ok(ConnectRequest { session_id, .. }) = ConnectRequest::decode(&frame)
+                    && session_id != 0
+                {
+                    connection.session = Some(session_id);
+                    sessions.insert(number, (session_id, false));
+                    checks.sessions.set_connection(session_id, None);
                 }
                 continue;
             }
@@ -158,7 +168,7 @@ impl Recorder {
             };
             let op = OpCode::from_i32(op);
             if let (Some(OpCode::CloseSession), Some(session)) = (op, connection.session) {
-                checks.sessions.on_close_requested(session);
+                checks.sessions.allow_end(session);
             }
             let (body, acknowledged) = (frame.slice(8..), checks.writes.acknowledged);
             connection.requests.push_back(Request { xid, op, body, sent_ms: now_ms, acknowledged });
@@ -173,12 +183,21 @@ impl Recorder {
         let Some(mut connection) = history.connections.remove(&number) else { return };
         connection.received.extend_from_slice(bytes);
         while let Ok(Some(frame)) = FRAMES.decode(&mut connection.received) {
-            let checked = history.check_frame(&mut connection, now_ms, &frame);
+            let checked = history.check_frame(number, &mut connection, &frame);
             let session = connection.session.unwrap_or_default();
             let add_context = |message| format!("{message} (session {session:#x}, at {now_ms} ms)");
             history.report(checked.map_err(add_context));
         }
         history.connections.insert(number, connection);
+    }
+
+    /// Records that a server has read bytes from the client's `connection`.
+    pub(crate) fn on_read_by_server(&self, connection: u64, now_ms: u64) {
+        let History { checks, sessions, .. } = &mut *self.history();
+        if let Some((session, has_read)) = sessions.get_mut(&connection) {
+            let is_handshake = !std::mem::replace(has_read, true);
+            checks.sessions.on_read(*session, connection, is_handshake, now_ms);
+        }
     }
 
     /// Discards the state of a connection that the client has closed.
@@ -201,12 +220,12 @@ impl History {
 
     fn check_frame(
         &mut self,
+        number: u64,
         connection: &mut ClientConnection,
-        now_ms: u64,
         frame: &Bytes,
     ) -> Result<(), String> {
         let Some(session) = connection.session.filter(|_| connection.is_open) else {
-            return self.check_handshake(connection, now_ms, frame);
+            return self.check_handshake(number, connection, frame);
         };
         let undecodable = |_| "cannot decode a reply header".to_owned();
         let (header, body) = jute::from_bytes_prefix::<ReplyHeader>(frame).map_err(undecodable)?;
@@ -230,9 +249,14 @@ impl History {
             return Err(format!("reply {} arrived before reply {}", header.xid, request.xid));
         }
         self.totals.replies += 1;
-        self.checks.sessions.on_contact(session, request.sent_ms, now_ms);
+        if !connection.is_read_only {
+            self.checks.sessions.on_answered(session, request.sent_ms)?;
+        }
         if header.zxid <= 0 {
             return Ok(());
+        }
+        if !connection.is_read_only {
+            self.checks.writes.check_staleness(header.zxid, request.sent_ms)?;
         }
         let last = self.last_zxids.entry(session).or_insert(0);
         if header.zxid < *last {
@@ -248,8 +272,8 @@ impl History {
 
     fn check_handshake(
         &mut self,
+        number: u64,
         connection: &mut ClientConnection,
-        now_ms: u64,
         frame: &[u8],
     ) -> Result<(), String> {
         let response = ConnectResponse::decode(frame)
@@ -261,13 +285,17 @@ impl History {
                 None => Ok(()),
             };
         }
-        connection.session = Some(response.session_id);
-        connection.is_open = true;
-        self.last_zxids.entry(response.session_id).or_insert(0);
-        // A paused client can read the response long after the server has seen the request.
-        let sent_ms = connection.handshake_sent_ms.unwrap_or(now_ms);
-        self.checks.sessions.on_contact(response.session_id, sent_ms, now_ms);
-        Ok(())
+        let session = response.session_id;
+        (connection.session, connection.is_open) = (Some(session), true);
+        connection.is_read_only = response.read_only == Some(true);
+        self.last_zxids.entry(session).or_insert(0);
+        if connection.is_read_only {
+            return Ok(());
+        }
+        self.sessions.insert(number, (session, true));
+        let sent_ms = connection.handshake_sent_ms.unwrap_or_default();
+        self.checks.sessions.set_connection(session, Some((number, sent_ms)));
+        self.checks.sessions.on_answered(session, sent_ms)
     }
 }
 
@@ -288,7 +316,8 @@ impl Checks {
                 OpCode::Create | OpCode::Create2 | OpCode::Delete | OpCode::SetData | OpCode::Multi,
             ) => {
                 let is_multi = request.op == Some(OpCode::Multi);
-                self.writes.check_write(session, header, is_multi, request.acknowledged)?;
+                let (acknowledged, now_ms) = (request.acknowledged, self.now_ms);
+                self.writes.check_write(session, header, is_multi, acknowledged, now_ms)?;
             }
             Some(OpCode::Sync) if err == 0 => check_sync(zxid, request.acknowledged)?,
             Some(OpCode::GetData) => {

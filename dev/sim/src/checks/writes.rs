@@ -2,13 +2,17 @@
 //!
 //! Each acknowledged write must appear in the log exactly once, with the zxid and the error code
 //! from its reply. It must be ordered after every write that was acknowledged before it was sent. A
-//! `sync` must also observe all of those earlier writes.
+//! `sync` must also observe all of those earlier writes, and any other reply must observe those
+//! that were acknowledged at least one lease before its request was sent.
 
 use std::collections::BTreeMap;
 
 use pinfold_proto::ErrorCode;
 use pinfold_proto::records::ReplyHeader;
 use pinfold_state::Entry;
+
+/// The documented bound on the staleness of a read.
+const MAX_STALENESS_MS: u64 = 2000;
 
 /// A client request that has been committed to the log.
 struct CommittedWrite {
@@ -23,6 +27,8 @@ pub(crate) struct Writes {
     by_zxid: BTreeMap<i64, CommittedWrite>,
     /// The highest zxid of any write that has been acknowledged to a client.
     pub(crate) acknowledged: i64,
+    /// The value of `acknowledged` at each time at which it rose.
+    acknowledged_at: BTreeMap<u64, i64>,
 }
 
 impl Writes {
@@ -40,6 +46,7 @@ impl Writes {
         header: ReplyHeader,
         is_multi: bool,
         acknowledged: i64,
+        now_ms: u64,
     ) -> Result<(), String> {
         self.check_committed(session, header, is_multi)?;
         let zxid = header.zxid;
@@ -49,7 +56,19 @@ impl Writes {
             ));
         }
         self.acknowledged = self.acknowledged.max(zxid);
+        self.acknowledged_at.insert(now_ms, self.acknowledged);
         Ok(())
+    }
+
+    /// Checks that the reply to a request that was sent at `sent_ms` is recent enough.
+    pub(crate) fn check_staleness(&self, zxid: i64, sent_ms: u64) -> Result<(), String> {
+        let mut older = self.acknowledged_at.range(..sent_ms.saturating_sub(MAX_STALENESS_MS));
+        let Some((at_ms, required)) = older.next_back() else { return Ok(()) };
+        verify!(
+            zxid >= *required,
+            "a request that was sent at {sent_ms} ms was answered at zxid {zxid:#x}, but \
+             {required:#x} had been acknowledged at {at_ms} ms"
+        )
     }
 
     fn check_committed(

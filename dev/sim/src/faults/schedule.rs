@@ -3,8 +3,9 @@
 
 use std::fmt;
 
-use crate::run::{CLIENTS, SPARES, Scenario};
-use crate::world::network::LinkQuality;
+use crate::faults::timing::{self, DELAY_KINDS, Delay, Mix, Target};
+use crate::run::{CLIENTS, RunConfig, SPARES, Scenario};
+use crate::world::network::{LinkQuality, MAX_ECHO_MS};
 use crate::{CrashKind, Random};
 
 /// The client whose worker misbehaves in [`Scenario::Workers`]. The later clients are good workers.
@@ -15,6 +16,11 @@ pub(crate) const MISBEHAVING_CLIENT: u64 = 1;
 pub(crate) enum Fault {
     /// Temporarily slows down the network and makes it drop, duplicate and reorder frames.
     BadNetwork { quality: LinkQuality, duration_ms: u64 },
+    /// Makes a link or a server slow.
+    Delay(Delay),
+    /// Crashes a server, adds both spare servers meanwhile, and crashes the server again while it
+    /// stores those changes.
+    KillAtMembership { server: Target, kind: CrashKind, down_ms: u64 },
     /// Isolates `servers` from the rest of the ensemble.
     Partition { servers: Vec<u64>, kind: Partition, clients: Side, duration_ms: u64 },
     /// Crashes a server immediately and restarts it after `down_ms`.
@@ -114,13 +120,10 @@ impl fmt::Display for ScheduledFault {
     }
 }
 
-/// Generates the faults to inject before `until_ms`, for a run that starts with `servers` servers.
-pub(crate) fn plan(
-    seed: u64,
-    scenario: Scenario,
-    servers: u64,
-    until_ms: u64,
-) -> Vec<ScheduledFault> {
+/// Generates the faults of a run.
+pub(crate) fn plan(config: &RunConfig) -> Vec<ScheduledFault> {
+    let (seed, scenario) = (config.seed, config.scenario);
+    let (servers, until_ms) = (config.initial_servers(), config.recovery_from_ms());
     if matches!(scenario, Scenario::Limits | Scenario::Capacity | Scenario::Workflows)
         && is_calm(seed)
     {
@@ -140,13 +143,14 @@ pub(crate) fn plan(
         // faults stay frequent during the change.
         mean_gap_ms = mean_gap_ms.min(3000);
     }
+    let mix = Mix::new(&mut Random::new(seed ^ 0x313), DELAY_KINDS + OTHER_KINDS);
     let mut changes = 0;
     let mut plan = Vec::new();
     let mut at_ms = 1500 + random.below(2000);
     while at_ms < until_ms {
         let fault = match scenario {
-            Scenario::Recipes if !random.one_in(3) => client_fault(&mut random),
-            Scenario::Requests | Scenario::Recipes => general_fault(&mut random, servers),
+            Scenario::Recipes if random.one_in(2) => client_fault(&mut random),
+            Scenario::Requests | Scenario::Recipes => mixed_fault(&mut random, &mix, config),
             Scenario::Workers => worker_fault(&mut random, servers),
             Scenario::Limits | Scenario::Capacity | Scenario::Workflows => {
                 limit_fault(&mut random, servers)
@@ -168,6 +172,23 @@ pub(crate) fn plan(
         at_ms += 1 + random.below(2 * mean_gap_ms);
     }
     plan
+}
+
+/// The number of kinds that [`mixed_fault`] generates in addition to the delays.
+const OTHER_KINDS: usize = 6;
+
+/// Returns a fault of one of the kinds in `mix`.
+fn mixed_fault(random: &mut Random, mix: &Mix, config: &RunConfig) -> Fault {
+    let kind = mix.draw(random);
+    match kind.checked_sub(DELAY_KINDS) {
+        None => Fault::Delay(timing::delay(random, kind, config.min_session_ms().max(4000))),
+        Some(0) => Fault::KillAtMembership {
+            server: Target::Follower(random.below(4)),
+            kind: crash_kind(random),
+            down_ms: 500 + random.below(3000),
+        },
+        Some(_) => general_fault(random, config.initial_servers()),
+    }
 }
 
 fn client_fault(random: &mut Random) -> Fault {
@@ -294,6 +315,7 @@ fn general_fault(random: &mut Random, servers: u64) -> Fault {
                 delay_ms: (min_delay, min_delay + random.below(120)),
                 lost: random.below(100),
                 duplicated: random.below(60),
+                echo_ms: random.below(MAX_ECHO_MS) >> random.below(12),
                 reordered: random.below(60),
             };
             Fault::BadNetwork { quality, duration_ms }

@@ -2,9 +2,11 @@
 
 use crate::CrashKind;
 use crate::faults::schedule::{Fault, Partition, Side};
+use crate::faults::timing::Delay;
 use crate::run::SPARES;
 use crate::simulation::Simulation;
 use crate::simulation::damage::DamageStep;
+use crate::simulation::delays::DelayStep;
 use crate::simulation::recovery::RecoveryStep;
 use crate::workload::operator::Reconfiguration;
 use crate::world::network::{HostId, LinkQuality};
@@ -41,6 +43,7 @@ pub(super) enum FollowUp {
     /// Copies the disk of a server.
     CopyDisk(u64),
     Damage(DamageStep),
+    Delay(DelayStep),
     /// Runs `step` if every server has applied an entry after `last_index`.
     Probe {
         last_index: u64,
@@ -74,7 +77,26 @@ impl Simulation {
     }
 
     fn inject(&mut self, fault: Fault) {
+        let keeps_leader = matches!(
+            fault,
+            Fault::Delay(Delay::SlowLinks { .. } | Delay::HoldClient { .. })
+                | Fault::ClockJump { .. }
+                | Fault::KillClient { .. }
+                | Fault::PauseClient { .. }
+                | Fault::ResetClient { .. }
+        );
+        self.recorder.with(|checks| checks.consensus.on_fault(keeps_leader));
         match fault {
+            Fault::Delay(delay) => self.inject_delay(delay),
+            Fault::KillAtMembership { server, kind, down_ms } => {
+                let (id, initial) = (self.resolve(server), self.config.initial_servers());
+                self.crash(id, CrashKind::Process, down_ms);
+                self.downtimes.insert(id, (down_ms, kind));
+                self.server(id).crash_at_membership = Some(kind);
+                for server in initial + 1..=initial + SPARES {
+                    self.inject(Fault::Join { server, is_observer: false });
+                }
+            }
             Fault::BadNetwork { quality, duration_ms } => {
                 self.network.set_quality(quality);
                 self.schedule_after(duration_ms, FollowUp::Network);
@@ -145,21 +167,21 @@ impl Simulation {
                 self.server(server).disk.set_sync_ms(sync_ms);
                 self.schedule_after(duration_ms, FollowUp::SlowDisk(server));
             }
-            Fault::Pause { server, duration_ms } => {
-                let until_ms = self.now_ms + duration_ms;
-                if let Some(actor) = &mut self.server(server).actor {
-                    actor.pause(until_ms);
-                }
-            }
-            Fault::ClockJump { server, by_ms } => {
-                self.recorder.with(|checks| checks.sessions.clocks_jumped = true);
-                self.server(server).clock_skew_ms += by_ms;
-            }
+            Fault::Pause { server, duration_ms } => self.pause(server, duration_ms),
+            Fault::ClockJump { server, by_ms } => self.server(server).clock_skew_ms += by_ms,
             Fault::Restart { server, down_ms } => {
                 self.downtimes.insert(server, (down_ms, CrashKind::Process));
                 self.server(server).stop();
             }
             _ => {}
+        }
+    }
+
+    /// Suspends the process of a server, if it is running.
+    pub(super) fn pause(&mut self, server: u64, duration_ms: u64) {
+        let until_ms = self.now_ms + duration_ms;
+        if let Some(actor) = &mut self.server(server).actor {
+            actor.pause(until_ms);
         }
     }
 
@@ -330,6 +352,7 @@ impl Simulation {
             FollowUp::Restart(id) => self.restart(id),
             FollowUp::CopyDisk(server) => self.copy_disk(server),
             FollowUp::Damage(step) => self.run_damage_step(step),
+            FollowUp::Delay(step) => self.run_delay_step(step),
             FollowUp::Probe { last_index, step } => self.probe(last_index, step),
             FollowUp::EmptyDisk { server, leader, down_ms } => {
                 self.crash(leader, CrashKind::Process, down_ms);
@@ -343,6 +366,7 @@ impl Simulation {
     pub(super) fn end_faults(&mut self) {
         self.network.set_quality(LinkQuality::GOOD);
         self.network.heal();
+        self.network.remove_obstacles();
         self.planned_damage.clear();
         // Complete any rolling restart that is in progress.
         for (_, follow_up) in std::mem::take(&mut self.follow_ups) {
@@ -352,7 +376,7 @@ impl Simulation {
         }
         for server in &mut self.servers {
             server.disk.end_faults();
-            server.crash_in_recovery = None;
+            server.cancel_planned_crashes();
         }
     }
 }

@@ -62,6 +62,11 @@ impl Actor {
         now_ms < self.paused_until_ms
     }
 
+    /// Returns the remaining time of the current suspension, in milliseconds.
+    pub(crate) fn remaining_pause_ms(&self, now_ms: u64) -> u64 {
+        self.paused_until_ms.saturating_sub(now_ms)
+    }
+
     /// Runs the actor for one step, unless it is suspended. Fails if one of its tasks panicked.
     pub(crate) fn step(&mut self, now_ms: u64) -> Result<(), String> {
         if self.is_paused(now_ms) {

@@ -79,7 +79,7 @@ struct Inner {
     /// The time that each sync takes, in milliseconds.
     sync_ms: u64,
     /// The accumulated duration of recent syncs, in milliseconds. After each step, the simulation
-    /// pauses the server for this long and resets the value.
+    /// stalls the pipeline for this long and resets the value.
     sync_delay_ms: u64,
     defect: Option<Defect>,
 }

@@ -2,9 +2,9 @@
 //!
 //! Bytes arrive after a delay, in the order in which they were written to the connection. If a
 //! direction is cut, its bytes are held until the partition heals, which mimics TCP retransmission.
-//! A server's connection to a peer fails instead if only its own direction stays cut. Consensus
-//! frames between servers may also be dropped, duplicated or reordered. All other traffic is
-//! reliable.
+//! A server's connection to a peer fails instead if only its own direction stays cut. An
+//! [`Obstacle`] delays bytes for any time and never fails a connection. Consensus frames between
+//! servers may also be dropped, duplicated or reordered. All other traffic is reliable.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -13,46 +13,25 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
 
-use bytes::BytesMut;
-use pinfold_server::simulation::HELLO_BYTES;
-
+mod pipe;
 mod socket;
 
 use crate::Random;
 use crate::checks::recorder::Recorder;
+use pipe::Pipe;
+pub(crate) use pipe::{LinkQuality, MAX_ECHO_MS, Obstacle};
 pub(crate) use socket::{Host, Listener, Socket};
 
 /// The maximum number of unread bytes in one direction of a connection. Further writes block.
 const WINDOW: usize = 256 << 10;
-/// The size of the length and checksum at the start of a peer frame. The frame kind follows them.
-const FRAME_HEADER_BYTES: usize = 8;
-const CONSENSUS_FRAME: u8 = 1;
 /// The time after which the kernel fails a server's connection to a peer if sent data has not been
-/// acknowledged. This is how a follower that still hears its leader learns that it is cut off.
+/// acknowledged. This only applies to a cut, because a proxy acknowledges the data that it holds.
 const ACK_TIMEOUT_MS: u64 = 1_000;
 /// The port on which servers accept connections from their peers.
 pub(crate) const PEER_PORT: u16 = 2888;
 
 /// The ID of a simulated machine. Server IDs start at 1, and client IDs are above 100.
 pub(crate) type HostId = u16;
-
-/// The delay and error rates that apply to all connections.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct LinkQuality {
-    /// The minimum and maximum delivery delay of a write, in milliseconds.
-    pub(crate) delay_ms: (u64, u64),
-    /// The number of consensus frames per thousand that are dropped.
-    pub(crate) lost: u64,
-    /// The number of consensus frames per thousand that are duplicated.
-    pub(crate) duplicated: u64,
-    /// The number of consensus frames per thousand that are reordered.
-    pub(crate) reordered: u64,
-}
-
-impl LinkQuality {
-    pub(crate) const GOOD: LinkQuality =
-        LinkQuality { delay_ms: (2, 4), lost: 0, duplicated: 0, reordered: 0 };
-}
 
 /// A handle to the simulated network. Clones refer to the same network.
 #[derive(Clone)]
@@ -64,6 +43,8 @@ struct Inner {
     quality: LinkQuality,
     /// The `(from, to)` directions in which traffic is blocked.
     cuts: BTreeSet<(HostId, HostId)>,
+    /// The obstacle in each `(from, to)` direction that has one.
+    obstacles: BTreeMap<(HostId, HostId), Obstacle>,
     /// The hosts that have lost power. Their connections stay half-open.
     unpowered: BTreeSet<HostId>,
     listeners: BTreeMap<(HostId, u16), AcceptQueue>,
@@ -108,29 +89,6 @@ struct Connection {
     sockets: u8,
 }
 
-/// A one-way byte stream, which forms half of a connection.
-#[derive(Default)]
-struct Pipe {
-    /// The chunks that have not arrived yet, each with its delivery time.
-    in_flight: VecDeque<(u64, Vec<u8>)>,
-    /// The number of bytes that have been written but not read yet.
-    unread: usize,
-    arrived: BytesMut,
-    /// Whether the writer has shut down. The reader sees EOF once all data has arrived.
-    is_closing: bool,
-    is_closed: bool,
-    reader: Option<Waker>,
-    writer: Option<Waker>,
-    last_due_ms: u64,
-    /// The number of handshake bytes sent so far. Only used between servers.
-    handshake: usize,
-    /// Bytes that do not form a complete frame yet. Only used between servers.
-    partial: BytesMut,
-    /// A frame that is held back to simulate reordering. It is delivered after the next frame. This
-    /// field is only used on connections between servers.
-    held_back: Option<Vec<u8>>,
-}
-
 impl fmt::Debug for Network {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Network")
@@ -144,6 +102,7 @@ impl Network {
             random: Random::new(seed),
             quality: LinkQuality::GOOD,
             cuts: BTreeSet::new(),
+            obstacles: BTreeMap::new(),
             unpowered: BTreeSet::new(),
             listeners: BTreeMap::new(),
             connecting: VecDeque::new(),
@@ -183,6 +142,30 @@ impl Network {
     /// Blocks all traffic from `from` to `to`. The opposite direction is not affected.
     pub(crate) fn cut(&self, from: HostId, to: HostId) {
         self.inner().cuts.insert((from, to));
+    }
+
+    /// Sets or removes the obstacle in each of the `(from, to)` directions.
+    pub(crate) fn obstruct(&self, directions: &[(HostId, HostId)], obstacle: Option<Obstacle>) {
+        let obstacles = &mut self.inner().obstacles;
+        obstacles.retain(|direction, _| !directions.contains(direction));
+        obstacles.extend(directions.iter().filter_map(|direction| Some((*direction, obstacle?))));
+    }
+
+    pub(crate) fn remove_obstacles(&self) {
+        self.inner().obstacles.clear();
+    }
+
+    /// Returns `true` if any link is cut, obstructed or of bad quality.
+    pub(crate) fn is_obstructed(&self) -> bool {
+        let inner = self.inner();
+        !inner.cuts.is_empty() || !inner.obstacles.is_empty() || inner.quality != LinkQuality::GOOD
+    }
+
+    /// Returns the hosts that are connected to the client port of `server`.
+    pub(crate) fn clients_of(&self, server: HostId) -> Vec<HostId> {
+        let inner = self.inner();
+        let is_client = |it: &&Connection| it.hosts[1] == server && it.port != PEER_PORT;
+        inner.connections.values().filter(is_client).map(|it| it.hosts[0]).collect()
     }
 
     /// Removes all partitions. Each connection that was affected is reset with a probability of
@@ -229,7 +212,7 @@ impl Network {
     /// are due.
     pub(crate) fn step(&self, now_ms: u64) {
         let mut inner = self.inner();
-        let Inner { connections, cuts, unpowered, .. } = &mut *inner;
+        let Inner { connections, cuts, obstacles, unpowered, random, .. } = &mut *inner;
         for connection in connections.values_mut() {
             let [a, b] = connection.hosts;
             if let Some(side) = connection.half_open {
@@ -250,9 +233,11 @@ impl Network {
                 connection.reset();
             }
             for (pipe, direction) in connection.pipes.iter_mut().zip([(a, b), (b, a)]) {
-                if !cuts.contains(&direction) {
-                    pipe.deliver(now_ms);
-                }
+                let obstacle = match cuts.contains(&direction) {
+                    true => Some(Obstacle::Stuck),
+                    false => obstacles.get(&direction).copied(),
+                };
+                pipe.deliver(now_ms, obstacle, random);
             }
         }
         inner.connections.retain(|_, connection| connection.sockets > 0);
@@ -358,10 +343,9 @@ impl Inner {
         }
         let accepted = bytes.len().min(capacity);
         let bytes = &bytes[..accepted];
-        pipe.unread += accepted;
         pipe.last_due_ms = pipe.last_due_ms.max(now_ms + delay);
         if connection.port != PEER_PORT || side == 1 {
-            pipe.in_flight.push_back((pipe.last_due_ms, bytes.to_vec()));
+            pipe.push(bytes.to_vec());
             if side == 0 {
                 self.recorder.on_sent(id, now_ms, bytes);
             }
@@ -380,8 +364,10 @@ impl Inner {
             let chunk = pipe.arrived.split_to(pipe.arrived.len().min(capacity)).to_vec();
             pipe.unread = pipe.unread.saturating_sub(chunk.len());
             pipe.writer.take().into_iter().for_each(Waker::wake);
-            if side == 0 && connection.port != PEER_PORT {
-                self.recorder.on_received(id, self.now_ms, &chunk);
+            match side {
+                _ if connection.port == PEER_PORT => {}
+                0 => self.recorder.on_received(id, self.now_ms, &chunk),
+                _ => self.recorder.on_read_by_server(id, self.now_ms),
             }
             return Ok(chunk);
         }
@@ -399,76 +385,6 @@ fn reset_by_peer() -> io::Error {
 impl Connection {
     fn reset(&mut self) {
         self.is_reset = true;
-        for pipe in &mut self.pipes {
-            pipe.in_flight.clear();
-            pipe.arrived.clear();
-            pipe.wake();
-        }
-    }
-}
-
-impl Pipe {
-    fn wake(&mut self) {
-        self.reader.take().into_iter().for_each(Waker::wake);
-        self.writer.take().into_iter().for_each(Waker::wake);
-    }
-
-    fn deliver(&mut self, now_ms: u64) {
-        let mut is_readable = false;
-        while self.in_flight.front().is_some_and(|(due_ms, _)| *due_ms <= now_ms) {
-            let (_, bytes) = self.in_flight.pop_front().unwrap_or_default();
-            self.arrived.extend_from_slice(&bytes);
-            is_readable = true;
-        }
-        if self.is_closing
-            && self.in_flight.is_empty()
-            && !self.is_closed
-            && self.last_due_ms <= now_ms
-        {
-            self.is_closed = true;
-            is_readable = true;
-        }
-        if is_readable {
-            self.reader.take().into_iter().for_each(Waker::wake);
-        }
-    }
-
-    /// Splits the traffic between servers into frames and queues them for delivery. Consensus
-    /// frames are dropped, duplicated or reordered according to `quality`.
-    fn relay(&mut self, bytes: &[u8], quality: LinkQuality, random: &mut Random) {
-        let due_ms = self.last_due_ms;
-        let first = bytes.len().min(HELLO_BYTES - self.handshake);
-        self.handshake += first;
-        if first > 0 {
-            self.in_flight.push_back((due_ms, bytes[..first].to_vec()));
-        }
-        self.partial.extend_from_slice(&bytes[first..]);
-        while let Some(head) = self.partial.first_chunk::<4>() {
-            let length = FRAME_HEADER_BYTES + u32::from_le_bytes(*head) as usize;
-            if self.partial.len() < length {
-                return;
-            }
-            let frame = self.partial.split_to(length).to_vec();
-            let mut roll = random.below(1000);
-            if frame.get(FRAME_HEADER_BYTES) != Some(&CONSENSUS_FRAME) {
-                roll = 1000;
-            }
-            let LinkQuality { lost, duplicated, reordered, .. } = quality;
-            if roll < lost {
-                self.unread = self.unread.saturating_sub(length);
-                continue;
-            }
-            if roll < lost + duplicated {
-                self.unread += length;
-                self.in_flight.push_back((due_ms, frame.clone()));
-            } else if roll < lost + duplicated + reordered && self.held_back.is_none() {
-                self.held_back = Some(frame);
-                continue;
-            }
-            self.in_flight.push_back((due_ms, frame));
-            if let Some(late) = self.held_back.take() {
-                self.in_flight.push_back((due_ms, late));
-            }
-        }
+        self.pipes.iter_mut().for_each(Pipe::reset);
     }
 }

@@ -4,7 +4,7 @@
 use std::fmt;
 use std::io;
 use std::path::Path;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use pinfold_server::environment::{self, Environment, Outgoing, Stream};
 use pinfold_server::{Config, ServerError};
 use pinfold_state::StateMachine;
 use pinfold_storage::{DataDir, FileSystem, LogOptions};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
 use crate::checks::Checks;
@@ -35,6 +35,8 @@ struct ServerWorld {
     recorder: Recorder,
     random: Mutex<Random>,
     wall_ms: Arc<AtomicI64>,
+    disk: SimDisk,
+    crashes_at_membership: Arc<AtomicBool>,
     bug: Option<Bug>,
 }
 
@@ -93,6 +95,21 @@ impl environment::World for ServerWorld {
         self.check(&[3, id, term], |checks| checks.consensus.on_leader(id, term));
     }
 
+    fn recovered(&self, id: u64, uncommitted_changes: usize) {
+        self.check(&[6, id], |_| {
+            verify!(
+                uncommitted_changes <= 1,
+                "server {id} started with a membership that is {uncommitted_changes} changes old"
+            )
+        });
+    }
+
+    fn appended_membership(&self) {
+        if self.crashes_at_membership.swap(false, Ordering::Relaxed) {
+            self.disk.crash_after(1 + self.below(2));
+        }
+    }
+
     fn applied(&self, id: u64, position: (u64, u64), entry: &[u8], zxid: i64) {
         let event = [4, id, position.0, position.1, zxid as u64];
         self.check(&event, |checks| checks.on_applied(id, position, entry, zxid));
@@ -149,6 +166,12 @@ pub(crate) struct Server {
     /// A crash to inject after the next start. The tuple holds the number of disk operations until
     /// the crash, and the kind of crash.
     pub(crate) crash_in_recovery: Option<(u64, CrashKind)>,
+    /// A crash to inject after the next start, once the server appends a membership change.
+    pub(crate) crash_at_membership: Option<CrashKind>,
+    /// Whether the running process crashes once it appends a membership change.
+    crashes_at_membership: Arc<AtomicBool>,
+    /// Whether the pipeline may run, and the time at which its current stall ends.
+    pipeline: (watch::Sender<bool>, u64),
     /// The kind of crash to simulate when the disk reaches its planned crash point.
     pub(crate) planned_crash: Option<CrashKind>,
     /// `true` once a file of this server has been damaged.
@@ -181,6 +204,10 @@ impl Server {
             // After a restore, the empty servers are a majority and may not reach the restored one.
             zoo_cfg += "pinfold.bootstrapNeedsAllVoters=true\n";
         }
+        if config.min_session_ms() > 0 {
+            let timeout_ms = config.min_session_ms();
+            zoo_cfg += &format!("minSessionTimeout={timeout_ms}\nmaxSessionTimeout={timeout_ms}\n");
+        }
         if config.scenario == Scenario::Capacity {
             zoo_cfg += Shortage::of(seed).setting();
         }
@@ -192,6 +219,9 @@ impl Server {
             stop: None,
             next_start: (id <= initial_servers).then_some((start_ms, CrashKind::Process)),
             crash_in_recovery: None,
+            crash_at_membership: None,
+            crashes_at_membership: Arc::default(),
+            pipeline: (watch::Sender::new(true), 0),
             planned_crash: None,
             has_bad_disk: false,
             wall_ms: Arc::new(AtomicI64::new(EPOCH_MS)),
@@ -235,6 +265,8 @@ impl Server {
             recorder: self.recorder.clone(),
             random: Mutex::new(random),
             wall_ms: self.wall_ms.clone(),
+            disk: self.disk.clone(),
+            crashes_at_membership: self.crashes_at_membership.clone(),
             bug: self.bug,
         };
         Environment::of(Arc::new(world), Arc::new(self.disk.clone()), LOG)
@@ -244,7 +276,9 @@ impl Server {
     pub(crate) fn start(&mut self, kind: CrashKind) -> Result<(), String> {
         self.disk.restart(kind);
         self.host.network.power_restored(self.host.id);
-        self.planned_crash = None;
+        self.planned_crash = self.crash_at_membership.take();
+        self.crashes_at_membership.store(self.planned_crash.is_some(), Ordering::Relaxed);
+        self.pipeline = (watch::Sender::new(true), 0);
         if let Some((operations, kind)) = self.crash_in_recovery.take() {
             self.planned_crash = Some(kind);
             self.disk.crash_after(operations);
@@ -259,7 +293,8 @@ impl Server {
                 std::future::pending::<()>().await;
             }
         };
-        let serve = pinfold_server::simulation::serve(config, environment, Box::pin(stopped));
+        let (stopped, may_run) = (Box::pin(stopped), self.pipeline.0.subscribe());
+        let serve = pinfold_server::simulation::serve(config, environment, stopped, may_run);
         self.task = Some(actor.spawn(serve));
         (self.actor, self.stop) = (Some(actor), Some(stop));
         Ok(())
@@ -270,12 +305,12 @@ impl Server {
     pub(crate) fn step(&mut self, now_ms: u64) -> Result<(), String> {
         self.wall_ms.store(EPOCH_MS + now_ms as i64 + self.clock_skew_ms, Ordering::Relaxed);
         let Some(actor) = &mut self.actor else { return Ok(()) };
+        let (may_run, stalled_until_ms) = &mut self.pipeline;
+        let is_running = now_ms >= *stalled_until_ms;
+        may_run.send_if_modified(|may_run| std::mem::replace(may_run, is_running) != is_running);
         let span = tracing::error_span!("server", id = self.id, now_ms);
         span.in_scope(|| actor.step(now_ms))?;
-        let sync_delay_ms = self.disk.take_sync_delay_ms();
-        if sync_delay_ms > 0 {
-            actor.pause(now_ms + sync_delay_ms);
-        }
+        *stalled_until_ms = (now_ms + self.disk.take_sync_delay_ms()).max(*stalled_until_ms);
         let (has_failed, is_down) = (self.disk.has_failed(), self.disk.is_down());
         let kind = self.planned_crash.filter(|_| is_down).unwrap_or(CrashKind::Process);
         if !self.task.as_ref().is_some_and(JoinHandle::is_finished) {
@@ -297,6 +332,23 @@ impl Server {
             Ok(Err(error)) => Err(format!("server {} stopped unexpectedly: {error}", self.id)),
             Err(panic) => Err(format!("server {} panicked: {panic}", self.id)),
         }
+    }
+
+    /// Stops the pipeline until `until_ms`. The other tasks of the server keep running.
+    pub(crate) fn stall(&mut self, until_ms: u64) {
+        self.pipeline.1 = self.pipeline.1.max(until_ms);
+    }
+
+    /// Returns for how much longer the process is paused or its pipeline stalled, in milliseconds.
+    pub(crate) fn standstill_ms(&self, now_ms: u64) -> u64 {
+        let stall_ms = self.pipeline.1.saturating_sub(now_ms);
+        self.actor.as_ref().map_or(0, |actor| actor.remaining_pause_ms(now_ms).max(stall_ms))
+    }
+
+    /// Cancels the crashes that wait for the next start or for a membership change.
+    pub(crate) fn cancel_planned_crashes(&mut self) {
+        (self.crash_in_recovery, self.crash_at_membership) = (None, None);
+        self.crashes_at_membership.store(false, Ordering::Relaxed);
     }
 
     /// Returns `true` if the server has been started at least once.

@@ -1,0 +1,113 @@
+//! Generates the faults that delay links and servers, and each seed's mix of faults.
+//!
+//! These faults close no connection and lose no data, so only a timeout can reveal them.
+
+use crate::Random;
+use crate::run::CLIENTS;
+use crate::world::network::{MAX_ECHO_MS, Obstacle};
+
+/// A fault that makes a link or a server slow.
+#[derive(Clone, Debug)]
+pub(crate) enum Delay {
+    /// Obstructs the links of a server. Afterwards they deliver their bytes a few at a time.
+    HoldLinks { links: Links, obstacle: Obstacle, duration_ms: u64 },
+    /// Holds the bytes that a client sends, and afterwards delivers them a few at a time.
+    HoldClient { client: usize, duration_ms: u64 },
+    /// Limits the rate of the links of a server, and sends that server `writes` values of `bytes`.
+    SlowLinks { links: Links, bytes_per_second: usize, writes: u64, bytes: usize },
+    /// Holds all traffic between a server with its clients and the other servers, and suspends the
+    /// server for the first `pause_ms`. If `echo_ms` is not 0, every consensus frame of the
+    /// preceding `echo_ms` arrives a second time.
+    Strand { server: Target, echo_ms: u64, pause_ms: u64, duration_ms: u64 },
+    /// Stops the pipeline of a server, as a hung disk does. Its connections keep running.
+    Stall { server: Target, duration_ms: u64 },
+    /// Kills a client, and then suspends a server for `pause_ms`, `times` times in a row.
+    Stutter { server: Target, client: usize, pause_ms: u64, times: u64 },
+}
+
+/// The server that a fault hits.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Target {
+    /// The server that leads when the fault is injected.
+    Leader,
+    /// The follower at this position, modulo the number of followers.
+    Follower(u64),
+}
+
+/// The links between a server and its peers.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Links {
+    pub(crate) server: Target,
+    /// The only affected peer, or `None` for all peers.
+    pub(crate) peer: Option<Target>,
+    pub(crate) is_outbound: bool,
+    pub(crate) is_inbound: bool,
+}
+
+/// The number of kinds that [`delay`] generates.
+pub(super) const DELAY_KINDS: usize = 6;
+
+/// The relative frequency of each kind of fault in one run.
+///
+/// Each seed leaves out about half of the kinds. The others then occur often enough to overlap, and
+/// no frequent fault hides the effects of a rare one.
+pub(super) struct Mix(Vec<usize>);
+
+impl Mix {
+    pub(super) fn new(random: &mut Random, kinds: usize) -> Mix {
+        let mut draws = vec![random.below(kinds as u64) as usize];
+        for kind in 0..kinds {
+            draws.extend(std::iter::repeat_n(kind, *random.pick(&[0, 0, 0, 1, 2, 4])));
+        }
+        Mix(draws)
+    }
+
+    pub(super) fn draw(&self, random: &mut Random) -> usize {
+        *random.pick(&self.0)
+    }
+}
+
+/// Returns a fault of the given kind. `session_ms` is a typical session timeout of the run.
+pub(super) fn delay(random: &mut Random, kind: usize, session_ms: u64) -> Delay {
+    let (server, client) = (target(random), random.below(CLIENTS) as usize);
+    let duration_ms = 200 + random.below(3 * session_ms);
+    match kind {
+        0 => {
+            let obstacle =
+                *random.pick(&[Obstacle::Stuck, Obstacle::Stuck, Obstacle::LargePackets]);
+            Delay::HoldLinks { links: links(random, server), obstacle, duration_ms }
+        }
+        1 => Delay::HoldClient { client, duration_ms },
+        2 => {
+            // One value takes between 0.2 and 2 seconds to cross a link.
+            let bytes_per_second = 100_000 + random.below(100_000) as usize;
+            let bytes = bytes_per_second * (2 + random.below(19) as usize) / 10;
+            let (links, writes) = (links(random, server), 1 + random.below(8));
+            Delay::SlowLinks { links, bytes_per_second, writes, bytes }
+        }
+        3 => {
+            let echo_ms = if random.one_in(2) { 1 + random.below(MAX_ECHO_MS) } else { 0 };
+            let pause_ms = random.below(duration_ms) >> random.below(4);
+            Delay::Strand { server, echo_ms, pause_ms, duration_ms }
+        }
+        4 => Delay::Stall { server, duration_ms: 50 + random.below(10_000) },
+        _ => {
+            let (pause_ms, times) = (300 + random.below(600), 2 + random.below(20));
+            Delay::Stutter { server, client, pause_ms, times }
+        }
+    }
+}
+
+fn target(random: &mut Random) -> Target {
+    if random.one_in(2) { Target::Leader } else { Target::Follower(random.below(4)) }
+}
+
+fn links(random: &mut Random, server: Target) -> Links {
+    let other = match server {
+        Target::Leader => Target::Follower(random.below(4)),
+        Target::Follower(_) => Target::Leader,
+    };
+    let peer = random.one_in(2).then_some(other);
+    let (is_outbound, is_inbound) = *random.pick(&[(true, false), (false, true), (true, true)]);
+    Links { server, peer, is_outbound, is_inbound }
+}
