@@ -77,8 +77,8 @@ pub trait Consensus {
     /// this call, that write is at or before the index.
     ///
     /// A later [`Progress`] contains the response, which is a [`ReadState`] with the same
-    /// `context`. If leadership is lost, the response may never arrive, so the caller must retry
-    /// after a timeout.
+    /// `context`. If leadership or a message is lost, the response never arrives, so the caller
+    /// must retry after a timeout. It may use the same context again.
     fn read_index(&mut self, context: Bytes);
 
     /// Returns `true` if [`advance`](Self::advance) has work to do.
@@ -227,6 +227,9 @@ pub struct Outgoing {
     /// The encoded message, which the recipient passes to [`Consensus::step`]. It includes a format
     /// version and a checksum.
     pub bytes: Bytes,
+    /// `true` if the message belongs to the stream of log entries, whose order should be kept.
+    /// Every other message is small, and should overtake that stream.
+    pub is_append: bool,
     /// A snapshot that the peer must receive before this message.
     ///
     /// The caller sends the snapshot over a separate stream and then calls

@@ -3,7 +3,10 @@
 //! [`RaftNode`] drives a `raft::RawNode`, writes its output to the [`LogStore`] and encodes its
 //! messages.
 
+mod flow;
 mod lost_entries;
+mod reads;
+mod startup;
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -16,7 +19,7 @@ use crate::config::NodeConfig;
 use crate::consensus::{
     Committed, Consensus, Error, Outgoing, Progress, Proposed, ReadState, Role, Status,
 };
-use crate::store::{HardState, LogStore, SnapshotMeta, StoreError};
+use crate::store::{HardState, LogStore, SnapshotMeta, Start, StoreError};
 use crate::tail::Tail;
 use crate::{Membership, MembershipChange, NodeId, logger, message, translate};
 
@@ -44,6 +47,11 @@ pub struct RaftNode<L: LogStore> {
     rewound: BTreeSet<NodeId>,
     /// `true` if the simulation has planted a bug in `detect_lost_entries`.
     skips_commit_check: bool,
+    /// The number of read index requests that this node has made or accepted.
+    reads: u64,
+    /// `true` if the simulation has planted a bug in `make_unique`.
+    repeats_contexts: bool,
+    stall: Option<flow::Stall>,
     pending_write: Option<PendingWrite>,
 }
 
@@ -69,8 +77,11 @@ impl<L: LogStore> RaftNode<L> {
     /// Returns [`Error::Config`] if `config` is invalid or the saved state is inconsistent with the
     /// log. Returns [`Error::Store`] if the store cannot be read.
     pub fn new(config: &NodeConfig, store: L) -> Result<Self, Error> {
-        let start = store.start()?;
-        check_consistency(&store, &start)?;
+        let start = startup::recover(&store)?;
+        Self::with_start(config, store, start)
+    }
+
+    fn with_start(config: &NodeConfig, store: L, start: Start) -> Result<Self, Error> {
         let (membership, membership_index) = (start.membership.clone(), start.membership_index);
         let applied = start.applied;
         let saved = start.hard_state;
@@ -91,6 +102,9 @@ impl<L: LogStore> RaftNode<L> {
             resend_after: None,
             rewound: BTreeSet::new(),
             skips_commit_check: false,
+            reads: 0,
+            repeats_contexts: false,
+            stall: None,
             pending_write: None,
         };
         node.reset_election_timeout();
@@ -266,9 +280,9 @@ impl<L: LogStore> RaftNode<L> {
             }
         };
         let raft = &mut self.raw.raft;
-        if raft.state == StateRole::Leader && raft.prs().get(raft.id).is_none() {
-            // A server can be elected while its own removal is pending. `raft` does not make the
-            // leader step down when that removal is applied, so we step down here.
+        if raft.state == StateRole::Leader && !raft.promotable() {
+            // A server can be elected while its own removal or demotion is pending. `raft` does not
+            // make the leader step down when that change is applied, so we step down here.
             raft.become_follower(raft.term, raft::INVALID_ID);
         }
         // Save the commit index too, so that a restart replays the entries that led to the change.
@@ -291,35 +305,24 @@ impl<L: LogStore> RaftNode<L> {
 
     fn send_all(&mut self, messages: Vec<Message>, send: &mut dyn FnMut(Outgoing)) {
         for mut message in messages {
-            if message.get_msg_type() == MessageType::MsgHeartbeatResponse {
-                self.request_lost_entries(&mut message);
+            let kind = message.get_msg_type();
+            match kind {
+                MessageType::MsgHeartbeatResponse => self.request_lost_entries(&mut message),
+                MessageType::MsgReadIndexResp => {
+                    for entry in message.mut_entries().iter_mut() {
+                        entry.data = reads::original_context(entry.take_data());
+                    }
+                }
+                _ => {}
             }
-            let snapshot = (message.get_msg_type() == MessageType::MsgSnapshot)
+            let snapshot = (kind == MessageType::MsgSnapshot)
                 .then(|| translate::snapshot_from_raft(message.get_snapshot()));
             if let Some(bytes) = message::encode(&message) {
-                send(Outgoing { to: translate::id_from_raft(message.to), bytes, snapshot });
+                let to = translate::id_from_raft(message.to);
+                send(Outgoing { to, bytes, is_append: kind == MessageType::MsgAppend, snapshot });
             }
         }
     }
-}
-
-fn check_consistency<L: LogStore>(store: &L, start: &crate::Start) -> Result<(), Error> {
-    let last_term = store.term(store.last_index()).unwrap_or(0);
-    let term = start.hard_state.term;
-    let inconsistent = |reason| Err(Error::Config { reason });
-    if term < last_term {
-        return inconsistent(format!(
-            "the log contains entries from term {last_term}, but the saved term is only {term}"
-        ));
-    }
-    let needed = start.hard_state.commit.max(start.applied);
-    if store.last_index() < needed {
-        let last = store.last_index();
-        return inconsistent(format!(
-            "entry {needed} was committed, but the log ends at entry {last}"
-        ));
-    }
-    Ok(())
 }
 
 impl<L: LogStore> Consensus for RaftNode<L> {
@@ -391,6 +394,8 @@ impl<L: LogStore> Consensus for RaftNode<L> {
             }
             MessageType::MsgHeartbeatResponse => self.rewind_follower(&message),
             MessageType::MsgAppend => self.leader_commit = message.commit,
+            MessageType::MsgAppendResponse => self.end_lost_probe(&message),
+            MessageType::MsgReadIndex => self.accept_read_request(&mut message)?,
             MessageType::MsgRequestPreVote
             | MessageType::MsgRequestVote
             | MessageType::MsgTimeoutNow
@@ -400,7 +405,10 @@ impl<L: LogStore> Consensus for RaftNode<L> {
             }
             _ => {}
         }
-        let result = self.raw.step(message);
+        let result = match message.get_msg_type() {
+            MessageType::MsgHeartbeatResponse => self.step_heartbeat_response(message),
+            _ => self.raw.step(message),
+        };
         self.reset_election_timeout();
         match result {
             // `StepPeerNotFound` means that the sender has been removed or has not been added yet,
@@ -428,6 +436,7 @@ impl<L: LogStore> Consensus for RaftNode<L> {
             self.raw.raft.election_elapsed += 1;
             return;
         }
+        self.step_down_if_stalled();
         self.raw.tick();
         self.reset_election_timeout();
     }
@@ -442,7 +451,8 @@ impl<L: LogStore> Consensus for RaftNode<L> {
     }
 
     fn read_index(&mut self, context: Bytes) {
-        self.raw.read_index(context.to_vec());
+        let context = self.make_unique(&context);
+        self.raw.read_index(context);
     }
 
     fn has_ready(&self) -> bool {
@@ -475,10 +485,11 @@ impl<L: LogStore> Consensus for RaftNode<L> {
             let has_pending_acks = !messages.is_empty();
             self.pending_write =
                 Some(PendingWrite { ready: ready.number(), has_entries, messages });
-            let states = ready.take_read_states().into_iter();
-            progress.read_states = states
-                .map(|state| ReadState { index: state.index, context: state.request_ctx.into() })
-                .collect();
+            let answer = |state: raft::ReadState| ReadState {
+                index: state.index,
+                context: reads::original_context(state.request_ctx.into()),
+            };
+            progress.read_states = ready.take_read_states().into_iter().map(answer).collect();
             let committed = ready.take_committed_entries();
             self.raw.advance_append_async(ready);
             self.deliver(committed, &mut progress.committed)?;

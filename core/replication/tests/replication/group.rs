@@ -9,24 +9,26 @@ use pinfold_replication::{
     Outgoing, RaftNode, Role,
 };
 
-struct Group {
-    nodes: BTreeMap<NodeId, RaftNode<MemoryLog>>,
+pub(crate) struct Group {
+    pub(crate) nodes: BTreeMap<NodeId, RaftNode<MemoryLog>>,
     committed: BTreeMap<NodeId, Vec<Committed>>,
-    partitioned: Option<NodeId>,
+    pub(crate) partitioned: Option<NodeId>,
+    /// If this is set, it receives all appends, and only the other messages are delivered.
+    pub(crate) delayed_appends: Option<Vec<Outgoing>>,
 }
 
 impl Group {
-    fn new(ids: &[NodeId], voters: &[NodeId]) -> Self {
+    pub(crate) fn new(ids: &[NodeId], voters: &[NodeId]) -> Self {
         let mut nodes = BTreeMap::new();
         for id in ids {
             let log = MemoryLog::with_voters(voters);
             nodes.insert(*id, RaftNode::new(&NodeConfig::new(*id), log).unwrap());
         }
-        Self { nodes, committed: BTreeMap::new(), partitioned: None }
+        Self { nodes, committed: BTreeMap::new(), partitioned: None, delayed_appends: None }
     }
 
     /// Advances every node and delivers messages until no node has any work left.
-    fn run_until_idle(&mut self) {
+    pub(crate) fn run_until_idle(&mut self) {
         let mut in_flight: VecDeque<Outgoing> = VecDeque::new();
         loop {
             for (id, node) in &mut self.nodes {
@@ -43,7 +45,9 @@ impl Group {
                 }
             }
             let Some(message) = in_flight.pop_front() else { return };
-            if self.partitioned != Some(message.to)
+            if let Some(delayed) = self.delayed_appends.as_mut().filter(|_| message.is_append) {
+                delayed.push(message);
+            } else if self.partitioned != Some(message.to)
                 && let Some(node) = self.nodes.get_mut(&message.to)
             {
                 node.step(&message.bytes).unwrap();
@@ -51,26 +55,26 @@ impl Group {
         }
     }
 
-    fn tick(&mut self, times: usize) {
+    pub(crate) fn tick(&mut self, times: usize) {
         for _ in 0..times {
             self.nodes.values_mut().for_each(Consensus::tick);
             self.run_until_idle();
         }
     }
 
-    fn leader(&self) -> Option<NodeId> {
+    pub(crate) fn leader(&self) -> Option<NodeId> {
         let reachable = self.nodes.iter().filter(|(id, _)| self.partitioned != Some(**id));
         let mut leaders = reachable.filter(|(_, node)| node.status().role == Role::Leader);
         leaders.next().map(|(id, _)| *id)
     }
 
-    fn propose(&mut self, id: NodeId, text: &'static str) -> Result<(), Error> {
+    pub(crate) fn propose(&mut self, id: NodeId, text: &'static str) -> Result<(), Error> {
         self.nodes.get_mut(&id).unwrap().propose(vec![Bytes::from_static(text.as_bytes())])?;
         self.run_until_idle();
         Ok(())
     }
 
-    fn data(&self, id: NodeId) -> Vec<Bytes> {
+    pub(crate) fn data(&self, id: NodeId) -> Vec<Bytes> {
         let all = self.committed[&id].iter().map(|entry| entry.data.clone());
         all.filter(|data| !data.is_empty()).collect()
     }
@@ -144,13 +148,21 @@ fn single_server_grows_to_three_voters() {
 
 #[test]
 fn leader_steps_down_after_committing_its_own_removal() {
+    assert_steps_down_after(MembershipStep::Remove(3));
+}
+
+#[test]
+fn leader_steps_down_after_committing_its_own_demotion() {
+    assert_steps_down_after(MembershipStep::AddLearner(3));
+}
+
+fn assert_steps_down_after(step: MembershipStep) {
     let mut group = Group::new(&[1, 2, 3], &[1, 2, 3]);
     group.nodes.get_mut(&1).unwrap().campaign().unwrap();
     group.run_until_idle();
-    // The change removes server 3. Only server 3 receives the change before the leader is
-    // partitioned.
+    // Only server 3 receives the change before the leader is partitioned.
     let leader = group.nodes.get_mut(&1).unwrap();
-    let steps = vec![MembershipStep::Remove(3)];
+    let steps = vec![step];
     leader.propose_membership(&MembershipChange { steps, data: Bytes::new() }).unwrap();
     let mut sent = Vec::new();
     leader.advance(&mut |message| sent.push(message)).unwrap();
@@ -160,7 +172,7 @@ fn leader_steps_down_after_committing_its_own_removal() {
     }
     group.partitioned = Some(1);
     group.run_until_idle();
-    // Server 3 has the longer log, so it wins the election and commits its own removal.
+    // Server 3 has the longer log, so it wins the election and commits the change.
     while group.nodes[&3].membership().voters != [1, 2] {
         group.tick(1);
     }
@@ -299,6 +311,25 @@ fn copy_store(group: &Group, id: NodeId) -> MemoryLog {
 fn restart_on(group: &mut Group, id: NodeId, store: MemoryLog) {
     group.nodes.insert(id, RaftNode::new(&NodeConfig::new(id), store).unwrap());
     group.committed.remove(&id);
+}
+
+#[test]
+fn server_restarts_at_most_one_membership_change_behind() {
+    let mut group = Group::new(&[1, 2, 3, 4, 5], &[1, 2, 3]);
+    group.nodes.get_mut(&1).unwrap().campaign().unwrap();
+    group.run_until_idle();
+    let before = copy_store(&group, 3).0.lock().unwrap().start.clone();
+    let steps = vec![MembershipStep::AddVoter(4), MembershipStep::AddVoter(5)];
+    let change = MembershipChange { steps, data: Bytes::new() };
+    group.nodes.get_mut(&1).unwrap().propose_membership(&change).unwrap();
+    group.tick(3);
+    // Server 3 crashed after it had stored both entries of the joint change, and nothing else.
+    let store = copy_store(&group, 3);
+    store.0.lock().unwrap().start = before;
+    restart_on(&mut group, 3, store);
+    group.partitioned = Some(3);
+    group.run_until_idle();
+    assert_eq!(group.nodes[&3].membership().voters.len(), 5);
 }
 
 #[test]

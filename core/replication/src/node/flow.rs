@@ -1,0 +1,120 @@
+//! Flow control for a transport on which heartbeats overtake entries.
+//!
+//! `raft` takes a heartbeat response as a sign that the entries sent before the heartbeat have
+//! arrived or were lost, and sends more. Here they may still be crossing a slow link, or the link
+//! may only pass small messages.
+
+use raft::eraftpb::{Message, MessageType};
+use raft::{ProgressState, StateRole};
+
+use super::RaftNode;
+use crate::store::LogStore;
+use crate::translate;
+
+/// The number of election timeouts for which a leader may be unable to replicate.
+const STALL_TIMEOUTS: usize = 20;
+
+/// A period in which the leader has uncommitted entries and commits none of them.
+pub(super) struct Stall {
+    commit: u64,
+    ticks: usize,
+    /// The last index that each server had acknowledged at the start, by `raft` ID.
+    matched: Vec<(u64, u64)>,
+}
+
+impl<L: LogStore> RaftNode<L> {
+    /// Passes a heartbeat response to `raft`.
+    ///
+    /// If the follower has as many unacknowledged entries as it may, it receives an empty append
+    /// instead of further entries. That append follows the entries, so its response shows whether
+    /// they have arrived.
+    pub(super) fn step_heartbeat_response(&mut self, response: Message) -> raft::Result<()> {
+        let (raft, peer) = (&mut self.raw.raft, response.from);
+        let is_current = raft.state == StateRole::Leader && response.term == raft.term;
+        let waiting = raft.prs().get(peer).filter(|progress| {
+            is_current && progress.is_paused() && progress.state != ProgressState::Snapshot
+        });
+        let Some((state, paused, index)) = waiting.map(|it| (it.state, it.paused, it.next_idx - 1))
+        else {
+            return self.raw.step(response);
+        };
+        let log_term = raft.raft_log.term(index).unwrap_or_default();
+        if log_term == 0 && index > 0 {
+            // The entry was compacted, so `raft` sends a snapshot.
+            return self.raw.step(response);
+        }
+        let mut append = Message::default();
+        append.set_msg_type(MessageType::MsgAppend);
+        (append.from, append.to, append.term) = (raft.id, peer, raft.term);
+        (append.index, append.log_term) = (index, log_term);
+        append.commit = raft.raft_log.committed;
+        raft.msgs.push(append);
+        // `raft` sends nothing to a follower that is waiting for a snapshot.
+        self.set_flow(peer, ProgressState::Snapshot, paused);
+        let result = self.raw.step(response);
+        self.set_flow(peer, state, paused);
+        result
+    }
+
+    fn set_flow(&mut self, peer: u64, state: ProgressState, paused: bool) {
+        if let Some(progress) = self.raw.raft.mut_prs().get_mut(peer) {
+            (progress.state, progress.paused) = (state, paused);
+        }
+    }
+
+    /// Ends a probe whose entries were lost, once the follower has accepted the empty append after
+    /// them. `raft` ignores that response because it acknowledges nothing new.
+    pub(super) fn end_lost_probe(&mut self, response: &Message) {
+        let raft = &mut self.raw.raft;
+        if raft.state == StateRole::Leader
+            && response.term == raft.term
+            && !response.reject
+            && let Some(progress) = raft.mut_prs().get_mut(response.from)
+            && progress.state == ProgressState::Probe
+            && progress.matched == response.index
+        {
+            progress.become_replicate();
+        }
+    }
+
+    /// Steps down if a majority of other voters answers heartbeats but has received no entry for
+    /// [`STALL_TIMEOUTS`]. They may still reach each other. Call this on every tick.
+    pub(super) fn step_down_if_stalled(&mut self) {
+        let raft = &self.raw.raft;
+        let commit = raft.raft_log.committed;
+        if raft.state != StateRole::Leader || commit == raft.raft_log.last_index() {
+            self.stall = None;
+            return;
+        }
+        let mut stall = self.stall.take().filter(|it| it.commit == commit).unwrap_or_else(|| {
+            let matched = raft.prs().iter().map(|(id, progress)| (*id, progress.matched));
+            Stall { commit, ticks: 0, matched: matched.collect() }
+        });
+        stall.ticks += 1;
+        // `recent_active` is complete just before `raft` checks the quorum and clears it.
+        let is_due = stall.ticks >= STALL_TIMEOUTS * self.election_ticks
+            && raft.election_elapsed + 1 >= self.election_ticks;
+        if !is_due {
+            self.stall = Some(stall);
+            return;
+        }
+        let is_starved = |(id, matched): &(u64, u64)| {
+            *id != raft.id
+                && !self.rewound.contains(&translate::id_from_raft(*id))
+                && raft.prs().get(*id).is_some_and(|progress| {
+                    progress.recent_active
+                        && progress.matched == *matched
+                        && progress.state != ProgressState::Snapshot
+                })
+        };
+        let starved = stall.matched.iter().filter(|it| is_starved(it)).map(|(id, _)| *id);
+        if raft.prs().has_quorum(&starved.collect()) {
+            tracing::warn!(
+                "stepping down as the leader: the followers answer heartbeats but receive no \
+                 entries; check the bandwidth and the MTU of this server's network"
+            );
+            let raft = &mut self.raw.raft;
+            raft.become_follower(raft.term, raft::INVALID_ID);
+        }
+    }
+}
