@@ -19,7 +19,7 @@ use tokio::task::JoinHandle;
 use crate::admin::http::{HttpPort, HttpService};
 use crate::admin::prometheus::{Certificates, Exporter};
 use crate::audit::AuditLog;
-use crate::config::{Config, INITIALIZE, MYID, Member};
+use crate::config::{Config, INITIALIZE, MYID, Member, Settings};
 use crate::connection::{Port, PortKind};
 use crate::environment::{Environment, Fault, Listener, listen_error};
 use crate::error::ServerError;
@@ -29,7 +29,7 @@ use crate::message::Message;
 use crate::peers::{self, Acceptor, ClusterStatus, Connector, Transport};
 use crate::pipeline::{Pipeline, Snapshots, restore};
 use crate::security::Security;
-use crate::shared::Shared;
+use crate::shared::{CONSENSUS_TICK, Shared};
 use repair::repair;
 
 /// A server that has bound its ports but has not yet determined which ensemble it belongs to.
@@ -101,12 +101,13 @@ impl Bootstrap {
         let is_new = claim.is_new() && damage.is_none();
         let may_bootstrap =
             is_new && config.storage.may_bootstrap(&*environment.fs, &config.data_dir);
+        let leader_timeout = Settings::from(&config).leader_timeout();
         let acceptor = Arc::new(Acceptor {
             id,
             cluster_status: ClusterStatus::new(id, may_bootstrap, !is_new),
             snapshots: OnceLock::new(),
             pipeline: sender.clone(),
-            connector: Connector::open(&config.peer_tls, environment.clone())?,
+            connector: Connector::open(&config.peer_tls, environment.clone(), leader_timeout)?,
         });
         if config.is_distributed() {
             for listener in listen_to_peers(&config, id, &environment)? {
@@ -214,11 +215,7 @@ fn assemble(
     let (state, term) = opened.snapshot.transpose()?.unwrap_or_else(|| (StateMachine::new(), 0));
     *shared.state_mut() = state;
     tokio::spawn(opened.log.keep_mark_current());
-    let seed = environment.random()?;
-    let mut consensus = RaftNode::new(&NodeConfig { seed, ..NodeConfig::new(id) }, opened.log)?;
-    if environment.is_planted(Fault::CommitOfOldCopy) {
-        consensus.plant_unchecked_commit();
-    }
+    let consensus = start_consensus(&shared, opened.log)?;
     let (cluster, connector) = (cluster_info.cluster, &acceptor.connector);
     let files = (&opened.snapshots, consensus.store().suspects());
     let transport = Transport::new(cluster, id, config, files, &acceptor.pipeline, connector);
@@ -232,6 +229,24 @@ fn assemble(
         audit.log_start();
     }
     Ok(Recovered { directory, pipeline, accepting })
+}
+
+fn start_consensus(shared: &Shared, log: DiskLog) -> Result<RaftNode<DiskLog>, ServerError> {
+    let is_planted = |fault| shared.environment.is_planted(fault);
+    let election_ticks = shared.settings.election_timeout.div_duration_f64(CONSENSUS_TICK).ceil();
+    let (seed, election_ticks) = (shared.environment.random()?, election_ticks as usize);
+    let config = NodeConfig { seed, election_ticks, ..NodeConfig::new(shared.id) };
+    let mut consensus = match is_planted(Fault::StaleMembership) {
+        true => RaftNode::with_saved_commit(&config, log)?,
+        false => RaftNode::new(&config, log)?,
+    };
+    if is_planted(Fault::CommitOfOldCopy) {
+        consensus.plant_unchecked_commit();
+    }
+    if is_planted(Fault::RepeatedReadContext) {
+        consensus.plant_repeated_contexts();
+    }
+    Ok(consensus)
 }
 
 /// Checks that the server ID has not changed if this server started out standalone. The existing

@@ -142,8 +142,8 @@ pub struct Config {
     /// The time limit for a joining server to catch up with the leader, in ticks (`initLimit`).
     /// Defaults to 10.
     pub init_limit: u32,
-    /// The value of `syncLimit`, in ticks. It is only reported to monitoring tools, because
-    /// consensus uses fixed timeouts. Defaults to 5.
+    /// The value of `syncLimit`, in ticks. It is only reported to monitoring tools; consensus uses
+    /// `pinfold.electionTimeoutMs`. Defaults to 5.
     pub sync_limit: u32,
     /// Whether a configuration with a single `server.N` line runs a standalone server instead of an
     /// ensemble of one (`standaloneEnabled`). Defaults to `true`.

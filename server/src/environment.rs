@@ -6,6 +6,7 @@
 
 mod address;
 pub(crate) mod date;
+mod fault;
 mod links;
 
 use std::fmt;
@@ -33,6 +34,7 @@ use tokio::time::Instant;
 use crate::error::ServerError;
 use address::with_interface_index;
 pub(crate) use address::{resolve, without_interface};
+pub use fault::Fault;
 pub use links::Link;
 pub(crate) use links::Links;
 
@@ -102,38 +104,6 @@ pub trait World: fmt::Debug + Send + Sync {
     fn is_planted(&self, fault: Fault) -> bool;
 }
 
-/// A deliberate bug that a simulation can enable in the server.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fault {
-    /// A read does not wait for earlier writes from the same session.
-    ReadBeforeOwnWrite,
-    /// A former leader continues to expire sessions.
-    DeposedExpiry,
-    /// A watch event is sent after the response to the write that caused it.
-    WatchAfterReply,
-    /// A follower acknowledges entries before they are durable.
-    AckBeforePersist,
-    /// A write is acknowledged before it is durable on any server.
-    AckBeforeFsync,
-    /// Recovery truncates a committed entry.
-    TruncateCommitted,
-    /// New servers bootstrap an ensemble even though they can reach a server with data.
-    FoundBesideData,
-    /// Each server takes the membership from its own configuration instead of from the log.
-    MembersByList,
-    /// A server that may have lost its voting record takes part in elections immediately.
-    VoteOfEmptied,
-    /// A server that starts on an old copy of its directory commits the entries of that copy up to
-    /// the index in a heartbeat.
-    CommitOfOldCopy,
-    /// A single voter serves clients although its configuration lists other voters.
-    LoneFounder,
-    /// A server takes a damaged end of its log for a torn write, and votes.
-    VoteOfDamaged,
-    /// A damaged server sets its files aside without waiting for a leader.
-    DiscardWithoutLeader,
-}
-
 /// The environment that a server runs in. The default is the real operating system.
 #[derive(Clone, Debug)]
 pub struct Environment {
@@ -193,7 +163,8 @@ impl Environment {
     /// Opens a connection to `host:port`.
     ///
     /// If `ack_timeout` is set, the connection fails when sent data remains unacknowledged for that
-    /// long.
+    /// long. Closing it then also discards its unsent data, which would otherwise arrive after an
+    /// outage, when it is stale.
     pub(crate) async fn connect(
         &self,
         address: &str,
@@ -207,6 +178,7 @@ impl Environment {
                 enable_keepalive(&stream);
                 if let Some(ack_timeout) = ack_timeout {
                     pinfold_system::set_ack_timeout(stream.as_fd(), ack_timeout)?;
+                    sockopt::set_socket_linger(&stream, Some(Duration::ZERO))?;
                 }
                 Ok(Socket::Tcp(stream))
             }

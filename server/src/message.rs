@@ -101,6 +101,9 @@ pub(crate) struct PendingHandshake {
     /// The ID and password of the session to resume, or `None` to create a session. The password is
     /// `None` if it has the wrong length.
     pub(crate) session: Option<(i64, Option<[u8; 16]>)>,
+    /// The attachment number of the session when the handshake arrived, as far as this server knew.
+    /// The handshake fails if the session moves before it is applied.
+    pub(crate) attachment: u32,
     /// The session timeout, already clamped to the configured bounds.
     pub(crate) timeout_ms: i32,
     pub(crate) echo_read_only: bool,

@@ -1,8 +1,12 @@
 //! Communication with the other servers of the ensemble.
 //!
 //! This server opens one outgoing link to each peer, and accepts an incoming link from each peer. A
-//! link delivers frames in order. A failed link keeps trying to reconnect for as long as the server
-//! runs. Each attempt resolves the host name again.
+//! link consists of two connections, each of which delivers its frames in order. The *data*
+//! connection carries log entries, and the *control* connection everything else, so that
+//! heartbeats, votes, acknowledgements and session reports never wait behind a large write.
+//!
+//! If either connection fails, the link closes both and keeps trying to reconnect for as long as
+//! the server runs. Each attempt resolves the host name again.
 //!
 //! Frames can be lost when a link fails, and the sender is responsible for retrying. The consensus
 //! protocol retransmits its own messages. The pipeline resends forwarded entries once the link has
@@ -12,6 +16,7 @@ mod acceptor;
 mod cluster_status;
 mod connector;
 mod discovery;
+mod frame_queue;
 mod hello;
 mod leader_search;
 mod link;
@@ -27,5 +32,4 @@ pub(crate) use hello::HELLO as HELLO_BYTES;
 #[cfg(feature = "fuzz")]
 pub(crate) use hello::{Hello, HelloResponse};
 pub(crate) use leader_search::find_leader;
-pub(crate) use link::LEADER_TIMEOUT;
 pub(crate) use transport::Transport;

@@ -13,11 +13,13 @@ mod events;
 mod followers;
 mod formation;
 mod handover;
+mod held;
 mod members;
 mod propose;
 mod queue;
 mod quorum_health;
 mod read_index;
+mod renewals;
 mod repair;
 mod responses;
 mod sessions;
@@ -27,9 +29,7 @@ mod timers;
 
 use std::sync::Arc;
 
-use pinfold_replication::{
-    Consensus, EntryKind, Error as ConsensusError, NodeId, RaftNode, ReadState,
-};
+use pinfold_replication::{Consensus, EntryKind, Error as ConsensusError, NodeId, RaftNode};
 use pinfold_state::{Body, Entry};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::{Instant, timeout_at};
@@ -45,10 +45,12 @@ use digests::Digests;
 use followers::Followers;
 use formation::Formation;
 use handover::Handover;
+use held::Held;
 use members::Members;
 use propose::Proposals;
 use queue::{Owner, RequestQueue};
 use read_index::ReadIndex;
+use renewals::Renewals;
 use sessions::Sessions;
 pub(crate) use snapshots::{Snapshots, restore};
 use timers::Timers;
@@ -63,6 +65,8 @@ pub(crate) struct Pipeline {
     proposals: Proposals,
     log: AppliedLog,
     read_index: ReadIndex,
+    held: Held,
+    renewals: Renewals,
     sessions: Sessions,
     members: Members,
     followers: Followers,
@@ -92,6 +96,8 @@ impl Pipeline {
             proposals: Proposals::default(),
             log: AppliedLog::new(&consensus, applied_term),
             read_index: ReadIndex::new(server),
+            held: Held::default(),
+            renewals: Renewals::default(),
             sessions: Sessions::new(&shared, timers.interval()),
             members: Members::new(Instant::now()),
             followers: Followers::default(),
@@ -202,7 +208,8 @@ impl Pipeline {
             Message::Open(handshake) => self.open(handshake)?,
             Message::ConnectionClosed(connection) => {
                 self.sessions.detach(&connection);
-                for submission in self.read_index.forget(connection.id) {
+                let syncing = self.read_index.forget(connection.id);
+                for submission in syncing.into_iter().chain(self.held.forget(connection.id)) {
                     responses::finish(submission, &self.shared, None);
                 }
             }
@@ -288,7 +295,9 @@ impl Pipeline {
             self.advance()?;
         }
         self.apply_committed()?;
+        self.complete_renewals();
         self.complete_syncs();
+        self.resume_held();
         self.update_members()
     }
 
@@ -302,9 +311,7 @@ impl Pipeline {
         if let Some(meta) = progress.snapshot {
             self.install_snapshot(meta)?;
         }
-        for ReadState { index, context } in progress.read_states {
-            self.read_index.confirm(&context, index);
-        }
+        progress.read_states.into_iter().for_each(|state| self.confirm_read_index(state));
         self.log.extend(progress.committed);
         self.apply_committed()
     }
@@ -429,6 +436,7 @@ mod tests {
         let handshake = PendingHandshake {
             connection: connection.clone(),
             session: None,
+            attachment: 0,
             timeout_ms: 9000,
             echo_read_only: false,
             received: Instant::now(),

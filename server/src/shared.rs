@@ -14,11 +14,10 @@ use tokio::time::Instant;
 
 use crate::audit::AuditLog;
 use crate::config::{Config, MemoryLimits, Settings};
-use crate::connection::{Backlog, Connections, DataLimit, Reads, RequestMemory};
+use crate::connection::{Backlog, Connections, DataLimit, Lease, Reads, RequestMemory};
 use crate::environment::{Environment, ServerClock};
 use crate::lock::lock;
 use crate::message::Message;
-use crate::peers::LEADER_TIMEOUT;
 use crate::security::Security;
 use crate::statistics::Statistics;
 
@@ -28,18 +27,6 @@ const DEFAULT_TRACE_MASK: i64 = 0b1_0011_0010;
 pub(crate) const CONSENSUS_TICK: Duration = Duration::from_millis(50);
 /// The time without progress after which a server no longer counts as healthy.
 pub(crate) const STALL_TIME: Duration = Duration::from_secs(3);
-
-/// Returns how long a server waits for a new leader before it disconnects its clients.
-pub(crate) fn leader_wait(config: &Config) -> Duration {
-    let (shortest_ms, _) = config.session_timeouts_ms();
-    Duration::from_millis(shortest_ms as u64 / 4)
-}
-
-/// Returns the longest time that a server keeps serving clients after losing contact with the
-/// leader.
-pub(crate) fn max_leaderless_time(config: &Config) -> Duration {
-    LEADER_TIMEOUT + leader_wait(config) + 2 * CONSENSUS_TICK
-}
 
 /// The level of service that this server currently offers to clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,11 +89,7 @@ pub(crate) struct Shared {
     pub(crate) reachable: Mutex<BTreeSet<NodeId>>,
     pub(crate) quorum: Mutex<Quorum>,
     service: Mutex<Service>,
-    /// The time at which the pipeline last confirmed a leader, in milliseconds on the monotonic
-    /// clock.
-    leader_seen_ms: AtomicI64,
-    /// The time in milliseconds for which the server keeps serving clients after `leader_seen_ms`.
-    max_leaderless_ms: i64,
+    pub(crate) lease: Lease,
     /// The time at which the pipeline last ran its timers, in milliseconds on the monotonic clock.
     /// It is 0 until the pipeline starts.
     heartbeat_ms: AtomicI64,
@@ -132,7 +115,7 @@ impl Shared {
         let memory = MemoryLimits::new(&config, &settings, pinfold_system::process_memory_limit());
         Shared {
             id,
-            max_leaderless_ms: max_leaderless_time(&config).as_millis() as i64,
+            lease: Lease::new(&config, &environment),
             backlog: Backlog::new(config.limits.outstanding_requests, memory.outstanding),
             data_limit: DataLimit::new(memory.data),
             request_memory: RequestMemory::new(memory.partial_requests, config.limits.frame_bytes),
@@ -148,7 +131,6 @@ impl Shared {
             reachable: Mutex::default(),
             quorum: Mutex::new(Quorum { missing, ..Quorum::default() }),
             service: Mutex::new(Service::Unavailable),
-            leader_seen_ms: AtomicI64::new(0),
             heartbeat_ms: AtomicI64::new(0),
             state: RwLock::new(StateMachine::new()),
             pipeline,
@@ -178,13 +160,11 @@ impl Shared {
     }
 
     /// Returns the current level of service. A stalled pipeline cannot give up its role, so the
-    /// role only counts while the pipeline makes progress.
+    /// role only counts while the lease is held and the pipeline makes progress.
     fn service(&self) -> Service {
         let service = *lock(&self.service);
         match service {
-            Service::Full(_) if self.is_stalled() || self.is_stuck(Instant::now()) => {
-                Service::Unavailable
-            }
+            Service::Full(_) if self.is_stalled() || !self.lease.is_held() => Service::Unavailable,
             _ => service,
         }
     }
@@ -256,18 +236,9 @@ impl Shared {
         matches!(*lock(&self.service), Service::ReadOnly)
     }
 
-    /// Records the time that the server spent without a leader in the election metrics.
-    pub(crate) fn count_election(&self) {
-        if self.config.is_distributed() {
-            let leaderless_ms = self.clock.now_ms() - self.leader_seen_ms.load(Ordering::Relaxed);
-            self.statistics.elections.add(leaderless_ms.max(0) as u64);
-        }
-    }
-
     /// Starts serving reads and writes. Read-only clients are disconnected so that they reconnect
     /// with full access.
     pub(crate) fn serve(&self, role: Role) {
-        self.record_leader(Instant::now());
         if !matches!(*lock(&self.service), Service::Full(_)) {
             self.data_limit.record_loaded(&self.state());
         }
@@ -290,21 +261,6 @@ impl Shared {
             tracing::info!("entering read-only mode; only serving clients that allow it");
         }
         matches!(std::mem::replace(&mut *service, next), Service::Full(_))
-    }
-
-    /// Records that the ensemble has a leader and that this server can report session activity to
-    /// that leader.
-    pub(crate) fn record_leader(&self, now: Instant) {
-        self.leader_seen_ms.store(self.clock.at_ms(now), Ordering::Relaxed);
-    }
-
-    /// Returns `true` if the pipeline has not confirmed a leader for too long.
-    ///
-    /// In that case the pipeline is stalled, possibly on disk I/O. The ensemble may already have
-    /// expired the sessions of this server's clients.
-    pub(crate) fn is_stuck(&self, now: Instant) -> bool {
-        let elapsed_ms = self.clock.at_ms(now) - self.leader_seen_ms.load(Ordering::Relaxed);
-        elapsed_ms > self.max_leaderless_ms && self.config.is_distributed()
     }
 
     /// Records that the pipeline is making progress.

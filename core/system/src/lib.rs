@@ -24,7 +24,7 @@ pub use platform::{
     available_memory, children, container_memory, container_usage, find_process_using,
     machine_memory, private_memory, proportional_memory, set_ack_timeout, start_time, usage,
 };
-pub use posix::{is_signal_ignored, monotonic_time, user_name};
+pub use posix::{continuous_time, is_signal_ignored, monotonic_time, user_name};
 
 /// The resources that the current process uses.
 #[derive(Clone, Copy, Debug)]

@@ -13,6 +13,7 @@ pub use crate::cgroup::{container_memory, container_usage};
 use crate::posix::cpu_time;
 
 pub(crate) const INSTANT_CLOCK: libc::clockid_t = libc::CLOCK_MONOTONIC;
+pub(crate) const CONTINUOUS_CLOCK: libc::clockid_t = libc::CLOCK_BOOTTIME;
 
 /// Returns the resources that the current process uses.
 pub fn usage() -> Option<ProcessUsage> {

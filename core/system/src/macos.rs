@@ -17,6 +17,7 @@ use crate::posix::cpu_time;
 
 /// On macOS, `CLOCK_MONOTONIC` is a different clock that keeps running while the machine sleeps.
 pub(crate) const INSTANT_CLOCK: libc::clockid_t = libc::CLOCK_UPTIME_RAW;
+pub(crate) const CONTINUOUS_CLOCK: libc::clockid_t = libc::CLOCK_MONOTONIC;
 
 // The `libc` crate lacks these items of <netinet/tcp.h>, <sys/proc_info.h> and <libproc.h>.
 const TCP_RXT_CONNDROPTIME: c_int = 0x80;

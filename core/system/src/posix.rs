@@ -7,12 +7,17 @@ use nix::time::{ClockId, clock_gettime};
 use nix::unistd::{User, getuid};
 use rustix::process::Signal;
 
-use crate::platform::INSTANT_CLOCK;
+use crate::platform::{CONTINUOUS_CLOCK, INSTANT_CLOCK};
 
 /// Returns the time on the clock behind [`std::time::Instant`]. Unlike an `Instant`, the value can
 /// be sent to another process. The clock stops while the machine sleeps.
 pub fn monotonic_time() -> Duration {
     read_clock(ClockId::from_raw(INSTANT_CLOCK))
+}
+
+/// Returns the time on a monotonic clock that keeps running while the machine sleeps.
+pub fn continuous_time() -> Duration {
+    read_clock(ClockId::from_raw(CONTINUOUS_CLOCK))
 }
 
 /// Returns the processor time that this process has used.

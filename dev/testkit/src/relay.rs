@@ -54,6 +54,8 @@ struct State {
     replied: usize,
     /// The delay before each frame or chunk of data is forwarded.
     delay: Duration,
+    /// The number of bytes per second that each connection forwards in each direction.
+    rate: Option<u32>,
     /// Whether the relay splits the streams into ZooKeeper frames.
     is_framed: bool,
 }
@@ -100,6 +102,7 @@ impl Relay {
             lost: 0,
             replied: 0,
             delay,
+            rate: None,
             is_framed,
         };
         let state = Arc::new(watch::Sender::new(state));
@@ -150,6 +153,11 @@ impl Relay {
     /// Delays each frame or chunk of data by `delay`, in both directions.
     pub fn set_delay(&self, delay: Duration) {
         self.state.send_modify(|state| state.delay = delay);
+    }
+
+    /// Limits each direction of each connection to `bytes_per_second`, or removes the limit.
+    pub fn set_rate(&self, bytes_per_second: Option<u32>) {
+        self.state.send_modify(|state| state.rate = bytes_per_second);
     }
 
     /// Silently discards all data that clients send from now on.
@@ -257,7 +265,7 @@ impl Forwarder {
         let mut is_handshake = true;
         loop {
             let request = from.next().await;
-            let state = self.wait_until_open().await;
+            let state = self.wait_until_open(request.as_ref()).await;
             let Some(request) = request else { return };
             if state.mode == Mode::Lossy {
                 self.state.send_modify(|state| state.lost += request.len());
@@ -283,7 +291,7 @@ impl Forwarder {
     async fn replies(&self, mut from: Frames, mut to: OwnedWriteHalf) {
         loop {
             let reply = from.next().await;
-            self.wait_until_open().await;
+            self.wait_until_open(reply.as_ref()).await;
             let Some(reply) = reply else { return };
             let trapped = self.trapped.load(Ordering::Relaxed);
             if trapped != NO_XID && read_i32(&reply, 4) == trapped {
@@ -305,13 +313,16 @@ impl Forwarder {
         }
     }
 
-    /// Waits until the relay is not silenced, then sleeps for the configured delay.
-    async fn wait_until_open(&self) -> State {
+    /// Waits until the relay is not silenced, and then for as long as `data` is delayed.
+    async fn wait_until_open(&self, data: Option<&Bytes>) -> State {
         let mut receiver = self.state.subscribe();
         let state = receiver.wait_for(|state| state.mode != Mode::Silent).await.map(|state| *state);
         let state = state.expect("the forwarder owns the sender");
-        if !state.delay.is_zero() {
-            tokio::time::sleep(state.delay).await;
+        let bytes = data.map_or(0, Bytes::len) as u64;
+        let delay =
+            state.delay + state.rate.map_or(Duration::ZERO, |it| Duration::from_secs(bytes) / it);
+        if !delay.is_zero() {
+            tokio::time::sleep(delay).await;
         }
         state
     }

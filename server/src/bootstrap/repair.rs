@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 use crate::environment::Fault;
 use crate::error::ServerError;
 use crate::log_store::{self, ClusterInfo};
-use crate::peers::{self, Acceptor, LEADER_TIMEOUT};
+use crate::peers::{self, Acceptor};
 use crate::shared::Shared;
 use crate::statistics::RepeatedWarning;
 
@@ -77,7 +77,7 @@ async fn rediscover(shared: &Shared, acceptor: &Acceptor) -> Result<ClusterInfo,
         if marked.is_none_or(|marked| marked.cluster == found.cluster) {
             return Ok(found);
         }
-        sleep(LEADER_TIMEOUT).await;
+        sleep(shared.settings.leader_timeout()).await;
     }
 }
 
@@ -92,6 +92,6 @@ async fn warn_repeatedly(shared: &Shared, damage: &StoreError) -> std::convert::
                  file\" and \"A lost majority\" in the runbook"
             );
         }
-        sleep(LEADER_TIMEOUT).await;
+        sleep(shared.settings.leader_timeout()).await;
     }
 }

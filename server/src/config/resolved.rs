@@ -18,6 +18,9 @@ pub(crate) struct Settings {
     /// The limit on the memory of the data, in bytes (`pinfold.dataBytes`). 0 means unlimited, and
     /// the default of `None` derives the limit from the memory that the process may use.
     pub(crate) data_bytes: Option<usize>,
+    /// The shortest silence of the leader after which a follower starts an election
+    /// (`pinfold.electionTimeoutMs`). Defaults to 500 milliseconds.
+    pub(crate) election_timeout: Duration,
     /// The maximum memory for the unread output of all connections, in bytes
     /// (`pinfold.totalUnreadBytes`). Defaults to 1 GiB, or to the limit for one connection if that
     /// is higher. 0 means unlimited.
@@ -38,11 +41,17 @@ impl Settings {
         Settings {
             auto_repair: true,
             data_bytes: None,
+            election_timeout: Duration::from_millis(500),
             total_unread_bytes: config.limits.unread_bytes.max(1 << 30),
             partial_request_bytes: 256 << 20,
             sessionless_timeout: Duration::from_secs(10),
             metrics_queues: 200,
         }
+    }
+
+    /// Returns the longest time that it takes to detect an unresponsive leader.
+    pub(crate) fn leader_timeout(&self) -> Duration {
+        2 * self.election_timeout
     }
 
     /// Applies a setting. Returns `false` if the setting is not recognized.
@@ -54,6 +63,10 @@ impl Settings {
         match setting.name() {
             "pinfold.autoRepair" => self.auto_repair = setting.strict_bool()?,
             "pinfold.dataBytes" => self.data_bytes = Some(setting.bytes(usize::MAX)?),
+            "pinfold.electionTimeoutMs" => match setting.number()? {
+                ms @ 200..=60_000 => self.election_timeout = Duration::from_millis(ms),
+                _ => return Err(setting.invalid("must be between 200 and 60000")),
+            },
             "pinfold.totalUnreadBytes" => self.total_unread_bytes = setting.bytes(usize::MAX)?,
             "pinfold.partialRequestBytes" => {
                 self.partial_request_bytes = setting.bytes(usize::MAX)?;

@@ -134,10 +134,10 @@ impl Connection {
 
     /// Records client activity at `now_ms` on the server's monotonic clock. A request counts as
     /// activity as soon as it arrives, even if the server processes the request much later.
-    pub(crate) fn touch(&self, now_ms: i64) {
-        if let Some(session) = self.session() {
-            session.activity.touch(now_ms);
-        }
+    ///
+    /// Returns `false` if this server has already expired the session.
+    pub(crate) fn touch(&self, now_ms: i64) -> bool {
+        self.session().is_none_or(|session| session.activity.touch(now_ms))
     }
 
     /// Attaches the connection to its session.

@@ -12,6 +12,7 @@ use crate::admin::four_letter::Word;
 use crate::connection::{Activity, AttachedSession, Connection, reply};
 use crate::listener::input::Input;
 use crate::listener::log_rejection;
+use crate::listener::receiver::Received;
 use crate::message::{Message, PendingHandshake};
 use crate::security::tls::TLS_HANDSHAKE;
 use crate::shared::Shared;
@@ -94,9 +95,7 @@ async fn run_word(input: &mut Input<'_, impl AsyncRead + Unpin>, word: Word) {
 async fn open(input: &mut Input<'_, impl AsyncRead + Unpin>, request: ConnectRequest) -> bool {
     let shared = input.shared;
     input.receiver.shrink();
-    // This also rejects the client if the pipeline is stalled. If we queued the handshake, the
-    // client could move to another server before the pipeline applies the handshake. The stale
-    // handshake would then take the session away from the other server.
+    // This also rejects the client if the pipeline is stalled, so that it tries another server.
     if shared.mode().is_none() {
         tracing::debug!(peer = %input.connection.peer, "rejected a client: not serving");
         return false;
@@ -129,21 +128,37 @@ async fn open(input: &mut Input<'_, impl AsyncRead + Unpin>, request: ConnectReq
         connection: input.connection.clone(),
         session: (request.session_id != 0)
             .then_some((request.session_id, has_valid_length.then_some(password))),
+        attachment: shared.state().sessions().get(request.session_id).map_or(0, |it| it.attachment),
         timeout_ms: request.timeout_ms.clamp(min, max),
         echo_read_only: request.read_only.is_some(),
         received: Instant::now(),
         done,
     };
-    if input.pipeline.send(Message::Open(handshake)).is_err() {
-        return false;
-    }
-    match opened.await {
+    let pipeline = input.pipeline.clone();
+    let opening = async move {
+        let _ = pipeline.send(Message::Open(handshake));
+        opened.await
+    };
+    let opened = tokio::select! {
+        biased;
+        // The client has given up, and may be using the session on another connection by now.
+        () = hang_up(input), if request.session_id != 0 => return false,
+        opened = opening => opened,
+    };
+    match opened {
         Ok(true) => true,
         Ok(false) => {
             report_expiry(input, &request);
             false
         }
         Err(_) => false,
+    }
+}
+
+/// Completes if the client closes the connection without sending anything after its handshake.
+async fn hang_up(input: &mut Input<'_, impl AsyncRead + Unpin>) {
+    if !input.receiver.buffered().is_empty() || input.receiver.read().await != Received::Closed {
+        std::future::pending().await
     }
 }
 

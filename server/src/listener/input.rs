@@ -54,6 +54,8 @@ enum Flow {
     Yield,
     /// Too many requests or responses are pending.
     Backlogged,
+    /// The server must renew its lease before it takes up another request.
+    NoLease,
     /// The connection must be closed.
     Close,
 }
@@ -118,7 +120,8 @@ impl<'a, R: AsyncRead + Unpin> Input<'a, R> {
                     Flow::Incomplete => {}
                     Flow::Yield => tokio::task::yield_now().await,
                     Flow::Backlogged => self.wait_for_capacity().await,
-                    Flow::Close => break,
+                    Flow::NoLease if Box::pin(self.shared.lease.wait()).await => {}
+                    Flow::NoLease | Flow::Close => break,
                 }
             }
         }
@@ -203,10 +206,13 @@ impl<'a, R> Input<'a, R> {
     fn process_frames(&mut self) -> Flow {
         let shared = self.shared;
         let mut batch = Batch::new();
-        if shared.is_stuck(batch.received) && !self.connection.is_read_only() {
+        // The client sent everything in the buffer before now, so one check covers the whole batch.
+        if !shared.lease.is_held() && !self.connection.is_read_only() {
+            return Flow::NoLease;
+        }
+        if !self.connection.touch(shared.clock.at_ms(batch.received)) {
             return Flow::Close;
         }
-        self.connection.touch(shared.clock.at_ms(batch.received));
         let mut reader = None;
         let flow = loop {
             if batch.frames > 0 && batch.frames.is_multiple_of(CHECK_INTERVAL) {

@@ -32,7 +32,8 @@ pub(crate) enum Frame {
     Raft(Bytes),
     /// Entries that a follower forwards to the leader.
     Forward(Forward),
-    /// The IDs of the sessions that were recently active on the sender.
+    /// The IDs of the sessions that are connected to the sender. Releases up to 4478510d only list
+    /// the sessions that were active since their previous report.
     ActiveSessions(Vec<i64>),
     /// The start of a snapshot transfer.
     SnapshotStart(SnapshotOffer),

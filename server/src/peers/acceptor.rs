@@ -2,6 +2,7 @@
 //! to the pipeline.
 
 use std::collections::VecDeque;
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -61,9 +62,9 @@ pub(crate) async fn accept(acceptor: Arc<Acceptor>, port: Port) {
         handshakes.push_back(handshake);
         let (acceptor, log) = (acceptor.clone(), log.clone());
         tokio::spawn(async move {
-            // TLS rejections have already been logged by the connector.
+            // The connector has already logged a TLS rejection, and a reset is how a link closes.
             if let Err(error) = acceptor.serve(socket, address, cancelled).await
-                && error.kind() != std::io::ErrorKind::PermissionDenied
+                && !matches!(error.kind(), ErrorKind::PermissionDenied | ErrorKind::ConnectionReset)
                 && log.allows(&format!("{} {error}", address.ip()))
             {
                 tracing::info!(%address, %error, "incoming peer connection failed");

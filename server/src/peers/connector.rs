@@ -16,6 +16,8 @@ use crate::statistics::DistinctLog;
 #[derive(Clone, Debug)]
 pub(crate) struct Connector {
     pub(crate) environment: Environment,
+    /// The longest time that it takes to detect an unresponsive leader.
+    pub(crate) leader_timeout: Duration,
     security: Option<Arc<PeerSecurity>>,
 }
 
@@ -42,10 +44,11 @@ impl Connector {
     pub(crate) fn open(
         settings: &PeerTls,
         environment: Environment,
+        leader_timeout: Duration,
     ) -> Result<Connector, ServerError> {
         let is_secure = settings.enabled || settings.port_unification;
         let security = is_secure.then(|| PeerSecurity::open(settings).map(Arc::new));
-        Ok(Connector { environment, security: security.transpose()? })
+        Ok(Connector { environment, leader_timeout, security: security.transpose()? })
     }
 
     /// Returns the TLS configuration for incoming connections, if there is one.
@@ -134,7 +137,7 @@ mod tests {
         let [own, trusted] = stores.map(|(name, text)| Some(write(dir.path(), name, &text)));
         settings.tls.key_store.location = own;
         settings.tls.trust_store.location = trusted;
-        Connector::open(&settings, Environment::default()).unwrap()
+        Connector::open(&settings, Environment::default(), Duration::ZERO).unwrap()
     }
 
     /// Connects `caller` to `called` through `host`, and returns the error message of each side.
@@ -192,7 +195,7 @@ mod tests {
         settings.tls.reload = true;
         settings.tls.key_store.location = Some(install(&ours.issue("here").pem()));
         settings.tls.trust_store.location = Some(write(dir.path(), "trust.pem", &ours.pem));
-        let here = Connector::open(&settings, Environment::default()).unwrap();
+        let here = Connector::open(&settings, Environment::default(), Duration::ZERO).unwrap();
         for text in [ours.issue_expired("expired").pem(), "not a certificate".to_owned()] {
             install(&text);
             assert_eq!(connect_pair(&here, &here, "localhost").await, ["", ""]);

@@ -1,41 +1,29 @@
 //! The outgoing link to a single peer.
 
 use std::io;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use bytes::BytesMut;
 use pinfold_replication::NodeId;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::Notify;
-use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::{sleep, timeout};
 
 use crate::config::Member;
 use crate::environment::Socket;
 use crate::lock::lock;
-use crate::message::Frame;
 use crate::message::Message;
 use crate::peers::connector::Connector;
+use crate::peers::frame_queue::{FrameReceiver, FrameSender, frame_queue};
 use crate::peers::hello::{Hello, HelloResponse};
 
-/// The longest time that it takes to detect an unresponsive leader. This is twice the minimum
-/// election timeout.
-pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_millis(20 * 50);
-/// The maximum number of bytes queued for a link. Further frames are dropped as if the network had
-/// lost them.
-///
-/// Forwarded client entries are exempt from this limit. If we dropped one entry, the leader would
-/// reject all later entries. The total size of forwarded entries is already bounded by the limit on
-/// outstanding requests.
-const MAX_QUEUED_BYTES: usize = 256 << 20;
+/// The time limit for unacknowledged bytes on the data connection, in leader timeouts. A slow
+/// receiver can keep that connection blocked for much longer than the control connection.
+const DATA_TIMEOUTS: u32 = 10;
 /// The time limit for connecting to a peer and completing the handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The delay between connection attempts.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
-/// The target size of a write, in bytes. Queued frames are batched until they reach it.
-const WRITE_BATCH_BYTES: usize = 256 << 10;
 
 /// The candidate addresses of a peer. The address that worked most recently comes first.
 type Endpoints = Arc<Mutex<Vec<Member>>>;
@@ -44,8 +32,10 @@ type Endpoints = Arc<Mutex<Vec<Member>>>;
 #[derive(Debug)]
 pub(crate) struct PeerLink {
     endpoints: Endpoints,
-    queue: UnboundedSender<Frame>,
-    queued_bytes: Arc<AtomicUsize>,
+    /// The queue for all frames that carry no log entries.
+    pub(crate) control: FrameSender,
+    /// The queue for log entries.
+    pub(crate) data: FrameSender,
     broken: Arc<Notify>,
 }
 
@@ -59,18 +49,17 @@ impl PeerLink {
         pipeline: UnboundedSender<Message>,
         connector: Connector,
     ) -> PeerLink {
-        let (queue, frames) = unbounded_channel();
+        let ((control, control_frames), (data, data_frames)) = (frame_queue(), frame_queue());
         let endpoints = Arc::new(Mutex::new(endpoints));
-        let link =
-            PeerLink { endpoints, queue, queued_bytes: Arc::default(), broken: Arc::default() };
+        let link = PeerLink { endpoints, control, data, broken: Arc::default() };
         let task = LinkTask {
             hello,
             config_place,
             endpoints: link.endpoints.clone(),
             pipeline,
             connector,
-            frames,
-            queued_bytes: link.queued_bytes.clone(),
+            control: control_frames,
+            data: data_frames,
             broken: link.broken.clone(),
             was_up: false,
         };
@@ -97,17 +86,6 @@ impl PeerLink {
     /// Returns a `Notify` that wakes its waiters whenever the link fails.
     pub(crate) fn broken(&self) -> Arc<Notify> {
         self.broken.clone()
-    }
-
-    /// Queues a frame for sending, or drops it if the queue is full.
-    pub(crate) fn send(&self, frame: Frame) {
-        let size = frame.approximate_size();
-        let is_full = self.queued_bytes.load(Ordering::Relaxed) + size > MAX_QUEUED_BYTES;
-        if is_full && !matches!(frame, Frame::Forward(_)) {
-            return;
-        }
-        self.queued_bytes.fetch_add(size, Ordering::Relaxed);
-        let _ = self.queue.send(frame);
     }
 }
 
@@ -154,6 +132,13 @@ impl FailedAttempt {
     }
 }
 
+/// The two connections of a link, after their handshakes.
+struct Connected {
+    control: Socket,
+    data: Socket,
+    accepts_member_list: bool,
+}
+
 struct LinkTask {
     hello: Hello,
     /// The file and line of the peer's `server.N` setting, for use in log messages.
@@ -161,8 +146,8 @@ struct LinkTask {
     endpoints: Endpoints,
     pipeline: UnboundedSender<Message>,
     connector: Connector,
-    frames: UnboundedReceiver<Frame>,
-    queued_bytes: Arc<AtomicUsize>,
+    control: FrameReceiver,
+    data: FrameReceiver,
     broken: Arc<Notify>,
     /// `true` if the link has been up since we last sent `PeerExited` for this peer. This ensures
     /// that each exit is reported once.
@@ -175,7 +160,7 @@ impl LinkTask {
         let mut last_error = String::new();
         loop {
             match self.connect().await {
-                Ok((socket, accepts_member_list)) => {
+                Ok(Connected { control, data, accepts_member_list }) => {
                     tracing::info!(peer, "connected to peer");
                     last_error.clear();
                     // Discard the frames that were queued while the link was down, since they are
@@ -186,7 +171,12 @@ impl LinkTask {
                     if self.pipeline.send(Message::LinkUp { peer, accepts_member_list }).is_err() {
                         return;
                     }
-                    if self.write_frames(socket).await.is_none() || self.frames.is_closed() {
+                    tokio::select! {
+                        biased;
+                        () = self.control.write_to(control) => {}
+                        () = self.data.write_to(data) => {}
+                    }
+                    if self.control.is_closed() {
                         return;
                     }
                     tracing::info!(peer, "lost connection to peer; reconnecting");
@@ -206,7 +196,7 @@ impl LinkTask {
                         last_error = text;
                     }
                     self.discard_queued();
-                    if self.frames.is_closed() {
+                    if self.control.is_closed() {
                         return;
                     }
                     sleep(RETRY_DELAY).await;
@@ -217,11 +207,12 @@ impl LinkTask {
 
     /// Tries each candidate address in turn, starting with the one that worked most recently.
     /// Returns the failure for every address if none of them works.
-    async fn connect(&mut self) -> Result<(Socket, bool), Vec<FailedAttempt>> {
+    async fn connect(&mut self) -> Result<Connected, Vec<FailedAttempt>> {
         let endpoints = lock(&self.endpoints).clone();
         let mut failures: Vec<FailedAttempt> = Vec::new();
+        let limit = CONNECT_TIMEOUT.max(2 * self.connector.leader_timeout);
         for endpoint in &endpoints {
-            let connected = timeout(CONNECT_TIMEOUT, self.connect_to(endpoint)).await;
+            let connected = timeout(limit, self.connect_both(endpoint)).await;
             match connected.unwrap_or(Err(ConnectError::TimedOut)) {
                 Ok(connected) => {
                     // We reached the peer at this address. Still, log a warning if another address
@@ -249,11 +240,24 @@ impl LinkTask {
         Err(failures)
     }
 
-    async fn connect_to(&self, endpoint: &Member) -> Result<(Socket, bool), ConnectError> {
-        // Use `LEADER_TIMEOUT` as the time limit for unacknowledged data. A follower must be able
-        // to both send to and receive from the leader. It should therefore detect a send failure as
-        // quickly as a receive failure.
-        let mut socket = self.connector.connect(endpoint, Some(LEADER_TIMEOUT)).await?;
+    async fn connect_both(&self, endpoint: &Member) -> Result<Connected, ConnectError> {
+        // A follower must be able to both send to and receive from the leader. It should therefore
+        // detect a send failure as quickly as a receive failure.
+        let ack_timeout = self.connector.leader_timeout;
+        let ((control, accepts_member_list), (data, _)) = tokio::try_join!(
+            biased;
+            self.connect_to(endpoint, ack_timeout),
+            self.connect_to(endpoint, DATA_TIMEOUTS * ack_timeout),
+        )?;
+        Ok(Connected { control, data, accepts_member_list })
+    }
+
+    async fn connect_to(
+        &self,
+        endpoint: &Member,
+        ack_timeout: Duration,
+    ) -> Result<(Socket, bool), ConnectError> {
+        let mut socket = self.connector.connect(endpoint, Some(ack_timeout)).await?;
         self.hello.send(&mut socket).await?;
         match HelloResponse::receive(&mut socket).await? {
             HelloResponse::Welcome { accepts_member_list } => Ok((socket, accepts_member_list)),
@@ -268,40 +272,8 @@ impl LinkTask {
         }
     }
 
-    /// Writes queued frames to the socket. Returns `Some` when the connection fails, and `None`
-    /// when the `PeerLink` has been dropped.
-    async fn write_frames(&mut self, socket: Socket) -> Option<()> {
-        let mut out = BytesMut::new();
-        let (mut input, mut output) = tokio::io::split(socket);
-        loop {
-            let frame = tokio::select! {
-                biased;
-                // The peer never sends data on this connection. If the read completes at all, the
-                // connection has closed.
-                _ = input.read_u8() => return Some(()),
-                frame = self.frames.recv() => frame?,
-            };
-            let mut size = frame.approximate_size();
-            frame.encode(&mut out);
-            while out.len() < WRITE_BATCH_BYTES
-                && let Ok(frame) = self.frames.try_recv()
-            {
-                size += frame.approximate_size();
-                frame.encode(&mut out);
-            }
-            self.queued_bytes.fetch_sub(size, Ordering::Relaxed);
-            // Avoid vectored writes, which raise `SIGPIPE` if the peer has disconnected. The flush
-            // is needed for TLS.
-            if output.write_all(&out).await.is_err() || output.flush().await.is_err() {
-                return Some(());
-            }
-            out.clear();
-        }
-    }
-
     fn discard_queued(&mut self) {
-        while let Ok(frame) = self.frames.try_recv() {
-            self.queued_bytes.fetch_sub(frame.approximate_size(), Ordering::Relaxed);
-        }
+        self.control.discard();
+        self.data.discard();
     }
 }

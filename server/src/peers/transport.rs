@@ -12,6 +12,7 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::{Instant, timeout};
 
 use crate::config::{Config, Ensemble, Member};
+use crate::environment::Fault;
 use crate::log_store::Suspects;
 use crate::message::{Frame, Message};
 use crate::peers::connector::Connector;
@@ -93,21 +94,31 @@ impl Transport {
         Hello { caller: Caller::Member(self.cluster), from: self.id, to }
     }
 
-    /// Queues a frame for a peer, or drops it if the peer is unknown. This never blocks.
+    /// Queues a control frame for a peer, or drops it if the peer is unknown. This never blocks.
     pub(crate) fn send(&self, to: NodeId, frame: Frame) {
+        if self.connector.environment.is_planted(Fault::ControlBehindData) {
+            return self.send_data(to, frame);
+        }
         match self.links.get(&to) {
-            Some(link) => link.send(frame),
+            Some(link) => link.control.send(frame),
             None => tracing::debug!(to, "dropping a frame for an unknown peer"),
         }
     }
 
+    /// Queues a frame with log entries, like [`Transport::send`].
+    pub(crate) fn send_data(&self, to: NodeId, frame: Frame) {
+        match self.links.get(&to) {
+            Some(link) => link.data.send(frame),
+            None => tracing::debug!(to, "dropping entries for an unknown peer"),
+        }
+    }
+
     /// Sends a consensus message. If the message announces a snapshot, the snapshot is sent first.
-    pub(crate) fn send_consensus(&self, outgoing: Outgoing) {
-        match (outgoing.snapshot, self.links.get(&outgoing.to)) {
-            (Some(meta), Some(link)) => {
-                self.send_snapshot(outgoing.to, link, meta, outgoing.bytes);
-            }
-            _ => self.send(outgoing.to, Frame::Raft(outgoing.bytes)),
+    pub(crate) fn send_consensus(&self, Outgoing { to, bytes, is_append, snapshot }: Outgoing) {
+        match (snapshot, self.links.get(&to)) {
+            (Some(meta), Some(link)) => self.send_snapshot(to, link, meta, bytes),
+            _ if is_append => self.send_data(to, Frame::Raft(bytes)),
+            _ => self.send(to, Frame::Raft(bytes)),
         }
     }
 

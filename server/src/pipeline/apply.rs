@@ -223,6 +223,8 @@ impl Pipeline {
         }
         let (time_ms, origin) = Entry::peek(&committed.data)?;
         let (entry, owner) = match self.queue.pop_entry(origin) {
+            // The log has either the entry or its replacement, whichever the leader received first.
+            Some((_, owner)) if owner.has_gone() => (Entry::decode(&committed.data)?, Some(owner)),
             Some((mut entry, owner)) => {
                 entry.time_ms = time_ms;
                 (entry, Some(owner))
@@ -290,7 +292,7 @@ impl Pipeline {
                     }
                     deferred.responded(owner, state.last_zxid());
                 }
-                Some(Waiting::Sync(owner, id)) => self.read_index.mark_ready(id, owner),
+                Some(Waiting::Sync(owner, number)) => self.read_index.mark_ready(number, owner),
                 _ => {}
             }
         }

@@ -23,12 +23,11 @@ use crate::environment::Fault;
 use crate::error::ServerError;
 use crate::lock::lock;
 use crate::message::Forward;
-use crate::peers::LEADER_TIMEOUT;
 use crate::pipeline::Pipeline;
 
-/// How long a single voter listens to its connected peers before it elects itself. If the peers are
-/// voters, they send a heartbeat or start an election within `LEADER_TIMEOUT`.
-const LISTEN_TIME: Duration = LEADER_TIMEOUT.saturating_add(Duration::from_millis(200));
+/// How much longer than the leader timeout a single voter listens to its connected peers before it
+/// elects itself. If the peers are voters, they send a heartbeat or start an election by then.
+const LISTEN_MARGIN: Duration = Duration::from_millis(200);
 
 /// The progress of a single voter towards its configured ensemble.
 #[derive(Debug, Default)]
@@ -113,7 +112,7 @@ impl Pipeline {
         let before = std::mem::replace(&mut self.formation.waiting_at, waiting_at);
         if before.is_some() && waiting_at.is_none() {
             // Clients could not connect during the wait, so it must not count against them.
-            self.review_sessions(self.proposals.is_leading());
+            self.review_sessions();
             for (from, forward) in std::mem::take(&mut self.formation.deferred) {
                 self.handle_forward(from, forward)?;
             }
@@ -129,15 +128,16 @@ impl Pipeline {
             && self.log.membership().is_single(own)
     }
 
-    /// Completes step 1 once a majority of the configured voters has been connected for
-    /// `LISTEN_TIME`.
+    /// Completes step 1 once a majority of the configured voters has been connected for long
+    /// enough.
     pub(super) fn campaign_after_listening(&mut self, now: Instant) -> Result<(), ServerError> {
         let (own, voters) = (self.consensus.id(), self.shared.config.ensemble.founders().voters);
         let reachable = lock(&self.shared.reachable).clone();
         let connected = voters.iter().filter(|id| **id == own || reachable.contains(id));
+        let listen_time = self.shared.settings.leader_timeout() + LISTEN_MARGIN;
         if connected.count() * 2 <= voters.len() {
             self.formation.majority_since = None;
-        } else if now - *self.formation.majority_since.get_or_insert(now) >= LISTEN_TIME {
+        } else if now - *self.formation.majority_since.get_or_insert(now) >= listen_time {
             self.formation.has_listened = true;
             self.consensus.campaign()?;
         }

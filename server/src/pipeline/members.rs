@@ -28,7 +28,6 @@ use crate::connection::reply::ReplyForm;
 use crate::error::ServerError;
 use crate::lock::lock;
 use crate::message::{Frame, Submission};
-use crate::peers::LEADER_TIMEOUT;
 use crate::pipeline::Pipeline;
 use crate::pipeline::formation::RecordedMembers;
 use crate::pipeline::queue::Owner;
@@ -187,7 +186,7 @@ impl Pipeline {
         lock(&self.shared.reachable).insert(peer);
         self.members.disconnected.remove(&peer);
         self.members.foreign_peers.remove(&peer);
-        self.sessions.follower_reconnected(peer, self.shared.clock.now_ms());
+        self.sessions.forget_support(peer);
         self.send_members(peer);
         if accepts_member_list {
             let list = self.shared.config.ensemble.configuration();
@@ -220,7 +219,7 @@ impl Pipeline {
     /// might belong to a different ensemble. The server must not serve clients while this method
     /// returns `true`.
     pub(super) fn may_be_split(&self) -> bool {
-        let is_early = self.members.started_at.elapsed() < LEADER_TIMEOUT;
+        let is_early = self.members.started_at.elapsed() < self.shared.settings.leader_timeout();
         self.shared.config.ensemble.has_peers()
             && self.is_alone()
             && (is_early || !self.members.foreign_peers.is_empty())
@@ -244,14 +243,14 @@ impl Pipeline {
                     self.members.pending_request = Some((submission, form));
                     return None;
                 }
-                self.read_index.release(submission.connection.id);
+                self.held.release(submission.connection.id);
                 Some(Owner::Request { submission, form })
             }
             (Body::Activate { .. } | Body::Abandon { .. }, _)
                 if *outcome != Outcome::Failed(ErrorCode::RuntimeInconsistency) =>
             {
                 let (submission, form) = self.members.pending_request.take()?;
-                self.read_index.release(submission.connection.id);
+                self.held.release(submission.connection.id);
                 Some(Owner::Request { submission, form })
             }
             (_, owner) => owner,
@@ -506,7 +505,8 @@ impl Pipeline {
         let voters: BTreeSet<NodeId> = next.voters().collect();
         let own = self.consensus.id();
         let is_ready = |id: &NodeId| *id == own || self.consensus.has_caught_up(*id);
-        let is_disconnected = |id| !reachable.contains(id) && now - since >= LEADER_TIMEOUT;
+        let has_waited = now - since >= self.shared.settings.leader_timeout();
+        let is_disconnected = |id| !reachable.contains(id) && has_waited;
         // Do not wait for a disconnected server if the others can form a majority without it.
         let is_awaited = |id| !members.voters.contains(id) && !is_ready(id) && !is_disconnected(id);
         let has_majority = voters.iter().filter(|id| is_ready(id)).count() * 2 > voters.len();

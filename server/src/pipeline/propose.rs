@@ -16,6 +16,7 @@ use bytes::Bytes;
 use pinfold_proto::Configuration;
 use pinfold_replication::{Consensus, Error as ConsensusError, NodeId, Role};
 use pinfold_state::{Body, Draft, Entry, Origin};
+use tokio::time::Instant;
 
 use crate::connection::request::Ordered;
 use crate::error::ServerError;
@@ -60,10 +61,8 @@ pub(super) struct Proposals {
 #[derive(Debug, Default)]
 struct Forwarded {
     term: u64,
+    /// The key is the random server ID that the follower puts in the `Origin` of its entries.
     last: HashMap<u64, u64>,
-    /// The node ID of each follower that has forwarded entries. The key is the random server ID
-    /// that the follower puts in the `Origin` of its entries.
-    senders: HashMap<u64, NodeId>,
 }
 
 impl Forwarded {
@@ -74,7 +73,6 @@ impl Forwarded {
         if self.term != term {
             self.term = term;
             self.last.clear();
-            self.senders.clear();
         }
         let last = self.last.entry(origin.server).or_insert(oldest.saturating_sub(1));
         let is_next = origin.sequence == *last + 1;
@@ -104,11 +102,6 @@ impl Proposals {
     /// consensus layer is not accepting proposals.
     pub(super) fn has_work(&self, is_busy: bool) -> bool {
         !self.outgoing.is_empty() || !self.batch.is_empty() && !is_busy
-    }
-
-    /// Returns the follower that forwarded the entries with this origin.
-    pub(super) fn sender(&self, origin: Origin) -> Option<NodeId> {
-        self.forwarded.senders.get(&origin.server).copied()
     }
 
     /// Queues an entry that the leader generated itself and that has no requester.
@@ -149,26 +142,24 @@ impl Proposals {
 
 impl Pipeline {
     pub(super) fn submit(&mut self, submission: Submission, ordered: Ordered) {
-        // Requests must not overtake a pending `sync` from the same connection.
-        if let Some((submission, ordered)) = self.read_index.pass(submission, ordered) {
+        if let Some((submission, ordered)) = self.held.pass(submission, ordered) {
             self.order(submission, ordered);
         }
     }
 
-    fn order(&mut self, submission: Submission, ordered: Ordered) {
-        let connection = submission.connection.id;
+    /// Queues a request whose connection is not being held back.
+    pub(super) fn order(&mut self, submission: Submission, ordered: Ordered) {
         match ordered {
+            Ordered::Entry(..) if !self.has_room_for_write() => {
+                self.held.throttle(submission, ordered);
+            }
             Ordered::Entry(draft, form) => {
                 if matches!(draft.body(), Body::Reconfigure(_)) {
-                    self.read_index.hold(connection);
+                    self.held.hold_except_pings(submission.connection.id);
                 }
                 self.propose(draft, Owner::Request { submission, form });
             }
-            Ordered::Sync { path } => {
-                let sync = self.read_index.begin(connection, path);
-                self.consensus.read_index(sync.context());
-                self.queue.push(Waiting::Sync(submission, sync));
-            }
+            Ordered::Sync { path } => self.begin_sync(submission, path),
             Ordered::Unlogged(request) => self.queue.push(Waiting::Unlogged(submission, request)),
         }
     }
@@ -208,7 +199,11 @@ impl Pipeline {
         if !is_valid {
             proposals.route = Route::Closed;
         }
-        if proposals.route != Route::Closed || self.log.term() != status.term {
+        if proposals.route != Route::Closed {
+            return;
+        }
+        self.renewals.forget_unconfirmed();
+        if self.log.term() != status.term {
             return;
         }
         let term = status.term;
@@ -218,24 +213,25 @@ impl Pipeline {
             _ => return,
         };
         tracing::debug!(term, leader = ?status.leader, "route to the leader is open");
-        self.timers.leader_found();
-        self.shared.count_election();
+        let leaderless = self.timers.leader_found(Instant::now());
+        if self.shared.config.is_distributed() {
+            self.shared.statistics.elections.add(leaderless.as_millis() as u64);
+        }
         // This makes `update_members` call `start_serving_if_ready`.
         self.members.mark_changed();
         // Resend all entries that are still pending.
         let time_ms = self.time_ms();
         self.proposals.outgoing = self.queue.encode_pending(time_ms);
-        if let Route::Leader { id, .. } = self.proposals.route {
-            self.report_all_activity(id);
-        }
+        self.begin_renewal();
     }
 
-    /// Starts serving clients once writes can reach the log, `/zookeeper/config` has been
-    /// initialized and the ensemble has formed.
+    /// Starts serving clients once this server holds a lease, writes can reach the log,
+    /// `/zookeeper/config` has been initialized and the ensemble has formed.
     pub(super) fn start_serving_if_ready(&self, members: &Configuration) {
         let is_initialized = !members.members.is_empty() || !self.shared.config.is_distributed();
         let has_formed = !self.formation.is_waiting() && !self.may_be_split();
-        if is_initialized && self.proposals.route != Route::Closed && has_formed {
+        let has_leader = self.shared.lease.is_held() && self.proposals.route != Route::Closed;
+        if is_initialized && has_leader && has_formed {
             self.publish_quorum();
             self.shared.serve(self.consensus.status().role);
         }
@@ -272,9 +268,7 @@ impl Pipeline {
                     break;
                 }
             };
-            let forwarded = &mut self.proposals.forwarded;
-            if forwarded.is_next(forward.term, forward.oldest, origin) {
-                forwarded.senders.insert(origin.server, from);
+            if self.proposals.forwarded.is_next(forward.term, forward.oldest, origin) {
                 self.proposals.push_to_log(Entry::stamp(&bytes, time_ms)?);
             }
         }
@@ -294,7 +288,7 @@ impl Pipeline {
             Route::Leader { id, term } if !proposals.outgoing.is_empty() => {
                 let oldest = self.queue.oldest();
                 for entries in chunks(std::mem::take(&mut proposals.outgoing)) {
-                    self.transport.send(id, Frame::Forward(Forward { term, oldest, entries }));
+                    self.transport.send_data(id, Frame::Forward(Forward { term, oldest, entries }));
                 }
             }
             Route::Leader { .. } => {}

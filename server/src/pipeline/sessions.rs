@@ -7,21 +7,27 @@ use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
 use std::time::Duration;
 
-use pinfold_proto::OpCode;
+use pinfold_proto::{ErrorCode, OpCode};
 use pinfold_replication::NodeId;
 use pinfold_state::{Applied, Body, Entry, Outcome, zookeeper};
 use tokio::sync::oneshot;
 
-use crate::connection::{AttachedSession, Connection, SessionClock, UNKNOWN_SERVER, reply};
+use crate::connection::{AttachedSession, Connection, LEASE, SessionClock, reply};
 use crate::environment::Fault;
 use crate::error::ServerError;
 use crate::message::{Frame, Message, OperatorWrite, PendingHandshake};
 use crate::pipeline::Pipeline;
 use crate::pipeline::propose::Route;
 use crate::pipeline::queue::Owner;
-use crate::shared::{Shared, max_leaderless_time};
+use crate::shared::Shared;
 use crate::statistics::ResponseInfo;
 use queue_counters::{QueueCounters, SUPPORT_MARK};
+
+/// The lateness of a check from which the server counts as having stood still.
+const MIN_STALL_MS: i64 = 250;
+/// The age up to which a handshake is repeated if this server did not know the latest move of its
+/// session. The client of an older handshake may have made that move itself.
+const HANDSHAKE_RETRY_TIME: Duration = Duration::from_millis(500);
 
 /// This server's view of all sessions in the ensemble.
 pub(super) struct Sessions {
@@ -29,8 +35,10 @@ pub(super) struct Sessions {
     /// The connection of each session that is attached to this server.
     attached: BTreeMap<i64, Arc<Connection>>,
     next_id: i64,
-    /// The time of the last activity report to the leader, in milliseconds on the monotonic clock.
-    last_report_ms: i64,
+    /// The time between expiry checks, in milliseconds.
+    interval_ms: i64,
+    /// The time of the last expiry check, in milliseconds on the monotonic clock.
+    checked_ms: i64,
     counters: QueueCounters,
 }
 
@@ -38,36 +46,51 @@ impl Sessions {
     /// Starts tracking the sessions in the current state. `interval` is the time between expiry
     /// checks.
     pub(super) fn new(shared: &Shared, interval: Duration) -> Sessions {
-        let max_leaderless_ms = max_leaderless_time(&shared.config).as_millis() as i64;
-        let interval_ms = interval.as_millis() as i64;
-        let now_ms = shared.clock.now_ms();
-        let mut clock = SessionClock::new(shared.id, interval_ms, max_leaderless_ms, now_ms);
-        for (id, session) in shared.state().sessions().iter() {
-            clock.track(id, session.timeout_ms, now_ms);
-        }
+        let lease = if shared.config.is_distributed() { LEASE } else { Duration::ZERO };
         // Session IDs use ZooKeeper's layout, which is the server ID, a timestamp and a counter.
         let time_bits = ((shared.environment.wall_ms() as u64) << 24) >> 8;
         let next_id = (time_bits & 0x00ff_ffff_ffff_0000 | shared.id << 56) as i64;
-        let counters = QueueCounters::default();
-        Sessions { clock, attached: BTreeMap::new(), next_id, last_report_ms: 0, counters }
+        let mut sessions = Sessions {
+            clock: SessionClock::new(lease.as_millis() as i64),
+            attached: BTreeMap::new(),
+            next_id,
+            interval_ms: interval.as_millis() as i64,
+            checked_ms: shared.clock.now_ms(),
+            counters: QueueCounters::default(),
+        };
+        sessions.reset(shared);
+        sessions
+    }
+
+    /// Tracks exactly the sessions in the state, and restarts the timeouts of the remote ones.
+    fn reset(&mut self, shared: &Shared) {
+        let state = shared.state();
+        let open = state.sessions().iter().map(|(id, it)| (id, it.timeout_ms, it.attachment));
+        self.clock.reset(open, shared.clock.now_ms());
     }
 
     /// Returns the ID and expiry time of each open session. The expiry time assumes that the
-    /// session stays idle.
+    /// session stays idle, and is rounded up to the time of a check.
     pub(super) fn deadlines(&self) -> Vec<(i64, i64)> {
-        self.clock.deadlines().collect()
+        let round_up = |at_ms: i64| at_ms + (self.checked_ms - at_ms).rem_euclid(self.interval_ms);
+        self.clock.deadlines().map(|(id, at_ms)| (id, round_up(at_ms))).collect()
     }
 
-    /// Records a follower's report of the sessions that were active since its previous report.
-    pub(super) fn record_report(&mut self, follower: NodeId, active: &[i64], now_ms: i64) {
-        self.counters.record_support(follower, active.last() == Some(&SUPPORT_MARK));
-        self.clock.record_report(follower, active, now_ms);
+    /// Records a follower's report of its sessions.
+    pub(super) fn record_report(&mut self, follower: NodeId, connected: &[i64], now_ms: i64) {
+        self.counters.record_support(follower, connected.last() == Some(&SUPPORT_MARK));
+        self.clock.record_report(connected, now_ms);
     }
 
-    /// Handles a new link to a follower, which may have restarted and lost any unreported activity.
-    pub(super) fn follower_reconnected(&mut self, follower: NodeId, now_ms: i64) {
-        self.counters.record_support(follower, false);
-        self.clock.follower_reconnected(follower, now_ms);
+    /// Handles a new link to a peer, which may have restarted with another release.
+    pub(super) fn forget_support(&mut self, peer: NodeId) {
+        self.counters.record_support(peer, false);
+    }
+
+    /// Restarts the timeouts of the connected sessions, whose clients are about to be disconnected
+    /// through no fault of their own.
+    pub(super) fn restart_connected(&self, now_ms: i64) {
+        self.attached.values().for_each(|connection| _ = connection.touch(now_ms));
     }
 
     /// Detaches a closed connection from its session.
@@ -83,6 +106,9 @@ impl Pipeline {
     /// Proposes the entry for a handshake, which either creates a session or moves one to a new
     /// connection.
     pub(super) fn open(&mut self, handshake: PendingHandshake) -> Result<(), ServerError> {
+        if handshake.done.is_closed() {
+            return Ok(());
+        }
         let timeout_ms = handshake.timeout_ms;
         let (id, password, body) = match handshake.session {
             None => {
@@ -104,7 +130,10 @@ impl Pipeline {
                 }
             },
         };
-        let entry = Entry::internal(self.time_ms(), id, body);
+        let is_conditional = handshake.session.is_some()
+            && !self.shared.environment.is_planted(Fault::LateHandshake);
+        let attachment = is_conditional.then_some(handshake.attachment);
+        let entry = Entry { attachment, ..Entry::internal(self.time_ms(), id, body) };
         self.propose(entry, Owner::Handshake { handshake, password });
         Ok(())
     }
@@ -157,9 +186,7 @@ impl Pipeline {
             (_, Body::CreateSession { timeout_ms, .. } | Body::Attach { timeout_ms, .. })
                 if !matches!(outcome, Outcome::Failed(_)) =>
             {
-                let server = self.proposals.sender(entry.origin).unwrap_or(UNKNOWN_SERVER);
-                let now_ms = self.shared.clock.now_ms();
-                self.sessions.clock.begin(id, *timeout_ms, server, now_ms);
+                self.sessions.clock.begin_remote(id, *timeout_ms, self.shared.clock.now_ms());
                 // The session has moved to another server or to another connection on this server.
                 self.sessions.attached.remove(&id)
             }
@@ -173,9 +200,20 @@ impl Pipeline {
         &mut self,
         id: i64,
         applied: &Applied,
-        handshake: PendingHandshake,
+        mut handshake: PendingHandshake,
         password: [u8; 16],
     ) -> Option<Arc<Connection>> {
+        if handshake.done.is_closed() {
+            return None;
+        }
+        if applied.outcome == Outcome::Failed(ErrorCode::SessionMoved) {
+            // Dropping the handshake closes its connection, and a waiting client tries again.
+            if handshake.received.elapsed() < HANDSHAKE_RETRY_TIME {
+                handshake.attachment = handshake.attachment.wrapping_add(1);
+                let _ = self.shared.pipeline().send(Message::Open(handshake));
+            }
+            return None;
+        }
         // Another server has already used this session ID, so retry with a new one. This can happen
         // if two server IDs have the same low byte.
         if handshake.session.is_none() && applied.outcome != Outcome::SessionOpened {
@@ -201,7 +239,7 @@ impl Pipeline {
             statistics.record_response(true, took);
         }
         connection.count_sent(statistics, 1);
-        let activity = self.sessions.clock.begin(id, timeout_ms, self.shared.id, now_ms);
+        let activity = self.sessions.clock.begin_local(id, timeout_ms, attachment, now_ms);
         connection.begin_session(AttachedSession {
             session_id: id,
             attachment,
@@ -218,52 +256,44 @@ impl Pipeline {
         Some(connection)
     }
 
-    /// Starts tracking every session in the state. This includes any session that this server was
-    /// about to expire when it lost leadership.
+    /// Makes the session clock match the state, and restarts the timeouts of the remote sessions.
     ///
-    /// If this server has just become the leader, this method restarts all timeouts. Clients could
-    /// not reach a leader during the election, so that time must not count against them.
-    pub(super) fn review_sessions(&mut self, is_leader: bool) {
-        let now_ms = self.shared.clock.now_ms();
-        for (id, session) in self.shared.state().sessions().iter() {
-            self.sessions.clock.track(id, session.timeout_ms, now_ms);
-        }
-        if is_leader {
-            let is_alone = self.is_alone();
-            let Sessions { clock, attached, .. } = &mut self.sessions;
-            clock.become_leader(|id| attached.contains_key(&id), is_alone, now_ms);
-            // A standalone server has no reports to wait for.
-            if !self.shared.config.is_distributed() {
-                self.widen_queue_counters();
-            }
-        }
+    /// This is needed when the state was replaced, and when this server becomes the leader: it does
+    /// not know what the other servers reported to its predecessor.
+    pub(super) fn review_sessions(&mut self) {
+        self.sessions.reset(&self.shared);
     }
 
     /// Resynchronizes session tracking with the state after a restore, and closes the sessions
     /// whose ephemeral znodes it changed. Every server does so, in case the leader fails first.
     pub(super) fn restore_sessions(&mut self) {
-        self.review_sessions(false);
+        self.review_sessions();
         let misled = self.shared.state().sessions_misled_by_restore();
         for id in misled {
             self.propose(Entry::internal(self.time_ms(), id, Body::CloseSession), Owner::Discard);
         }
-        let state = self.shared.state();
-        self.sessions.clock.retain(|id| state.sessions().get(id).is_some());
     }
 
-    /// Expires idle sessions on the leader, and reports active sessions to the leader on a
-    /// follower.
+    /// Expires the idle sessions. Time in which this server stood still or could not serve does not
+    /// count against a session.
     pub(super) fn check_sessions(&mut self) {
-        if self.shared.environment.is_planted(Fault::DeposedExpiry) {
-            return self.expire();
+        let now_ms = self.shared.clock.now_ms();
+        let elapsed_ms = now_ms - std::mem::replace(&mut self.sessions.checked_ms, now_ms);
+        let late_ms = elapsed_ms - self.sessions.interval_ms;
+        let is_serving = self.proposals.route() != Route::Closed
+            && self.shared.lease.is_held()
+            && !self.formation.is_waiting();
+        if !is_serving {
+            return self.sessions.clock.postpone(elapsed_ms, now_ms);
         }
-        match self.proposals.route() {
-            Route::Own { .. } => {
-                self.expire();
-                self.widen_queue_counters();
-            }
-            Route::Leader { id, .. } => self.report_activity(id),
-            Route::Closed => {}
+        if late_ms > MIN_STALL_MS {
+            tracing::warn!(late_ms, "the server was paused; extending all session timeouts");
+            let restarts = self.shared.environment.is_planted(Fault::StallRestartsTimeouts);
+            self.sessions.clock.postpone(if restarts { now_ms } else { late_ms }, now_ms);
+        }
+        self.expire(now_ms);
+        if self.proposals.is_leading() {
+            self.widen_queue_counters();
         }
     }
 
@@ -300,44 +330,33 @@ impl Pipeline {
         Ok(())
     }
 
-    fn expire(&mut self) {
-        for id in self.sessions.clock.expired(self.shared.clock.now_ms()) {
+    fn expire(&mut self, now_ms: i64) {
+        let is_planted = self.shared.environment.is_planted(Fault::DeposedExpiry);
+        let is_leader = self.proposals.is_leading();
+        for (id, local) in self.sessions.clock.expire(is_leader || is_planted, now_ms) {
             tracing::info!("session {id:#x} expired");
             self.shared.statistics.sessions_expired.add(1);
-            // Stop tracking the session so that it is not expired again while the entry is in
-            // flight.
-            self.sessions.clock.end(id);
-            // Record the session's current attachment in the entry. If the client reconnects before
-            // the entry is applied, the attachment changes and the entry has no effect.
-            let attachment = self.shared.state().sessions().get(id).map(|known| known.attachment);
+            // Record the session's attachment in the entry. If the client reconnects before the
+            // entry is applied, the attachment changes and the entry has no effect.
+            let current = || self.shared.state().sessions().get(id).map(|known| known.attachment);
             let close = Entry::internal(self.time_ms(), id, Body::CloseSession);
-            let mut entry = Entry { attachment, ..close };
-            if self.proposals.is_leading() {
+            let entry = Entry { attachment: local.or_else(current), ..close };
+            if local.is_none() && is_leader {
+                // The next leader may hear from the session, so it must not receive this entry.
                 self.proposals.push(&entry);
             } else {
-                // This is only reachable with the planted `DeposedExpiry` fault.
-                entry.origin = self.queue.next_origin();
-                self.proposals.send(entry.encode());
+                self.propose(entry, Owner::Discard);
             }
         }
     }
 
-    /// Reports all active sessions to the leader. This is called after a leader change or a
-    /// reconnect, because earlier reports may have been lost.
-    pub(super) fn report_all_activity(&mut self, leader: NodeId) {
-        self.sessions.last_report_ms = 0;
-        self.report_activity(leader);
-    }
-
-    /// Reports the sessions that have been active since the last report.
-    ///
-    /// We send the report even if it is empty. The leader waits for a report from a follower before
-    /// it expires any of that follower's sessions.
-    fn report_activity(&mut self, leader: NodeId) {
-        let now_ms = self.shared.clock.now_ms();
-        let since_ms = std::mem::replace(&mut self.sessions.last_report_ms, now_ms);
-        let mut active = self.sessions.clock.active_since(since_ms, now_ms);
-        active.push(SUPPORT_MARK);
-        self.transport.send(leader, Frame::ActiveSessions(active));
+    /// Reports the sessions that this server may answer under its next lease.
+    pub(super) fn report_sessions(&self, leader: NodeId) {
+        let opening = self.queue.handshakes().filter(|(_, handshake)| !handshake.done.is_closed());
+        let Sessions { attached, clock, .. } = &self.sessions;
+        let connected = attached.keys().copied().filter(|id| clock.is_local(*id));
+        let sessions = connected.chain(opening.map(|(id, _)| id));
+        self.transport
+            .send(leader, Frame::ActiveSessions(sessions.chain([SUPPORT_MARK]).collect()));
     }
 }

@@ -215,6 +215,7 @@ impl Pipeline {
         self.consensus.applied(meta.index);
         self.log.restart(meta);
         self.digests.reset();
+        self.review_sessions();
         // The snapshot does not tell us whether the pending requests succeeded, so we drop them
         // without a response.
         self.abandon_waiting(self.shared.environment.random()?);
@@ -225,13 +226,14 @@ impl Pipeline {
     /// Drops all pending requests without a response and removes them from the backlog. `server` is
     /// the new origin ID for this server's entries.
     fn abandon_waiting(&mut self, server: u64) {
+        self.held.cancel_turns();
         let submissions = self.queue.restart(server).filter_map(|waiting| match waiting {
             Waiting::Entry { owner: Owner::Request { submission, .. }, .. } => Some(submission),
             // A client with a pending handshake notices the failure when its connection is closed.
             Waiting::Entry { .. } => None,
             Waiting::Unlogged(submission, _) => Some(submission),
-            Waiting::Sync(submission, id) => {
-                self.read_index.cancel(id);
+            Waiting::Sync(submission, number) => {
+                self.read_index.cancel(number);
                 Some(submission)
             }
         });

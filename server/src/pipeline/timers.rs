@@ -1,8 +1,7 @@
 //! The pipeline's periodic work.
 //!
-//! The leader expires sessions and deletes empty containers and expired TTL znodes. A follower
-//! reports session activity to the leader. A server that has lost contact with the leader
-//! disconnects its clients so that they move to another server.
+//! Every server renews its lease and expires idle sessions. The leader also deletes empty
+//! containers and expired TTL znodes.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -12,15 +11,18 @@ use pinfold_state::{Body, Entry, Op};
 use tokio::time::Instant;
 
 use crate::config::Config;
+use crate::environment::Fault;
 use crate::error::ServerError;
-use crate::peers::LEADER_TIMEOUT;
 use crate::pipeline::Pipeline;
 use crate::pipeline::propose::Route;
-use crate::shared::{CONSENSUS_TICK, leader_wait};
+use crate::pipeline::renewals::RENEWAL_INTERVAL;
+use crate::shared::CONSENSUS_TICK;
 
 /// The maximum random delay before this server starts an election after the leader has exited. The
 /// delay makes a split vote less likely.
 const CAMPAIGN_SPREAD_MS: u64 = 150;
+/// The longest consensus tick of a standalone server.
+const STANDALONE_TICK: Duration = Duration::from_secs(1);
 
 /// The deadlines of the periodic jobs, on the monotonic clock.
 #[derive(Debug)]
@@ -30,10 +32,12 @@ pub(super) struct Timers {
     tick: Instant,
     sessions: Instant,
     collection: Instant,
+    /// The time of the next renewal of the lease, or `None` on a standalone server.
+    renewal: Option<Instant>,
     /// The time at which to start an election. This field is set when the leader's process exits.
     campaign: Option<Instant>,
-    /// The time at which this server lost its route to the leader, or `None` if it has a route.
-    leaderless: Option<Instant>,
+    /// The latest tick at which this server had a route to the leader.
+    leader_seen: Instant,
 }
 
 impl Timers {
@@ -45,7 +49,8 @@ impl Timers {
             sessions: now + interval,
             collection: now + config.collect_interval,
             campaign: None,
-            leaderless: Some(now),
+            renewal: config.is_distributed().then_some(now),
+            leader_seen: now,
         }
     }
 
@@ -54,9 +59,9 @@ impl Timers {
         self.interval
     }
 
-    /// Records that the route to the leader has opened.
-    pub(super) fn leader_found(&mut self) {
-        self.leaderless = None;
+    /// Records that the route to the leader has opened, and returns for how long it was closed.
+    pub(super) fn leader_found(&mut self, now: Instant) -> Duration {
+        now - std::mem::replace(&mut self.leader_seen, now)
     }
 }
 
@@ -67,12 +72,17 @@ impl Pipeline {
             return Instant::now();
         }
         let next = self.timers.tick.min(self.timers.sessions).min(self.timers.collection);
-        self.timers.campaign.map_or(next, |campaign| next.min(campaign))
+        [self.timers.campaign, self.timers.renewal].into_iter().flatten().fold(next, Instant::min)
     }
 
     /// Runs the periodic jobs that are due.
     pub(super) fn run_timers(&mut self) -> Result<(), ServerError> {
         let now = Instant::now();
+        if self.shared.environment.is_planted(Fault::LeaseSurvivesPause)
+            && self.shared.since_heartbeat() > RENEWAL_INTERVAL
+        {
+            self.extend_lease(self.shared.lease.now_ms());
+        }
         self.shared.heartbeat(now);
         if now >= self.timers.tick {
             self.timers.tick = now + self.tick_interval();
@@ -80,7 +90,10 @@ impl Pipeline {
                 true => self.campaign_after_listening(now)?,
                 false => self.consensus.tick(),
             }
-            self.watch_leader(now);
+            if self.proposals.route() != Route::Closed {
+                self.timers.leader_seen = now;
+            }
+            self.check_lease();
             self.change_members(now)?;
             self.review_members(now)?;
             self.maintain_files(now)?;
@@ -98,12 +111,11 @@ impl Pipeline {
         }
         if now >= self.timers.sessions {
             self.timers.sessions = now + self.timers.interval;
-            if !self.formation.is_waiting() {
-                self.check_sessions();
-            }
-            for context in self.read_index.unconfirmed() {
-                self.consensus.read_index(context);
-            }
+            self.check_sessions();
+        }
+        if self.timers.renewal.is_some_and(|at| now >= at) {
+            self.timers.renewal = Some(now + RENEWAL_INTERVAL);
+            self.begin_renewal();
         }
         if now >= self.timers.collection {
             let count = self.collect();
@@ -116,7 +128,7 @@ impl Pipeline {
     /// less often.
     fn tick_interval(&self) -> Duration {
         let is_standalone = self.is_alone() && !self.shared.config.ensemble.has_peers();
-        if is_standalone { self.timers.interval.min(LEADER_TIMEOUT) } else { CONSENSUS_TICK }
+        if is_standalone { self.timers.interval.min(STANDALONE_TICK) } else { CONSENSUS_TICK }
     }
 
     pub(super) fn is_alone(&self) -> bool {
@@ -132,8 +144,12 @@ impl Pipeline {
         if status.leader.is_some() {
             self.timers.campaign = None;
         }
-        self.review_sessions(is_leader);
         if is_leader {
+            self.review_sessions();
+            // A standalone server has no reports to wait for.
+            if !self.shared.config.is_distributed() {
+                self.widen_queue_counters();
+            }
             self.shared.statistics.leader_since_ms.store(self.shared.clock.now_ms(), Relaxed);
             self.shared.environment.leads(self.consensus.id(), status.term);
             let time_ms = self.time_ms();
@@ -151,24 +167,6 @@ impl Pipeline {
             let random = self.shared.environment.random().unwrap_or_default();
             let spread = random % CAMPAIGN_SPREAD_MS;
             self.timers.campaign = Some(Instant::now() + Duration::from_millis(spread));
-        }
-    }
-
-    /// Disconnects clients if there has been no leader for too long.
-    ///
-    /// Without a leader, this server cannot keep sessions alive. Its clients must find another
-    /// server before their sessions expire. The same applies if a leader exists but our route to it
-    /// is closed, because we then cannot report session activity.
-    fn watch_leader(&mut self, now: Instant) {
-        if self.proposals.route() != Route::Closed {
-            self.shared.record_leader(now);
-            return;
-        }
-        let since = *self.timers.leaderless.get_or_insert(now);
-        let timeout = leader_wait(&self.shared.config);
-        if now - since >= timeout && self.shared.stop_serving() {
-            tracing::warn!("no leader for {} ms: disconnecting all clients", timeout.as_millis());
-            self.shared.connections.kill_all();
         }
     }
 

@@ -1,5 +1,7 @@
 //! Tests of replication, failover and recovery in an ensemble.
 
+mod links;
+
 use std::path::Path;
 use std::sync::Arc;
 

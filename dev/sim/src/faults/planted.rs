@@ -27,7 +27,7 @@ enum Planted {
 
 impl Bug {
     /// All available bugs, each with its command-line name and a description.
-    pub const ALL: [(&'static str, Bug, &'static str); 36] = [
+    pub const ALL: [(&'static str, Bug, &'static str); 43] = [
         (
             "ack-before-fsync",
             server(Fault::AckBeforeFsync),
@@ -57,6 +57,41 @@ impl Bug {
             "truncate-committed",
             server(Fault::TruncateCommitted),
             "recovery truncates the last log entry",
+        ),
+        (
+            "repeated-read-context",
+            server(Fault::RepeatedReadContext),
+            "a leader counts an old heartbeat response for a repeated read index request",
+        ),
+        (
+            "stale-membership",
+            server(Fault::StaleMembership),
+            "a server that crashed while it stored two membership changes restarts without them",
+        ),
+        (
+            "unconfirmed-lease",
+            server(Fault::UnconfirmedLease),
+            "a server keeps serving for as long as its link to the leader is open",
+        ),
+        (
+            "lease-survives-pause",
+            server(Fault::LeaseSurvivesPause),
+            "a server that resumes from a pause keeps serving",
+        ),
+        (
+            "control-behind-data",
+            server(Fault::ControlBehindData),
+            "heartbeats and their responses wait behind large writes",
+        ),
+        (
+            "stall-restarts-timeouts",
+            server(Fault::StallRestartsTimeouts),
+            "a short stall of a server restarts all session timeouts",
+        ),
+        (
+            "late-handshake",
+            server(Fault::LateHandshake),
+            "a handshake that its client has abandoned takes the session away later",
         ),
         (
             "found-beside-data",

@@ -121,8 +121,12 @@ const ENSEMBLE: &[SettingDoc] = settings! {
     /// How long a joining server has to catch up with the leader, and how long to wait for a
     /// disconnected server to return.
     "initLimit" = "10" in "ticks";
-    /// Only reported to monitoring tools. Consensus uses fixed timeouts.
+    /// Only reported to monitoring tools. Set `pinfold.electionTimeoutMs` instead.
     "syncLimit" = "5" in "ticks";
+    /// How long the leader may be silent, from 200 to 60,000. Each follower starts an election
+    /// after a random time between this value and twice this value. Use the same value on all
+    /// servers.
+    "pinfold.electionTimeoutMs" = "500" in "ms";
     /// Whether to listen for peers on all interfaces instead of on the address in this server's
     /// `server.<id>` line.
     "quorumListenOnAllIPs" = "false";

@@ -1,7 +1,7 @@
 //! Widens the sequence counters of task queues before they run out.
 //!
 //! A server of an earlier release cannot apply the entry that does this. The leader therefore waits
-//! until every member has announced its support, which it does in its reports of active sessions.
+//! until every member has announced its support, which it does in its reports of its sessions.
 
 use std::collections::BTreeSet;
 
@@ -40,7 +40,7 @@ impl QueueCounters {
 impl Pipeline {
     /// Visits the next queues, and proposes to widen the counters that are near their end. Only the
     /// leader may call this.
-    pub(super) fn widen_queue_counters(&mut self) {
+    pub(in crate::pipeline) fn widen_queue_counters(&mut self) {
         let time_ms = self.time_ms();
         let (state, counters) = (self.shared.state(), &mut self.sessions.counters);
         let after = std::mem::take(&mut counters.position);

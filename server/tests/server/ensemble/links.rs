@@ -1,0 +1,116 @@
+//! Tests of ensembles whose links are slow or stuck.
+
+use std::collections::BTreeMap;
+
+use bytes::BytesMut;
+use pinfold_proto::{ErrorCode, OpCode};
+use pinfold_testkit::ask;
+use pinfold_testkit::ensemble::Ensemble;
+use pinfold_testkit::raw_client::connection;
+use pinfold_testkit::relay::Relay;
+use pinfold_testkit::wire::{handshake, read, set};
+
+/// Three servers with a relay on each link. The elections are slow, so that a busy machine does
+/// not cause any.
+struct Relayed {
+    ensemble: Ensemble,
+    /// The relay of each `(from, to)` pair of server indexes.
+    links: BTreeMap<(usize, usize), Relay>,
+    leader: usize,
+    follower: usize,
+}
+
+impl Relayed {
+    fn start() -> Relayed {
+        let settings = "pinfold.electionTimeoutMs=1000\nmaxSessionTimeout=60000\n";
+        let (mut ensemble, mut links) = (Ensemble::prepared(3, 0, settings), BTreeMap::new());
+        for (from, to) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)] {
+            let address =
+                ensemble.config(to).ensemble.member(to as u64 + 1).unwrap().peer_address();
+            let relay = Relay::unframed(&address).unwrap();
+            let (direct, relayed) = (format!("={address}:"), format!("={}:", relay.address()));
+            ensemble.texts[from] = ensemble.texts[from].replace(&direct, &relayed);
+            links.insert((from, to), relay);
+        }
+        let started: Vec<_> = (0..3).map(|at| ensemble.begin(at)).collect();
+        ensemble.servers = started.into_iter().map(|server| server.join().ok()).collect();
+        let leader = ensemble.leader();
+        Relayed { ensemble, links, leader, follower: (leader + 1) % 3 }
+    }
+
+    fn uplink(&self) -> &Relay {
+        &self.links[&(self.follower, self.leader)]
+    }
+}
+
+#[test]
+fn unheard_follower_stops_answering_before_its_session_expires() {
+    let relayed = Relayed::start();
+    let mut observer = relayed.ensemble.open(relayed.leader, &handshake(60_000));
+    let mut holder = relayed.ensemble.open(relayed.follower, &handshake(1000));
+    let path = holder.create_mode("/lock", 1);
+    relayed.uplink().silence();
+    loop {
+        let is_held = observer.call(OpCode::Exists, &read(&path)).err == 0;
+        let (_, request) = holder.encode(OpCode::Exists, &read(&path));
+        holder.send_bytes(&request);
+        if holder.reply().is_none() {
+            break;
+        }
+        assert!(is_held, "the follower answered a session that the leader had expired");
+    }
+    assert!(!ask(&relayed.ensemble.address(relayed.follower), "srvr").contains("Mode:"));
+    if observer.exists(&path, true) == ErrorCode::Ok {
+        assert_eq!(observer.event().path, path);
+    }
+}
+
+#[test]
+fn write_that_takes_longer_than_an_election_timeout_commits_in_its_term() {
+    let relayed = Relayed::start();
+    let mut client = relayed.ensemble.open(relayed.leader, &handshake(60_000));
+    client.create("/value", "");
+    let epoch = client.stat("/value").czxid >> 32;
+    relayed.links.values().for_each(|relay| relay.set_rate(Some(100_000)));
+    assert_eq!(client.set("/value", &"x".repeat(300_000)).mzxid >> 32, epoch);
+}
+
+#[test]
+fn small_write_does_not_wait_for_all_forwarded_bulk_writes() {
+    const WRITES: i32 = 12;
+    let relayed = Relayed::start();
+    let connect = || relayed.ensemble.open(relayed.follower, &handshake(60_000));
+    let (mut bulk, mut other) = (connect(), connect());
+    bulk.create("/bulk", "");
+    relayed.uplink().set_rate(Some(2_000_000));
+    for _ in 0..WRITES {
+        bulk.send(OpCode::SetData, &set("/bulk", &"x".repeat(500_000), -1));
+    }
+    assert_eq!(bulk.reply().unwrap().err, 0);
+    other.create("/small", "");
+    assert!(other.stat("/bulk").version < WRITES);
+    relayed.uplink().set_rate(None);
+    (1..WRITES).for_each(|_| assert_eq!(bulk.reply().unwrap().err, 0));
+    assert_eq!(bulk.stat("/bulk").version, WRITES);
+}
+
+#[test]
+fn delayed_handshake_leaves_a_session_that_has_moved_since() {
+    let relayed = Relayed::start();
+    let ensemble = &relayed.ensemble;
+    let first = ensemble.open(relayed.follower, &handshake(60_000));
+    let mut marker = ensemble.open(relayed.follower, &handshake(60_000));
+    relayed.uplink().silence();
+    let mut abandoned = connection(&ensemble.address(relayed.follower));
+    let mut request = BytesMut::new();
+    first.session.takeover().encode(&mut request);
+    abandoned.send_frame(&request).unwrap();
+    // The follower closes the connection when it loses its lease, after forwarding the handshake.
+    assert!(abandoned.frame().is_err());
+    let mut moved = ensemble.open(relayed.leader, &first.session.takeover());
+    relayed.uplink().open();
+    // This handshake follows the abandoned one through the same link.
+    marker = ensemble.open(relayed.follower, &marker.session.takeover());
+    marker.create("/marker", "");
+    moved.create("/still-connected", "");
+}
