@@ -1,10 +1,12 @@
 //! `cargo x chaos faults`: injects one fault after another into an ensemble under load.
 //!
 //! The workload checks each reply as it arrives, and finally checks that every server has all
-//! acknowledged writes. The servers also compare their state checksums with each other. A server
-//! that disagrees shuts down, which fails the scenario.
+//! acknowledged writes. Further clients check that a lock never has two holders. The servers also
+//! compare their state checksums with each other. A server that disagrees shuts down, which fails
+//! the scenario.
 
 mod injection;
+mod locks;
 mod overload;
 
 use crate::cluster::{Cluster, Config};
@@ -14,6 +16,7 @@ use crate::workload::{SessionPolicy, Workload};
 use anyhow::{Result, bail};
 use fastrand::Rng;
 use injection::Fault;
+use locks::Contenders;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::{Duration, Instant};
@@ -23,9 +26,9 @@ const SETTINGS: &str = "tickTime=2000\nsnapCount=3000\npinfold.digestEvery=200\n
 
 /// Inject faults into an ensemble under load and check what its clients observe
 ///
-/// Injects one fault at a time: kills, pauses, full and one-way partitions, flapping and slow
-/// links, and slow and full disks. After a violation, exits with status 1 and keeps the data and
-/// logs of all servers.
+/// Injects one fault at a time: kills, pauses, full and one-way partitions, flapping, slow,
+/// narrow and stuck links, and slow and full disks. After a violation, exits with status 1 and
+/// keeps the data and logs of all servers.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Duration of the run in minutes; fractions are allowed
@@ -55,6 +58,7 @@ struct Report {
     seconds: u64,
     #[serde(flatten)]
     counts: Counts,
+    locks_acquired: u64,
     faults: BTreeMap<&'static str, u64>,
     longest_unavailability_ms: u128,
     longest_unavailability_after: String,
@@ -83,6 +87,7 @@ async fn run_faults(cluster: &mut Cluster, args: &Args) -> Result<Report> {
     let mut random = Rng::with_seed(args.scenario.seed);
     let hosts = cluster.hosts(cluster.ids());
     let mut load = Workload::start(&hosts, args.clients, SessionPolicy::Churn, &mut random).await?;
+    let contenders = Contenders::start(cluster);
     let (started, duration) = (Instant::now(), Duration::from_secs_f64(args.minutes * 60.0));
     let mut faults = BTreeMap::new();
     while started.elapsed() < duration && load.history().violations.is_empty() {
@@ -94,7 +99,11 @@ async fn run_faults(cluster: &mut Cluster, args: &Args) -> Result<Report> {
         fault.inject(cluster, &mut random).await?;
         cluster.wait_serving(cluster.ids()).await?;
         *faults.entry(name).or_default() += 1;
+        let violations = std::mem::take(&mut contenders.record().violations);
+        violations.into_iter().for_each(|violation| load.history().violation(violation));
     }
+    let locks_acquired = contenders.record().acquisitions;
+    drop(contenders);
     load.finish(cluster, cluster.ids()).await?;
     let mut history = load.history();
     if let Err(error) = cluster.check() {
@@ -107,6 +116,7 @@ async fn run_faults(cluster: &mut Cluster, args: &Args) -> Result<Report> {
         clients: args.clients,
         seconds: started.elapsed().as_secs(),
         counts: history.counts.clone(),
+        locks_acquired,
         faults,
         longest_unavailability_ms: history.longest_outage.duration.as_millis(),
         longest_unavailability_after: history.longest_outage.fault.clone(),
@@ -118,6 +128,7 @@ impl fmt::Display for Report {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Report { seed, nodes, clients, seconds, counts, faults, .. } = self;
         writeln!(out, "{seconds} s, {nodes} servers, {clients} clients, seed {seed}\n{counts}")?;
+        writeln!(out, "locks acquired: {}", self.locks_acquired)?;
         let kinds: Vec<_> =
             faults.iter().map(|(name, count)| format!("{count} x {name}")).collect();
         writeln!(out, "{} faults: {}", faults.values().sum::<u64>(), kinds.join(", "))?;

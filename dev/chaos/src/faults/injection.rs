@@ -3,16 +3,22 @@
 //! Each fault is repaired before the next one begins, so faults never add up to a lost quorum.
 
 use crate::cluster::Cluster;
-use crate::harness::wait_for;
+use crate::harness::{SESSION_TIMEOUT, connect, wait_for};
 use anyhow::{Result, ensure};
 use clap::ValueEnum;
 use fastrand::Rng;
+use pinfold_client::{Acl, Client, CreateMode};
 use std::ops::Range;
 use std::time::Duration;
 use tokio::time::sleep;
 
 /// Maximum time that a server may keep running after its disk becomes full.
 const FULL_DISK_TIMEOUT: Duration = Duration::from_secs(30);
+/// The duration of a stuck link, which is enough for a lock to pass on.
+const STUCK_TIME: Duration = Duration::from_secs(12);
+/// The rate of a narrow link, which is 10 Mbit/s.
+const NARROW_BYTES_PER_SECOND: u32 = 1_250_000;
+const BULK_WRITE_BYTES: usize = 900_000;
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -41,6 +47,10 @@ pub(super) enum Fault {
     Flap,
     /// Delay all traffic between servers
     SlowLinks,
+    /// Limit all links to 10 Mbit/s while a client of a random server stores values of 900 KB
+    NarrowLinks,
+    /// Hold everything that one follower sends to the leader for longer than a session timeout
+    StuckLink,
     /// Delay every disk write and sync of a random server
     SlowDisk,
     /// Fill the disk of a random server, which must then exit and log the reason
@@ -63,6 +73,8 @@ impl Fault {
             Fault::OneWay => ("one-way link", 2),
             Fault::Flap => ("flapping link", 1),
             Fault::SlowLinks => ("slow links", 1),
+            Fault::NarrowLinks => ("narrow links", 2),
+            Fault::StuckLink => ("stuck link", 2),
             Fault::SlowDisk => ("slow disk", 2),
             Fault::FullDisk => ("full disk", 1),
         }
@@ -80,7 +92,10 @@ impl Fault {
     pub(super) async fn inject(self, cluster: &mut Cluster, random: &mut Rng) -> Result<()> {
         let size = cluster.ids().count();
         let mut id = random.usize(cluster.ids());
-        if matches!(self, Fault::KillLeader | Fault::PauseLeader | Fault::IsolateLeader) {
+        if matches!(
+            self,
+            Fault::KillLeader | Fault::PauseLeader | Fault::IsolateLeader | Fault::StuckLink
+        ) {
             id = cluster.leader().await?;
         }
         let other = (id + random.usize(..size - 1)) % size + 1;
@@ -114,6 +129,14 @@ impl Fault {
                 sleep(duration).await;
                 cluster.links.values().for_each(|relay| relay.set_delay(Duration::ZERO));
             }
+            Fault::NarrowLinks => {
+                let set_rate = |rate| cluster.links.values().for_each(|relay| relay.set_rate(rate));
+                let client = connect(cluster.address(id), SESSION_TIMEOUT).await?;
+                set_rate(Some(NARROW_BYTES_PER_SECOND));
+                write_bulk(&client, random.usize(2..8)).await;
+                set_rate(None);
+            }
+            Fault::StuckLink => cut_links(cluster, STUCK_TIME, |link| link == (other, id)).await,
             Fault::SlowDisk => {
                 cluster.set_disk_fault(id, &format!("slow {}", random.u64(10..100)))?;
                 sleep(duration).await;
@@ -135,6 +158,17 @@ async fn cut_links(cluster: &Cluster, duration: Duration, is_cut: impl Fn((usize
     cluster.links.iter().filter(|(link, _)| is_cut(**link)).for_each(|(_, relay)| relay.silence());
     sleep(duration).await;
     cluster.links.values().for_each(|relay| relay.open());
+}
+
+/// Creates `count` large ephemeral znodes at once, and closes the client. A write may fail, because
+/// the load can make the client's server lag.
+async fn write_bulk(client: &Client, count: usize) {
+    let (mode, acl) = (CreateMode::EphemeralSequential, Acl::open_unsafe());
+    let create = |_| client.create("/chaos-bulk-", vec![0; BULK_WRITE_BYTES], mode, &acl);
+    for write in (0..count).map(create).collect::<Vec<_>>() {
+        let _ = write.await;
+    }
+    let _ = client.close().await;
 }
 
 /// Checks that server `id` handles a full disk by logging the reason and exiting. The server is
