@@ -108,8 +108,8 @@ impl RunConfig {
         self.draw(2, &[0, 0, 0, 0, 0, 0, 0, 10_000, 10_000, 30_000])
     }
 
-    /// Returns `true` if each server has a client that keeps sending `sync`.
-    pub(crate) fn has_sync_probes(&self) -> bool {
+    /// Returns `true` if each server has clients that stay with it and keep syncing and reading.
+    pub(crate) fn has_probes(&self) -> bool {
         self.scenario == Scenario::Requests && self.draw(3, &[false, true])
     }
 

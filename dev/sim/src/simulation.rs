@@ -112,8 +112,9 @@ impl Simulation {
             simulation.clients.push(client);
         }
         let host = Host { network: simulation.network.clone(), id: OPERATOR };
-        for server in (1..=config.initial_servers()).filter(|_| config.has_sync_probes()) {
+        for server in (1..=config.initial_servers()).filter(|_| config.has_probes()) {
             simulation.operator.spawn(probes::keep_syncing(host.clone(), server));
+            simulation.operator.spawn(probes::keep_reading(host.clone(), server));
         }
         simulation.operator.spawn(operator::run(host, config.initial_servers(), changes));
         simulation

@@ -13,8 +13,8 @@ use pinfold_state::{Body, Entry};
 /// the intervals of the servers' periodic checks.
 const EXPIRY_GRACE_MS: u64 = 3500;
 /// How long before a client's latest handshake a server may have read an earlier one, for the two
-/// to count as concurrent.
-const CONCURRENT_MS: u64 = 1000;
+/// to count as concurrent. A server repeats a handshake for this long.
+const CONCURRENT_MS: u64 = 500;
 
 #[derive(Default)]
 struct Session {

@@ -11,6 +11,10 @@ use crate::{CrashKind, Random};
 /// The client whose worker misbehaves in [`Scenario::Workers`]. The later clients are good workers.
 pub(crate) const MISBEHAVING_CLIENT: u64 = 1;
 
+/// The additional time for which the first fault of some seeds runs alone. Further faults would
+/// hide an effect that needs a whole session timeout to show.
+const UNDISTURBED_MS: u64 = 20_000;
+
 /// A fault that the simulation can inject.
 #[derive(Clone, Debug)]
 pub(crate) enum Fault {
@@ -149,8 +153,16 @@ pub(crate) fn plan(config: &RunConfig) -> Vec<ScheduledFault> {
     let mut at_ms = 1500 + random.below(2000);
     while at_ms < until_ms {
         let fault = match scenario {
+            // Some effects only show on a healthy ensemble, so the seeds take turns with the kind
+            // of the first fault.
+            Scenario::Requests | Scenario::Recipes if plan.is_empty() => {
+                mixed_fault(&mut random, seed as usize % (DELAY_KINDS + 1), config)
+            }
             Scenario::Recipes if random.one_in(2) => client_fault(&mut random),
-            Scenario::Requests | Scenario::Recipes => mixed_fault(&mut random, &mix, config),
+            Scenario::Requests | Scenario::Recipes => {
+                let kind = mix.draw(&mut random);
+                mixed_fault(&mut random, kind, config)
+            }
             Scenario::Workers => worker_fault(&mut random, servers),
             Scenario::Limits | Scenario::Capacity | Scenario::Workflows => {
                 limit_fault(&mut random, servers)
@@ -170,6 +182,12 @@ pub(crate) fn plan(config: &RunConfig) -> Vec<ScheduledFault> {
         };
         plan.push(ScheduledFault { at_ms, fault });
         at_ms += 1 + random.below(2 * mean_gap_ms);
+        if matches!(scenario, Scenario::Requests | Scenario::Recipes)
+            && plan.len() == 1
+            && seed % 4 == 3
+        {
+            at_ms += UNDISTURBED_MS;
+        }
     }
     plan
 }
@@ -177,9 +195,8 @@ pub(crate) fn plan(config: &RunConfig) -> Vec<ScheduledFault> {
 /// The number of kinds that [`mixed_fault`] generates in addition to the delays.
 const OTHER_KINDS: usize = 6;
 
-/// Returns a fault of one of the kinds in `mix`.
-fn mixed_fault(random: &mut Random, mix: &Mix, config: &RunConfig) -> Fault {
-    let kind = mix.draw(random);
+/// Returns a fault of the given kind.
+fn mixed_fault(random: &mut Random, kind: usize, config: &RunConfig) -> Fault {
     match kind.checked_sub(DELAY_KINDS) {
         None => Fault::Delay(timing::delay(random, kind, config.min_session_ms().max(4000))),
         Some(0) => Fault::KillAtMembership {

@@ -9,20 +9,22 @@ use crate::world::network::{MAX_ECHO_MS, Obstacle};
 /// A fault that makes a link or a server slow.
 #[derive(Clone, Debug)]
 pub(crate) enum Delay {
-    /// Obstructs the links of a server. Afterwards they deliver their bytes a few at a time.
-    HoldLinks { links: Links, obstacle: Obstacle, duration_ms: u64 },
+    /// Obstructs the links of a server. Afterwards they deliver their bytes a few at a time. With
+    /// `resets_clients`, all clients reconnect just as the obstruction begins.
+    HoldLinks { links: Links, obstacle: Obstacle, resets_clients: bool, duration_ms: u64 },
     /// Holds the bytes that a client sends, and afterwards delivers them a few at a time.
     HoldClient { client: usize, duration_ms: u64 },
     /// Limits the rate of the links of a server, and sends that server `writes` values of `bytes`.
     SlowLinks { links: Links, bytes_per_second: usize, writes: u64, bytes: usize },
     /// Holds all traffic between a server with its clients and the other servers, and suspends the
-    /// server for the first `pause_ms`. If `echo_ms` is not 0, every consensus frame of the
-    /// preceding `echo_ms` arrives a second time.
+    /// server for the first `pause_ms`. If `echo_ms` is not 0, the server receives
+    /// the consensus frames of the preceding `echo_ms` a second time.
     Strand { server: Target, echo_ms: u64, pause_ms: u64, duration_ms: u64 },
     /// Stops the pipeline of a server, as a hung disk does. Its connections keep running.
     Stall { server: Target, duration_ms: u64 },
-    /// Kills a client, and then suspends a server for `pause_ms`, `times` times in a row.
-    Stutter { server: Target, client: usize, pause_ms: u64, times: u64 },
+    /// Cuts the power to the clients of a server, and then suspends the server for `pause_ms`,
+    /// `times` times in a row.
+    Stutter { server: Target, pause_ms: u64, times: u64 },
 }
 
 /// The server that a fault hits.
@@ -69,15 +71,15 @@ impl Mix {
 
 /// Returns a fault of the given kind. `session_ms` is a typical session timeout of the run.
 pub(super) fn delay(random: &mut Random, kind: usize, session_ms: u64) -> Delay {
-    let (server, client) = (target(random), random.below(CLIENTS) as usize);
-    let duration_ms = 200 + random.below(3 * session_ms);
+    let (server, duration_ms) = (target(random), 200 + random.below(3 * session_ms));
     match kind {
         0 => {
             let obstacle =
                 *random.pick(&[Obstacle::Stuck, Obstacle::Stuck, Obstacle::LargePackets]);
-            Delay::HoldLinks { links: links(random, server), obstacle, duration_ms }
+            let (links, resets_clients) = (links(random, server), random.one_in(2));
+            Delay::HoldLinks { links, obstacle, resets_clients, duration_ms }
         }
-        1 => Delay::HoldClient { client, duration_ms },
+        1 => Delay::HoldClient { client: random.below(CLIENTS) as usize, duration_ms },
         2 => {
             // One value takes between 0.2 and 2 seconds to cross a link.
             let bytes_per_second = 100_000 + random.below(100_000) as usize;
@@ -86,14 +88,15 @@ pub(super) fn delay(random: &mut Random, kind: usize, session_ms: u64) -> Delay 
             Delay::SlowLinks { links, bytes_per_second, writes, bytes }
         }
         3 => {
-            let echo_ms = if random.one_in(2) { 1 + random.below(MAX_ECHO_MS) } else { 0 };
+            let has_echo = matches!(server, Target::Leader) && !random.one_in(3);
+            let echo_ms = if has_echo { 1 + random.below(MAX_ECHO_MS) } else { 0 };
             let pause_ms = random.below(duration_ms) >> random.below(4);
             Delay::Strand { server, echo_ms, pause_ms, duration_ms }
         }
         4 => Delay::Stall { server, duration_ms: 50 + random.below(10_000) },
         _ => {
-            let (pause_ms, times) = (300 + random.below(600), 2 + random.below(20));
-            Delay::Stutter { server, client, pause_ms, times }
+            let (pause_ms, times) = (300 + random.below(600), 4 + random.below(12));
+            Delay::Stutter { server, pause_ms, times }
         }
     }
 }

@@ -12,7 +12,7 @@ pub(super) const REVIEW_MS: u64 = 100;
 /// The longest time for which a released link delivers its bytes a few at a time.
 const MAX_TRICKLE_MS: u64 = 2000;
 /// The time between the end of one pause of [`Delay::Stutter`] and the start of the next.
-const STUTTER_GAP_MS: u64 = 1000;
+const STUTTER_GAP_MS: u64 = 1500;
 /// The longest standstill of a server after which it must not restart a session's timeout.
 const SHORT_STALL_MS: u64 = 1000;
 
@@ -30,8 +30,11 @@ pub(super) enum DelayStep {
 impl Simulation {
     pub(super) fn inject_delay(&mut self, delay: Delay) {
         match delay {
-            Delay::HoldLinks { links, obstacle, duration_ms } => {
+            Delay::HoldLinks { links, obstacle, resets_clients, duration_ms } => {
                 self.hold(self.directions(links), obstacle, duration_ms);
+                if resets_clients {
+                    self.clients.iter().for_each(|(_, host)| self.network.reset(*host));
+                }
             }
             Delay::HoldClient { client, duration_ms } => {
                 let from = self.clients[client].1;
@@ -59,9 +62,11 @@ impl Simulation {
                 let (server, until_ms) = (self.resolve(server), self.now_ms + duration_ms);
                 self.server(server).stall(until_ms);
             }
-            Delay::Stutter { server, client, pause_ms: duration_ms, times } => {
-                self.kill_client(client, true);
+            Delay::Stutter { server, pause_ms: duration_ms, times } => {
                 let server = self.resolve(server);
+                for host in self.network.clients_of(server as HostId) {
+                    self.kill_client_on(host, false);
+                }
                 for time in 0..times {
                     let after_ms = time * (duration_ms + STUTTER_GAP_MS);
                     self.continue_after(after_ms, DelayStep::Pause { server, duration_ms });
@@ -86,6 +91,7 @@ impl Simulation {
                 let pairs = others.flat_map(|other| stranded.iter().map(move |own| (*own, other)));
                 let directions = pairs.flat_map(|(a, b)| [(a, b), (b, a)]).collect();
                 self.hold(directions, Obstacle::Stuck, duration_ms);
+                self.network.discard_echoes(server as HostId);
                 self.pause(server, pause_ms);
             }
             DelayStep::Pause { server, duration_ms } => self.pause(server, duration_ms),

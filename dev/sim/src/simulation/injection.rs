@@ -264,9 +264,14 @@ impl Simulation {
     pub(super) fn kill_crashed_workers(&mut self) {
         for host in self.recorder.with(|checks| std::mem::take(&mut checks.recipes.workers.crashed))
         {
-            if let Some(client) = self.clients.iter().position(|(_, id)| *id == host) {
-                self.kill_client(client, true);
-            }
+            self.kill_client_on(host, true);
+        }
+    }
+
+    /// Kills and replaces the client process on `host`, if there is one.
+    pub(super) fn kill_client_on(&mut self, host: HostId, keeps_power: bool) {
+        if let Some(client) = self.clients.iter().position(|(_, id)| *id == host) {
+            self.kill_client(client, keeps_power);
         }
     }
 

@@ -1,4 +1,4 @@
-//! Clients that each stay with one server, and keep sending to it even while it is silent.
+//! Clients that each stay with one server, and keep sending to it even if it is cut off.
 //!
 //! The other workloads wait for their replies, so they rarely have a request in flight that was
 //! sent after their server was cut off.
@@ -13,6 +13,7 @@ use crate::world::client::ClientWorld;
 use crate::world::network::Host;
 
 const SYNC_INTERVAL: Duration = Duration::from_millis(50);
+const READ_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Opens a session on `server` alone, and retries until that succeeds.
 async fn connect(host: &Host, server: u64) -> Client {
@@ -37,6 +38,17 @@ pub(crate) async fn keep_syncing(host: Host, server: u64) {
             let synced = client.sync("/");
             tokio::spawn(tokio::time::timeout(20 * SYNC_INTERVAL, async { drop(synced.await) }));
             sleep(SYNC_INTERVAL).await;
+        }
+    }
+}
+
+/// Reads from `server` at regular intervals. The server can answer a read without a leader.
+pub(crate) async fn keep_reading(host: Host, server: u64) {
+    loop {
+        let client = connect(&host, server).await;
+        while !client.state().is_final() {
+            let _ = client.exists("/").await;
+            sleep(READ_INTERVAL).await;
         }
     }
 }

@@ -151,6 +151,13 @@ impl Network {
         obstacles.extend(directions.iter().filter_map(|direction| Some((*direction, obstacle?))));
     }
 
+    /// Discards the duplicates of the frames that `host` has sent.
+    pub(crate) fn discard_echoes(&self, host: HostId) {
+        let mut inner = self.inner();
+        let outgoing = inner.connections.values_mut().filter(|it| it.hosts[0] == host);
+        outgoing.for_each(|connection| connection.pipes[0].echoes.clear());
+    }
+
     pub(crate) fn remove_obstacles(&self) {
         self.inner().obstacles.clear();
     }

@@ -75,7 +75,7 @@ pub(super) struct Pipe {
     /// field is only used on connections between servers.
     held_back: Option<Vec<u8>>,
     /// Duplicated frames, each with its delivery time. They pass every cut and obstacle.
-    echoes: VecDeque<(u64, Vec<u8>)>,
+    pub(super) echoes: VecDeque<(u64, Vec<u8>)>,
 }
 
 impl Pipe {
