@@ -207,6 +207,7 @@ impl Pipeline {
             }
             Message::Open(handshake) => self.open(handshake)?,
             Message::ConnectionClosed(connection) => {
+                connection.set_drained();
                 self.sessions.detach(&connection);
                 let syncing = self.read_index.forget(connection.id);
                 for submission in syncing.into_iter().chain(self.held.forget(connection.id)) {

@@ -46,6 +46,8 @@ pub(crate) struct Connection {
     is_secure: AtomicBool,
     /// `true` once the connection has ended. Only modified while the watch table is locked.
     retired: AtomicBool,
+    /// `true` once the pipeline has received the connection's last request.
+    is_drained: AtomicBool,
     auth: Mutex<Arc<Vec<Id>>>,
     output: Mutex<Buffer>,
     /// The number of this connection's requests in the pipeline. `submitted_bytes` is their size.
@@ -91,6 +93,7 @@ impl Connection {
             session: OnceLock::new(),
             is_secure: AtomicBool::new(false),
             retired: AtomicBool::new(false),
+            is_drained: AtomicBool::new(false),
             auth: Mutex::new(Arc::new(auth)),
             output: Mutex::new(Buffer::new(unread_bytes, charge)),
             submitted: AtomicUsize::new(0),
@@ -130,6 +133,17 @@ impl Connection {
     /// Marks the connection as ended. The caller must hold the watch table lock.
     pub(super) fn set_retired(&self) {
         self.retired.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns `true` if the connection has ended and the pipeline has no request of it left to
+    /// queue. Only the pipeline may call this.
+    pub(crate) fn is_drained(&self) -> bool {
+        self.is_drained.load(Ordering::Relaxed)
+    }
+
+    /// Records that the pipeline has handled the end of the connection.
+    pub(crate) fn set_drained(&self) {
+        self.is_drained.store(true, Ordering::Relaxed);
     }
 
     /// Records client activity at `now_ms` on the server's monotonic clock. A request counts as

@@ -51,6 +51,12 @@ impl Connector {
         Ok(Connector { environment, leader_timeout, security: security.transpose()? })
     }
 
+    /// Returns the time for which a data connection may make no progress. A slow receiver can keep
+    /// it blocked for much longer than a control connection.
+    pub(crate) fn data_timeout(&self) -> Duration {
+        10 * self.leader_timeout
+    }
+
     /// Returns the TLS configuration for incoming connections, if there is one.
     pub(crate) fn tls(&self) -> Option<&TlsServer> {
         self.security.as_ref().map(|security| &security.acceptor)

@@ -22,7 +22,7 @@ const WRITE_BATCH_BYTES: usize = 256 << 10;
 #[derive(Debug, Default)]
 struct Level {
     bytes: AtomicUsize,
-    overflowed: Notify,
+    failed: Notify,
 }
 
 /// The pipeline's end of a queue.
@@ -42,9 +42,14 @@ impl FrameSender {
     pub(crate) fn send(&self, frame: Frame) {
         let FrameSender(frames, level) = self;
         if level.bytes.fetch_add(frame.approximate_size(), Ordering::Relaxed) > MAX_QUEUED_BYTES {
-            level.overflowed.notify_waiters();
+            self.fail();
         }
         let _ = frames.send(frame);
+    }
+
+    /// Closes the current connection as if it had failed.
+    pub(crate) fn fail(&self) {
+        self.1.failed.notify_waiters();
     }
 }
 
@@ -68,7 +73,7 @@ impl FrameReceiver {
             // The peer never sends data on this connection. If the read completes at all, the
             // connection has closed.
             _ = input.read_u8() => {}
-            () = level.overflowed.notified() => {}
+            () = level.failed.notified() => {}
             _ = self.write_batches(output) => {}
         }
     }

@@ -17,9 +17,6 @@ use crate::peers::connector::Connector;
 use crate::peers::frame_queue::{FrameReceiver, FrameSender, frame_queue};
 use crate::peers::hello::{Hello, HelloResponse};
 
-/// The time limit for unacknowledged bytes on the data connection, in leader timeouts. A slow
-/// receiver can keep that connection blocked for much longer than the control connection.
-const DATA_TIMEOUTS: u32 = 10;
 /// The time limit for connecting to a peer and completing the handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The delay between connection attempts.
@@ -247,7 +244,7 @@ impl LinkTask {
         let ((control, accepts_member_list), (data, _)) = tokio::try_join!(
             biased;
             self.connect_to(endpoint, ack_timeout),
-            self.connect_to(endpoint, DATA_TIMEOUTS * ack_timeout),
+            self.connect_to(endpoint, self.connector.data_timeout()),
         )?;
         Ok(Connected { control, data, accepts_member_list })
     }

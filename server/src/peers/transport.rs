@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout};
 use crate::config::{Config, Ensemble, Member};
 use crate::environment::Fault;
 use crate::log_store::Suspects;
-use crate::message::{Frame, Message};
+use crate::message::{Forward, Frame, Message};
 use crate::peers::connector::Connector;
 use crate::peers::hello::{Caller, Hello};
 use crate::peers::link::PeerLink;
@@ -111,6 +111,23 @@ impl Transport {
             Some(link) => link.data.send(frame),
             None => tracing::debug!(to, "dropping entries for an unknown peer"),
         }
+    }
+
+    /// Sends a frame without effect on every connection, because proxies close idle connections.
+    pub(crate) fn keep_alive(&self) {
+        for queue in self.links.values().flat_map(|link| [&link.control, &link.data]) {
+            queue.send(Frame::Forward(Forward { term: 0, oldest: 0, entries: Vec::new() }));
+        }
+    }
+
+    /// Closes the connections to a peer, and opens new ones.
+    pub(crate) fn reconnect(&self, to: NodeId) {
+        self.links.get(&to).inspect(|link| link.data.fail());
+    }
+
+    /// Returns the time for which the data connection to a peer may make no progress.
+    pub(crate) fn data_timeout(&self) -> Duration {
+        self.connector.data_timeout()
     }
 
     /// Sends a consensus message. If the message announces a snapshot, the snapshot is sent first.

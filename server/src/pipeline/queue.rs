@@ -42,15 +42,19 @@ pub(super) enum Owner {
 }
 
 impl Owner {
-    /// Returns `true` if the caller of a handshake, an operator's write or a restore has gone.
+    /// Returns `true` if the caller has gone and the entry should no longer take effect.
     ///
-    /// A client's request needs no such check, because it fails once the session has moved.
+    /// This applies to all pending writes of a connection at once, so none takes effect without the
+    /// ones before it. A request to close the session is still carried out.
     pub(super) fn has_gone(&self) -> bool {
         match self {
             Owner::Handshake { handshake, .. } => handshake.done.is_closed(),
             Owner::Operator(reply_tx, _) => reply_tx.is_closed(),
             Owner::Restore(reply_tx) => reply_tx.is_closed(),
-            Owner::Request { .. } | Owner::Expiry(_) | Owner::Discard => false,
+            Owner::Request { submission, form } => {
+                submission.connection.is_drained() && *form != ReplyForm::Header
+            }
+            Owner::Expiry(_) | Owner::Discard => false,
         }
     }
 }

@@ -3,10 +3,13 @@
 //!
 //! A renewal is a report of the connected sessions, followed on the same connection by a read index
 //! request. Its answer shows that the report has arrived. The lease is extended once the log has
-//! been applied up to that index.
+//! been applied up to that index. A follower whose writes do not reach the leader stops renewing,
+//! so that its clients move to a server that can write.
 
 use std::collections::VecDeque;
 use std::time::Duration;
+
+use pinfold_replication::NodeId;
 
 use crate::connection::LEASE;
 use crate::environment::Fault;
@@ -16,9 +19,23 @@ use crate::pipeline::propose::Route;
 /// The time between two renewals.
 pub(super) const RENEWAL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The renewals in progress, oldest first.
+/// The renewals in progress, and the progress of this server's writes.
 #[derive(Debug, Default)]
-pub(super) struct Renewals(VecDeque<Renewal>);
+pub(super) struct Renewals {
+    /// The renewals in progress, oldest first.
+    pending: VecDeque<Renewal>,
+    /// The oldest forwarded entry that has not been applied yet.
+    oldest: Option<Forwarded>,
+}
+
+#[derive(Debug)]
+struct Forwarded {
+    sequence: u64,
+    /// The time at which the link is reset unless the entry has been applied, on the lease's clock.
+    deadline_ms: i64,
+    /// `true` once the link has been reset because of this entry.
+    is_stuck: bool,
+}
 
 #[derive(Debug)]
 struct Renewal {
@@ -33,7 +50,7 @@ struct Renewal {
 impl Renewals {
     /// Records the index that the leader has returned for the request with this number.
     pub(super) fn confirm(&mut self, number: u64, index: u64) {
-        if let Some(renewal) = self.0.iter_mut().find(|renewal| renewal.number == number) {
+        if let Some(renewal) = self.pending.iter_mut().find(|renewal| renewal.number == number) {
             renewal.index = Some(index);
         }
     }
@@ -41,13 +58,16 @@ impl Renewals {
     /// Discards the unconfirmed renewals. Their reports may have been lost with a link, or may have
     /// gone to another leader than their requests.
     pub(super) fn forget_unconfirmed(&mut self) {
-        self.0.retain(|renewal| renewal.index.is_some());
+        // Time without a route says nothing about the connection for entries.
+        self.oldest.take_if(|oldest| !oldest.is_stuck);
+        self.pending.retain(|renewal| renewal.index.is_some());
     }
 
     /// Removes the renewals up to the latest complete one, and returns the time of its report.
     fn take_complete(&mut self, applied: u64) -> Option<i64> {
-        let at = self.0.iter().rposition(|it| it.index.is_some_and(|index| index <= applied))?;
-        self.0.drain(..=at).next_back().map(|renewal| renewal.sent_ms)
+        let at =
+            self.pending.iter().rposition(|it| it.index.is_some_and(|index| index <= applied))?;
+        self.pending.drain(..=at).next_back().map(|renewal| renewal.sent_ms)
     }
 }
 
@@ -61,14 +81,36 @@ impl Pipeline {
         match self.proposals.route() {
             Route::Closed => return,
             Route::Own { .. } => {}
+            Route::Leader { id, .. } if self.is_forwarding_stuck(id, sent_ms) => return,
             Route::Leader { id, .. } => self.report_sessions(id),
         }
         let number = self.request_read_index();
-        self.renewals.0.retain(|renewal| renewal.sent_ms + LEASE.as_millis() as i64 > sent_ms);
-        self.renewals.0.push_back(Renewal { number, sent_ms, index: None });
+        self.renewals
+            .pending
+            .retain(|renewal| renewal.sent_ms + LEASE.as_millis() as i64 > sent_ms);
+        self.renewals.pending.push_back(Renewal { number, sent_ms, index: None });
         if self.shared.environment.is_planted(Fault::UnconfirmedLease) {
             self.extend_lease(sent_ms);
         }
+    }
+
+    /// Returns `true` if the oldest forwarded entry has waited too long. In that case the link to
+    /// `leader` is reset at intervals, because a proxy may have lost the connection's bytes.
+    fn is_forwarding_stuck(&mut self, leader: NodeId, now_ms: i64) -> bool {
+        let sequence = self.queue.oldest();
+        let deadline_ms = now_ms + self.transport.data_timeout().as_millis() as i64;
+        let known = self.renewals.oldest.take().filter(|oldest| oldest.sequence == sequence);
+        if self.queue.entry_bytes() == 0 {
+            return false;
+        }
+        let fresh = Forwarded { sequence, deadline_ms, is_stuck: false };
+        let oldest = self.renewals.oldest.insert(known.unwrap_or(fresh));
+        if now_ms >= oldest.deadline_ms {
+            tracing::warn!(leader, "forwarded writes make no progress; reconnecting to the leader");
+            (oldest.deadline_ms, oldest.is_stuck) = (deadline_ms, true);
+            self.transport.reconnect(leader);
+        }
+        oldest.is_stuck
     }
 
     /// Extends the lease if a renewal has completed.
@@ -94,7 +136,10 @@ impl Pipeline {
         if self.shared.lease.is_lost() && self.shared.stop_serving() {
             let reason = match self.proposals.route() {
                 Route::Closed => "there is no leader",
-                _ if self.renewals.0.iter().any(|renewal| renewal.index.is_some()) => {
+                _ if self.renewals.oldest.as_ref().is_some_and(|oldest| oldest.is_stuck) => {
+                    "this server's writes do not reach the leader"
+                }
+                _ if self.renewals.pending.iter().any(|renewal| renewal.index.is_some()) => {
                     "this server lags behind the leader"
                 }
                 _ => "this server stood still, or a majority has not confirmed the leader",

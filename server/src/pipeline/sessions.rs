@@ -23,6 +23,9 @@ use crate::shared::Shared;
 use crate::statistics::ResponseInfo;
 use queue_counters::{QueueCounters, SUPPORT_MARK};
 
+/// The end of a report that lists all connected sessions. Earlier releases ignore these IDs, and
+/// send at most one of them.
+const COMPLETE_REPORT: [i64; 2] = [SUPPORT_MARK; 2];
 /// The lateness of a check from which the server counts as having stood still.
 const MIN_STALL_MS: i64 = 250;
 /// The age up to which a handshake is repeated if this server did not know the latest move of its
@@ -34,6 +37,9 @@ pub(super) struct Sessions {
     clock: SessionClock,
     /// The connection of each session that is attached to this server.
     attached: BTreeMap<i64, Arc<Connection>>,
+    /// The sessions whose connections have closed since the last report. A leader of an earlier
+    /// release must still learn of their last requests.
+    detached: Vec<i64>,
     next_id: i64,
     /// The time between expiry checks, in milliseconds.
     interval_ms: i64,
@@ -53,6 +59,7 @@ impl Sessions {
         let mut sessions = Sessions {
             clock: SessionClock::new(lease.as_millis() as i64),
             attached: BTreeMap::new(),
+            detached: Vec::new(),
             next_id,
             interval_ms: interval.as_millis() as i64,
             checked_ms: shared.clock.now_ms(),
@@ -79,7 +86,7 @@ impl Sessions {
     /// Records a follower's report of its sessions.
     pub(super) fn record_report(&mut self, follower: NodeId, connected: &[i64], now_ms: i64) {
         self.counters.record_support(follower, connected.last() == Some(&SUPPORT_MARK));
-        self.clock.record_report(connected, now_ms);
+        self.clock.record_report(connected, connected.ends_with(&COMPLETE_REPORT), now_ms);
     }
 
     /// Handles a new link to a peer, which may have restarted with another release.
@@ -98,6 +105,7 @@ impl Sessions {
         let id = connection.session_id();
         if self.attached.get(&id).is_some_and(|current| current.id == connection.id) {
             self.attached.remove(&id);
+            self.detached.push(id);
         }
     }
 }
@@ -293,6 +301,7 @@ impl Pipeline {
         }
         self.expire(now_ms);
         if self.proposals.is_leading() {
+            self.sessions.detached.clear();
             self.widen_queue_counters();
         }
     }
@@ -351,12 +360,12 @@ impl Pipeline {
     }
 
     /// Reports the sessions that this server may answer under its next lease.
-    pub(super) fn report_sessions(&self, leader: NodeId) {
+    pub(super) fn report_sessions(&mut self, leader: NodeId) {
         let opening = self.queue.handshakes().filter(|(_, handshake)| !handshake.done.is_closed());
-        let Sessions { attached, clock, .. } = &self.sessions;
-        let connected = attached.keys().copied().filter(|id| clock.is_local(*id));
-        let sessions = connected.chain(opening.map(|(id, _)| id));
-        self.transport
-            .send(leader, Frame::ActiveSessions(sessions.chain([SUPPORT_MARK]).collect()));
+        let Sessions { attached, detached, clock, .. } = &mut self.sessions;
+        let recent = attached.keys().copied().chain(detached.drain(..));
+        let sessions = recent.filter(|id| clock.is_local(*id)).chain(opening.map(|(id, _)| id));
+        let report = sessions.chain(COMPLETE_REPORT).collect();
+        self.transport.send(leader, Frame::ActiveSessions(report));
     }
 }

@@ -116,6 +116,7 @@ impl Pipeline {
         if self.timers.renewal.is_some_and(|at| now >= at) {
             self.timers.renewal = Some(now + RENEWAL_INTERVAL);
             self.begin_renewal();
+            self.transport.keep_alive();
         }
         if now >= self.timers.collection {
             let count = self.collect();

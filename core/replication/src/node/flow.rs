@@ -77,8 +77,8 @@ impl<L: LogStore> RaftNode<L> {
         }
     }
 
-    /// Steps down if a majority of other voters answers heartbeats but has received no entry for
-    /// [`STALL_TIMEOUTS`]. They may still reach each other. Call this on every tick.
+    /// Steps down if too few followers have received entries for [`STALL_TIMEOUTS`], although
+    /// enough of them answer heartbeats to elect another leader. Call this on every tick.
     pub(super) fn step_down_if_stalled(&mut self) {
         let raft = &self.raw.raft;
         let commit = raft.raft_log.committed;
@@ -98,19 +98,20 @@ impl<L: LogStore> RaftNode<L> {
             self.stall = Some(stall);
             return;
         }
-        let is_starved = |(id, matched): &(u64, u64)| {
-            *id != raft.id
-                && !self.rewound.contains(&translate::id_from_raft(*id))
-                && raft.prs().get(*id).is_some_and(|progress| {
-                    progress.recent_active
-                        && progress.matched == *matched
-                        && progress.state != ProgressState::Snapshot
-                })
-        };
-        let starved = stall.matched.iter().filter(|it| is_starved(it)).map(|(id, _)| *id);
-        if raft.prs().has_quorum(&starved.collect()) {
+        let (mut electors, mut supplied) = (Vec::new(), vec![raft.id]);
+        for (id, matched) in stall.matched.into_iter().filter(|(id, _)| *id != raft.id) {
+            let Some(progress) = raft.prs().get(id).filter(|it| it.recent_active) else { continue };
+            if !self.rewound.contains(&translate::id_from_raft(id)) {
+                electors.push(id);
+            }
+            if progress.matched > matched.min(commit) || progress.state == ProgressState::Snapshot {
+                supplied.push(id);
+            }
+        }
+        let is_quorum = |ids: Vec<u64>| raft.prs().has_quorum(&ids.into_iter().collect());
+        if is_quorum(electors) && !is_quorum(supplied) {
             tracing::warn!(
-                "stepping down as the leader: the followers answer heartbeats but receive no \
+                "stepping down as the leader: followers answer heartbeats but receive no \
                  entries; check the bandwidth and the MTU of this server's network"
             );
             let raft = &mut self.raw.raft;

@@ -73,6 +73,19 @@ fn leader_whose_entries_reach_no_follower_steps_down() {
 }
 
 #[test]
+fn leader_steps_down_if_one_voter_is_down_and_two_receive_no_entries() {
+    let mut group = Group::new(&[1, 2, 3, 4, 5], &[1, 2, 3, 4, 5]);
+    group.nodes.get_mut(&1).unwrap().campaign().unwrap();
+    group.run_until_idle();
+    (group.delayed_appends, group.partitioned) = (Some(Vec::new()), Some(5));
+    group.propose(1, "stuck").unwrap();
+    let append = group.delayed_appends.iter().flatten().find(|it| it.to == 2).unwrap().clone();
+    group.nodes.get_mut(&2).unwrap().step(&append.bytes).unwrap();
+    group.tick(201);
+    assert_ne!(group.nodes[&1].status().role, Role::Leader);
+}
+
+#[test]
 fn leader_that_the_others_cannot_replace_keeps_waiting() {
     let mut group = led_group();
     (group.delayed_appends, group.partitioned) = (Some(Vec::new()), Some(3));

@@ -10,8 +10,7 @@ use pinfold_testkit::raw_client::connection;
 use pinfold_testkit::relay::Relay;
 use pinfold_testkit::wire::{handshake, read, set};
 
-/// Three servers with a relay on each link. The elections are slow, so that a busy machine does
-/// not cause any.
+/// Three servers with a relay on each link.
 struct Relayed {
     ensemble: Ensemble,
     /// The relay of each `(from, to)` pair of server indexes.
@@ -21,6 +20,7 @@ struct Relayed {
 }
 
 impl Relayed {
+    /// Starts the servers. Their elections are slow, so that a busy machine does not cause any.
     fn start() -> Relayed {
         let settings = "pinfold.electionTimeoutMs=1000\nmaxSessionTimeout=60000\n";
         let (mut ensemble, mut links) = (Ensemble::prepared(3, 0, settings), BTreeMap::new());
@@ -92,6 +92,20 @@ fn small_write_does_not_wait_for_all_forwarded_bulk_writes() {
     relayed.uplink().set_rate(None);
     (1..WRITES).for_each(|_| assert_eq!(bulk.reply().unwrap().err, 0));
     assert_eq!(bulk.stat("/bulk").version, WRITES);
+}
+
+#[test]
+fn follower_whose_writes_do_not_reach_the_leader_disconnects_its_clients() {
+    let relayed = Relayed::start();
+    let connect = || relayed.ensemble.open(relayed.follower, &handshake(60_000));
+    let (mut writer, mut bystander) = (connect(), connect());
+    writer.create("/value", "");
+    // The limit applies to each connection, so small frames still pass on the other one.
+    relayed.uplink().set_rate(Some(10_000));
+    writer.send(OpCode::SetData, &set("/value", &"x".repeat(900_000), -1));
+    assert!(bystander.reply().is_none());
+    // The write of the closed connection is not sent again, so the follower recovers.
+    assert_eq!(connect().stat("/value").version, 0);
 }
 
 #[test]
