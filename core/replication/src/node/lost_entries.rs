@@ -135,10 +135,12 @@ impl<L: LogStore> RaftNode<L> {
     pub(super) fn request_lost_entries(&self, response: &mut Message) {
         if let Some(verified) = self.resend_after {
             // Ask for at least one entry, because only an append message tells this server the
-            // leader's commit index.
+            // leader's commit index. If committed entries are still missing, appends follow anyway,
+            // and a rewind would make the leader repeat all that are in flight.
             let last = self.raw.raft.raft_log.last_index();
+            let repeated = u64::from(self.leader_commit <= last);
             response.reject = true;
-            response.reject_hint = verified.min(last.saturating_sub(1));
+            response.reject_hint = verified.min(last.saturating_sub(repeated));
         }
     }
 
