@@ -3404,6 +3404,7 @@ pinfold_status_t pinfold_hold_write_async(pinfold_client_t *client,
 
 /**
  * Releases a lock or lease. Once the call completes, the next waiting client can acquire it.
+ * Releasing it again does nothing.
  *
  * - `recipe`: The handle of the running recipe.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.

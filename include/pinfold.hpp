@@ -1881,6 +1881,7 @@ public:
                                                             ops.native_handle());
     }
     /// Releases a lock or lease. Once the call completes, the next waiting client can acquire it.
+    /// Releasing it again does nothing.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> release() const {
         return this->template run<void>(pinfold_hold_release, pinfold_hold_release_async,
@@ -2272,6 +2273,7 @@ public:
                                                             ops.native_handle());
     }
     /// Releases a lock or lease. Once the call completes, the next waiting client can acquire it.
+    /// Releasing it again does nothing.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> release() const {
         return this->template run<void>(pinfold_hold_release, pinfold_hold_release_async,

@@ -25,7 +25,7 @@ test("election: one leads, the next follows with a larger token", async (t) => {
   assert.ok(next.token > led.token);
   assert.equal((await second.leader()).data.toString(), "two");
   await next[Symbol.asyncDispose]();
-  await assert.rejects(led.resign(), failing("INVALID_HANDLE"));
+  await led.resign();
 });
 
 test("election: closing the client ends its leadership and lets the next one lead", async (t) => {

@@ -23,7 +23,7 @@ test("lock: one has it, the next follows with a larger token", async (t) => {
     { data: "two", token: next.token, path: next.path, holds: true },
   );
   await next[Symbol.asyncDispose]();
-  await assert.rejects(next.release(), failing("INVALID_HANDLE"));
+  await next.release();
 });
 
 test("lock: a wait that is aborted leaves the queue", async (t) => {

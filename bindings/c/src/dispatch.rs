@@ -19,6 +19,7 @@ use crate::registry::{self, HandleType};
 use crate::reply::{Reply, store_reply, with_reply_handle};
 use pinfold_glue::{self as glue, Item, Op, RecipeEvent, RecipeEventKind};
 use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
 use std::mem::MaybeUninit;
 use std::ptr::without_provenance_mut;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -148,7 +149,7 @@ impl Client {
     /// Runs callbacks until the client is closed and its inbox is empty.
     fn deliver_until_closed(&self) {
         while self.glue.wait(None) {
-            if let (_, Some(failure)) = self.deliver(BATCH_SIZE) {
+            if let (_, Some(failure)) = self.deliver(BATCH_SIZE, usize::MAX) {
                 failure.report();
             }
         }
@@ -156,15 +157,15 @@ impl Client {
         self.drained.notify_all();
     }
 
-    /// Delivers up to `max` pending items. Returns the number of items and the last callback
-    /// failure, if any.
-    fn deliver(&self, max: usize) -> (usize, Option<Failure>) {
-        let items = self.glue.drain(max);
-        let count = items.len();
+    /// Delivers a batch of up to `batch_size` items, and any losses that arrive meanwhile, up to a
+    /// total of `max`. Returns the number of items and the last callback failure, if any.
+    fn deliver(&self, batch_size: usize, max: usize) -> (usize, Option<Failure>) {
+        let mut items = VecDeque::from(self.glue.drain(batch_size));
+        let (mut count, mut urgent) = (0, 0);
         let active = (std::ptr::from_ref(self).addr(), self.glue.clone());
         ACTIVE_CLIENTS.with_borrow_mut(|clients| clients.push(active));
         let (mut last_flush, mut failed) = (Instant::now(), None);
-        for item in items {
+        while let Some(item) = items.pop_front() {
             // A failure in one callback must not prevent the remaining items from being delivered.
             if let Err(failure) = catch_panic(|| self.deliver_item(item)) {
                 failed = Some(failure);
@@ -173,6 +174,10 @@ impl Client {
                 self.glue.end_turn();
                 last_flush = Instant::now();
             }
+            count += 1;
+            let room = max - count - items.len();
+            urgent =
+                if urgent > 1 { urgent - 1 } else { self.glue.prepend_losses(&mut items, room) };
         }
         ACTIVE_CLIENTS.with_borrow_mut(|clients| clients.pop());
         self.glue.end_turn();
@@ -255,7 +260,7 @@ impl Client {
         }
         flush_batches();
         let delivery = lock(&self.delivery);
-        let delivered = self.deliver(max);
+        let delivered = self.deliver(max, max);
         drop(delivery);
         self.drain_if_freed();
         Ok(delivered)

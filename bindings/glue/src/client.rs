@@ -2,6 +2,7 @@
 
 mod tasks;
 
+use std::collections::VecDeque;
 use std::os::fd::RawFd;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -20,6 +21,10 @@ use crate::recipe::Recipes;
 use crate::slot::Slot;
 use crate::waker::{WakeFd, Waker};
 use crate::{Error, Item, Op, Options, RecipeEventKind, Value, runtime};
+
+/// How long a closing client waits for the application to learn that its holds have ended. A
+/// blocked callback must not keep a lock from other clients.
+const NOTICE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Identifies a submitted operation and its completion. Tickets start at 1 and increase.
 pub type Ticket = u64;
@@ -163,6 +168,17 @@ impl Client {
         self.0.owner.check().is_ok() && self.0.recipes.cancel(ticket)
     }
 
+    /// Cancels the operation `ticket` if it is pending, and stops the recipe that it has started,
+    /// if any. This never blocks, and does nothing if the recipe has already ended.
+    ///
+    /// A binding calls this method when an interruption keeps it from knowing how far an
+    /// acquisition or a release has got.
+    pub fn abandon(&self, ticket: Ticket) {
+        if self.check_open().is_ok() {
+            self.0.recipes.abandon(ticket);
+        }
+    }
+
     /// Returns `true` if this client still holds a resource. `recipe` is the handle of a lock,
     /// lease, leadership, queue item or claim.
     ///
@@ -170,7 +186,7 @@ impl Client {
     /// the resource to another client. This method never blocks, so long-running work can call it
     /// regularly to decide whether to continue.
     pub fn holds(&self, recipe: u64) -> bool {
-        self.0.owner.check().is_ok() && self.0.recipes.holds(recipe)
+        self.check_open().is_ok() && self.0.recipes.holds(recipe)
     }
 
     /// Submits an operation and blocks until it completes.
@@ -271,6 +287,16 @@ impl Client {
                 _ => return items,
             }
         }
+    }
+
+    /// Moves up to `max` queued losses to the front of `batch`, which holds the items that the
+    /// binding has drained but not delivered. Returns the number of urgent items at its front,
+    /// which are the losses and the earlier items of their recipes.
+    ///
+    /// A binding calls this method before each callback, so that a loss does not wait for the rest
+    /// of a batch. If no loss is queued, the call only reads a flag.
+    pub fn prepend_losses(&self, batch: &mut VecDeque<Item>, max: usize) -> usize {
+        if self.0.owner.is_here() { self.0.inbox.prepend_losses(batch, max) } else { 0 }
     }
 
     fn check_open(&self) -> Result<(), Error> {
@@ -384,6 +410,9 @@ impl Client {
     ///
     /// This method never blocks, is idempotent, and may be called from a callback. Every
     /// outstanding ticket is completed, and then [`Item::Closed`] is delivered as the final item.
+    ///
+    /// Each hold emits its `Ended` event first, and is released once the binding has delivered that
+    /// event, or after one second.
     pub fn close(&self) {
         if self.0.owner.check().is_err() || self.0.closing.swap(true, Ordering::AcqRel) {
             return;
@@ -391,7 +420,7 @@ impl Client {
         self.0.recipes.requeue_undelivered();
         let inner = self.0.clone();
         self.0.runtime.spawn(async move {
-            inner.recipes.shutdown().await;
+            inner.recipes.shutdown(NOTICE_TIMEOUT).await;
             // Ignore errors. They mean that the session has already ended.
             let _ = inner.session.close().await;
             let mut ended = inner.ended.clone();
@@ -401,12 +430,10 @@ impl Client {
     }
 
     /// Closes the client and blocks until every ticket has been completed. The inbox may still
-    /// contain items afterwards.
-    pub fn close_and_wait(&self, timeout: Option<Duration>) {
+    /// contain items afterwards. Returns `false` if `timeout` elapses first.
+    pub fn close_and_wait(&self, timeout: Option<Duration>) -> bool {
         self.close();
-        if self.0.owner.check().is_ok() {
-            self.0.inbox.wait_closed(timeout);
-        }
+        !self.0.owner.is_here() || self.0.inbox.wait_closed(timeout)
     }
 }
 
@@ -454,6 +481,12 @@ impl Call {
         let result = self.slot.wait(timeout);
         self.is_finished.fetch_or(result.is_some(), Ordering::AcqRel);
         result
+    }
+
+    /// Releases any resource in `value`, which this call has returned but the application will
+    /// never receive.
+    pub fn discard(&self, value: Value) {
+        self.recipes.release_unobserved(value);
     }
 
     /// Returns `true` if [`Call::wait`] would return the result without blocking.
@@ -539,7 +572,8 @@ impl Drop for Inner {
             let recipes = self.recipes.clone();
             recipes.requeue_undelivered();
             self.runtime.spawn(async move {
-                recipes.shutdown().await;
+                // No binding is left to notify.
+                recipes.shutdown(Duration::ZERO).await;
                 let _ = session.close().await;
             });
         }

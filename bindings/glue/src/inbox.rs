@@ -3,20 +3,23 @@
 //! The session task and the recipes push items, and the binding drains them on one of its own
 //! threads. The binding is woken once when the queue becomes non-empty, rather than once per item.
 //! Blocking calls bypass the queue and receive their completion in a `Slot`.
+//!
+//! A *loss* is the exception to the order. It tells the application to stop working on a resource,
+//! so it overtakes every other item. The earlier items of the same recipe move ahead with it.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use pinfold_client::{self as client, Response, SessionState, Sink, WatchEvent};
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 use tokio::sync::Notify;
 
 use crate::liveness::Liveness;
 use crate::slot::Slot;
 use crate::waker::{WakeFd, Waker};
-use crate::{Error, Item, RecipeEventKind, Value, runtime};
+use crate::{Error, Item, RecipeEvent, RecipeEventKind, Value, runtime};
 
 /// How often to check whether a blocking call has resumed its wait.
 const CALLER_CHECK_INTERVAL: Duration = Duration::from_millis(5);
@@ -48,11 +51,17 @@ pub struct Inbox {
     unread_watch_events: AtomicUsize,
     /// The total weight of the queued recipe events. See [`Inbox::wait_for_room`].
     unread_recipe_events: AtomicUsize,
+    /// Whether a loss is queued. A binding checks this before each callback, so it needs no lock.
+    has_losses: AtomicBool,
 }
 
 #[derive(Default)]
 struct Queue {
     items: VecDeque<Item>,
+    /// The recipes whose losses have not been moved to the front of `items` yet.
+    lost_recipes: FxHashSet<u64>,
+    /// The number of items that have been moved to the front of `items`.
+    urgent: usize,
     waker: Option<Arc<Waker>>,
     fd: Option<Arc<WakeFd>>,
     /// Whether we have notified the binding of the queued items. If this flag is `false` and the
@@ -83,6 +92,35 @@ impl Queue {
     fn count_response(&mut self) {
         (self.responses, self.tasks_since_response) = (self.responses + 1, 0);
     }
+
+    /// Moves new losses to the front, after the losses that are already there.
+    fn promote_losses(&mut self) {
+        if !self.lost_recipes.is_empty() {
+            let rest = &mut self.items.make_contiguous()[self.urgent..];
+            self.urgent += promote(rest, &std::mem::take(&mut self.lost_recipes));
+        }
+    }
+}
+
+fn is_task(item: &Item) -> bool {
+    matches!(item, Item::Recipe { event, .. } if event.kind == RecipeEventKind::Assigned)
+}
+
+/// Returns the recipe that `item` belongs to, if the item must not be overtaken by that recipe's
+/// losses. A task may be overtaken, because its revocation is only emitted after its delivery.
+fn recipe_of(item: &Item) -> Option<u64> {
+    match item {
+        Item::Reply { ticket, .. } => Some(*ticket),
+        Item::Recipe { recipe, .. } if !is_task(item) => Some(*recipe),
+        _ => None,
+    }
+}
+
+/// Moves the items of `recipes` to the front without changing their order, and counts them.
+fn promote(items: &mut [Item], recipes: &FxHashSet<u64>) -> usize {
+    let is_urgent = |item: &Item| recipe_of(item).is_some_and(|recipe| recipes.contains(&recipe));
+    items.sort_by_key(|item| !is_urgent(item));
+    items.partition_point(is_urgent)
 }
 
 /// Returns the instant at which `timeout` elapses, or `None` if that would overflow `Instant`.
@@ -103,10 +141,24 @@ impl Inbox {
         self.wake();
     }
 
+    /// Queues an event that tells the application to stop its work, ahead of other items.
+    pub(crate) fn push_loss(&self, recipe: u64, event: RecipeEvent) {
+        let mut queue = lock(&self.queue);
+        if !queue.closed {
+            queue.lost_recipes.insert(recipe);
+            self.has_losses.store(true, Ordering::Release);
+        }
+        self.append(queue, Item::Recipe { recipe, event });
+        self.wake();
+    }
+
     /// Appends an item without waking the binding. The caller must call [`Inbox::wake`] at the end
     /// of the batch.
     fn push_without_wake(&self, item: Item) {
-        let mut queue = lock(&self.queue);
+        self.append(lock(&self.queue), item);
+    }
+
+    fn append(&self, mut queue: MutexGuard<'_, Queue>, item: Item) {
         if queue.closed {
             return;
         }
@@ -249,6 +301,18 @@ impl Inbox {
         }
     }
 
+    /// Waits until the binding has drained every queued loss and has come back for more items,
+    /// which shows that it has run their callbacks.
+    pub(crate) async fn wait_for_loss_delivery(&self) {
+        loop {
+            let drained = self.drained();
+            if !self.has_losses.load(Ordering::Acquire) {
+                return self.probe_until_response(self.responses()).await;
+            }
+            drained.await;
+        }
+    }
+
     /// Waits until the caller of the operation `ticket` is able to receive the result.
     pub(crate) async fn wait_for_caller(&self, ticket: u64) {
         let slot = lock(&self.waiting).get(&ticket).cloned();
@@ -293,7 +357,40 @@ impl Inbox {
     /// Like [`Inbox::drain`], but returns up to `max_tasks` consecutive assignments together.
     pub(crate) fn drain_with_tasks(&self, max: usize, max_tasks: usize) -> Vec<Item> {
         self.liveness.record_activity();
-        let items = self.take_batch(max, max_tasks);
+        self.take(|queue| {
+            queue.probed = false;
+            let leading = |limit, are_tasks| {
+                queue.items.iter().take(limit).take_while(|item| is_task(item) == are_tasks).count()
+            };
+            let tasks = leading(max.min(max_tasks), true);
+            let count = if tasks > 0 { tasks } else { leading(max, false) };
+            if tasks == 0 {
+                queue.count_response();
+            }
+            count
+        })
+    }
+
+    /// Moves up to `max` queued losses to the front of `batch`, which holds the items that the
+    /// binding has drained but not delivered. Returns the number of urgent items at its front.
+    pub(crate) fn prepend_losses(&self, batch: &mut VecDeque<Item>, max: usize) -> usize {
+        if !self.has_losses.load(Ordering::Acquire) {
+            return 0;
+        }
+        let losses = self.take(|queue| queue.urgent.min(max));
+        let recipes = losses.iter().filter_map(recipe_of).collect();
+        batch.extend(losses);
+        promote(batch.make_contiguous(), &recipes)
+    }
+
+    /// Removes as many items from the front of the queue as `count` returns.
+    fn take(&self, count: impl FnOnce(&mut Queue) -> usize) -> Vec<Item> {
+        let mut queue = lock(&self.queue);
+        queue.promote_losses();
+        let count = count(&mut queue);
+        queue.urgent = queue.urgent.saturating_sub(count);
+        self.has_losses.store(queue.urgent > 0, Ordering::Release);
+        let items = Inbox::split_off(queue, count);
         for (unread, weight) in items.iter().filter_map(|item| self.counter_and_weight(item)) {
             unread.fetch_sub(weight, Ordering::Relaxed);
         }
@@ -301,21 +398,7 @@ impl Inbox {
         items
     }
 
-    fn take_batch(&self, max: usize, max_tasks: usize) -> Vec<Item> {
-        let mut queue = lock(&self.queue);
-        queue.probed = false;
-        let is_task = |item: &Item| match item {
-            Item::Recipe { event, .. } => event.kind == RecipeEventKind::Assigned,
-            _ => false,
-        };
-        let leading = |limit, are_tasks| {
-            queue.items.iter().take(limit).take_while(|item| is_task(item) == are_tasks).count()
-        };
-        let tasks = leading(max.min(max_tasks), true);
-        let count = if tasks > 0 { tasks } else { leading(max, false) };
-        if tasks == 0 {
-            queue.count_response();
-        }
+    fn split_off(mut queue: MutexGuard<'_, Queue>, count: usize) -> Vec<Item> {
         if count == queue.items.len() {
             // We only need to reset the fd if we have signaled it. The fd is not signaled if the
             // binding drains the queue before we wake the binding.
@@ -345,9 +428,9 @@ impl Inbox {
         should_drain(&queue)
     }
 
-    /// Blocks until `Item::Closed` has been pushed or `timeout` elapses.
-    pub(crate) fn wait_closed(&self, timeout: Option<Duration>) {
-        drop(self.sleep_until(timeout, |queue| queue.closed));
+    /// Blocks until `Item::Closed` has been pushed. Returns `false` if `timeout` elapses first.
+    pub(crate) fn wait_closed(&self, timeout: Option<Duration>) -> bool {
+        self.sleep_until(timeout, |queue| queue.closed).closed
     }
 
     /// Blocks until `predicate` holds or `timeout` elapses, and returns the locked queue.

@@ -81,8 +81,8 @@ pub(crate) struct Recipes {
     task_queues: PathCache<TaskQueue>,
     /// Becomes `true` when the client closes, which aborts all pending operations.
     closing: watch::Sender<bool>,
-    /// The cancellation sender of each pending operation, by ticket.
-    cancels: Mutex<FxHashMap<u64, oneshot::Sender<()>>>,
+    /// The operations that have not completed, by ticket.
+    pending: Mutex<FxHashMap<u64, Pending>>,
     /// Sends operations to the executor task. This is `None` once the client is closing.
     ops: Mutex<Option<mpsc::UnboundedSender<Submission>>>,
     /// The task that runs the operations. It exits when the channel is closed and the last
@@ -94,6 +94,22 @@ pub(crate) struct Recipes {
     /// Whether we return taken items to their queues. If this flag is set, the binding does not
     /// receive the items that operations take.
     is_requeuing: Mutex<bool>,
+}
+
+/// The controls of an operation that has not completed.
+struct Pending {
+    /// Cancels the operation. This is `None` once it has been used.
+    cancel: Option<oneshot::Sender<()>>,
+    /// Whether to stop the recipe that the operation starts, because no caller will own it.
+    is_abandoned: bool,
+}
+
+impl Pending {
+    /// Cancels the operation. Returns `false` if it has already been cancelled.
+    fn cancel(&mut self) -> bool {
+        // Sending fails if the operation is already completing, which is harmless.
+        self.cancel.take().map(|cancel| cancel.send(())).is_some()
+    }
 }
 
 /// An operation that has been submitted to the executor task.
@@ -134,7 +150,7 @@ impl Recipes {
             locking_queues: PathCache::default(),
             task_queues: PathCache::default(),
             closing: watch::Sender::new(false),
-            cancels: Mutex::default(),
+            pending: Mutex::default(),
             ops: Mutex::new(Some(ops)),
             executor: Mutex::default(),
             lost: Mutex::default(),
@@ -179,13 +195,13 @@ impl Recipes {
             }
         }
         let (cancel, cancelled) = oneshot::channel();
-        lock(&self.cancels).insert(ticket, cancel);
+        lock(&self.pending).insert(ticket, Pending { cancel: Some(cancel), is_abandoned: false });
         let ops = lock(&self.ops);
         let submission = Submission { ticket, work, cancelled };
         if ops.as_ref().is_some_and(|ops| ops.send(submission).is_ok()) {
             return Ok(());
         }
-        lock(&self.cancels).remove(&ticket);
+        lock(&self.pending).remove(&ticket);
         Err(Error::closed())
     }
 
@@ -193,9 +209,17 @@ impl Recipes {
     ///
     /// The operation completes promptly. It may still succeed if the cancellation comes too late.
     pub(crate) fn cancel(&self, ticket: u64) -> bool {
-        let cancel = lock(&self.cancels).remove(&ticket);
-        // Sending fails if the operation is already completing, which is harmless.
-        cancel.map(|cancel| cancel.send(())).is_some()
+        lock(&self.pending).get_mut(&ticket).is_some_and(Pending::cancel)
+    }
+
+    /// Cancels the operation `ticket`, and stops the recipe that it has started or still starts.
+    pub(crate) fn abandon(self: &Arc<Self>, ticket: u64) {
+        if let Some(pending) = lock(&self.pending).get_mut(&ticket) {
+            pending.is_abandoned = true;
+            pending.cancel();
+            return;
+        }
+        self.clone().finish(ticket, None);
     }
 
     /// Runs operations concurrently, starting them in submission order. They share a single task
@@ -216,7 +240,10 @@ impl Recipes {
         let Submission { ticket, work, cancelled } = submission;
         let result = run_until_interrupted(work, self.closing.subscribe(), cancelled).await;
         self.deliver(ticket, result);
-        lock(&self.cancels).remove(&ticket);
+        let pending = lock(&self.pending).remove(&ticket);
+        if pending.is_some_and(|pending| pending.is_abandoned) {
+            return self.clone().finish(ticket, None);
+        }
         // Deliver the completion before we start to forward the recipe's events. The completion
         // contains the recipe's handle, which the binding must receive before any event.
         if let Some(running) = lock(&self.running).get(&ticket) {
@@ -258,7 +285,9 @@ impl Recipes {
     }
 
     /// Aborts all pending operations and stops all running recipes, waiting for both to finish.
-    pub(crate) async fn shutdown(&self) {
+    ///
+    /// The application has up to `notice` to learn that a hold has ended before it is released.
+    pub(crate) async fn shutdown(&self, notice: Duration) {
         self.closing.send_replace(true);
         lock(&self.ops).take();
         let executor = lock(&self.executor).take();
@@ -273,10 +302,18 @@ impl Recipes {
         let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, settled).await;
         let running: Vec<_> = lock(&self.running).drain().collect();
         let ends = running.into_iter().map(|(recipe, running)| async move {
+            let is_hold = running.is_hold();
+            if is_hold {
+                running.stop_events().await;
+                self.inbox.push_loss(recipe, RecipeEvent::of(RecipeEventKind::Ended));
+                let _ = tokio::time::timeout(notice, self.inbox.wait_for_loss_delivery()).await;
+            }
             // Report the recipe as ended even after a failure or timeout. Closing the session
             // cleans up whatever is left.
             let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, running.abandon()).await;
-            self.emit_ended(recipe, String::new());
+            if !is_hold {
+                self.emit_ended(recipe, String::new());
+            }
         });
         // An aborted `claim` operation may also have taken a task that only this session can return
         // without using an attempt.
@@ -358,6 +395,32 @@ impl Recipes {
         self.stop_with(recipe, T::end).await
     }
 
+    /// Runs `release`, which ends the hold `recipe` on behalf of the operation `ticket`.
+    ///
+    /// If the hold has already ended, this does nothing. It then succeeds, except that the first
+    /// release of a lost hold fails with `CLAIM_LOST`.
+    async fn release_once(
+        &self,
+        ticket: u64,
+        recipe: u64,
+        release: impl Future<Output = Result<Value, Error>>,
+    ) -> Result<Value, Error> {
+        // A handle is the ticket of an earlier operation, so we need no list of ended holds.
+        if !(1..ticket).contains(&recipe) || lock(&self.running).contains_key(&recipe) {
+            return release.await;
+        }
+        let mut lost = lock(&self.lost);
+        match lost.iter().position(|(handle, _)| *handle == recipe).and_then(|at| lost.remove(at)) {
+            Some((_, reason)) => Err(Error::new(code::CLAIM_LOST, reason)),
+            None => Ok(Value::Done),
+        }
+    }
+
+    /// Releases the hold `recipe` on behalf of the operation `ticket`, unless it has ended.
+    async fn release<T: Recipe>(&self, ticket: u64, recipe: u64) -> Result<Value, Error> {
+        self.release_once(ticket, recipe, self.stop::<T>(recipe)).await
+    }
+
     /// Stops a recipe by passing it to the `end` function, and emits its `Ended` event.
     async fn stop_with<T: Recipe>(
         &self,
@@ -393,7 +456,10 @@ impl Recipes {
     }
 
     fn emit(&self, recipe: u64, event: RecipeEvent) {
-        self.inbox.push(Item::Recipe { recipe, event });
+        match event.kind.is_loss() {
+            true => self.inbox.push_loss(recipe, event),
+            false => self.inbox.push(Item::Recipe { recipe, event }),
+        }
     }
 
     fn emit_ended(&self, recipe: u64, reason: String) {

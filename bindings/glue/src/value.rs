@@ -145,7 +145,8 @@ impl Record {
     }
 }
 
-/// An entry in the inbox. Items are delivered in the order in which the session observed them.
+/// An entry in the inbox. Items are delivered in the order in which the session observed them,
+/// except that the loss of a resource overtakes the items that do not concern its recipe.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Item {
     /// A submitted operation has completed.
@@ -261,6 +262,11 @@ impl RecipeEventKind {
     /// Returns the name of this kind in the API table.
     pub fn name(self) -> &'static str {
         crate::enumeration::name_of("recipe_event_kind", self as i32)
+    }
+
+    /// Returns `true` if an event of this kind tells the application to stop working on a resource.
+    pub fn is_loss(self) -> bool {
+        matches!(self, Self::LeadershipLost | Self::Lost | Self::Revoked | Self::PartitionLost)
     }
 }
 

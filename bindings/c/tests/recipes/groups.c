@@ -52,8 +52,7 @@ static void test_barriers(pinfold_client_t *client, pinfold_client_t *other)
     EXPECT_OK(pinfold_double_barrier_enter(client, "/c-double", 1, NULL, SOON, &reply));
     uint64_t inside = recipe_of(reply);
     EXPECT_OK(pinfold_double_barrier_leave(client, inside, SOON, NULL));
-    EXPECT_STATUS(PINFOLD_ERR_INVALID_HANDLE,
-                  pinfold_double_barrier_leave(client, inside, SOON, NULL));
+    EXPECT_OK(pinfold_double_barrier_leave(client, inside, SOON, NULL));
     EXPECT_STATUS(PINFOLD_ERR_INVALID_ARGUMENT,
                   pinfold_double_barrier_enter(client, "/c-double", 0, NULL, SOON, NULL));
 }

@@ -127,7 +127,7 @@ static void test_read_write_lock_and_semaphore(pinfold_client_t *client)
                   pinfold_semaphore_acquire(client, "/c-few", 1, NULL, 0, NO_WAIT, NULL, SOON,
                                             NULL));
     EXPECT_OK(pinfold_hold_release(client, reader, SOON, NULL));
-    EXPECT_STATUS(PINFOLD_ERR_INVALID_HANDLE, pinfold_hold_release(client, reader, SOON, NULL));
+    EXPECT_OK(pinfold_hold_release(client, reader, SOON, NULL));
 }
 
 static double now_ms(void)

@@ -35,8 +35,7 @@ static void test_election(pinfold_client_t *client)
     EXPECT_OK(pinfold_reply_free(reply));
     EXPECT_OK(pinfold_election_resign(client, recipe, SOON, NULL));
     tally_wait(&ended);
-    EXPECT_STATUS(PINFOLD_ERR_INVALID_HANDLE,
-                  pinfold_election_resign(client, recipe, SOON, NULL));
+    EXPECT_OK(pinfold_election_resign(client, recipe, SOON, NULL));
 }
 
 static char *submit(pinfold_client_t *client, const char *root, const char *payload)

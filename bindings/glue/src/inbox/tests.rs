@@ -68,6 +68,35 @@ fn consecutive_assignments_can_be_drained_together() {
     assert_eq!(inbox.drain_with_tasks(9, 9), [reply(1)]);
 }
 
+fn event(recipe: u64, kind: RecipeEventKind) -> Item {
+    Item::Recipe { recipe, event: RecipeEvent::of(kind) }
+}
+
+#[test]
+fn loss_overtakes_everything_but_the_items_of_its_recipe() {
+    let inbox = Inbox::default();
+    let gained = event(2, RecipeEventKind::PartitionGained);
+    [reply(1), reply(2), reply(3), gained.clone()].into_iter().for_each(|item| inbox.push(item));
+    inbox.push_loss(2, RecipeEvent::of(RecipeEventKind::PartitionLost));
+    assert_eq!(inbox.drain(1), [reply(2)]);
+    inbox.push_loss(4, RecipeEvent::of(RecipeEventKind::Lost));
+    let losses = [event(2, RecipeEventKind::PartitionLost), event(4, RecipeEventKind::Lost)];
+    assert_eq!(inbox.drain(9), [&[gained], &losses[..], &[reply(1), reply(3)]].concat());
+}
+
+#[test]
+fn loss_joins_a_batch_that_has_been_drained() {
+    let inbox = Inbox::default();
+    let mut batch = VecDeque::from([reply(1), reply(2)]);
+    inbox.push(reply(3));
+    assert_eq!(inbox.prepend_losses(&mut batch, 9), 0);
+    inbox.push_loss(2, RecipeEvent::of(RecipeEventKind::Lost));
+    assert_eq!(inbox.prepend_losses(&mut batch, 0), 0);
+    assert_eq!(inbox.prepend_losses(&mut batch, 9), 2);
+    assert_eq!(batch, [reply(2), event(2, RecipeEventKind::Lost), reply(1)]);
+    assert_eq!(inbox.drain(9), [reply(3)]);
+}
+
 #[test]
 fn long_series_of_tasks_counts_as_a_response() {
     let inbox = Inbox::default();

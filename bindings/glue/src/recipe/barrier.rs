@@ -49,7 +49,7 @@ impl Recipes {
                 self.register(ticket, round);
                 return Ok(Value::Recipe(ticket));
             }
-            "double_barrier_leave" => return self.stop::<Round>(call.handle()).await,
+            "double_barrier_leave" => return self.release::<Round>(ticket, call.handle()).await,
             _ => return Err(not_implemented(&call)),
         }
         Ok(Value::Done)

@@ -89,7 +89,9 @@ impl Recipes {
             }
             "claim_progress" => self.report_progress(call.handle(), &call.bytes("data")).await,
             "claim_release" => {
-                self.settle(call.handle(), async |claim| claim.release().await).await
+                let recipe = call.handle();
+                let release = self.settle(recipe, async |claim| claim.release().await);
+                self.release_once(ticket, recipe, release).await
             }
             _ => Err(not_implemented(&call)),
         }

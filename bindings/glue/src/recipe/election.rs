@@ -97,7 +97,7 @@ impl Recipes {
                 })
                 .await
             }
-            "resign" => self.stop::<Held>(call.handle()).await,
+            "resign" => self.release::<Held>(ticket, call.handle()).await,
             "leader" => {
                 let leader = self.election(&mut call).leader().await?;
                 let record = |leader: Leader| {

@@ -131,12 +131,12 @@ impl Recipes {
                 Ok(Value::Record(record))
             }
             "update" => {
-                let recipe = call.handle();
-                let membership = self.find::<Membership>(recipe)?.borrow(recipe).await?;
-                membership.update(call.bytes("data")).await?;
+                let (recipe, data) = (call.handle(), call.bytes("data"));
+                let update = async |membership: &Membership| membership.update(data).await;
+                self.find::<Membership>(recipe)?.write(recipe, update).await??;
                 Ok(Value::Done)
             }
-            "leave" => self.stop::<Membership>(call.handle()).await,
+            "leave" => self.release::<Membership>(ticket, call.handle()).await,
             "members" => {
                 let record = |member: Member| {
                     Record::new([

@@ -134,12 +134,11 @@ impl Recipes {
                 participants(self.semaphore(&mut call).participants().await)
             }
             "hold_write" => {
-                let recipe = call.handle();
-                let held = self.find::<Held>(recipe)?.borrow(recipe).await?;
-                let results = held.resource.write(call.multi_ops("ops")).await?;
-                Ok(Value::Multi(results))
+                let (recipe, ops) = (call.handle(), call.multi_ops("ops"));
+                let write = async |held: &Held| held.resource.write(ops).await;
+                Ok(Value::Multi(self.find::<Held>(recipe)?.write(recipe, write).await??))
             }
-            "hold_release" => self.stop::<Held>(call.handle()).await,
+            "hold_release" => self.release::<Held>(ticket, call.handle()).await,
             _ => Err(not_implemented(&call)),
         }
     }

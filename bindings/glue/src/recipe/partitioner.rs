@@ -11,6 +11,7 @@ use crate::{Error, RecipeEvent, RecipeEventKind as Kind, Value};
 
 impl Recipe for Partitioner {
     const DESCRIPTION: &'static str = "a partitioner";
+    const IS_HOLD: bool = true;
 
     async fn next(&self) -> Option<RecipeEvent> {
         Some(match Partitioner::next(self).await? {
@@ -49,6 +50,13 @@ impl Recipes {
         if verb == "close" {
             return self.stop::<Partitioner>(recipe).await;
         }
+        if verb == "write" {
+            let (item, ops) = (call.text("item"), call.multi_ops("ops"));
+            let write = async |partitioner: &Partitioner| partitioner.write(&item, ops).await;
+            return Ok(Value::Multi(
+                self.find::<Partitioner>(recipe)?.write(recipe, write).await??,
+            ));
+        }
         let partitioner = self.find::<Partitioner>(recipe)?.borrow(recipe).await?;
         match verb {
             "held" => {
@@ -60,10 +68,6 @@ impl Recipes {
             "release" => {
                 partitioner.release(&call.text("item")).await?;
                 Ok(Value::Done)
-            }
-            "write" => {
-                let item = call.text("item");
-                Ok(Value::Multi(partitioner.write(&item, call.multi_ops("ops")).await?))
             }
             _ => Err(not_implemented(&call)),
         }

@@ -29,6 +29,9 @@ pub(super) trait Recipe: Send + Sync + Sized + 'static {
     /// Whether the recipe ends when it loses its resource. Such a recipe emits only one event,
     /// which reports the loss.
     const ENDS_ON_LOSS: bool = false;
+    /// Whether the application works on a resource that the recipe holds. A closing client notifies
+    /// the application before it stops such a recipe.
+    const IS_HOLD: bool = Self::ENDS_ON_LOSS;
 
     /// Returns `true` if the client still holds the recipe's resource, judging by the local clock.
     fn is_held(&self) -> bool {
@@ -53,6 +56,12 @@ pub(super) trait AnyRunning: Send + Sync {
     fn as_any(&self) -> &dyn Any;
 
     fn is_held(&self) -> bool;
+
+    /// Returns [`Recipe::IS_HOLD`].
+    fn is_hold(&self) -> bool;
+
+    /// Stops forwarding the recipe's events. No event is emitted once the future has completed.
+    fn stop_events(&self) -> Boxed<()>;
 
     /// Spawns the task that forwards the recipe's events to the inbox.
     fn forward_events(&self, recipe: u64, recipes: Arc<Recipes>);
@@ -166,12 +175,7 @@ impl<T: Recipe> Running<T> {
     /// Takes ownership of the recipe in order to stop it, after waiting for all borrows to end.
     pub(super) async fn take(self) -> Option<T> {
         self.stopping.send_replace(true);
-        let event_task = self.event_task.lock().unwrap_or_else(PoisonError::into_inner).take();
-        if let Some(event_task) = event_task {
-            event_task.abort();
-            // The task was just aborted, so a cancellation error is expected.
-            let _ = event_task.await;
-        }
+        self.stop_events().await;
         self.slot.write().await.take()
     }
 }
@@ -183,6 +187,21 @@ impl<T: Recipe> AnyRunning for Running<T> {
 
     fn is_held(&self) -> bool {
         self.try_inspect(T::is_held).unwrap_or(false)
+    }
+
+    fn is_hold(&self) -> bool {
+        T::IS_HOLD
+    }
+
+    fn stop_events(&self) -> Boxed<()> {
+        let event_task = self.event_task.lock().unwrap_or_else(PoisonError::into_inner).take();
+        Box::pin(async move {
+            if let Some(event_task) = event_task {
+                event_task.abort();
+                // The task was just aborted, so a cancellation error is expected.
+                let _ = event_task.await;
+            }
+        })
     }
 
     fn forward_events(&self, recipe: u64, recipes: Arc<Recipes>) {

@@ -389,3 +389,36 @@ fn ending_of_a_handler_decides_the_settlement() {
     let error = call(&client, "task_queue_result", wait).unwrap_err();
     assert!(error.message.contains("no such mailbox"), "{error}");
 }
+
+#[test]
+fn write_that_waits_for_a_server_does_not_hold_up_the_release() {
+    let server = Server::start(ServerOptions::default()).unwrap();
+    let client = open(&server);
+    let hold = acquire(&client, -1).handle().unwrap();
+    server.call("pause_link", vec![client.session_id().into()]).unwrap();
+    let ops = vec![MultiOp::Check { path: "/".to_owned(), version: -1 }];
+    let write = Op::recipe("hold_write", vec![hold.into(), ops.into()]).unwrap();
+    let write = client.begin(client.reserve(), write).unwrap();
+    client.submit(Op::recipe("hold_release", vec![hold.into()]).unwrap()).unwrap();
+    let error = write.wait(TIMEOUT).unwrap().unwrap_err();
+    assert_eq!((error.name, error.outcome), ("TIMEOUT", Outcome::MaybeApplied));
+}
+
+#[test]
+fn abandoning_a_ticket_frees_the_lock_at_any_stage() {
+    let server = Server::start(ServerOptions::default()).unwrap();
+    let client = open(&server);
+    for round_trips in 0.. {
+        let ticket = client.submit(Op::recipe("lock_acquire", vec!["/lock".into()]).unwrap());
+        let ticket = ticket.unwrap();
+        for _ in 0..round_trips {
+            client.call(Request::Sync { path: "/".to_owned() }.into(), TIMEOUT).unwrap();
+        }
+        let was_held = client.holds(ticket);
+        client.abandon(ticket);
+        call(&client, "hold_release", vec![acquire(&client, -1).handle().unwrap().into()]).unwrap();
+        if was_held {
+            break;
+        }
+    }
+}

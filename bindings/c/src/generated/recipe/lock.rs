@@ -690,6 +690,7 @@ pub extern "C" fn pinfold_hold_write_async(
 }
 
 /// Releases a lock or lease. Once the call completes, the next waiting client can acquire it.
+/// Releasing it again does nothing.
 ///
 /// - `recipe`: The handle of the running recipe.
 /// - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.

@@ -93,7 +93,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
         name: "hold_release",
         doc: "Releases a lock or lease. Once the call completes, the next waiting client can \
-              acquire it.",
+              acquire it. Releasing it again does nothing.",
         args: &[RECIPE],
         result: "done",
         errors: &["INVALID_HANDLE"],
