@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import sys
 from typing import Any
 
 import pytest
@@ -58,10 +57,7 @@ async def test_outside_cancellation_takes_precedence_over_lost_leadership(hosts:
             await asyncio.Event().wait()
 
     async with pinfold.asyncio.Client(hosts) as client:
-        # Before Python 3.11, a task cannot distinguish an external cancellation from the
-        # cancellation caused by losing leadership.
-        can_detect = sys.version_info >= (3, 11)
-        with pytest.raises(asyncio.CancelledError if can_detect else pinfold.ClaimLostError):
+        with pytest.raises(asyncio.CancelledError):
             await asyncio.ensure_future(lead())
 
 

@@ -93,3 +93,35 @@ def test_failing_to_connect_does_not_block_other_greenlets(hosts: str) -> None:
     """
     done = run(SCRIPT + script, hosts)
     assert done.stdout.strip() == "True", done.stderr
+
+
+def test_a_thread_of_the_pool_can_share_the_client(hosts: str) -> None:
+    script = """
+    def work():
+        with client.add_watch("/a") as watch, pinfold.Lock(client, "/lock").hold() as hold:
+            client.create("/a")
+            return watch.next(20).path, hold.wait_lost(0.01)
+
+    print(*gevent.get_hub().threadpool.spawn(work).get(timeout=20))
+    client.close()
+    """
+    done = run(SCRIPT + script, hosts)
+    assert done.stdout.strip() == "/a False", done.stderr
+
+
+def test_a_loss_overtakes_waiting_callbacks(hosts: str) -> None:
+    script = """
+    hold, calls, lost = pinfold.Lock(client, "/lock").acquire(), [], gevent.event.AsyncResult()
+    hold.on_lost(lambda _: lost.set(len(calls)))
+
+    def on_change(event):
+        calls.append(event)
+        client.delete(hold.path) if len(calls) == 1 else gevent.sleep(0.01)
+
+    client.add_watch("/a", callback=on_change)
+    client.multi([pinfold.MultiOp.create("/a"), *[pinfold.MultiOp.set("/a", b"")] * 1000])
+    print(lost.get(timeout=40) < 200)
+    client.close()
+    """
+    done = run(SCRIPT + script, hosts)
+    assert done.stdout.strip() == "True", done.stderr

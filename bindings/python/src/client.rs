@@ -6,7 +6,7 @@ use crate::{argument, item, options, value};
 use pinfold_glue as glue;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyList};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -93,6 +93,11 @@ impl Client {
         self.inner.cancel(ticket)
     }
 
+    /// Cancels the operation `ticket`, and stops the recipe that it has started, if any.
+    fn abandon(&self, ticket: u64) {
+        self.inner.abandon(ticket);
+    }
+
     /// Returns `True` if the client still holds a resource, such as a lock. `recipe` is the
     /// resource's handle. The check uses the local clock.
     fn holds(&self, recipe: u64) -> bool {
@@ -146,11 +151,14 @@ impl Client {
     /// Removes up to `max` items from the inbox and returns them as a flat list. Each item occupies
     /// three elements: its kind, its ticket or handle, and its value.
     fn drain<'py>(&self, py: Python<'py>, max: usize) -> PyResult<Bound<'py, PyList>> {
-        let list = PyList::empty(py);
-        for item in self.inner.drain(max) {
-            item::append(&list, item)?;
-        }
-        Ok(list)
+        item::list(py, self.inner.drain(max))
+    }
+
+    /// Like `drain`, but only removes the losses and the earlier items of their recipes.
+    fn drain_losses<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyList>> {
+        let mut losses = VecDeque::new();
+        self.inner.prepend_losses(&mut losses, usize::MAX);
+        item::list(py, losses)
     }
 
     /// Blocks until the inbox needs to be drained. Returns `False` if `timeout` elapses first.
@@ -221,6 +229,14 @@ impl Client {
         self.closed.store(true, Ordering::Relaxed);
         self.inner.close();
     }
+
+    /// Closes the session, and blocks until it has closed. Returns `False` if `timeout` elapses
+    /// first.
+    fn close_and_wait(&self, py: Python<'_>, timeout: f64) -> PyResult<bool> {
+        let timeout = argument::timeout(Some(timeout))?;
+        self.close();
+        Ok(py.detach(|| self.inner.close_and_wait(timeout)))
+    }
 }
 
 /// Blocks until `call` completes, checking for signals periodically. The result can only be
@@ -246,7 +262,13 @@ fn wait_for_result<'py>(
         }
         completion = py.detach(|| call.wait(Some(remaining.min(SIGNAL_CHECK_INTERVAL))));
     };
-    result.map_err(|error| to_py_err(py, &error)).and_then(|value| value::object(py, value))
+    let value = result.map_err(|error| to_py_err(py, &error))?;
+    // Python would raise for a pending signal as soon as we return, and drop the result.
+    if let Err(interruption) = py.check_signals() {
+        call.discard(value);
+        return Err(interruption);
+    }
+    value::object(py, value)
 }
 
 /// A pending operation whose result is retrieved with `answer`.

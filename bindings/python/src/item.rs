@@ -12,6 +12,8 @@ const WATCH: u8 = 2;
 const STATE: u8 = 3;
 const RECIPE: u8 = 4;
 const CLOSED: u8 = 5;
+/// A recipe event that tells the application to stop working on a resource.
+const LOSS: u8 = 6;
 
 /// Adds the constants for the item kinds to the Python module.
 pub(crate) fn add_constants(module: &Bound<'_, PyModule>) -> PyResult<()> {
@@ -20,14 +22,24 @@ pub(crate) fn add_constants(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add("WATCH", WATCH)?;
     module.add("STATE", STATE)?;
     module.add("RECIPE", RECIPE)?;
+    module.add("LOSS", LOSS)?;
     module.add("CLOSED", CLOSED)
 }
 
-/// Appends an item's kind, number and value to `list`. Using a flat list avoids allocating a tuple
-/// per item.
+/// Converts items to one flat list, which avoids allocating a tuple per item.
+pub(crate) fn list(
+    py: Python<'_>,
+    items: impl IntoIterator<Item = Item>,
+) -> PyResult<Bound<'_, PyList>> {
+    let list = PyList::empty(py);
+    items.into_iter().try_for_each(|item| append(&list, item))?;
+    Ok(list)
+}
+
+/// Appends an item's kind, number and value to `list`.
 ///
 /// The number is a ticket or a recipe handle, or 0 if the item has neither.
-pub(crate) fn append(list: &Bound<'_, PyList>, item: Item) -> PyResult<()> {
+fn append(list: &Bound<'_, PyList>, item: Item) -> PyResult<()> {
     let py = list.py();
     let (kind, number, value) = match item {
         Item::Reply { ticket, result: Ok(value) } => (REPLY, ticket, value::object(py, value)?),
@@ -39,7 +51,10 @@ pub(crate) fn append(list: &Bound<'_, PyList>, item: Item) -> PyResult<()> {
             (WATCH, watch, event.into_pyobject(py)?.into_any())
         }
         Item::State(state) => (STATE, 0, session_state(state).into_pyobject(py)?.into_any()),
-        Item::Recipe { recipe, event } => (RECIPE, recipe, recipe::event(py, event)?.into_any()),
+        Item::Recipe { recipe, event } => {
+            let kind = if event.kind.is_loss() { LOSS } else { RECIPE };
+            (kind, recipe, recipe::event(py, event)?.into_any())
+        }
         Item::Closed => (CLOSED, 0, py.None().into_bound(py)),
     };
     list.append(kind)?;

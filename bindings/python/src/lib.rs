@@ -13,6 +13,7 @@
 mod argument;
 mod client;
 mod error;
+mod guarded;
 mod item;
 mod log;
 mod multi;
@@ -34,6 +35,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<client::Call>()?;
     module.add_class::<client::Client>()?;
+    module.add_class::<guarded::Guarded>()?;
     module.add_class::<multi::MultiOp>()?;
     module.add_class::<multi::ReadOp>()?;
     module.add_class::<op::Op>()?;

@@ -4,23 +4,33 @@ from __future__ import annotations
 
 import logging
 import os
+import queue
 import threading
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
 from . import _native
 from ._client.limit import BACKLOG_TRIES, LATE, SERVED, TRIES, seconds
-from ._router import Router
-from ._vocabulary import CallTimeoutError, Outcome, WouldDeadlockError
+from ._router import FORKED, Router
+from ._vocabulary import CallTimeoutError, ForkedError, Outcome, WouldDeadlockError
 from .errors import Error
 
 logger = logging.getLogger("pinfold")
 
 Abandon = Callable[[Any], object] | None
 
-_BATCH = 256
+CALLBACK_GRACE_SECONDS = 5.0
+"""How long closing a client, or leaving the interpreter, waits for a callback to return."""
+
 _SIGNALS = 0.1
+_THREAD_NAME = "pinfold"
+
+
+def grace_deadline() -> float:
+    """Returns the time on the monotonic clock until which a close waits for callbacks."""
+    return time.monotonic() + CALLBACK_GRACE_SECONDS
 
 
 class Dispatcher:
@@ -30,9 +40,11 @@ class Dispatcher:
     def __init__(self, native: _native.Client) -> None:
         self._native = native
         self._process = os.getpid()
-        self.router = Router(self._call, self._unawaited)
-        self._starting = threading.Lock()
-        self._thread: threading.Thread | None = None
+        self.router = Router(native, self.call_now, self._unawaited)
+        self._is_started = False
+        # Holds the thread that runs the callbacks. A thread claims that role with `setdefault`
+        # instead of a lock, which would deadlock a signal handler that closes the client.
+        self._role: dict[None, threading.Thread] = {}
         self._receivers: dict[int, Callable[[bool, Any], object]] = {}
 
     def connect(self, timeout: float | None) -> None:
@@ -94,52 +106,72 @@ class Dispatcher:
         return call.answer(0)
 
     def start(self) -> None:
-        """Starts the thread, unless it runs."""
-        if self._thread is not None:
-            return
-        with self._starting:
-            if self._thread is None:
-                # A daemon: a forgotten client must not keep the program from ending. The exit
-                # handler of the client module ends it before the interpreter goes.
-                # Known before it runs: its first callback may ask whether it is in one.
-                self._thread = threading.Thread(target=self._drain, name="pinfold", daemon=True)
-                try:
-                    self._thread.start()
-                except BaseException:
-                    self._thread = None
-                    raise
+        """Starts the thread, unless it runs. A surplus thread ends at once."""
+        if not self._is_started:
+            # A daemon: a forgotten client must not keep the program from ending. The exit
+            # handler of the client module ends it before the interpreter goes.
+            threading.Thread(target=self._serve, name=_THREAD_NAME, daemon=True).start()
+            self._is_started = True
 
-    def finish(self) -> None:
-        """Waits for the last item, after the native client was told to close. In a callback it
-        returns at once, since the last item comes after the callback."""
-        if threading.current_thread() is self._thread:
+    def finish(self, deadline: float | None = None) -> None:
+        """Waits for the session to close, and then for the last callback.
+
+        The callbacks have until ``deadline``, or by default :data:`CALLBACK_GRACE_SECONDS`. In a
+        callback this method returns at once, because the last item comes after that callback.
+        """
+        if self._is_in_callback() or os.getpid() != self._process:
             return
-        with self._starting:
-            if self._thread is None:
-                self._drain_here()
-                return
-        self._thread.join()
+        while not self._wait_closed():
+            pass
+        try:
+            # If no thread has started, deliver the last items here. None of them blocks.
+            self._serve()
+        finally:
+            if self._is_in_callback():
+                self._role.clear()
+        thread = self._role.get(None)
+        if thread is not None and thread.name == _THREAD_NAME:
+            thread.join(max(0.0, (deadline or grace_deadline()) - time.monotonic()))
+            if thread.is_alive():
+                logger.warning("the client has closed, but one of its callbacks is still running")
 
     def guard(self) -> None:
-        """Refuses to wait for an event in a callback, which would keep the event from coming."""
-        if threading.current_thread() is self._thread:
+        """Refuses to wait for an event in a callback or in a forked child, where none can come."""
+        if os.getpid() != self._process:
+            raise ForkedError(FORKED)
+        if self._is_in_callback():
             raise WouldDeadlockError("waiting for an event inside a callback that delivers events")
 
-    def _drain(self) -> None:
-        # `wait` is false when the process has forked: then nothing will come.
-        while not self.router.closed and self._native.wait(None):
-            self.router.route(self._native.drain(_BATCH))
+    def take(self, events: queue.SimpleQueue[Any], timeout: float | None) -> Any:
+        """Waits for an event that a callback puts into ``events``, or raises ``queue.Empty``."""
+        self.guard()
+        return events.get(timeout=timeout)
 
-    def _drain_here(self) -> None:
-        # In pieces, so that a signal is seen.
-        while not self.router.closed:
-            if self._native.wait(_SIGNALS):
-                self.router.route(self._native.drain(_BATCH))
-            elif os.getpid() != self._process:
-                return
+    def _is_in_callback(self) -> bool:
+        return self._role.get(None) is threading.current_thread()
+
+    def _wait_closed(self) -> bool:
+        """Waits briefly for the session to close, so that the caller can handle signals."""
+        return self._native.close_and_wait(_SIGNALS)
+
+    def _serve(self) -> None:
+        thread = threading.current_thread()
+        if self._role.setdefault(None, thread) is thread:
+            self._drain()
+
+    def _drain(self) -> None:
+        # A callback may fork, and the child must leave the parent's items alone.
+        while not self.router.closed and os.getpid() == self._process:
+            # Take one item at a time, so that a loss only waits for the running callback.
+            if items := self._native.drain(1):
+                self.router.route(items)
+            elif not self._native.wait(None):
+                # Nothing more will come: an interruption has dropped the last item.
+                self.router.route([_native.CLOSED, 0, None])
 
     @staticmethod
-    def _call(callback: Callable[..., object], *arguments: Any) -> None:
+    def call_now(callback: Callable[..., object], *arguments: Any) -> None:
+        """Runs a callback on the calling thread, and logs its exception."""
         try:
             callback(*arguments)
         except BaseException:

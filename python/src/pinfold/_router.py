@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-import threading
+from collections import deque
 from collections.abc import Callable
 from typing import Any
 
 from . import _native
 from ._client.context import InContext
+from ._client.coroutines import TaskStarter, warn_if_async
 from ._vocabulary import (
     AuthFailedError,
     ClosedError,
@@ -38,14 +39,8 @@ REMOVALS = frozenset(
 """Last events of watches that were removed by their path."""
 GONE = (NoWatcherError, ClosedError, ClosingError, SessionExpiredError, AuthFailedError)
 """Errors which say that there is no such watch any more."""
+FORKED = "the process has forked since the client was made; make a new one"
 FINAL_STATES = frozenset((SessionState.EXPIRED, SessionState.AUTH_FAILED, SessionState.CLOSED))
-
-
-def checked(callback: Callback) -> Callback:
-    """What can be called when its time comes, and not refused only then."""
-    if not callable(callback):
-        raise TypeError(f"a callback must be callable, not {type(callback).__name__}")
-    return InContext(callback)
 
 
 def recipe_event(value: tuple[Any, ...]) -> RecipeEvent:
@@ -53,44 +48,93 @@ def recipe_event(value: tuple[Any, ...]) -> RecipeEvent:
     return RecipeEvent(_RECIPE_EVENT_KINDS[value[0]], *value[1:])
 
 
+class _WhileOpen:
+    """A callback that does nothing once the client is closing."""
+
+    def __init__(self, native: _native.Client, callback: Callback) -> None:
+        self._native, self._callback = native, callback
+
+    def __call__(self, event: WatchEvent) -> None:
+        if self._native.is_open():
+            self._callback(event)
+
+    def __repr__(self) -> str:
+        return repr(self._callback)
+
+
+class _Follower:
+    """The receiver of a recipe's events, and the events that wait for their turn."""
+
+    def __init__(self, callback: Callback, end: Callable[[], object]) -> None:
+        self.callback, self.end = callback, end
+        self.events: deque[RecipeEvent] = deque()
+
+    def __call__(self) -> None:
+        """Delivers the oldest event, unless :meth:`Router.report_losses` has delivered them all."""
+        if self.events:
+            self.callback(self.events.popleft())
+
+    def __repr__(self) -> str:
+        return repr(self.callback)
+
+
 class Router:
     """Knows who waits for what, and hands each item over in the order of the inbox.
 
     ``run`` calls a user's callback: directly on the dispatcher thread, or by ``call_soon``.
-    ``settle`` takes the answers. The lock is for the synchronous client, whose threads register
-    while the dispatcher thread delivers; no callback is called with it held.
+    ``settle`` takes the answers.
+
+    The synchronous client's threads register while the dispatcher thread delivers. There is no
+    lock, because a signal handler could interrupt its holder and close the client. Instead, a
+    receiver is registered before its operation is submitted, so its events cannot come too early.
     """
 
     def __init__(
         self,
+        native: _native.Client,
         run: Callable[..., object],
         settle: Callable[[int, bool, Any], object],
+        tasks: TaskStarter | None = None,
     ) -> None:
+        self._native, self._tasks = native, tasks
         self.closed = False
         self.renews = False
         """Whether an expired session is followed by another, which has its watches."""
-        self._lock = threading.Lock()
         self._run = run
         self._settle = settle
         self._once: dict[int, Callback] = {}
         self._lasting: dict[int, Callback] = {}
         # Who hears of a recipe, and what ends with the client.
-        self._recipes: dict[int, tuple[Callback, Callable[[], object]]] = {}
-        # Events of a recipe that came before the answer that tells its number.
-        self._early: dict[int, list[RecipeEvent]] = {}
+        self._recipes: dict[int, _Follower] = {}
+        # The followers whose waiting events include a loss.
+        self._losses: deque[_Follower] = deque()
         self._states: list[Callback] = []
-        self._over = False
         # What ends lasting watches, by their ticket.
         self._watch_endings: dict[int, Callable[[Error | None], object]] = {}
-        self._endings: list[Callable[[], object]] = []
+        self._endings: deque[Callable[[], object]] = deque()
+
+    def checked(self, callback: Callback) -> Callback:
+        """Validates an application's callback, and binds it to the current context."""
+        if not callable(callback):
+            raise TypeError(f"a callback must be callable, not {type(callback).__name__}")
+        if self._tasks is not None:
+            return InContext(self._tasks.wrap(callback))
+        warn_if_async(callback)
+        return InContext(callback)
+
+    def watcher(self, callback: Callback) -> Callback:
+        """Like :meth:`checked`, for a watch callback, which is skipped once the client closes."""
+        return _WhileOpen(self._native, self.checked(callback))
 
     def arm(self, ticket: int, callback: Callback, lasting: bool = False) -> None:
         """Registers a watch, before its operation leaves under this ticket."""
-        (self._lasting if lasting else self._once)[ticket] = checked(callback)
+        if lasting:
+            self._lasting[ticket] = callback
+        else:
+            self._once[ticket] = self.watcher(callback)
 
     def disarm(self, ticket: int) -> None:
         """Forgets a watch or a recipe: its operation failed, or it was removed."""
-        # This takes no lock, because a forked process can get here. Iterate over copies.
         self._once.pop(ticket, None)
         self._lasting.pop(ticket, None)
         self._watch_endings.pop(ticket, None)
@@ -99,44 +143,24 @@ class Router:
     def follow(
         self, recipe: int, callback: Callback, end: Callable[[], object] = lambda: None
     ) -> None:
-        """Registers for the events of a recipe, those that were early included. ``end`` is called
-        when the client ends before the recipe does."""
-        while True:
-            with self._lock:
-                early = self._early.pop(recipe, None)
-                if early is None and not self.closed:
-                    # Only now: what comes is delivered by another thread, and not before these.
-                    self._recipes[recipe] = (callback, end)
-                    return
-            if early is None:
-                self._run(end)
-                return
-            for event in early:
-                self._run(callback, event)
-            if early[-1].kind is RecipeEventKind.ENDED:
-                return
+        """Registers for the events of a recipe, before its operation leaves under this ticket.
+        ``end`` is called when the client ends before the recipe does."""
+        self._recipes[recipe] = _Follower(callback, end)
 
     def on_state(self, callback: Callback) -> None:
         """Registers for the states of the session."""
-        self._states.append(checked(callback))
+        self._states.append(self.checked(callback))
 
     def on_session_end(self, ticket: int, callback: Callable[[Error | None], object]) -> None:
         """Registers for the end of the session, after which the watch of this ticket delivers
         nothing; forgotten with the watch. The callback gets ``None`` when the end was asked for."""
-        with self._lock:
-            if not self._over:
-                self._watch_endings[ticket] = callback
-                return
-        # The watch cannot be armed any more: that fails, and tells why.
-        self._run(callback, None)
+        self._watch_endings[ticket] = callback
 
     def on_end(self, callback: Callable[[], object]) -> None:
         """Registers for the end of the client: after it nothing comes."""
-        with self._lock:
-            if not self.closed:
-                self._endings.append(callback)
-                return
-        self._run(callback)
+        self._endings.append(callback)
+        if self.closed:
+            self._run_endings()
 
     def route(self, items: list[Any]) -> None:
         """Hands over a batch of the inbox: kind, number and value of each item, in a flat list."""
@@ -149,12 +173,24 @@ class Router:
                 self._settle(number, False, value)
             elif kind == _native.WATCH:
                 self._watch(number, value)
-            elif kind == _native.RECIPE:
-                self._recipe(number, value)
+            elif kind in (_native.RECIPE, _native.LOSS):
+                self._recipe(number, value, kind == _native.LOSS)
             elif kind == _native.STATE:
                 self._state(_STATES[value])
             else:
                 self._end()
+
+    def report_losses(self, call: Callable[[Callable[[], None]], object]) -> None:
+        """Delivers every loss that has occurred through ``call``, ahead of scheduled callbacks.
+
+        If ``run`` schedules its callbacks, the client calls this method before each of them.
+        """
+        if losses := self._native.drain_losses():
+            self.route(losses)
+        while self._losses:
+            follower = self._losses.popleft()
+            while follower.events:
+                call(follower)
 
     def _watch(self, number: int, value: tuple[str, str, int]) -> None:
         event = WatchEvent(_EVENT_KINDS[value[0]], value[1], value[2])
@@ -164,16 +200,17 @@ class Router:
         if callback is not None:
             self._run(callback, event)
 
-    def _recipe(self, number: int, value: tuple[Any, ...]) -> None:
+    def _recipe(self, number: int, value: tuple[Any, ...], is_loss: bool) -> None:
         event = recipe_event(value)
-        with self._lock:
-            follower = self._recipes.get(number)
-            if follower is None:
-                self._early.setdefault(number, []).append(event)
-                return
-            if event.kind is RecipeEventKind.ENDED:
-                self._recipes.pop(number, None)
-        self._run(follower[0], event)
+        follower = self._recipes.get(number)
+        if follower is None:
+            return
+        if event.kind is RecipeEventKind.ENDED:
+            self._recipes.pop(number, None)
+        follower.events.append(event)
+        self._run(follower)
+        if is_loss and follower.events:
+            self._losses.append(follower)
 
     def _state(self, state: SessionState) -> None:
         for callback in tuple(self._states):
@@ -182,9 +219,7 @@ class Router:
             self._end_session(_failure(state))
 
     def _end_session(self, failure: Error | None = None) -> None:
-        with self._lock:
-            self._over = True
-            endings, self._watch_endings = self._watch_endings, {}
+        endings, self._watch_endings = self._watch_endings, {}
         self._once.clear()
         self._lasting.clear()
         for callback in endings.copy().values():
@@ -192,13 +227,17 @@ class Router:
 
     def _end(self) -> None:
         self._end_session()
-        with self._lock:
-            self.closed = True
-            endings, self._endings = self._endings, []
-            endings += [end for _, end in self._recipes.copy().values()]
-            self._early.clear()
-            self._recipes.clear()
-        for callback in endings:
+        self._endings.extend([follower.end for follower in self._recipes.copy().values()])
+        self._recipes.clear()
+        self.closed = True
+        self._run_endings()
+
+    def _run_endings(self) -> None:
+        while True:
+            try:
+                callback = self._endings.popleft()
+            except IndexError:
+                return
             self._run(callback)
 
 

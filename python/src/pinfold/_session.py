@@ -11,7 +11,7 @@ from ._client.backlog import Backlog, removal_error
 from ._client.table import Constructor
 from ._native import Op
 from ._operations import Operations
-from ._router import GONE, REMOVALS, checked
+from ._router import GONE, REMOVALS
 from ._vocabulary import SessionState, WatchEvent, WatchMode
 
 if TYPE_CHECKING:
@@ -69,7 +69,7 @@ class Session(Constructor, Operations):
         :class:`SessionExpiredError` at its end when the session expires, as changes may be missed.
         It raises :class:`NoWatcherError` if its unread events reached ``unread_event_limit``.
         """
-        tell = None if callback is None else checked(callback)
+        tell = None if callback is None else self._router.watcher(callback)
         ticket = self._native.reserve()
         watch = self._watch(self, ticket, path, mode)
         self._router.on_session_end(ticket, watch.end)
@@ -90,8 +90,8 @@ class Session(Constructor, Operations):
 
         watch._backlog = Backlog(self._unread_event_limit, overflow)
 
-        def abandon(_: None) -> None:
-            self.remove_watches(watch)
+        def abandon(_: None) -> Any:
+            return self.remove_watches(watch)
 
         op = Op.add_watch(path, mode)
         return self._submit(op, lambda _: watch, deliver, ticket, abandon, timeout)
@@ -110,6 +110,10 @@ class Session(Constructor, Operations):
 
     def _new_stream(self) -> Any:
         """Events that this client's user can wait for."""
+        raise NotImplementedError
+
+    def _call_now(self, callback: Callable[[], object]) -> None:
+        """Runs a callback on the calling thread, and reports its exception instead of raising."""
         raise NotImplementedError
 
     def _listen(self) -> None:

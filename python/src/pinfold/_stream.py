@@ -21,15 +21,19 @@ class _End:
         self.error = error
 
 
+def _take(items: queue.SimpleQueue[Any], timeout: float | None) -> Any:
+    return items.get(timeout=timeout)
+
+
 class Stream(Generic[T]):
     """Events as a blocking iterator. Fed by the dispatcher thread, read by any other thread."""
 
     _on_taken: Callable[[], None] | None = None
     _backlog: Backlog | None = None
 
-    def __init__(self, guard: Callable[[], object] | None = None) -> None:
-        """``guard`` raises where waiting would be waiting for oneself."""
-        self._guard = guard
+    def __init__(self, take: Callable[[queue.SimpleQueue[Any], float | None], Any] = _take) -> None:
+        """``take`` waits for an item of the queue, and raises where the wait could never end."""
+        self._take = take
         self._queue: queue.SimpleQueue[Any] = queue.SimpleQueue()
 
     def put(self, event: T) -> None:
@@ -43,10 +47,8 @@ class Stream(Generic[T]):
 
     def next(self, timeout: float | None = None) -> T | None:
         """The next event, or ``None`` at the end or after ``timeout`` seconds."""
-        if self._guard is not None:
-            self._guard()
         try:
-            event = self._queue.get(timeout=seconds(timeout))
+            event = self._take(self._queue, seconds(timeout))
         except queue.Empty:
             return None
         if isinstance(event, _End):

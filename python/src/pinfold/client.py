@@ -14,7 +14,7 @@ from . import _vocabulary as vocabulary
 from ._client.greenlets import GreenletDispatcher, are_threads
 from ._client.log import LOG
 from ._client.signatures import tell_types
-from ._dispatcher import Dispatcher
+from ._dispatcher import Dispatcher, grace_deadline
 from ._router import GONE, Callback
 from ._session import Session
 from ._stream import Stream
@@ -28,7 +28,7 @@ class Watch(Stream[WatchEvent]):
     session expires the iterator raises :class:`SessionExpiredError`, as changes may be missed."""
 
     def __init__(self, client: Client, ticket: int, path: str, mode: WatchMode) -> None:
-        super().__init__(client._dispatcher.guard)
+        super().__init__(client._dispatcher.take)
         self.ticket, self.path, self.mode = ticket, path, mode
         self._client = client
 
@@ -100,7 +100,10 @@ class Client(Session):
 
     def close(self) -> None:
         """Ends the session: its ephemeral nodes go, waiting calls of other threads fail, and the
-        iterators end. May be called again, and in a callback."""
+        iterators end. May be called again, and in a callback.
+
+        Holders are notified before their locks are released. Watch callbacks that have not started
+        are dropped, and a callback that is running is waited for up to 5 seconds."""
         self._native.close()
         self._dispatcher.finish()
 
@@ -150,7 +153,10 @@ class Client(Session):
         self._dispatcher.guard()
 
     def _new_stream(self) -> Stream[Any]:
-        return Stream(self._dispatcher.guard)
+        return Stream(self._dispatcher.take)
+
+    def _call_now(self, callback: Callable[[], object]) -> None:
+        self._dispatcher.call_now(callback)
 
 
 tell_types(globals())
@@ -161,5 +167,9 @@ _clients: weakref.WeakSet[Client] = weakref.WeakSet()
 @atexit.register
 def _close_all() -> None:
     """Ends the dispatcher threads while the interpreter can still run them."""
-    for client in tuple(_clients):
-        client.close()
+    clients, deadline = tuple(_clients), grace_deadline()
+    # Close every session first, so that one blocked callback cannot keep another client's locks.
+    for client in clients:
+        client._native.close()
+    for client in clients:
+        client._dispatcher.finish(deadline)

@@ -11,7 +11,7 @@ from typing import Any
 from . import _recipes
 from ._client.limit import seconds
 from ._client.signatures import tell_types
-from ._native import Op
+from ._native import Guarded, Op
 from ._recipes import (
     Assignment,
     Barrier,
@@ -89,22 +89,25 @@ class _ContextManager(_recipes.Held):
     meanwhile."""
 
     def _prepare(self) -> None:
-        self._over = threading.Event()
+        # An `Event` has a lock, which an interruption could leave locked.
+        self._over: Stream[None] = self._client._new_stream()
 
     def wait_lost(self, timeout: float | None = None) -> bool:
         """Waits until it is lost or given up, or for ``timeout`` seconds; whether it was lost. By
         the process's own clock, as :attr:`held`: also where the process was paused meanwhile."""
-        self._client._dispatcher.guard()
-        self._over.wait(seconds(timeout))
-        return not self._released and not self.held
+        self._over.next(timeout)
+        return self.reason is not None or not (self._released or self.held)
 
     def _lost(self) -> None:
-        self._over.set()
+        self._over.end()
 
-    def __enter__(self) -> Any:
+    def _enter(self) -> Any:
+        # A term can be lost just before its block, which must not end the loop over `terms()`.
+        if self._released or not self._ends_quietly:
+            self._check_entry()
         return self
 
-    def __exit__(self, kind: object, error: BaseException | None = None, _: object = None) -> bool:
+    def _exit(self, kind: object, error: BaseException | None = None, _: object = None) -> bool:
         is_end = self._is_end(error)
         if self._is_open:
             with self._leaving(kind is not None):
@@ -112,6 +115,9 @@ class _ContextManager(_recipes.Held):
         elif self.reason is not None and kind is None and not self._ends_quietly:
             raise self._lost_error()
         return is_end
+
+    __enter__ = Guarded(_enter, _recipes.Held._abandon)
+    __exit__ = Guarded(_exit, _recipes.Held._abandon)
 
 
 class Hold(_ContextManager, _recipes.Hold):
@@ -134,23 +140,27 @@ class Scope(_recipes.Scope):
     enter it again before its end raises ``RuntimeError``."""
 
     def __enter__(self) -> Any:
-        self._begin()
+        startup = self._prepare()
         try:
-            self._held = self._acquire()
+            self._begin(startup)
+            self._held = startup.run()
             return self._held.__enter__()
         except BaseException:
-            self._end()
+            self._fail(startup)
             raise
 
-    def __exit__(self, kind: object, error: object, trace: object) -> None:
-        self._end().__exit__(kind, error, trace)
+    def _exit(self, kind: object, error: object, trace: object) -> None:
+        self._held.__exit__(kind, error, trace)
+        self._end()
+
+    __exit__ = Guarded(_exit, _recipes.Scope._abandon)
 
 
 class _RecipeStream(Stream[Any], _recipes.Followed):
     """An iterator over what a recipe tells."""
 
     def __init__(self, client: Any, recipe: int) -> None:
-        super().__init__(client._dispatcher.guard)
+        super().__init__(client._dispatcher.take)
         self._client, self._recipe = client, recipe
 
     def __enter__(self) -> Any:
@@ -180,15 +190,20 @@ class LeaderElection(_recipes.LeaderElection):
         :class:`CallTimeoutError` when a term does not come within ``timeout`` seconds.
 
         A term's session may be another than the client's: write by :meth:`Hold.write`."""
-        terms = self._begin_terms(data)
+        terms, term = self._begin_terms(data), None
         try:
             while True:
-                yield self._next_term(terms, timeout)
+                yield (term := self._next_term(terms, term, timeout))
         except ClosedError:
             return
         finally:
-            with suppress(Error):
-                self._end_terms(terms)
+            try:
+                with suppress(Error):
+                    self._end_terms(terms, term)
+            except BaseException:
+                if term is not None:
+                    term._abandon()
+                raise
 
 
 class Lock(_recipes.Lock):

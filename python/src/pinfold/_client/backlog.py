@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import threading
+from collections import deque
 from collections.abc import Callable
 
 from .._vocabulary import NoWatcherError, WatchEvent
@@ -17,7 +17,9 @@ class Backlog:
     def __init__(self, limit: int, on_overflow: Callable[[NoWatcherError], object]) -> None:
         self._limit = limit
         self._on_overflow = on_overflow
-        self._lock = threading.Lock()
+        # The weights of the events that were read since the last call of `admit`. Readers take no
+        # lock, because a signal handler could interrupt them while they hold it.
+        self._read: deque[int] = deque()
         self._unread = 0
         self._has_overflowed = False
 
@@ -26,20 +28,20 @@ class Backlog:
 
         The first event that does not fit calls ``on_overflow``, and no later event is admitted.
         """
-        with self._lock:
-            if self._has_overflowed:
-                return False
-            if self._unread < self._limit:
-                self._unread += _weight(event)
-                return True
-            self._has_overflowed = True
+        if self._has_overflowed:
+            return False
+        while self._read:
+            self._unread -= self._read.popleft()
+        if self._unread < self._limit:
+            self._unread += _weight(event)
+            return True
+        self._has_overflowed = True
         self._on_overflow(_overflow_error(self._limit))
         return False
 
     def mark_read(self, event: object) -> None:
         """Records that the application has received ``event``."""
-        with self._lock:
-            self._unread -= _weight(event)
+        self._read.append(_weight(event))
 
 
 def removal_error(event: WatchEvent, limit: int) -> NoWatcherError | None:

@@ -4,6 +4,9 @@ After ``gevent.monkey.patch_all()``, threads are greenlets. A blocking call into
 would then block every greenlet in the OS thread. To avoid this, the client receives all results
 through the inbox. It waits on the inbox's file descriptor with standard library calls, because
 gevent makes those calls cooperative.
+
+gevent's thread pool consists of real threads, which cannot wait on the greenlets of another thread.
+Their calls block in the native module, as they do without gevent.
 """
 
 from __future__ import annotations
@@ -13,16 +16,20 @@ import os
 import queue
 import selectors
 import threading
+import time
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 from .. import _native
 from .._dispatcher import Abandon, Dispatcher
 from .._router import Router
 from .._vocabulary import CallTimeoutError, CancelledError, ClosedError, Outcome
+from ..errors import Error
 from .limit import LATE, seconds
 
 _BATCH = 256
+_POLL_SECONDS = 0.005
 
 
 def are_threads() -> bool:
@@ -47,15 +54,18 @@ class Call:
     def settle(self, succeeded: bool, value: Any) -> Callable[[], object] | None:
         """Stores the result of the operation and wakes the caller.
 
-        An operation can succeed after its caller has stopped waiting. In that case, this method
-        returns a function that releases the acquired resource. Otherwise, it returns ``None``.
+        An operation can complete after its caller has stopped waiting. In that case, this method
+        returns a function that releases any acquired resource. Otherwise, it returns ``None``.
         """
         self._succeeded, self._value = succeeded, value
         self._settled.set()
-        abandon = self._abandon
-        if self._is_wanted or not succeeded or abandon is None:
-            return None
-        return lambda: abandon(value)
+        return None if self._is_wanted else self._give_back
+
+    def _give_back(self) -> None:
+        if self._succeeded and self._abandon is not None:
+            # The resource may already have been released, or the client closed.
+            with suppress(Error):
+                self._abandon(self._value)
 
     def answer(self, timeout: float | None = None) -> Any:
         """Waits for the operation and returns its result. Must be called only once."""
@@ -70,8 +80,7 @@ class Call:
             # The wait was interrupted, for example by `gevent.Timeout`.
             self._native.cancel(self._ticket)
             self._is_wanted = False
-            if self._settled.is_set() and self._succeeded and self._abandon is not None:
-                self._abandon(self._value)
+            self._give_back()
             raise
         if not self._settled.is_set() or (timed_out and isinstance(self._value, CancelledError)):
             self._is_wanted = False
@@ -90,16 +99,34 @@ class GreenletDispatcher(Dispatcher):
 
     def __init__(self, native: _native.Client) -> None:
         super().__init__(native)
-        self.router = Router(self._queue_callback, self._settle)
+        self.router = Router(native, self._queue_callback, self._settle)
         self.router.on_end(self._end)
         self._calls: dict[int, Call] = {}
         self._callbacks: queue.SimpleQueue[Any] = queue.SimpleQueue()
+        # The ID of the OS thread in which the greenlets run.
+        self._home: int | None = None
+        # Do not let the first call choose a pool thread, whose greenlets stop when it is idle.
+        if threading.get_native_id() == threading.main_thread().native_id:
+            self.start()
+
+    def start(self) -> None:
+        self._home = self._home or threading.get_native_id()
+        if self._is_home():
+            super().start()
+
+    def _is_home(self) -> bool:
+        return self._home in (None, threading.get_native_id())
 
     def connect(self, timeout: float | None) -> None:
+        if not self._is_home():
+            super().connect(timeout)
+            return
         ticket = self._native.reserve()
         self._begin(ticket, lambda: self._native.connect_as(ticket), None).answer(timeout)
 
     def begin(self, ticket: int, op: _native.Op, abandon: Abandon = None) -> Any:
+        if not self._is_home():
+            return super().begin(ticket, op, abandon)
         return self._begin(ticket, lambda: self._native.submit_as(ticket, op), abandon)
 
     def _begin(self, ticket: int, submit: Callable[[], object], abandon: Abandon) -> Call:
@@ -115,15 +142,30 @@ class GreenletDispatcher(Dispatcher):
     def _wait(self, ticket: int, op: _native.Op, timeout: float | None, abandon: Abandon) -> Any:
         return self.begin(ticket or self._native.reserve(), op, abandon).answer(timeout)
 
-    def finish(self) -> None:
+    def take(self, events: queue.SimpleQueue[Any], timeout: float | None) -> Any:
+        if self._is_home():
+            return super().take(events, timeout)
+        self.guard()
+        started = time.monotonic()
+        while events.empty() and (timeout is None or time.monotonic() - started < timeout):
+            time.sleep(_POLL_SECONDS)
+        return events.get_nowait()
+
+    def finish(self, deadline: float | None = None) -> None:
         if os.getpid() == self._process:
             self.start()
-            super().finish()
+            super().finish(deadline)
+
+    def _wait_closed(self) -> bool:
+        time.sleep(_POLL_SECONDS)
+        return self._native.close_and_wait(0)
 
     def _drain(self) -> None:
         threading.Thread(target=self._read_inbox, name="pinfold-inbox", daemon=True).start()
         while not self.router.closed or not self._callbacks.empty():
-            self._call(*self._callbacks.get())
+            callback = self._callbacks.get()
+            self.router.report_losses(self.call_now)
+            self.call_now(*callback)
 
     def _read_inbox(self) -> None:
         with selectors.DefaultSelector() as selector:

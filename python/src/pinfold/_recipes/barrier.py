@@ -7,7 +7,7 @@ from typing import Any
 
 from .._native import Op
 from .given import own_client
-from .held import Held, acquire, wait
+from .held import Acquisition, Held, Scope, wait
 
 
 class Barrier:
@@ -47,7 +47,7 @@ class DoubleBarrier:
     """
 
     _round: Callable[..., Any]
-    _scope: Callable[..., Any]
+    _scope: type[Scope]
 
     def __init__(self, client: Any, path: str, members: int) -> None:
         self._client, self.path, self.members = own_client(type(self), client), path, members
@@ -58,12 +58,15 @@ class DoubleBarrier:
         Raises :class:`CallTimeoutError` after ``timeout`` seconds. If the wait times out or is
         cancelled, the barrier stops counting this client as an arrived member.
         """
+        return self._entry(timeout).run()
+
+    def _entry(self, timeout: float | None) -> Acquisition:
         call = ("double_barrier_enter", self.path, self.members)
-        return acquire(self._client, self._round, "", *call, timeout=timeout)
+        return Acquisition(self._client, self._round, "", *call, timeout=timeout)
 
     def round(self, timeout: float | None = None) -> Any:
         """Returns a context manager that enters the barrier, and leaves it when the block exits."""
-        return self._scope(lambda: self.enter(timeout))
+        return self._scope._of(lambda: self._entry(timeout))
 
 
 class Round(Held):

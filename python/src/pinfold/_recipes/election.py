@@ -10,14 +10,14 @@ from .._native import Op
 from .._vocabulary import ElectionLayout, Leader, RecipeEvent, RecipeEventKind
 from .followed import Followed, follow
 from .given import own_client
-from .held import Hold, acquire
+from .held import Acquisition, Hold, Scope
 
 
 class LeaderElection:
     """A leader election among the clients that campaign at the same path."""
 
     _leadership: Callable[..., Any]
-    _scope: Callable[..., Any]
+    _scope: type[Scope]
     _observer: Callable[..., Any]
     _term: Callable[..., Any]
 
@@ -47,23 +47,34 @@ class LeaderElection:
         after ``timeout`` seconds. If the wait times out or is cancelled, the candidate is
         withdrawn.
         """
+        return self._candidacy(data, timeout).run()
+
+    def _candidacy(self, data: bytes, timeout: float | None) -> Acquisition:
         call = ("election_campaign", self.path, data, self.layout, self.priority)
-        return acquire(self._client, self._leadership, "", *call, timeout=timeout)
+        return Acquisition(self._client, self._leadership, "", *call, timeout=timeout)
 
     def lead(self, data: bytes = b"", timeout: float | None = None) -> Any:
         """Returns a context manager that campaigns on entry and resigns on exit."""
-        return self._scope(lambda: self.campaign(data, timeout))
+        return self._scope._of(lambda: self._candidacy(data, timeout))
 
     def _begin_terms(self, data: bytes) -> Any:
         op = Op.recipe("election_terms", self.path, data, self.layout, self.priority)
         return self._client._submit(op)
 
-    def _next_term(self, terms: int, timeout: float | None) -> Any:
+    def _next_term(self, terms: int, previous: Term | None, timeout: float | None) -> Any:
+        self._supersede(previous)
         call = ("election_next_term", terms)
-        return acquire(self._client, self._term, "", *call, timeout=timeout)
+        return Acquisition(self._client, self._term, "", *call, timeout=timeout).run()
 
-    def _end_terms(self, terms: int) -> Any:
+    def _end_terms(self, terms: int, last: Term | None) -> Any:
+        self._supersede(last)
         return self._client._submit(Op.recipe("election_end_terms", terms))
+
+    def _supersede(self, term: Term | None) -> None:
+        """Notifies the work of a term that is still held, before the Rust core resigns it."""
+        if term is not None and term._is_open:
+            self._client._call_now(lambda: term._lose("the loop over terms() has left this term"))
+            term._released = True
 
     def leader(self) -> Any:
         """Returns the current :class:`Leader`, or ``None`` if there is no leader."""

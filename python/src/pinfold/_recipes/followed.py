@@ -9,6 +9,7 @@ from .._client.backlog import Backlog
 from .._native import Op
 from .._vocabulary import RecipeEvent, RecipeEventKind
 from .given import RecipeHandle, own_client
+from .startup import Startup
 
 
 class Followed(RecipeHandle):
@@ -30,6 +31,9 @@ class Followed(RecipeHandle):
         """Bounds the unread events. This runs before the iterator receives its first event."""
         self._backlog = Backlog(self._client._unread_event_limit, self.end)
 
+    def _on_started(self) -> None:
+        """A hook that runs once the recipe's handle is valid."""
+
     def _on_event(self, event: RecipeEvent) -> None:
         if event.kind is RecipeEventKind.ENDED:
             self.end()
@@ -46,17 +50,21 @@ def follow(
 ) -> Any:
     """Submits an operation that starts a recipe, and returns an iterator over its events."""
     own_client(kind, client)  # type: ignore[arg-type]
-    client._listen()
-
-    def create_stream(recipe: int) -> Any:
-        stream = kind(client, recipe)
-        stream._begin()
-        client._router.follow(recipe, stream._on_event, stream.end)
-        return stream
-
-    def abandon(recipe: int) -> None:
-        stop: str = kind._stop_op  # type: ignore[attr-defined]
-        client._submit(Op.recipe(stop, recipe))
-
     op = Op.recipe(*call)  # type: ignore[arg-type]
-    return client._submit(op, create_stream, abandon=abandon, timeout=timeout)
+    return _StreamStartup(client, kind, op, timeout).run()
+
+
+class _StreamStartup(Startup):
+    """An attempt to start a recipe whose events go to an iterator of the class ``kind``."""
+
+    def __init__(self, client: Any, kind: Any, op: Op, timeout: float | None) -> None:
+        super().__init__(client, op, kind._stop_op, timeout)
+        self._stream = kind(client, self._ticket)
+
+    def _follow(self) -> None:
+        self._stream._begin()
+        self._client._router.follow(self._ticket, self._stream._on_event, self._stream.end)
+
+    def _convert(self, _: Any) -> Any:
+        self._stream._on_started()
+        return self._stream

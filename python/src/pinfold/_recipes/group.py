@@ -9,7 +9,7 @@ from .. import _conversion as to
 from .._native import Op
 from .followed import Followed, follow
 from .given import own_client
-from .held import Held, acquire
+from .held import Acquisition, Held
 
 
 class Group:
@@ -31,7 +31,7 @@ class Group:
         after ``timeout`` seconds.
         """
         call = ("group_join", self.path, id, data, capacity)
-        return acquire(self._client, self._membership, "", *call, timeout=timeout)
+        return Acquisition(self._client, self._membership, "", *call, timeout=timeout).run()
 
     def members(self) -> Any:
         """Returns the current members as a list of :class:`Member`, sorted by ID."""

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
+from types import SimpleNamespace
 from typing import Any
 
 from .. import _conversion as to
 from .._native import MultiOp, Op
-from .._router import checked
 from .._vocabulary import CallTimeoutError, ClaimLostError, RecipeEvent, SessionExpiredError
+from ..errors import Error
 from .given import RecipeHandle
+from .startup import Startup
 
 
 class Held(RecipeHandle):
@@ -49,9 +50,10 @@ class Held(RecipeHandle):
     def on_lost(self, callback: Callable[[str], object]) -> Callable[[str], object]:
         """Registers ``callback(reason)`` to be called when the resource is lost.
 
-        The callback is called before another client can acquire the resource.
+        The callback is called before another client can acquire the resource. It also runs if the
+        client is closed. On the asyncio client, it can be an ``async def`` function.
         """
-        self._callbacks.append(checked(callback))
+        self._callbacks.append(self._client._router.checked(callback))
         if self.reason is not None:
             # The resource is already lost, so we run the callback ourselves. Another thread might
             # be running the `on_lost` callbacks right now, but it might not have seen the one that
@@ -60,14 +62,42 @@ class Held(RecipeHandle):
         return callback
 
     def release(self, timeout: float | None = None) -> Any:
-        """Releases the resource.
+        """Releases the resource. Releasing it again does nothing.
 
         Raises :class:`CallTimeoutError` if no server responds within ``timeout`` seconds. In that
         case the resource is released when the session ends, at the latest.
         """
-        self._let_go()
-        op = Op.recipe(self._release_op, self._recipe)
-        return self._client._submit(op, timeout=timeout)
+        try:
+            if self._released and not self._client._native.is_open():
+                return self._client.close()
+            return self._end_with(Op.recipe(self._release_op, self._recipe), timeout)
+        except BaseException:
+            self._abandon()
+            raise
+
+    def _end_with(self, op: Op, timeout: float | None = None) -> Any:
+        """Submits an operation that ends the hold. An interruption releases the resource."""
+        try:
+            self._let_go()
+            return self._client._submit(op, timeout=timeout)
+        except Error:
+            raise
+        except BaseException:
+            self._abandon()
+            raise
+
+    def _abandon(self) -> None:
+        """Releases the resource in the background, unless it has already ended."""
+        if self.reason is None:
+            self._let_go()
+        self._client._native.abandon(self._recipe)
+
+    def _check_entry(self) -> None:
+        """Keeps a ``with`` block from running without the resource."""
+        if self._released:
+            raise ClaimLostError(f"the {self._called} has been released; acquire it again")
+        if self.reason is not None:
+            raise self._lost_error()
 
     def _let_go(self) -> None:
         """Marks the resource as deliberately released, and wakes callers of ``wait_lost``."""
@@ -97,8 +127,11 @@ class Held(RecipeHandle):
                 raise ClaimLostError(message, outcome=error.outcome) from error
 
     def _on_event(self, event: RecipeEvent) -> None:
+        self._lose(event.reason or "the client is closed")
+
+    def _lose(self, reason: str) -> None:
         if self._is_open:
-            self.reason = event.reason or "the client is closed"
+            self.reason = reason
             self._lost()
             self._run_lost_callbacks()
 
@@ -174,59 +207,88 @@ class Scope:
     """
 
     def __init__(self, acquire: Callable[[], Any]) -> None:
-        self._acquire = acquire
+        self._prepare: Callable[[], Any] = lambda: SimpleNamespace(
+            run=acquire, abandon=lambda: None
+        )
         self._held: Any = None
-        self._in_use = threading.Lock()
+        # Holds the acquisition of the block that uses the scope. Unlike a lock, this tells an
+        # interrupted block whether it is the user.
+        self._user: dict[None, Startup] = {}
 
-    def _begin(self) -> None:
-        if not self._in_use.acquire(blocking=False):
+    @classmethod
+    def _of(cls, prepare: Callable[[], Startup]) -> Any:
+        """Returns a scope that can also undo an acquisition whose result it has not received."""
+        scope = cls(lambda: None)
+        scope._prepare = prepare
+        return scope
+
+    def _begin(self, startup: Startup) -> None:
+        if self._user.setdefault(None, startup) is not startup:
             raise RuntimeError("this scope is already in use; create a new scope for each block")
+
+    def _fail(self, startup: Startup) -> None:
+        """Undoes an entry that has failed or was interrupted."""
+        startup.abandon()
+        if self._user.get(None) is startup:
+            self._end()
 
     def _end(self) -> Any:
         """Makes the scope available for reuse, and returns the resource to release."""
         held, self._held = self._held, None
-        self._in_use.release()
+        self._user.clear()
         return held
 
+    def _abandon(self) -> None:
+        """Finishes an exit that has failed or was interrupted."""
+        if (held := self._end()) is not None:
+            held._abandon()
 
-def acquire(
-    client: Any,
-    kind: Callable[..., Any],
-    timeout_message: str | None,
-    *call: object,
-    timeout: float | None = None,
-    backlog: str | None = None,
-) -> Any:
-    """Submits an operation that acquires a resource, and wraps the resource in ``kind``.
 
-    If the operation acquires nothing, raises :class:`CallTimeoutError` with ``timeout_message``.
-    For a non-blocking attempt, pass ``None`` as ``timeout_message``. The result is then ``None`` if
-    the operation acquires nothing. If the znode ``backlog`` has children, an operation with a
-    timeout of 0 gets more time.
+class Acquisition(Startup):
+    """An attempt to acquire a resource, which is wrapped in ``kind``.
+
+    If the operation acquires nothing, :meth:`run` raises :class:`CallTimeoutError` with
+    ``timeout_message``. For a non-blocking attempt, pass ``None`` as ``timeout_message``. The
+    result is then ``None`` if the operation acquires nothing. If the znode ``backlog`` has
+    children, an operation with a timeout of 0 gets more time.
     """
-    if timeout_message is not None:
-        client._guard()
-    client._listen()
 
-    def fields(value: Any) -> tuple[Any, ...]:
-        return value if isinstance(value, tuple) else (value,)
+    def __init__(
+        self,
+        client: Any,
+        kind: Any,
+        timeout_message: str | None,
+        *call: Any,
+        timeout: float | None = None,
+        backlog: str | None = None,
+    ) -> None:
+        if timeout_message is not None:
+            client._guard()
+        super().__init__(client, Op.recipe(*call), kind._release_op, timeout, backlog)
+        self._kind, self._timeout_message = kind, timeout_message
+        self._held: Held | None = None
+        self._loss: RecipeEvent | None = None
 
-    def acquired(value: Any) -> Any:
+    def _follow(self) -> None:
+        self._client._router.follow(self._ticket, self._on_event)
+
+    def _on_event(self, event: RecipeEvent) -> None:
+        self._loss = self._loss or event
+        if self._held is not None:
+            self._held._on_event(self._loss)
+
+    def _convert(self, value: Any) -> Any:
         if value is None:
-            if timeout_message is None:
+            self._client._router.disarm(self._ticket)
+            if self._timeout_message is None:
                 return None
-            raise CallTimeoutError(timeout_message)
-        resource = kind(client, *fields(value))
-        client._router.follow(resource._recipe, resource._on_event)
-        return resource
-
-    def abandon(value: Any) -> None:
-        if value is not None:
-            release: str = kind._release_op  # type: ignore[attr-defined]
-            client._submit(Op.recipe(release, fields(value)[0]))
-
-    op = Op.recipe(*call)  # type: ignore[arg-type]
-    return client._submit(op, acquired, abandon=abandon, timeout=timeout, backlog=backlog)
+            raise CallTimeoutError(self._timeout_message)
+        fields = value if isinstance(value, tuple) else (value,)
+        self._held = self._kind(self._client, *fields)
+        # A blocking call receives its result directly, so the loss can arrive before we get here.
+        if self._loss is not None:
+            self._on_event(self._loss)
+        return self._held
 
 
 def wait(

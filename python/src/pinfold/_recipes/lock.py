@@ -10,29 +10,32 @@ from .._client.limit import milliseconds
 from .._native import Op
 from .._vocabulary import LockLayout, LockMode
 from .given import own_client
-from .held import acquire
+from .held import Acquisition, Scope
 
 
 class LockQueue:
     """The base class for locks and semaphores, whose clients wait in a queue."""
 
     _hold: Callable[..., Any]
-    _scope: Callable[..., Any]
+    _scope: type[Scope]
 
     def __init__(self, client: Any, path: str, remove_when_empty: bool) -> None:
         self._client, self.path = own_client(type(self), client), path
         self.remove_when_empty = remove_when_empty
 
-    def _acquire(self, timeout: float | None, *call: object) -> Any:
+    def _acquisition(self, timeout: float | None, *call: object) -> Acquisition:
         timeout_message = f"timed out after {timeout} s waiting to acquire {self.path}"
         wait_ms = milliseconds(timeout)
         # With a timeout of 0, the call must not wait for the client to connect.
         limit = None if wait_ms else 0
         call = (*call, wait_ms, self.remove_when_empty)
-        return acquire(self._client, self._hold, timeout_message, *call, timeout=limit)
+        return Acquisition(self._client, self._hold, timeout_message, *call, timeout=limit)
 
     def _try_acquire(self, *call: object) -> Any:
-        return acquire(self._client, self._hold, None, *call, 0, self.remove_when_empty)
+        return Acquisition(self._client, self._hold, None, *call, 0, self.remove_when_empty).run()
+
+    def _holding(self, timeout: float | None, call: Callable[[], tuple[object, ...]]) -> Any:
+        return self._scope._of(lambda: self._acquisition(timeout, *call()))
 
     def _participants(self, *call: object) -> Any:
         return self._client._submit(Op.recipe(*call), to.participants)  # type: ignore[arg-type]
@@ -62,7 +65,7 @@ class Lock(LockQueue):
         Other clients can read ``data`` to identify the holder. Raises :class:`CallTimeoutError` if
         the lock is not acquired within ``timeout`` seconds.
         """
-        return self._acquire(timeout, "lock_acquire", self.path, data, self.layout)
+        return self._acquisition(timeout, "lock_acquire", self.path, data, self.layout).run()
 
     def try_acquire(self, data: bytes = b"") -> Any:
         """Acquires the lock without waiting, and returns the :class:`Hold`.
@@ -73,7 +76,7 @@ class Lock(LockQueue):
 
     def hold(self, data: bytes = b"", timeout: float | None = None) -> Any:
         """Returns a context manager that acquires the lock on entry and releases it on exit."""
-        return self._scope(lambda: self.acquire(data, timeout))
+        return self._holding(timeout, lambda: ("lock_acquire", self.path, data, self.layout))
 
     def participants(self) -> Any:
         """Returns a :class:`Participant` for the holder and each waiting client, in order."""
@@ -103,14 +106,14 @@ class ReadWriteLock(LockQueue):
 
         See :meth:`Lock.acquire` for the arguments and the result.
         """
-        return self._acquire(timeout, *self._call(LockMode.READ, data))
+        return self._acquisition(timeout, *self._call(LockMode.READ, data)).run()
 
     def acquire_write(self, data: bytes = b"", timeout: float | None = None) -> Any:
         """Acquires the lock for writing, after all readers and writers ahead in the queue.
 
         See :meth:`Lock.acquire` for the arguments and the result.
         """
-        return self._acquire(timeout, *self._call(LockMode.WRITE, data))
+        return self._acquisition(timeout, *self._call(LockMode.WRITE, data)).run()
 
     def try_acquire_read(self, data: bytes = b"") -> Any:
         """Acquires the lock for reading without waiting, and returns the :class:`Hold`.
@@ -128,11 +131,11 @@ class ReadWriteLock(LockQueue):
 
     def read(self, data: bytes = b"", timeout: float | None = None) -> Any:
         """Returns a context manager that holds the lock for reading."""
-        return self._scope(lambda: self.acquire_read(data, timeout))
+        return self._holding(timeout, lambda: self._call(LockMode.READ, data))
 
     def write(self, data: bytes = b"", timeout: float | None = None) -> Any:
         """Returns a context manager that holds the lock for writing."""
-        return self._scope(lambda: self.acquire_write(data, timeout))
+        return self._holding(timeout, lambda: self._call(LockMode.WRITE, data))
 
     def participants(self) -> Any:
         """Returns a :class:`Participant` for each holder and waiting client, in queue order."""
@@ -154,7 +157,7 @@ class Semaphore(LockQueue):
 
     def acquire(self, data: bytes = b"", timeout: float | None = None) -> Any:
         """Acquires a lease, waiting if necessary. See :meth:`Lock.acquire`."""
-        return self._acquire(timeout, "semaphore_acquire", self.path, self.permits, data)
+        return self._acquisition(timeout, "semaphore_acquire", self.path, self.permits, data).run()
 
     def try_acquire(self, data: bytes = b"") -> Any:
         """Acquires a lease and returns its :class:`Hold`, or returns ``None`` if none is free."""
@@ -162,7 +165,7 @@ class Semaphore(LockQueue):
 
     def hold(self, data: bytes = b"", timeout: float | None = None) -> Any:
         """Returns a context manager that acquires a lease on entry and releases it on exit."""
-        return self._scope(lambda: self.acquire(data, timeout))
+        return self._holding(timeout, lambda: ("semaphore_acquire", self.path, self.permits, data))
 
     def participants(self) -> Any:
         """Returns a :class:`Participant` for each lease holder and waiting client, in order."""

@@ -9,7 +9,7 @@ from .. import _conversion as to
 from .._client.limit import milliseconds
 from .._native import MultiOp, Op
 from .given import own_client
-from .held import Hold, acquire
+from .held import Acquisition, Hold, Scope
 
 
 class LockingQueue:
@@ -17,7 +17,7 @@ class LockingQueue:
     that dies leaves it to the next."""
 
     _consumption: Callable[..., Any]
-    _scope: Callable[..., Any]
+    _scope: type[Scope]
 
     def __init__(self, client: Any, path: str) -> None:
         self._client, self.path = own_client(type(self), client), path
@@ -34,21 +34,24 @@ class LockingQueue:
     def consume(self, timeout: float | None = None) -> Any:
         """The first item that nobody works on, a :class:`Consumption`, waiting until there is one,
         for ``timeout`` seconds at most: then it raises :class:`CallTimeoutError`."""
+        return self._taking(timeout).run()
+
+    def _taking(self, timeout: float | None) -> Acquisition:
         missing = f"{self.path} had no item within {timeout} s"
         wait_ms = milliseconds(timeout)
         call = ("locking_queue_consume", self.path, wait_ms)
         limit = None if wait_ms else 0
-        return acquire(self._client, self._consumption, missing, *call, timeout=limit)
+        return Acquisition(self._client, self._consumption, missing, *call, timeout=limit)
 
     def try_consume(self) -> Any:
         """The first item that nobody works on, or ``None``."""
         call = ("locking_queue_consume", self.path, 0)
-        return acquire(self._client, self._consumption, None, *call)
+        return Acquisition(self._client, self._consumption, None, *call).run()
 
     def item(self, timeout: float | None = None) -> Any:
         """The scope of the work on an item, for ``with`` or ``async with``: it is completed at the
         end of the block, and given back when the block raises."""
-        return self._scope(lambda: self.consume(timeout))
+        return self._scope._of(lambda: self._taking(timeout))
 
     def peek(self) -> Any:
         """The first item that nobody works on, left where it is, or ``None``."""
@@ -79,9 +82,7 @@ class Consumption(Hold):
         """The item is done: deletes it and applies ``ops``, all in one multi. Raises
         :class:`ClaimLostError` if it is another's by now; where the ops are refused it is given
         back."""
-        op = Op.recipe("locking_queue_complete", self._recipe, list(ops))
-        self._let_go()
-        return self._client._submit(op)
+        return self._end_with(Op.recipe("locking_queue_complete", self._recipe, list(ops)))
 
     def _leave(self, error: BaseException | None) -> Any:
         return self.complete() if error is None else self.release()

@@ -42,9 +42,8 @@ class BaseQueue:
                 raise CallTimeoutError(timeout_message)
             return to.queue_item(value)
 
-        def abandon(value: Any) -> None:
-            if value is not None:
-                self.put_back(QueueItem._make(value))
+        def abandon(value: Any) -> Any:
+            return None if value is None else self.put_back(QueueItem._make(value))
 
         if wait_ms != 0:
             self._client._guard()

@@ -8,7 +8,6 @@ from contextvars import copy_context
 from typing import Any
 
 from .._native import Op
-from .._router import checked
 from .._vocabulary import ClosedError, RecipeEvent, RecipeEventKind
 from .given import own_client
 
@@ -30,7 +29,7 @@ class Recipe(ABC):
         on_event: Callable[[RecipeEvent], object] | None,
     ) -> None:
         self._client, self.root, self.id = own_client(type(self), client), root, id
-        self._on_event = None if on_event is None else checked(on_event)
+        self._on_event = None if on_event is None else client._router.checked(on_event)
         self._context = copy_context()
         self._recipe = 0
         self._started = False
@@ -53,11 +52,11 @@ class Recipe(ABC):
             self._started = True
             return self
 
-        def abandon(_: int) -> None:
+        def abandon(_: int) -> Any:
             # Its end is not that of the next attempt to start.
-            client._router.follow(recipe, lambda _: None)
+            client._router.disarm(recipe)
             self._started = False
-            client._submit(Op.recipe(self._stop_op, recipe))
+            return client._submit(Op.recipe(self._stop_op, recipe))
 
         # Before it starts, so that all its events are for the thread of the callbacks.
         client._router.follow(recipe, self._event)
@@ -66,6 +65,7 @@ class Recipe(ABC):
             return client._submit(op, started, ticket=recipe, abandon=abandon, timeout=timeout)
         except BaseException:
             client._router.disarm(recipe)
+            client._native.abandon(recipe)
             raise
 
     def stop(self, timeout: float | None = None) -> Any:

@@ -13,10 +13,11 @@ from typing import Any
 
 from .. import _native
 from .. import _vocabulary as vocabulary
+from .._client.coroutines import TaskStarter
 from .._client.limit import BACKLOG_TRIES, LATE, SERVED, TRIES, seconds
 from .._client.log import LOG
 from .._client.signatures import tell_types
-from .._router import GONE, Callback, Router
+from .._router import FORKED, GONE, Callback, Router
 from .._session import Session
 from .._stream import AsyncStream
 from .._vocabulary import (
@@ -82,7 +83,7 @@ class Client(Session):
     def _own(self, native: _native.Client, renews: bool) -> None:
         self._native = native
         self._process = os.getpid()
-        self._router = Router(self._call, self._settle)
+        self._router = Router(native, self._call, self._settle, TaskStarter())
         self._router.renews = renews
         # Whose loop the inbox is drained on; none before the first call in a loop.
         self._loop: asyncio.AbstractEventLoop | None = None
@@ -105,7 +106,7 @@ class Client(Session):
             return own
         if os.getpid() != self._process:
             # The child must not drain the inbox, which would take the parent's events.
-            raise ForkedError("the process has forked since the client was made; make a new one")
+            raise ForkedError(FORKED)
         if running is None or (own is not None and own.is_running()):
             if own is None or own.is_closed():
                 raise RuntimeError("no event loop runs here: call the client in a coroutine")
@@ -147,7 +148,10 @@ class Client(Session):
 
     def close(self) -> Answer[None]:
         """Ends the session: its ephemeral nodes go, waiting calls fail, and the iterators end.
-        May be called again, in a callback, and where no event loop runs."""
+        May be called again, in a callback, and where no event loop runs.
+
+        An ``async with`` block is cancelled before its lock is released. Watch callbacks that have
+        not started are dropped."""
         self._native.close()
         running = _get_running_loop()
         is_forked = os.getpid() != self._process
@@ -287,7 +291,18 @@ class Client(Session):
         if self._loop is None or self._is_delivering_task or self._loop.is_closed():
             callback(*arguments)
         else:
-            self._loop.call_soon(callback, *arguments)
+            self._loop.call_soon(self._call_after_losses, callback, *arguments)
+
+    def _call_after_losses(self, callback: Callable[..., object], *arguments: Any) -> None:
+        self._router.report_losses(self._call_now)
+        callback(*arguments)
+
+    def _call_now(self, callback: Callable[[], object]) -> None:
+        try:
+            callback()
+        except Exception as error:
+            context = {"message": f"callback {callback!r} raised", "exception": error}
+            asyncio.get_running_loop().call_exception_handler(context)
 
     def _drain(self) -> None:
         items = self._native.drain(_BATCH)
@@ -357,7 +372,9 @@ def _give_back(abandon: Callable[[Any], object], value: Any) -> None:
     """Gives back what nobody waits for any more."""
     # A client that closes by now refuses: what else is to be done goes on.
     with suppress(Error):
-        abandon(value)
+        if asyncio.isfuture(answer := abandon(value)):
+            # The resource may have ended meanwhile, which is no failure.
+            answer.add_done_callback(lambda done: done.cancelled() or done.exception())
 
 
 tell_types(globals())

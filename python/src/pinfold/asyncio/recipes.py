@@ -41,6 +41,7 @@ from .._vocabulary import (
     WaitingTask,
 )
 from ..errors import Error
+from .cancellation import Block, cancelling
 
 __all__ = [
     "Assignment",
@@ -92,9 +93,7 @@ class _ContextManager(_recipes.Held):
 
     def _prepare(self) -> None:
         self._over: AsyncStream[None] = AsyncStream(self._client._attend)
-        self._task: asyncio.Task[Any] | None = None
-        self._cancelled = False
-        self._cancelling = 0
+        self._block: Block | None = None
 
     async def wait_lost(self, timeout: float | None = None) -> str:
         """Waits until it is lost or given up, or for ``timeout`` seconds. Gives the reason of its
@@ -107,25 +106,17 @@ class _ContextManager(_recipes.Held):
 
     def _lost(self) -> None:
         self._over.end()
-        if self._task is not None and not self._released:
-            self._cancelled = True
-            self._task.cancel()
+        if self._block is not None and not self._released:
+            self._block.cancel(str(self._lost_error()))
 
     async def __aenter__(self) -> Any:
-        if self.reason is not None:
-            raise self._lost_error()
-        self._task = asyncio.current_task()
-        self._cancelling = _cancelling(self._task)
+        self._check_entry()
+        self._block = Block()
         return self
 
     async def __aexit__(self, kind: object, error: BaseException | None, _: object) -> bool:
-        task, self._task = self._task, None
-        if self._cancelled and task is not None and hasattr(task, "uncancel"):
-            # Also where a scope inside this one was lost as well and has made an error of it.
-            task.uncancel()
-        # Whoever else has cancelled the task wants it to end.
-        is_ours = self._cancelled and _cancelling(task) <= self._cancelling
-        if is_ours and isinstance(error, asyncio.CancelledError):
+        block, self._block = self._block, None
+        if block is not None and block.exit(error):
             if self._ends_quietly:
                 return True
             raise self._lost_error() from error
@@ -160,12 +151,13 @@ class Scope(_recipes.Scope):
     enter it again before its end raises ``RuntimeError``."""
 
     async def __aenter__(self) -> Any:
-        self._begin()
+        startup = self._prepare()
         try:
-            self._held = await self._acquire()
+            self._begin(startup)
+            self._held = await startup.run()
             return await self._held.__aenter__()
         except BaseException:
-            self._end()
+            self._fail(startup)
             raise
 
     async def __aexit__(self, kind: object, error: BaseException | None, trace: object) -> bool:
@@ -206,15 +198,15 @@ class LeaderElection(_recipes.LeaderElection):
         :class:`CallTimeoutError` when a term does not come within ``timeout`` seconds.
 
         A term's session may be another than the client's: write by :meth:`Hold.write`."""
-        terms = await self._begin_terms(data)
+        terms, term = await self._begin_terms(data), None
         try:
             while True:
-                yield await self._next_term(terms, timeout)
+                yield (term := await self._next_term(terms, term, timeout))
         except ClosedError:
             return
         finally:
             with suppress(Error):
-                await self._end_terms(terms)
+                await self._end_terms(terms, term)
 
 
 class Lock(_recipes.Lock):
@@ -502,12 +494,7 @@ class Worker(_Background, _recipes.Worker):
 
 def _is_cancelled() -> bool:
     """Whether the current task itself is cancelled; Python 3.10 cannot tell."""
-    return _cancelling(asyncio.current_task()) > 0
-
-
-def _cancelling(task: asyncio.Task[Any] | None) -> int:
-    """How often a task was cancelled that has not ended yet; 0 on Python 3.10."""
-    return task.cancelling() if task is not None and hasattr(task, "cancelling") else 0
+    return cancelling(asyncio.current_task()) > 0
 
 
 tell_types(globals())

@@ -60,9 +60,7 @@ class Claim(Held, JsonPayload):
         return self._settle("claim_fail", reason, retryable, trace)
 
     def _settle(self, operation: str, *arguments: Any) -> Any:
-        op = Op.recipe(operation, self._recipe, *arguments)
-        self._let_go()
-        return self._client._submit(op)
+        return self._end_with(Op.recipe(operation, self._recipe, *arguments))
 
     def _leave(self, error: BaseException | None) -> Any:
         if error is not None and not isinstance(error, GiveBack):

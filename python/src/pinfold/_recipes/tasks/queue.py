@@ -12,7 +12,7 @@ from ..._native import Op
 from ..._vocabulary import SUBMIT_OPTIONS, QueueCounts, QueueMetrics, TaskResult
 from ..followed import follow
 from ..given import own_client
-from ..held import acquire, wait
+from ..held import Acquisition, wait
 from .context import check_self_wait
 from .payload import to_json
 
@@ -249,7 +249,8 @@ class TaskQueue:
         """
         call = ("task_queue_claim", self.root, worker or "", to.words("abilities", abilities))
         backlog = f"{self.root.rstrip('/')}/tasks"
-        return acquire(self._client, self._claim, "", *call, timeout=timeout, backlog=backlog)
+        claim = Acquisition(self._client, self._claim, "", *call, timeout=timeout, backlog=backlog)
+        return claim.run()
 
 
 def submit(

@@ -37,6 +37,8 @@ class Results(Followed):
                 self._limit_events(taken + _READ_AHEAD)
 
         self._on_taken = on_taken
+
+    def _on_started(self) -> None:
         self._limit_events(_READ_AHEAD)
 
     def _limit_events(self, limit: int) -> None:

@@ -1,0 +1,212 @@
+"""Tests that a holder is told first, and that a block never runs without its resource."""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import threading
+import time
+from typing import Any
+
+import pytest
+from conftest import Flavour, refused, settle
+
+import pinfold
+import pinfold.asyncio
+from pinfold import MultiOp, WatchMode
+
+EVENTS = 1000
+
+
+async def test_a_loss_overtakes_waiting_watch_callbacks(flavour: Flavour, hosts: str) -> None:
+    calls, calls_at_loss = [], flavour.stream()
+
+    def on_change(event: pinfold.WatchEvent) -> None:
+        if not calls:
+            rival.delete(hold.path)
+        calls.append(event)
+        if hold.reason is None:
+            time.sleep(0.01)
+
+    with pinfold.Client(hosts) as rival:
+        async with flavour.open(hosts) as client:
+            hold = await settle(flavour.module.Lock(client, "/lock").acquire())
+            hold.on_lost(lambda _: calls_at_loss.put(len(calls)))
+            await settle(client.create("/a"))
+            await settle(client.add_watch("/a", WatchMode.PERSISTENT_RECURSIVE, on_change))
+            rival.multi([MultiOp.create(f"/a/{number}") for number in range(EVENTS)])
+            assert await settle(calls_at_loss.next(60)) < EVENTS / 5
+
+
+async def test_close_notifies_the_holder_before_it_releases(flavour: Flavour, hosts: str) -> None:
+    seen: list[tuple[str, bool, bool]] = []
+    with pinfold.Client(hosts) as rival:
+        async with flavour.open(hosts) as client:
+            hold = await settle(flavour.module.Lock(client, "/lock").acquire())
+            hold.on_lost(lambda why: seen.append((why, hold.held, bool(rival.exists(hold.path)))))
+        assert seen == [("the client is closed", False, True)]
+        assert rival.exists(hold.path) is None
+
+
+async def test_leaving_terms_notifies_the_leader_before_it_resigns(
+    flavour: Flavour, hosts: str
+) -> None:
+    seen: list[tuple[str, bool]] = []
+    with pinfold.Client(hosts) as rival:
+        async with flavour.open(hosts) as client:
+            terms = flavour.module.LeaderElection(client, "/election").terms()
+            is_sync = flavour.module is pinfold
+            term = next(terms) if is_sync else await anext(terms)
+            term.on_lost(lambda why: seen.append((why, bool(rival.exists(term.path)))))
+            await settle(terms.close() if is_sync else terms.aclose())
+    assert seen == [("the loop over terms() has left this term", True)]
+
+
+async def test_an_ended_hold_cannot_be_entered(flavour: Flavour, hosts: str) -> None:
+    def enter(hold: Any) -> Any:
+        return hold.__enter__() if flavour.module is pinfold else hold.__aenter__()
+
+    async with flavour.open(hosts) as client:
+        lock = flavour.module.Lock(client, "/lock")
+        released = await settle(lock.acquire())
+        await settle(released.release())
+        assert "released" in str(await refused(lambda: enter(released), pinfold.ClaimLostError))
+        lost = await settle(lock.acquire())
+        await settle(client.delete(lost.path))
+        assert await settle(lost.wait_lost(30))
+        assert "removed" in str(await refused(lambda: enter(lost), pinfold.ClaimLostError))
+
+
+async def test_a_second_release_does_nothing(flavour: Flavour, hosts: str) -> None:
+    async with flavour.open(hosts) as client:
+        lock = flavour.module.Lock(client, "/lock")
+        first = await settle(lock.acquire())
+        await settle(first.release())
+        second = await settle(lock.acquire())
+        await settle(first.release())
+        assert second.held
+    await settle(first.release())
+
+
+async def test_close_drops_waiting_watch_callbacks(flavour: Flavour, hosts: str) -> None:
+    calls = flavour.stream()
+    async with flavour.open(hosts) as client:
+
+        def on_change(event: pinfold.WatchEvent) -> None:
+            client.close()
+            calls.put(event.path)
+
+        await settle(client.add_watch("/", WatchMode.PERSISTENT_RECURSIVE, on_change))
+        with pinfold.Client(hosts) as other:
+            other.multi([MultiOp.create("/a"), MultiOp.create("/b")])
+        assert await settle(calls.next(30)) == "/a"
+    assert await settle(calls.next(0)) is None
+
+
+async def test_async_callbacks_run_in_the_context_that_registered_them(hosts: str) -> None:
+    name = contextvars.ContextVar[str]("name")
+    ran: asyncio.Queue[str] = asyncio.Queue()
+
+    async def callback(_: object) -> None:
+        await asyncio.sleep(0)
+        ran.put_nowait(name.get())
+
+    async with pinfold.asyncio.Client(hosts) as client:
+        hold = await pinfold.asyncio.Lock(client, "/lock").acquire()
+        registrations = {
+            "on_lost": lambda: hold.on_lost(callback),
+            "on_state": lambda: client.on_state(callback),
+            "add_watch": lambda: client.add_watch("/a", callback=callback),
+            "exists": lambda: client.exists("/a", watch=callback),
+        }
+        for key, register in registrations.items():
+            name.set(key)
+            await settle(register())
+        await client.create("/a")
+    assert {await ran.get() for _ in registrations} == set(registrations)
+
+
+async def test_an_async_callback_that_raises_is_reported(hosts: str) -> None:
+    loop = asyncio.get_running_loop()
+    reported = loop.create_future()
+    loop.set_exception_handler(lambda _, context: reported.set_result(context["exception"]))
+
+    async def callback(_: object) -> None:
+        raise LookupError
+
+    async with pinfold.asyncio.Client(hosts) as client:
+        await client.exists("/a", watch=callback)
+        await client.create("/a")
+        assert isinstance(await reported, LookupError)
+
+
+def test_the_synchronous_client_warns_about_an_async_callback(hosts: str) -> None:
+    async def callback(_: object) -> None:
+        pass
+
+    with pinfold.Client(hosts) as client, pinfold.Lock(client, "/lock").hold() as hold:
+        for register in (hold.on_lost, lambda it: client.add_watch("/a", callback=it)):
+            with pytest.warns(RuntimeWarning, match="never runs") as warned:
+                register(callback)
+            assert [warning.filename for warning in warned] == [__file__]
+
+
+async def test_a_block_ends_although_wait_for_drops_its_cancellation(hosts: str) -> None:
+    async with pinfold.asyncio.Client(hosts) as client:
+        hold = await pinfold.asyncio.Lock(client, "/lock").acquire()
+        # The result arrives together with the cancellation.
+        result = asyncio.get_running_loop().create_future()
+        hold.on_lost(result.set_result)
+        with pytest.raises(pinfold.ClaimLostError):
+            async with hold:
+                client.delete(hold.path)
+                await asyncio.wait_for(result, 60)
+                await asyncio.sleep(10)
+                pytest.fail("the block has survived the loss")
+
+
+@pytest.mark.parametrize("wait", [lambda it: it, asyncio.gather, asyncio.ensure_future])
+async def test_the_clean_up_of_a_lost_block_is_not_interrupted(hosts: str, wait: Any) -> None:
+    cleaned = threading.Event()
+
+    async def work() -> None:
+        try:
+            await client.delete(hold.path)
+            await asyncio.Event().wait()
+        finally:
+            # Several times the interval at which a dropped cancellation is repeated.
+            await asyncio.sleep(0.1)
+            cleaned.set()
+
+    async with pinfold.asyncio.Client(hosts) as client:
+        hold = await pinfold.asyncio.Lock(client, "/lock").acquire()
+        with pytest.raises(pinfold.ClaimLostError):
+            async with hold:
+                await wait(work())
+    assert cleaned.is_set()
+
+
+@pytest.mark.parametrize("moment", ["before the loss", "with the loss", "during the clean-up"])
+async def test_a_cancelled_leader_does_not_lead_again(hosts: str, moment: str) -> None:
+    async def lead() -> None:
+        task = asyncio.current_task()
+        assert task is not None
+        async with await anext(terms) as term:
+            if moment == "before the loss":
+                task.cancel()
+            elif moment == "with the loss":
+                term.on_lost(lambda _: task.cancel())
+            try:
+                client.delete(term.path)
+                await asyncio.Event().wait()
+            finally:
+                if moment == "during the clean-up":
+                    task.cancel()
+                if moment != "with the loss":
+                    await asyncio.Event().wait()
+
+    async with pinfold.asyncio.Client(hosts) as client:
+        terms = pinfold.asyncio.LeaderElection(client, "/election").terms()
+        with pytest.raises(asyncio.CancelledError):
+            await asyncio.create_task(lead())
+        await terms.aclose()
