@@ -1,6 +1,7 @@
 // What the public methods accept, checked before anything crosses into the native module: a wrong
 // type becomes a PinfoldError (INVALID_ARGUMENT) and is never coerced or truncated.
 
+import { types } from "node:util";
 import { PinfoldError } from "./error";
 import type { NativeAcl } from "./native";
 import type { Acl } from "./vocabulary";
@@ -61,7 +62,8 @@ export function data(name: string, value: unknown): Buffer | null {
 export function bytes(name: string, value: unknown): Buffer {
   if (typeof value === "string") return Buffer.from(text(name, value), "utf8");
   if (Buffer.isBuffer(value)) return value;
-  if (value instanceof Uint8Array) {
+  // `instanceof` would reject an array from another vm context.
+  if (types.isUint8Array(value)) {
     return Buffer.from(value.buffer, value.byteOffset, value.byteLength);
   }
   const how = value instanceof Object ? "; JSON.stringify makes a string of it" : "";

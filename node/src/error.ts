@@ -2,6 +2,22 @@ import type { NativeError } from "./native";
 import { ErrorCode, type ErrorName, OUTCOME_NAMES, type Outcome } from "./vocabulary";
 
 /**
+ * @internal Makes `instanceof` accept the instances of the class `name` in any copy of this
+ * package. An application and its libraries can each install their own copy.
+ */
+export function recognizeAcrossCopies(type: { readonly prototype: object }, name: string): void {
+  const brand = Symbol.for(`pinfold.${name}`);
+  Object.defineProperty(type.prototype, brand, { value: true });
+  Object.defineProperty(type, Symbol.hasInstance, {
+    value(this: unknown, value: unknown): boolean {
+      // A subclass inherits this method, but must not accept every instance of its base class.
+      if (this !== type) return Function.prototype[Symbol.hasInstance].call(this, value);
+      return typeof value === "object" && value !== null && brand in value;
+    },
+  });
+}
+
+/**
  * The one error class of this package.
  *
  * Every failed operation rejects with it, a misused argument included; no method throws
@@ -57,6 +73,8 @@ export class PinfoldError extends Error {
     return new PinfoldError(name as ErrorName, message, details, cause ? { cause } : options);
   }
 }
+
+recognizeAcrossCopies(PinfoldError, "PinfoldError");
 
 /** @internal Why a signal aborts that stands for something held. */
 export function lost(reason: string): PinfoldError {

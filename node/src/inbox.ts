@@ -1,3 +1,4 @@
+import { types } from "node:util";
 import * as argument from "./argument";
 import { PinfoldError } from "./error";
 import { OVERFLOW_ZXID, overflowError } from "./host/backlog";
@@ -37,6 +38,8 @@ export interface WatchSink {
 /** Where the events of one running recipe go; `ended` is the last. */
 export interface RecipeSink {
   event(event: RecipeEvent): void;
+  /** Called when the client starts to close, before anything is released. */
+  closing?(): void;
   /** The client was closed. */
   end(): void;
 }
@@ -112,6 +115,17 @@ function isTask(item: NativeItem): boolean {
   return item[0] === ItemKind.Recipe && RECIPE_EVENT_KIND_NAMES[item[2] as number] === "assigned";
 }
 
+/** The events that tell the application to stop working on a resource. */
+const LOSSES: ReadonlySet<string | undefined> = new Set<RecipeEvent["kind"]>([
+  "leadership_lost",
+  "lost",
+  "revoked",
+  "partition_lost",
+]);
+
+/** The recipe events that one microtask delivers. An entry is cleared when it is delivered. */
+type EventBatch = ([RecipeSink, NativeItem] | undefined)[];
+
 /** @internal Adds the accessors and the `toJSON` method that applications see. */
 export function publicEvent(fields: object): RecipeEvent {
   return jsonable(withAccessors(fields as Record<string, unknown>)) as unknown as RecipeEvent;
@@ -139,12 +153,19 @@ function deliver(sink: RecipeSink, item: NativeItem): void {
   }
 }
 
+function deliverEntry(events: EventBatch, index: number): void {
+  const entry = events[index];
+  events[index] = undefined;
+  if (entry) deliver(entry[0], entry[1]);
+}
+
 /**
  * The JavaScript end of the session's inbox: tickets to promises, watches and recipes to sinks.
  *
  * The native side wakes it once when its queue becomes non-empty. `#drain` then takes the items
  * and settles promises and queues callbacks as microtasks **in the order of the items**, so code
- * sees replies and events in the order in which the session saw them.
+ * sees replies and events in the order in which the session saw them. Only a loss overtakes the
+ * other items: see `#reportLosses`.
  */
 export class Inbox {
   readonly #native: NativeClient;
@@ -165,7 +186,11 @@ export class Inbox {
   #isClosing = false;
   #inTurn = false;
   /** The recipe events that the last queued microtask delivers, unless it has begun to run. */
-  #events: [RecipeSink, NativeItem][] | undefined;
+  #events: EventBatch | undefined;
+  /** The batches whose microtasks have not finished, in order. */
+  readonly #batches = new Set<EventBatch>();
+  /** The recipes that have a loss in one of `#batches`. */
+  readonly #lost = new Set<number>();
   /** The time until which handlers may start without yielding to the event loop. */
   #tasksUntil: bigint | undefined;
   readonly #endTurn = (): void => {
@@ -193,6 +218,12 @@ export class Inbox {
   static of(client: { readonly inbox: Inbox }): Inbox {
     const inbox = (client as Partial<typeof client> | undefined)?.inbox;
     if (inbox instanceof Inbox) return inbox;
+    if ((inbox as Partial<Inbox> | undefined)?.native) {
+      throw argument.invalid(
+        "client comes from another copy of the pinfold package; " +
+          "run `npm ls pinfold` to find the copies, and install only one",
+      );
+    }
     throw argument.invalid("client must be a Client: what Client.connect(...) resolves to");
   }
 
@@ -297,14 +328,21 @@ export class Inbox {
     const context = captureContext();
     this.#recipes.set(recipe, {
       event: (event) => context(() => sink.event(event)),
+      closing: () => sink.closing && context(() => sink.closing?.()),
       end: () => context(() => sink.end()),
     });
   }
 
   /** Begins to close: no listener of a watch is called any more. */
   close(): void {
+    if (this.#isClosing) return;
     this.#isClosing = true;
+    for (const sink of this.#recipes.values()) sink.closing?.();
     this.#native.close();
+  }
+
+  get isClosing(): boolean {
+    return this.#isClosing;
   }
 
   /** Delivers no further event of a watch. */
@@ -444,9 +482,10 @@ export class Inbox {
    * whatever a listener asked for would be refused.
    */
   #tell(sink: WatchSink, event: WatchEvent): void {
+    this.#reportLosses();
     if (this.#isClosing) return;
     const done: unknown = this.#contexts.get(sink)?.(() => sink.event(event));
-    if (!(done instanceof Promise)) return;
+    if (!types.isPromise(done)) return;
     done.catch((error) => {
       const isRefused = error instanceof PinfoldError && error.codeName === "CLOSED";
       if (!this.#isClosing || !isRefused) throw error;
@@ -457,21 +496,63 @@ export class Inbox {
     const recipe = item[1] as number;
     const sink = this.#recipes.get(recipe);
     if (!sink) return;
-    if (RECIPE_EVENT_KIND_NAMES[item[2] as number] === "ended") this.#recipes.delete(recipe);
+    const kind = RECIPE_EVENT_KIND_NAMES[item[2] as number];
+    if (kind === "ended") this.#recipes.delete(recipe);
+    else if (LOSSES.has(kind)) this.#lost.add(recipe);
     // Consecutive events share a microtask, which keeps their order with all other items.
     if (!this.#events) {
-      const events: [RecipeSink, NativeItem][] = [];
+      const events: EventBatch = [];
       this.#events = events;
+      this.#batches.add(events);
       queueMicrotask(() => {
         if (this.#events === events) this.#events = undefined;
-        for (const [receiver, event] of events) deliver(receiver, event);
+        for (let index = 0; index < events.length; index++) {
+          this.#reportLosses();
+          deliverEntry(events, index);
+        }
+        this.#batches.delete(events);
       });
     }
     this.#events.push([sink, item]);
   }
 
+  /**
+   * Delivers every loss that has occurred, after the earlier events of its recipe. We call this
+   * before each listener, because the microtasks of one turn can take longer than a session.
+   */
+  #reportLosses(): void {
+    const count = this.#native.promoteLosses();
+    if (count > 0) this.#dispatchLosses(count);
+    if (this.#lost.size === 0) return;
+    for (const events of this.#batches) {
+      for (const [index, entry] of events.entries()) {
+        if (entry && this.#lost.has(entry[1][1] as number)) deliverEntry(events, index);
+      }
+    }
+    this.#lost.clear();
+  }
+
+  /** Dispatches the next `count` native items, after the items of `#items` that they follow. */
+  #dispatchLosses(count: number): void {
+    let taken: NativeItem[] = [];
+    while (taken.length < count) taken = taken.concat(drain(this.#native));
+    const recipes = new Set(taken.slice(0, count).map((item) => item[1]));
+    const items = this.#items.slice(this.#next).concat(taken);
+    const isUrgent = (item: NativeItem): boolean =>
+      (item[0] === ItemKind.Reply || item[0] === ItemKind.Recipe) &&
+      recipes.has(item[1]) &&
+      !isTask(item);
+    // A drain is already scheduled for any items that remain.
+    this.#items = items.filter((item) => !isUrgent(item));
+    this.#next = 0;
+    for (const item of items.filter(isUrgent)) this.#dispatch(item);
+  }
+
   #change(state: SessionState): void {
-    queueMicrotask(() => this.#state(state));
+    queueMicrotask(() => {
+      this.#reportLosses();
+      this.#state(state);
+    });
     if (state === "expired" && !this.#renews)
       this.#endWatches("SESSION_EXPIRED", "the session has expired");
     if (state === "auth_failed") this.#endWatches("AUTH_FAILED", "the credentials were refused");

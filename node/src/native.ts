@@ -91,6 +91,11 @@ export interface NativeClient {
    * and less than 0 when the next item needs so many.
    */
   drain(room: Buffer): number;
+  /**
+   * Makes the queued losses, and the earlier items of their recipes, the next items that `drain`
+   * writes. Returns the number of those items.
+   */
+  promoteLosses(): number;
   /** Lets leave what was submitted and has not left yet. */
   endTurn(): void;
   close(): void;

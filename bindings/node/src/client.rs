@@ -4,8 +4,8 @@
 //! results of the operations and all events.
 
 use std::cell::RefCell;
+use std::collections::VecDeque;
 use std::time::Duration;
-use std::vec::IntoIter;
 
 use napi::bindgen_prelude::{BufferSlice, Either, Function, Object, Unknown};
 use napi::threadsafe_function::ThreadsafeFunctionCallMode;
@@ -25,7 +25,7 @@ const BATCH_SIZE: usize = 1024;
 pub struct NativeClient {
     client: Client,
     /// Items that were taken from the inbox but have not been passed to JavaScript yet.
-    items: RefCell<IntoIter<Item>>,
+    items: RefCell<VecDeque<Item>>,
     /// A handle for checking the outcome of the first connection attempt, if a check is pending.
     connecting: RefCell<Option<Connecting>>,
 }
@@ -103,19 +103,27 @@ impl NativeClient {
     #[napi]
     pub fn drain(&self, mut buffer: BufferSlice<'_>) -> i64 {
         let mut items = self.items.borrow_mut();
-        if items.as_slice().is_empty() {
-            *items = self.client.drain_unadmitted(BATCH_SIZE).into_iter();
+        if items.is_empty() {
+            *items = self.client.drain_unadmitted(BATCH_SIZE).into();
         }
         let mut writer = Writer::new(&mut buffer);
-        while let Some(item) = items.as_slice().first() {
+        while let Some(item) = items.front() {
             let length = writer.length();
             item::write(&mut writer, item);
             if !writer.fits() {
                 return if length > 0 { length as i64 } else { -(writer.length() as i64) };
             }
-            items.next();
+            items.pop_front();
         }
         writer.length() as i64
+    }
+
+    /// Makes the queued losses, and the earlier items of their recipes, the next items that `drain`
+    /// writes. Returns the number of those items.
+    #[napi]
+    pub fn promote_losses(&self) -> u32 {
+        let urgent = self.client.prepend_losses(&mut self.items.borrow_mut(), usize::MAX);
+        u32::try_from(urgent).unwrap_or(u32::MAX)
     }
 
     /// Flushes buffered requests. JavaScript must call this after it has submitted all operations

@@ -70,7 +70,14 @@ export class LeaderElection {
     const terms = await inbox.recipe("election_terms", this.#candidate(data), (value) => value);
     const next = (): unknown[] => [terms[1]];
     try {
-      for (;;) yield await inbox.recipe("election_next_term", next, this.#won, options, SIGNAL);
+      for (;;) {
+        const term = await inbox.recipe("election_next_term", next, this.#won, options, SIGNAL);
+        try {
+          yield term;
+        } finally {
+          term.stopWork();
+        }
+      }
     } catch (error) {
       if ((error as PinfoldError).codeName !== "CLOSED") throw error;
     } finally {

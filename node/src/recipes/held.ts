@@ -2,6 +2,7 @@ import { lost } from "../error";
 import { setTimeout } from "../host/timers";
 import type { Inbox, RecipeSink } from "../inbox";
 import { json } from "../json";
+import * as record from "../record";
 import type { RecipeEvent } from "../vocabulary";
 
 /** The longest time for which the core keeps the znode of a lost resource, in milliseconds. */
@@ -18,7 +19,7 @@ export abstract class Held {
   declare protected readonly recipe: number;
   readonly #giveUp: string;
   readonly #lost = new AbortController();
-  #isReleasing = false;
+  #isReleased = false;
 
   /** @internal `giveUp` is the operation that ends it. */
   constructor(inbox: Inbox, recipe: number, giveUp: string) {
@@ -54,16 +55,20 @@ export abstract class Held {
     });
   }
 
-  /** Gives it up; resolves when the others can see that. */
+  /**
+   * Aborts `signal`, and then releases the resource. Resolves when other clients can acquire it.
+   * Releasing it again does nothing.
+   */
   release(): Promise<void> {
-    this.#isReleasing = true;
-    return this.inbox.recipe(
-      this.#giveUp,
-      () => [this.recipe],
-      () => {
-        this.#lost.abort(lost("released"));
-      },
-    );
+    if (this.#isReleased && this.inbox.isClosing) return Promise.resolve();
+    this.stopWork();
+    return this.inbox.recipe(this.#giveUp, () => [this.recipe], record.done);
+  }
+
+  /** @internal Aborts `signal`. Call this before an operation that lets another client in. */
+  stopWork(): void {
+    this.#isReleased = true;
+    this.#lost.abort(lost("released"));
   }
 
   /**
@@ -78,7 +83,7 @@ export abstract class Held {
     const read = (name: string): unknown => {
       if (isChecked && !inherited("aborted") && !this.inbox.native.holds(this.recipe)) {
         isChecked = false;
-        this.#lost.abort(lost(this.#isReleasing ? "released" : "it is no longer held"));
+        this.#lost.abort(lost("it is no longer held"));
         // A late response can keep the session alive. The core then never notices a loss.
         const giveUp = (): void => {
           if (this.inbox.native.holds(this.recipe)) this.release().catch(() => {});
@@ -103,6 +108,7 @@ export abstract class Held {
 
   readonly #sink: RecipeSink = {
     event: (event: RecipeEvent) => this.#lost.abort(lost(event.reason || "it has ended")),
+    closing: () => this.#lost.abort(lost("the client was closed")),
     end: () => this.#lost.abort(lost("the client was closed")),
   };
 }

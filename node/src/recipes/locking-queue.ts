@@ -100,7 +100,11 @@ export class Consumption extends Hold {
    * another's by now; where the operations are refused it is given back.
    */
   complete(ops: readonly MultiOp[] = []): Promise<void> {
-    const args = (): unknown[] => [this.recipe, multiOps(ops)];
+    const args = (): unknown[] => {
+      const checked = multiOps(ops);
+      this.stopWork();
+      return [this.recipe, checked];
+    };
     return this.inbox.recipe("locking_queue_complete", args, record.done);
   }
 }

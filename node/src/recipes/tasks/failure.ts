@@ -1,4 +1,5 @@
 import * as argument from "../../argument";
+import { recognizeAcrossCopies } from "../../error";
 
 /**
  * An error that a handler throws to fail a task permanently. The task becomes a dead letter
@@ -34,6 +35,10 @@ export class RetryError extends Error {
     this.delayMs = rounded;
   }
 }
+
+recognizeAcrossCopies(FatalError, "FatalError");
+recognizeAcrossCopies(GiveBackError, "GiveBackError");
+recognizeAcrossCopies(RetryError, "RetryError");
 
 /**
  * @internal How a handler ended without a result. The core chooses the settlement from these
