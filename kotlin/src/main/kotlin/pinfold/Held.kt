@@ -36,6 +36,10 @@ internal class LossListener(
         reason.complete(event.reason.ifEmpty { if (isEnding) null else "the hold has ended" })
     }
 
+    fun markLost(why: String) {
+        reason.complete(why)
+    }
+
     fun markReleased() {
         reason.complete(null)
     }
@@ -67,10 +71,14 @@ public open class Held internal constructor(
      * Runs [block] and returns its result. If the resource is lost in the meantime, the block and
      * all of its child coroutines are cancelled.
      *
-     * @throws ClaimLostException if the resource is lost before the block completes.
+     * @throws ClaimLostException if the resource is lost before the block completes. If it has
+     *   already been lost or released, the block does not run.
      */
     public suspend fun <R> whileHeld(block: suspend CoroutineScope.() -> R): R =
         coroutineScope {
+            if (loss.hasEnded) {
+                throw ClaimLostException(lossFailure(loss.await() ?: "the hold has been released"))
+            }
             val guard =
                 launch(start = CoroutineStart.UNDISPATCHED) {
                     loss.await()?.let { throw ClaimLostException(lossFailure(it)) }

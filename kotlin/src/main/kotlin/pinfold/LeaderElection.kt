@@ -80,15 +80,25 @@ public class LeaderElection(
         flow {
             val terms = session.electionTerms(Terms, path, data, layout, priority ?: -1)
             try {
-                while (true) emit(nextTerm(terms) ?: break)
+                while (true) {
+                    val loss = LossListener(RESIGN)
+                    try {
+                        emit(nextTerm(terms, loss) ?: break)
+                    } finally {
+                        // Stop any work on this term before the native client resigns it.
+                        loss.markLost("the collector of terms() has left this term")
+                    }
+                }
             } finally {
                 withContext(NonCancellable) { session.stop(Terms.stopOperation, terms) }
             }
         }
 
-    private suspend fun nextTerm(terms: Long): Leadership? =
+    private suspend fun nextTerm(
+        terms: Long,
+        loss: LossListener,
+    ): Leadership? =
         try {
-            val loss = LossListener(RESIGN)
             Leadership(session, session.electionNextTerm(loss, terms), loss)
         } catch (_: ClosedException) {
             null

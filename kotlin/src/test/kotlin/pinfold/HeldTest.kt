@@ -1,14 +1,22 @@
 package pinfold
 
 import kotlinx.coroutines.CompletableDeferred
+import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.CoroutineStart
+import kotlinx.coroutines.Dispatchers
+import kotlinx.coroutines.Job
+import kotlinx.coroutines.asCoroutineDispatcher
+import kotlinx.coroutines.asExecutor
 import kotlinx.coroutines.async
 import kotlinx.coroutines.awaitCancellation
 import kotlinx.coroutines.cancelAndJoin
 import kotlinx.coroutines.delay
+import kotlinx.coroutines.flow.first
+import kotlinx.coroutines.flow.map
 import kotlinx.coroutines.flow.take
 import kotlinx.coroutines.flow.toList
 import kotlinx.coroutines.launch
+import kotlinx.coroutines.runBlocking
 import kotlinx.coroutines.withTimeoutOrNull
 import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assertions.assertFalse
@@ -18,6 +26,8 @@ import org.junit.jupiter.api.Assertions.assertTrue
 import org.junit.jupiter.api.Test
 import org.junit.jupiter.params.ParameterizedClass
 import org.junit.jupiter.params.provider.MethodSource
+import java.util.concurrent.Executor
+import java.util.concurrent.atomic.AtomicInteger
 import kotlin.time.Duration.Companion.milliseconds
 
 @ParameterizedClass
@@ -40,6 +50,56 @@ class HeldTest(
                 }
                 assertEquals(1, maxHolders)
                 assertEquals(emptyList<Participant>(), Lock(client, "/lock").participants())
+            }
+        }
+
+    @Test
+    fun `a released hold runs no block`() =
+        inChroot(server) { hosts ->
+            Client.connect(hosts).use { client ->
+                val hold = Lock(client, "/lock").acquire()
+                hold.release()
+                assertNull(hold.whileHeldOrNull { "ran" })
+            }
+        }
+
+    @Test
+    fun `the holder is told before a close or the end of a term releases anything`() =
+        inChroot(server) { hosts ->
+            Client.connect(hosts).use { rival ->
+                // An unconfined coroutine resumes on the thread that reports the loss.
+                fun existsAtLoss(hold: Hold) =
+                    async(Dispatchers.Unconfined) {
+                        assertNotNull(hold.awaitLoss())
+                        runBlocking { rival.exists(hold.path) }
+                    }
+                val client = Client.connect(hosts)
+                val terms = LeaderElection(client, "/election").terms()
+                assertNotNull(terms.map { existsAtLoss(it) }.first().await())
+                val found = existsAtLoss(Lock(client, "/lock").acquire())
+                client.close()
+                assertNotNull(found.await())
+            }
+        }
+
+    @Test
+    fun `a cancellation at any suspension leaves the lock free`() =
+        inChroot(server) { hosts ->
+            Client.connect(hosts).use { client ->
+                val lock = Lock(client, "/lock")
+                var step = 0
+                do {
+                    val job = Job()
+                    val remaining = AtomicInteger(++step)
+                    val cancelling =
+                        Executor {
+                            if (remaining.decrementAndGet() == 0) job.cancel()
+                            Dispatchers.Default.asExecutor().execute(it)
+                        }
+                    val scope = CoroutineScope(job + cancelling.asCoroutineDispatcher())
+                    scope.launch { lock.withLock { client.sync("/") } }.join()
+                    lock.withLock {}
+                } while (job.isCancelled)
             }
         }
 
