@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import gc
 import itertools
+import select
 import sys
 import types
 from collections.abc import Callable, Coroutine, Generator
@@ -143,18 +144,20 @@ def test_a_handler_can_raise_or_close_at_any_step(
 
 @types.coroutine
 def cancel_at(
-    work: Coroutine[Any, Any, None], step: int, is_late: bool
+    work: Coroutine[Any, Any, None], step: int, moment: str, inbox: int
 ) -> Generator[Any, None, None]:
-    """Runs ``work``, and cancels it at one of its waits, before or after that wait has ended."""
+    """Runs ``work``, and cancels it at the given moment of one of its waits."""
     task = asyncio.current_task()
     assert task is not None
     error: BaseException | None = None
     with suppress(StopIteration):
         for number in itertools.count():
             future = work.send(None) if error is None else work.throw(error)
-            if number == step and is_late:
+            if number == step and moment == "answered":
                 future.add_done_callback(lambda _: task.cancel())
             elif number == step:
+                if moment == "answer unread":
+                    select.select([inbox], [], [], 30)
                 task.cancel()
             try:
                 yield future
@@ -163,10 +166,10 @@ def cancel_at(
                 error = cancelled
 
 
-@pytest.mark.parametrize("is_late", [False, True])
+@pytest.mark.parametrize("moment", ["sent", "answer unread", "answered"])
 @pytest.mark.parametrize("name", ["lock", "terms"])
 async def test_a_cancellation_at_any_wait_leaves_nothing_held(
-    hosts: str, caplog: pytest.LogCaptureFixture, name: str, is_late: bool
+    hosts: str, caplog: pytest.LogCaptureFixture, name: str, moment: str
 ) -> None:
     async def work() -> None:
         if name == "lock":
@@ -178,7 +181,7 @@ async def test_a_cancellation_at_any_wait_leaves_nothing_held(
             await client.sync("/")
 
     async def cancelled_work(step: int) -> None:
-        await cancel_at(work(), step, is_late)
+        await cancel_at(work(), step, moment, client._fd)
 
     async with pinfold.asyncio.Client(hosts) as client:
         for step in itertools.count():
@@ -199,8 +202,9 @@ def test_a_signal_that_arrives_with_the_result_returns_a_taken_item(hosts: str) 
         signal.signal(signal.SIGINT, signal.default_int_handler)
         with pinfold.Client(sys.argv[1]) as client:
             queue = pinfold.Queue(client, "/queue")
-            threading.Timer(0.02, lambda: (_thread.interrupt_main(), queue.put(b"item"))).start()
+            timer = threading.Timer(0.02, lambda: (_thread.interrupt_main(), queue.put(b"item")))
             try:
+                timer.start()
                 queue.take()
             except KeyboardInterrupt:
                 print(queue.take(timeout=20).data)
