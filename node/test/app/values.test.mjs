@@ -119,12 +119,12 @@ test("timeouts hold while the server does not respond", async (t) => {
   const ping = newApp(t, { hosts: server.address, submitTimeoutMs: 200 }).remote("ping");
   t.after(() => server.stop());
   const job = await ping.options({ submitTimeoutMs: 60_000 }).submit();
-  server.pauseLink();
+  await server.pauseLink();
   const uncertain = failing("TIMEOUT", { outcome: "maybe_applied" });
   await assert.rejects(ping.submit(), uncertain);
   await assert.rejects(ping.submitMany([[1], [2]]), uncertain);
   await assert.rejects(ping.job(job.id).result({ timeoutMs: 200 }), /the servers do not respond/);
-  server.restoreLink();
+  await server.restoreLink();
 });
 
 test("a leader's signal aborts with isHeld, although the event loop was blocked", async (t) => {
@@ -135,7 +135,7 @@ test("a leader's signal aborts with isHeld, although the event loop was blocked"
   let events = 0;
   signal.addEventListener("abort", () => events++);
   assert.equal(signal.aborted, false);
-  server.pauseLink();
+  await server.pauseLink();
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_100);
   assert.throws(() => signal.throwIfAborted(), failing("CLAIM_LOST"));
   assert.deepEqual([signal.aborted, events], [true, 1]);
