@@ -16,6 +16,35 @@ pub fn container_usage() -> Option<u64> {
     own_limit()?.1.usage()
 }
 
+/// The cgroup that has the limit of [`container_memory`].
+#[derive(Debug)]
+pub struct Container {
+    limit: u64,
+    group: Group,
+}
+
+impl Container {
+    /// Finds the cgroup. Call this again to notice a changed limit.
+    pub fn find() -> Option<Container> {
+        own_limit().map(|(limit, group)| Container { limit, group })
+    }
+
+    /// Returns the limit in bytes, as of [`find`](Self::find).
+    pub fn limit(&self) -> u64 {
+        self.limit
+    }
+
+    /// Returns the bytes of shared memory and of files on tmpfs that count against the limit.
+    /// Unlike other files, the kernel cannot reclaim them.
+    pub fn shared_memory(&self) -> u64 {
+        let key = match self.group.version {
+            Version::V1 => "total_shmem ",
+            Version::V2 => "shmem ",
+        };
+        self.group.stat(key).unwrap_or(0)
+    }
+}
+
 fn own_limit() -> Option<(u64, Group)> {
     let (groups, mounts) = (read_lossy("/proc/self/cgroup")?, read_lossy("/proc/self/mountinfo")?);
     // Version 1 reports a huge number if there is no limit.
@@ -151,6 +180,18 @@ mod tests {
             dir.path().display()
         );
         lowest_limit(own, &mounts).map(|(limit, group)| (limit, group.usage()))
+    }
+
+    #[test]
+    fn shared_memory_includes_that_of_descendant_cgroups() {
+        let dir = tempfile::tempdir().unwrap();
+        for (version, text) in
+            [(Version::V1, "shmem 1\ntotal_shmem 7\n"), (Version::V2, "shmem_thp 1\nshmem 7\n")]
+        {
+            fs::write(dir.path().join("memory.stat"), text).unwrap();
+            let group = Group { version, directory: dir.path().to_owned() };
+            assert_eq!(Container { limit: 9, group }.shared_memory(), 7);
+        }
     }
 
     #[test]

@@ -21,8 +21,9 @@ use rustix::process::{Pid, Resource, getrlimit};
 
 pub use allocator::LimitAwareAllocator;
 pub use platform::{
-    available_memory, children, container_memory, container_usage, find_process_using,
-    machine_memory, private_memory, proportional_memory, set_ack_timeout, start_time, usage,
+    Container, available_memory, children, container_memory, container_usage, find_process_using,
+    machine_memory, private_memory, proportional_memory, set_ack_timeout, shared_memory,
+    start_time, unreclaimable_memory, usage,
 };
 pub use posix::{continuous_time, is_signal_ignored, monotonic_time, user_name};
 
@@ -114,6 +115,15 @@ mod tests {
         assert!((1 << 20..machine).contains(&available_memory().unwrap()));
         assert!((SIZE..=machine).contains(&memory_limit().unwrap()));
         assert!(usage.threads >= 1 && !usage.cpu_time.is_zero(), "{usage:?}");
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn open_file_in_memory_counts_as_shared_memory() {
+        use rustix::fs::{MemfdFlags, memfd_create};
+        let mut file = std::fs::File::from(memfd_create("test", MemfdFlags::CLOEXEC).unwrap());
+        std::io::Write::write_all(&mut file, &vec![1; 8 << 20]).unwrap();
+        assert!(shared_memory(getpid()) >= 8 << 20);
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The implementation for Linux, which reads `/proc` and `/sys`.
 
 use std::os::fd::BorrowedFd;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::str::FromStr;
 use std::time::Duration;
@@ -9,11 +10,13 @@ use std::{fs, io};
 use rustix::process::Pid;
 
 use crate::ProcessUsage;
-pub use crate::cgroup::{container_memory, container_usage};
+pub use crate::cgroup::{Container, container_memory, container_usage};
 use crate::posix::cpu_time;
 
 pub(crate) const INSTANT_CLOCK: libc::clockid_t = libc::CLOCK_MONOTONIC;
 pub(crate) const CONTINUOUS_CLOCK: libc::clockid_t = libc::CLOCK_BOOTTIME;
+/// The type that statfs(2) reports for tmpfs.
+const TMPFS_MAGIC: rustix::fs::FsWord = 0x0102_1994;
 
 /// Returns the resources that the current process uses.
 pub fn usage() -> Option<ProcessUsage> {
@@ -31,6 +34,30 @@ pub fn private_memory(process: Pid) -> Option<u64> {
     let status = read_lossy(format!("/proc/{process}/status"))?;
     // gVisor only reports the total.
     Some(number(&status, "RssAnon:").or_else(|| number(&status, "VmRSS:"))? * 1_024)
+}
+
+/// Like [`private_memory`], but includes the shared memory and the files on tmpfs that the process
+/// has mapped.
+pub fn unreclaimable_memory(process: Pid) -> Option<u64> {
+    let status = read_lossy(format!("/proc/{process}/status"))?;
+    let private = number(&status, "RssAnon:").or_else(|| number(&status, "VmRSS:"))?;
+    Some((private + number(&status, "RssShmem:").unwrap_or(0)) * 1_024)
+}
+
+/// Estimates the shared memory and the files on tmpfs that a process has mapped or has open, in
+/// bytes. This function is slow.
+pub fn shared_memory(process: Pid) -> u64 {
+    let mapped = read_size(&format!("/proc/{process}/smaps_rollup"), "Pss_Shmem:").unwrap_or(0);
+    let open = fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten().flatten();
+    let size = |entry: fs::DirEntry| {
+        let path = entry.path();
+        let target = fs::read_link(&path).ok()?;
+        let is_in_memory = target.starts_with("/")
+            && rustix::fs::statfs(&path).is_ok_and(|it| it.f_type == TMPFS_MAGIC);
+        Some(fs::metadata(is_in_memory.then_some(path)?).ok()?.blocks() * 512)
+    };
+    // A mapped file is often open too.
+    mapped.max(open.filter_map(size).sum())
 }
 
 /// Like [`private_memory`], but divides each page among the forked processes that share it, so the

@@ -66,6 +66,16 @@ pub fn proportional_memory(process: Pid) -> Option<u64> {
     private_memory(process)
 }
 
+/// Returns [`private_memory`], because the footprint includes the process's shared memory.
+pub fn unreclaimable_memory(process: Pid) -> Option<u64> {
+    private_memory(process)
+}
+
+/// Returns 0, because [`private_memory`] includes the process's shared memory.
+pub fn shared_memory(_process: Pid) -> u64 {
+    0
+}
+
 /// Returns the physical memory of the machine, in bytes.
 pub fn machine_memory() -> Option<u64> {
     sysctl(c"hw.memsize")
@@ -85,6 +95,29 @@ pub fn container_memory() -> Option<u64> {
 /// Returns `None`, because macOS has no containers.
 pub fn container_usage() -> Option<u64> {
     None
+}
+
+/// A container with a memory limit, which macOS does not have.
+#[derive(Debug)]
+pub enum AbsentContainer {}
+
+pub use AbsentContainer as Container;
+
+impl AbsentContainer {
+    /// Returns `None`.
+    pub fn find() -> Option<Container> {
+        None
+    }
+
+    /// Returns the limit in bytes.
+    pub fn limit(&self) -> u64 {
+        match *self {}
+    }
+
+    /// Returns the bytes of shared memory that count against the limit.
+    pub fn shared_memory(&self) -> u64 {
+        match *self {}
+    }
 }
 
 /// Returns the children of a process.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import ctypes
+import mmap
 import os
 import resource
 import signal
@@ -82,6 +83,14 @@ def exhaust_memory() -> None:
 def exhaust_memory_in_subprocess() -> None:
     script = "import signal; data = b'x' * (200 << 20); signal.pause()"
     subprocess.run([sys.executable, "-S", "-c", script], check=True)
+
+
+@app.task
+def exhaust_shared_memory() -> None:
+    with mmap.mmap(-1, 200 << 20) as shared:
+        for _ in range(200):
+            shared.write(bytes(1 << 20))
+        signal.pause()
 
 
 @app.task

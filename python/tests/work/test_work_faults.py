@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
@@ -27,6 +28,10 @@ def pool(address: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Poo
         assert supervisor.stop() == 0
 
 
+# Only Linux reports the shared memory of a process.
+SHARED_MEMORY_FAULTS = [("exhaust_shared_memory", "of 150 MiB")] if sys.platform == "linux" else []
+
+
 @pytest.mark.parametrize(
     ("name", "reason"),
     [
@@ -34,6 +39,7 @@ def pool(address: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Poo
         ("abort", "killed by SIGABRT"),
         ("exit_process", "exited with status 7"),
         ("exhaust_memory_in_subprocess", "--memory-limit of 150 MiB"),
+        *SHARED_MEMORY_FAULTS,
     ],
 )
 def test_fault_costs_one_attempt_and_names_its_cause(pool: Pool, name: str, reason: str) -> None:

@@ -63,7 +63,7 @@ pub(crate) struct WorkArgs {
     /// Kills a process as soon as it uses more memory than this, and fails its task. 0 means no
     /// limit [default: 80% of the memory of the machine or container].
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
-    memory_limit: Option<u64>,
+    pub(super) memory_limit: Option<u64>,
     /// Gives running tasks and exit handlers this long to finish after SIGTERM or Ctrl-C.
     #[arg(long, default_value = "8s", value_name = "TIME", value_parser = parse_duration)]
     pub(super) grace: Duration,

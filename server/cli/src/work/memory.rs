@@ -4,7 +4,8 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use pinfold_system::{
-    children, container_memory, memory_limit, private_memory, proportional_memory,
+    Container, children, memory_limit, private_memory, proportional_memory, shared_memory,
+    unreclaimable_memory,
 };
 use rustix::process::{Pid, getpid};
 use tokio::time::Instant;
@@ -14,6 +15,8 @@ use super::pool::{ChildId, Pool};
 /// How often the memory of the children's descendants is measured, which is slower than measuring
 /// the children.
 const DESCENDANTS_INTERVAL: Duration = Duration::from_millis(200);
+/// How often the container's limit is read. An orchestrator can resize a running container.
+const LIMIT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Parses a size such as `500M` or `1.5GiB` into bytes. The units are powers of 1,024, and every
 /// value except `0` requires one.
@@ -52,19 +55,31 @@ pub(super) struct ProcessIds {
 
 /// Measures the children of a pool, and reports those that use too much memory.
 pub(super) struct MemoryMonitor {
-    /// The memory limit of the container in bytes, if there is one.
-    container: Option<u64>,
+    /// The container, if it has a memory limit, as of `found_at`.
+    container: Option<Container>,
+    found_at: Instant,
+    /// Whether `--memory-limit` has its default, which follows the container's limit.
+    has_default_limit: bool,
     /// The resident memory of each child's guard and descendants together, as of `measured_at`.
     relatives: HashMap<ChildId, u64>,
     measured_at: Instant,
 }
 
 impl MemoryMonitor {
-    pub(super) fn new(now: Instant) -> MemoryMonitor {
-        MemoryMonitor { container: container_memory(), relatives: HashMap::new(), measured_at: now }
+    pub(super) fn new(has_default_limit: bool, now: Instant) -> MemoryMonitor {
+        let (container, relatives) = (Container::find(), HashMap::new());
+        MemoryMonitor { container, found_at: now, has_default_limit, relatives, measured_at: now }
     }
 
     pub(super) fn check(&mut self, pool: &mut Pool, all: &[(ChildId, ProcessIds)], now: Instant) {
+        if now >= self.found_at + LIMIT_INTERVAL {
+            (self.container, self.found_at) = (Container::find(), now);
+            if self.has_default_limit
+                && let Some(limit) = default_limit()
+            {
+                pool.set_memory_limit(limit);
+            }
+        }
         let is_thorough = now >= self.measured_at + DESCENDANTS_INTERVAL;
         if is_thorough {
             self.measured_at = now;
@@ -72,32 +87,52 @@ impl MemoryMonitor {
         }
         let mut total = 0;
         for &(id, ProcessIds { child, guard }) in all {
-            let mut largest = private_memory(child).unwrap_or(0);
+            let mut largest = unreclaimable_memory(child).unwrap_or(0);
             total += largest;
             if is_thorough {
                 let others = process_tree(guard).into_iter().filter(|process| *process != child);
-                let sizes: Vec<u64> = others.filter_map(private_memory).collect();
+                let sizes: Vec<u64> = others.filter_map(unreclaimable_memory).collect();
                 self.relatives.insert(id, sizes.iter().sum());
                 largest = sizes.into_iter().fold(largest, u64::max);
             }
             pool.on_memory(id, largest, now);
         }
         // Kubernetes kills every process of a container that reaches its limit.
-        let Some(limit) = self.container else { return };
+        let Some(container) = &self.container else { return };
+        let (limit, shared) = (container.limit(), container.shared_memory());
         let budget = (limit / 10 * 9).saturating_sub(private_memory(getpid()).unwrap_or(0));
-        if total + self.relatives.values().sum::<u64>() <= budget {
+        if total + self.relatives.values().sum::<u64>() + shared <= budget {
             return;
         }
-        // That sum counts the pages that forked processes share once for each of them.
-        let share = |guard| process_tree(guard).into_iter().filter_map(proportional_memory).sum();
-        let shares: Vec<(u64, ChildId)> =
-            all.iter().map(|(id, it)| (share(it.guard), *id)).collect();
-        if shares.iter().map(|(bytes, _)| bytes).sum::<u64>() > budget
-            && let Some((_, largest)) = shares.into_iter().max()
-        {
+        // That sum counts the pages that processes share once for each of them.
+        let measure = |&(id, ProcessIds { guard, .. })| {
+            let tree = process_tree(guard).into_iter();
+            let private = tree.clone().filter_map(proportional_memory).sum();
+            Share { id, private, shared: tree.map(shared_memory).sum(), is_busy: pool.is_busy(id) }
+        };
+        let shares: Vec<Share> = all.iter().map(measure).collect();
+        if let Some(largest) = choose_victim(&shares, shared, budget) {
             pool.on_container_full(largest, limit, now);
         }
     }
+}
+
+/// The memory of a child, its guard and its descendants, in bytes.
+struct Share {
+    id: ChildId,
+    private: u64,
+    /// The shared memory and the files on tmpfs that the processes have mapped or have open.
+    shared: u64,
+    is_busy: bool,
+}
+
+/// Returns the child to kill, if the children and the container's `shared` bytes exceed `budget`.
+fn choose_victim(shares: &[Share], shared: u64, budget: u64) -> Option<ChildId> {
+    let private: u64 = shares.iter().map(|share| share.private).sum();
+    // A file on tmpfs outlives its writer. Killing idle children for it would never end.
+    let is_candidate = |share: &&Share| share.is_busy || private > budget;
+    let largest = shares.iter().filter(is_candidate).max_by_key(|it| it.private + it.shared)?;
+    (private + shared > budget).then_some(largest.id)
 }
 
 /// Returns a process and its descendants.
@@ -119,6 +154,16 @@ pub(super) fn volunteer_for_oom_kill() {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn shared_memory_counts_against_the_container_but_spares_idle_children() {
+        let share = |id, private, shared, is_busy| Share { id, private, shared, is_busy };
+        let shares = [share(1, 30, 0, false), share(2, 20, 0, true), share(3, 10, 15, true)];
+        assert_eq!(choose_victim(&shares, 40, 100), None);
+        assert_eq!(choose_victim(&shares, 41, 100), Some(3));
+        assert_eq!(choose_victim(&shares[..1], 500, 100), None);
+        assert_eq!(choose_victim(&shares, 15, 59), Some(1));
+    }
 
     #[test]
     fn sizes_other_than_zero_require_a_unit() {

@@ -91,7 +91,7 @@ impl<'a> Supervisor<'a> {
             capacity: 0,
             starts: FuturesUnordered::new(),
             writes: FuturesUnordered::new(),
-            memory: MemoryMonitor::new(now),
+            memory: MemoryMonitor::new(arguments.memory_limit.is_none(), now),
             monitor,
             trace_ids: HashMap::new(),
             failure: None,

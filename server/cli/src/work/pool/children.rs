@@ -106,6 +106,16 @@ impl Pool {
         }
     }
 
+    /// Replaces the `--memory-limit` of each process, in bytes.
+    pub(in crate::work) fn set_memory_limit(&mut self, limit: u64) {
+        self.settings.memory_limit = Some(limit);
+    }
+
+    /// Returns `true` if the child is running a handler.
+    pub(in crate::work) fn is_busy(&self, id: ChildId) -> bool {
+        self.children.get(&id).is_some_and(|child| child.handlers() > 0)
+    }
+
     /// Handles a measurement of the largest process among a child and its descendants.
     pub(in crate::work) fn on_memory(&mut self, id: ChildId, bytes: u64, now: Instant) {
         let Some(limit) = self.settings.memory_limit.filter(|limit| bytes > *limit) else { return };
