@@ -36,5 +36,5 @@ ENV PATH=/usr/local/bin ZOO_CONF_DIR=/conf ZOO_DATA_DIR=/data
 USER 10001:10001
 VOLUME /data /datalog
 EXPOSE 2181 2888 3888 7000 8080
-HEALTHCHECK --start-period=60s CMD ["pinfold", "ls", "/", "--connect-timeout", "3s"]
+HEALTHCHECK --start-period=60s CMD ["pinfold", "serve", "--check-live"]
 ENTRYPOINT ["pinfold", "serve"]

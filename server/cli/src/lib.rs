@@ -168,7 +168,11 @@ pub fn main() -> ExitCode {
         Command::Backup(backup) => return offline::run_backup(&backup),
         Command::Restore(restore) => return offline::run_restore(&restore),
     };
-    match serve::run(&serve) {
+    let result = match serve.check_live {
+        true => serve::check_live(&serve),
+        false => serve::run(&serve).map_err(|error| error.to_string()),
+    };
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             print_error(error);

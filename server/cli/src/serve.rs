@@ -1,6 +1,8 @@
 //! `pinfold serve`, which runs a server until it receives a signal.
 
+mod growth;
 mod image;
+mod liveness;
 mod pod;
 
 use std::net::ToSocketAddrs;
@@ -76,6 +78,10 @@ pub(crate) struct Serve {
     /// Sets a property in Java's syntax, -Dname=value. May be repeated.
     #[arg(short = 'D', value_name = "NAME=VALUE")]
     properties: Vec<String>,
+    /// Starts no server, but checks the running one that has these settings. Exits with status 1
+    /// if it needs a restart. The check needs no quorum and no credentials.
+    #[arg(long)]
+    pub(crate) check_live: bool,
     #[command(flatten)]
     pub(crate) log: LogOptions,
 }
@@ -165,17 +171,24 @@ fn raise_open_file_limit() {
     }
 }
 
+/// Checks the running server that has the settings of `serve`, and describes any problem.
+pub(crate) fn check_live(serve: &Serve) -> Result<(), String> {
+    let config = load_config(serve, &mut ImageVariables::from_environment());
+    liveness::check(&config.map_err(|error| error.to_string())?)
+}
+
 /// Runs the server until a signal arrives or the server fails.
 pub(crate) fn run(serve: &Serve) -> Result<(), ServerError> {
     disable_huge_pages();
     raise_open_file_limit();
     let mut variables = ImageVariables::from_environment();
-    let config = load_config(serve, &mut variables)?;
+    let mut config = load_config(serve, &mut variables)?;
     match serve.pod_name {
         Some(id) => pod::write_id(&config.data_dir, id)?,
         None => variables.write_id(&config)?,
     }
     variables.warn_if_unused(&config);
+    growth::wait_for_standalone_peer(&mut config);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()

@@ -18,6 +18,8 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any, TypeVar
 
+import yaml
+
 PACKAGING = Path(__file__).resolve().parents[1]
 ROOT = PACKAGING.parents[1]
 HOSTS = ("zoo1", "zoo2", "zoo3", "worker")
@@ -60,6 +62,13 @@ def services(file: Path) -> dict[str, Any]:
     return dict(json.loads(config)["services"])
 
 
+def manifests() -> dict[tuple[str, str], Any]:
+    """Returns the objects of all Kubernetes manifests, by kind and name."""
+    files = [file for file in PACKAGING.rglob("*.yaml") if file.name != "compose.yaml"]
+    objects = [it for file in files for it in yaml.safe_load_all(file.read_text())]
+    return {(it["kind"], it["metadata"]["name"]): it for it in objects}
+
+
 def instruction(dockerfile: Path, name: str) -> str:
     """Returns the arguments of an instruction in the last stage of a Dockerfile."""
     lines = dockerfile.read_text().rpartition("\nFROM ")[2].splitlines()
@@ -70,7 +79,8 @@ def create_network(directory: Path) -> None:
     """Creates the hosts, and a bridge through which this process reaches them by name."""
     assert os.getpid() == 1, "run these tests with `cargo x test guides -- operations`"
     run("mount", "-t", "tmpfs", "none", "/run")
-    names = [f"10.0.0.{number} {host}" for number, host in enumerate(HOSTS, 1)]
+    # Each host also has the name of a StatefulSet's pod.
+    names = [f"10.0.0.{n + 1} {host} pinfold-{n}.pinfold-servers" for n, host in enumerate(HOSTS)]
     (directory / "hosts").write_text("\n".join(["127.0.0.1 localhost", *names, ""]))
     run("mount", "--bind", directory / "hosts", "/etc/hosts")
     bridge = "link add bridge up type bridge\naddress add 10.0.0.100/24 dev bridge\n"
@@ -104,11 +114,16 @@ class Containers(ExitStack):
         if not disk.exists():
             disk.mkdir()
             run("mount", "-t", "tmpfs", "-o", "size=128m", "none", disk)
-        pairs = (word.split("=") for word in shlex.split(instruction(dockerfile, "ENV")))
-        image = {name: f"{disk}{path}" for name, path in pairs}
         words = [json.loads(instruction(dockerfile, it) or "[]") for it in ("ENTRYPOINT", "CMD")]
-        variables = image | environment | {"PATH": os.environ["PATH"]}
+        variables = self.environment(host, environment)
         return self.start(host, words[0] + words[1], env=variables, stdout=subprocess.DEVNULL)
+
+    def environment(self, host: str, variables: dict[str, str]) -> dict[str, str]:
+        """Returns the environment of a container of the image, with `variables` added."""
+        words = shlex.split(instruction(PACKAGING / "Dockerfile", "ENV"))
+        pairs = (word.split("=") for word in words)
+        image = {name: f"{self.directory / host}{path}" for name, path in pairs}
+        return image | variables | {"PATH": os.environ["PATH"]}
 
     def log(self, name: str) -> str:
         """Returns what the processes called `name` have written to standard error."""

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import json
+import re
 import signal
+import subprocess
 
 import pytest
-from containers import SERVERS, Containers, run, wait_until
+from containers import PACKAGING, SERVERS, Containers, instruction, run, wait_until
 
 LIST = " ".join(f"server.{n}=zoo{n}:2888:3888;2181" for n in (1, 2, 3))
 
@@ -26,6 +28,67 @@ def test_three_servers_form_an_ensemble(containers: Containers, own: str) -> Non
     for host in SERVERS:
         wait_until(lambda host=host: "shared" in pinfold(host, "ls", "/"))
         assert "ignoring" not in containers.log(host)
+
+
+def test_new_servers_wait_for_a_standalone_server(containers: Containers) -> None:
+    def start(number: int) -> None:
+        variables = {"ZOO_MY_ID": str(number), "ZOO_SERVERS": LIST, "ZOO_INIT_LIMIT": "2"}
+        containers.start_server(f"zoo{number}", variables)
+
+    alone = containers.start_server("zoo1", {})
+    pinfold("zoo1", "create", "/kept")
+    start(2)
+    start(3)
+    outcomes = re.compile("may have data|bootstrapping")
+    assert wait_until(lambda: outcomes.findall(containers.log("zoo2")))[0] == "may have data"
+    alone.terminate()
+    alone.wait()
+    start(1)
+    wait_until(lambda: "kept" in pinfold("zoo3", "ls", "/"))
+
+
+@pytest.mark.parametrize(
+    "variables",
+    [
+        {
+            "ZOO_PORT": "2999",
+            "ZOO_CFG_EXTRA": "enforce.auth.enabled=true enforce.auth.schemes=digest",
+        },
+        {"ZOO_MY_ID": "1", "ZOO_SERVERS": LIST.replace("2181", "2998")},
+    ],
+    ids=["port-and-authentication", "no-quorum"],
+)
+def test_health_check_fails_only_if_a_restart_helps(
+    containers: Containers, variables: dict[str, str]
+) -> None:
+    command = json.loads(instruction(PACKAGING / "Dockerfile", "HEALTHCHECK").partition("CMD")[2])
+
+    def check() -> int:
+        environment = containers.environment("zoo1", variables)
+        return containers.start("zoo1", command, env=environment, stdout=subprocess.DEVNULL).wait()
+
+    server = containers.start_server("zoo1", variables)
+    wait_until(check, lambda status: status == 0)
+    server.kill()
+    server.wait()
+    assert check() == 1
+
+
+def test_misread_settings_are_logged(containers: Containers) -> None:
+    disk = containers.directory / "zoo1"
+    (disk / "conf").mkdir(parents=True)
+    lines = ["enforceQuota=true # on", "skipACL=true", "audit.enable=False", f"dataDir={disk}/data"]
+    (disk / "conf/zoo.cfg").write_text("\n".join(lines))
+    containers.start_server("zoo1", {"ZOOKEEPER_SERVERS": "a:1:2;b:1:2", "KAFKA_OPTS": "secret"})
+    pinfold("zoo1", "ls", "/")
+    log = containers.log("zoo1")
+    assert 'line 1: enforceQuota="true # on" is read as false' in log
+    assert "line 1: the text after '#' is part of the value" in log
+    assert 'line 2: skipACL="true" is read as no' in log
+    assert "ignoring KAFKA_OPTS, ZOOKEEPER_SERVERS" in log
+    assert "runs alone" in log
+    assert "audit.enable" not in log
+    assert "secret" not in log
 
 
 def test_mounted_file_overrides_the_variables(containers: Containers) -> None:

@@ -73,7 +73,10 @@ impl Admin {
         let Some(name) = setting.name().strip_prefix("admin.") else { return Ok(false) };
         match name {
             // ZooKeeper treats any value other than `false` as true for this setting.
-            "enableServer" => self.enabled = Some(setting.value != "false"),
+            "enableServer" => {
+                self.enabled =
+                    Some(setting.lenient_bool(setting.value != "false", ["false", "true"]))
+            }
             "serverAddress" => setting.value.clone_into(&mut self.address),
             "serverPort" => self.port = setting.number()?,
             "idleTimeout" => {

@@ -32,7 +32,9 @@ impl Authentication {
                 self.super_digest = Some(setting.value.to_owned());
             }
             "DigestAuthenticationProvider.enabled" => self.digest_disabled = !setting.is_true(),
-            "skipACL" => self.skip_acl = setting.value == "yes",
+            "skipACL" => {
+                self.skip_acl = setting.lenient_bool(setting.value == "yes", ["no", "yes"])
+            }
             _ => return Ok(false),
         }
         Ok(true)

@@ -245,8 +245,17 @@ impl Origins {
         properties::mask_values(&self.text, is_secret, HIDDEN)
     }
 
-    /// Logs a single warning that lists all ignored settings.
+    /// Logs a single warning that lists all ignored settings, and one for each value that seems to
+    /// end in a comment.
     pub(crate) fn warn(&self) {
+        for (name, Origin { place, value, .. }) in &self.settings {
+            if value.contains(" #") || value.contains("\t#") {
+                tracing::warn!(
+                    "{place}: the text after '#' is part of the value of {name}; a comment needs \
+                     a line of its own"
+                );
+            }
+        }
         let ignored = self.to_string();
         if !ignored.is_empty() {
             tracing::warn!("ignoring settings: {ignored}");

@@ -35,7 +35,20 @@ impl<'a> Setting<'a> {
     /// Parses the value like Java's `Boolean.parseBoolean`, which treats anything other than `true`
     /// as false. ZooKeeper reads most boolean settings this way.
     pub(crate) fn is_true(&self) -> bool {
-        self.value.eq_ignore_ascii_case("true")
+        self.lenient_bool(self.value.eq_ignore_ascii_case("true"), ["false", "true"])
+    }
+
+    /// Returns `meaning`, which is what ZooKeeper takes the value to be. Logs a warning unless the
+    /// value is the word for that meaning. `words` are those for `false` and for `true`.
+    pub(crate) fn lenient_bool(&self, meaning: bool, words: [&str; 2]) -> bool {
+        let ([no, yes], word) = (words, words[usize::from(meaning)]);
+        if !self.value.eq_ignore_ascii_case(word) {
+            let Setting { place, key, value } = self;
+            tracing::warn!(
+                "{place}: {key}={value:?} is read as {word}; write exactly {yes} or {no}"
+            );
+        }
+        meaning
     }
 
     /// Parses a boolean setting for which ZooKeeper only accepts `true` or `false`.

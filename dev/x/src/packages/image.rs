@@ -3,7 +3,7 @@
 use super::{Job, Unavailable, program};
 use crate::build::workspace;
 use crate::{files, step};
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use fs_err as fs;
 use pinfold_process::ServerProcess;
 use std::process::Command;
@@ -26,8 +26,7 @@ pub(super) fn test(job: &Job) -> Result<()> {
     files::copy(&program::unpack(job, job.target)?, &root.join("usr/local/bin/pinfold"))?;
     let mut serve = enter("ENTRYPOINT")?;
     let server = ServerProcess::serve(serve.args(["--listen=127.0.0.1:0", "--data-dir=/data"]))?;
-    let listing = step::output(enter("HEALTHCHECK")?.env("PINFOLD_HOSTS", server.address()))?;
-    ensure!(listing.contains("zookeeper"), "the health check printed {listing:?}");
+    step::output(enter("HEALTHCHECK")?.args(["--listen", server.address()]))?;
     Ok(())
 }
 

@@ -36,10 +36,15 @@ const SETTINGS: [(&str, &str); 12] = [
 const LISTS: [(&str, &str); 2] =
     [(SERVERS, "server.1=zoo1:2888:3888;2181"), ("ZOO_CFG_EXTRA", "snapCount=50000")];
 
+/// The variables that show that the environment was written for Confluent's ZooKeeper image.
+const CONFLUENT: [&str; 3] = ["ZOOKEEPER_CLIENT_PORT", "ZOOKEEPER_SERVERS", "ZOOKEEPER_SERVER_ID"];
+
 /// The `ZOO_*` variables of this process.
 pub(super) struct ImageVariables {
     /// The variables that are not empty and have had no effect yet.
     unused: BTreeMap<String, String>,
+    /// The names of the variables that would configure Confluent's image.
+    foreign: Vec<String>,
     /// Whether the members of the ensemble come from `ZOO_SERVERS`.
     lists_servers: bool,
     /// Whether the environment is that of a server's container. Elsewhere, a stray variable such as
@@ -56,10 +61,14 @@ impl ImageVariables {
     fn new(variables: impl Iterator<Item = (String, String)>) -> ImageVariables {
         // Kubernetes sets ZOO_PORT=tcp://ADDRESS in every pod if a service is named `zoo`.
         let is_setting = |value: &str| !value.is_empty() && !value.starts_with("tcp://");
-        let ours = variables.filter(|(name, value)| name.starts_with("ZOO_") && is_setting(value));
-        let unused: BTreeMap<_, _> = ours.collect();
+        let settings = variables.filter(|(_, value)| is_setting(value));
+        let (unused, others): (BTreeMap<_, _>, _) =
+            settings.partition(|(name, _)| name.starts_with("ZOO_"));
+        let is_confluent = CONFLUENT.iter().any(|name| others.contains_key(*name));
+        let is_foreign = |name: &String| name.starts_with("ZOOKEEPER_") || name == "KAFKA_OPTS";
+        let foreign = others.into_keys().filter(|name| is_confluent && is_foreign(name)).collect();
         let is_container = [CONF_DIR, MY_ID, SERVERS].iter().any(|name| unused.contains_key(*name));
-        ImageVariables { unused, lists_servers: false, is_container }
+        ImageVariables { unused, foreign, lists_servers: false, is_container }
     }
 
     /// Returns the zoo.cfg in `ZOO_CONF_DIR`, if there is one.
@@ -140,6 +149,15 @@ impl ImageVariables {
         }
         for (reason, names) in by_reason {
             tracing::warn!("ignoring {}: {reason}", names.join(", "));
+        }
+        if !self.foreign.is_empty() {
+            let effect =
+                if config.ensemble.has_peers() { "" } else { ", so this server runs alone" };
+            tracing::warn!(
+                "ignoring {}: Pinfold does not read the variables of Confluent's image{effect}; \
+                 use ZOO_SERVERS, ZOO_MY_ID and ZOO_CFG_EXTRA, or a zoo.cfg",
+                self.foreign.join(", ")
+            );
         }
     }
 }

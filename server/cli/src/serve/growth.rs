@@ -1,0 +1,53 @@
+//! Keeps new servers from bootstrapping an empty ensemble beside a standalone server.
+//!
+//! A rolling update starts the new servers before it restarts the old one. A standalone server does
+//! not listen on its peer port, so the new ones would take it for a voter that has yet to start.
+
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+use pinfold_server::Config;
+use pinfold_server::config::Member;
+
+use super::liveness::{client_address, server_status};
+
+/// The longest time for which the search delays the first start of a server.
+const SEARCH_TIME: Duration = Duration::from_secs(2);
+
+/// Sets `pinfold.bootstrapNeedsAllVoters` if this server is new and a listed one runs standalone.
+pub(super) fn wait_for_standalone_peer(config: &mut Config) {
+    let log = config.storage.log_dir.as_ref().unwrap_or(&config.data_dir).join("log");
+    let has_log = fs::read_dir(log).is_ok_and(|mut files| files.next().is_some());
+    if has_log || !config.ensemble.has_peers() || config.storage.bootstrap_needs_all_voters {
+        return;
+    }
+    let (found_tx, found) = mpsc::channel();
+    let deadline = Instant::now() + SEARCH_TIME;
+    for member in config.ensemble.members().flat_map(Member::places) {
+        let Some(port) = client_port(&member, config) else { continue };
+        let found_tx = found_tx.clone();
+        // A name lookup has no time limit, so each server gets a thread that can be left behind.
+        thread::spawn(move || {
+            if server_status((&*member.host, port)).is_ok_and(|it| it.contains("Mode: standalone"))
+            {
+                let _ = found_tx.send(member.id);
+            }
+        });
+    }
+    drop(found_tx);
+    if let Ok(id) = found.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
+        tracing::warn!(
+            "server {id} runs standalone, so this server acts as if \
+             pinfold.bootstrapNeedsAllVoters were set; restart server {id} with the new list of \
+             servers"
+        );
+        config.storage.bootstrap_needs_all_voters = true;
+    }
+}
+
+/// Returns the client port in the member's `server.N` line, or otherwise this server's own.
+fn client_port(member: &Member, config: &Config) -> Option<u16> {
+    let address = member.client.as_deref().unwrap_or_else(|| client_address(config));
+    address.rsplit_once(':')?.1.parse().ok()
+}
