@@ -31,7 +31,7 @@ pub use codec::CodecError;
 pub use entry::{Body, CreateKind, Draft, Entry, Op, Origin};
 pub use machine::{Applied, OpOutcome, Outcome, StateMachine, TreeEvent, TreeEventKind};
 pub use node::{CONTAINER_OWNER, Node, Owner, TTL_MAX_MS};
-pub use quota::{Exceeded, Quota};
+pub use quota::{Exceeded, OversizedGrowth, Quota};
 pub use read::DataAndStat;
 pub use reconfiguration::Reconfiguration;
 pub use restore::{NodeChange, RestoreChanges, RestoreImpact, prepare_restore};

@@ -7,6 +7,8 @@
 //! Usage is part of the replicated state. A write that changes the subtree also updates the usage
 //! in the same transaction.
 
+mod oversized;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
@@ -16,6 +18,8 @@ use pinfold_proto::error::ErrorCode;
 
 use crate::initial::{QUOTA, ROOT};
 use crate::machine::{StateMachine, Write};
+use oversized::Ledger;
+pub use oversized::OversizedGrowth;
 
 const LIMITS: &str = "/zookeeper_limits";
 const STATS: &str = "/zookeeper_stats";
@@ -62,29 +66,34 @@ pub struct Quota {
     pub max_bytes: i64,
 }
 
-/// The set of paths that have a quota.
+/// The paths that have a quota, and the long paths and ACLs below them.
 #[derive(Debug, Default)]
-pub(crate) struct Quotas(BTreeSet<ArcStr>);
+pub(crate) struct Quotas {
+    owners: BTreeSet<ArcStr>,
+    oversized: Ledger,
+}
 
 impl Quotas {
     /// Updates the set after a znode is created or deleted. Paths other than limits znodes are
     /// ignored.
     pub(crate) fn track(&mut self, path: &str, exists: bool) {
         let Some(owner) = quota_root(path, LIMITS) else { return };
-        match exists {
-            true => self.0.insert(owner.into()),
-            false => self.0.remove(owner),
-        };
+        self.recharge(owner, |quotas| {
+            match exists {
+                true => quotas.owners.insert(owner.into()),
+                false => quotas.owners.remove(owner),
+            };
+        });
     }
 
     /// Returns the closest path with a quota, searching `path` itself and then its ancestors.
     fn closest_quota(&self, path: &str) -> Option<ArcStr> {
-        if self.0.is_empty() {
+        if self.owners.is_empty() {
             return None;
         }
         let mut current = path;
         while current.len() > 1 {
-            if let Some(owner) = self.0.get(current) {
+            if let Some(owner) = self.owners.get(current) {
                 return Some(owner.clone());
             }
             current = &current[..current.rfind('/')?];
@@ -141,7 +150,7 @@ impl fmt::Display for QuotaValues {
 impl StateMachine {
     /// Returns all quotas, ordered by path.
     pub fn quotas(&self) -> impl Iterator<Item = Quota> {
-        self.tree.quotas().0.iter().map(|path| {
+        self.tree.quotas().owners.iter().map(|path| {
             let limits = self.read_values(path, LIMITS).unwrap_or_default();
             let stats = self.read_values(path, STATS).unwrap_or_default();
             Quota {

@@ -192,8 +192,13 @@ impl Tree {
         let (bytes, before) = (node.data_length() as u64, HashedFields::of(node));
         let node = Arc::make_mut(node);
         self.meter.remove(path, node);
+        let old_acl = Arc::as_ptr(&node.acl);
         change(node);
         self.meter.add(path, node);
+        if old_acl != Arc::as_ptr(&node.acl) {
+            self.quotas.remove_acl(old_acl);
+            self.quotas.add_acl(path, &node.acl);
+        }
         self.bytes = self.bytes + node.data_length() as u64 - bytes;
         let change = fingerprint::node_delta(path, &before, node);
         self.fingerprint = self.fingerprint.wrapping_add(change);
@@ -273,10 +278,13 @@ impl Tree {
         self.bytes = self.bytes + size(new) - size(old);
         new.inspect(|node| self.meter.add(path, node));
         old.inspect(|node| self.meter.remove(path, node));
+        new.inspect(|node| self.quotas.add_acl(path, &node.acl));
+        old.inspect(|node| self.quotas.remove_acl(Arc::as_ptr(&node.acl)));
         let hash = |n: Option<&Node>| n.map_or(0, |n| fingerprint::node(path, n));
         self.fingerprint = self.fingerprint.wrapping_add(hash(new)).wrapping_sub(hash(old));
         if new.is_some() != old.is_some() {
             self.quotas.track(path, new.is_some());
+            self.quotas.count_path(path, if new.is_some() { 1 } else { -1 });
             if let Some(parent) = path.strip_suffix(QUEUE_MARKER) {
                 let parent = if parent.is_empty() { ROOT } else { parent };
                 match new {

@@ -174,6 +174,11 @@ fn budgets(set: &mut MetricSet, shared: &Shared) {
     set.integer("unread_bytes_limit", unread.limit());
     set.integer("partial_request_bytes", partial.used());
     set.integer("partial_request_bytes_limit", partial.limit());
+    let watches = shared.connections.watches();
+    let (used, limit) = (watches.bytes(), watches.memory_limit());
+    drop(watches);
+    set.integer("watch_bytes", used);
+    set.integer("watch_bytes_limit", if limit == 0 { usize::MAX } else { limit });
     let reserve = DescriptorReserve::new(PortKind::Client, &shared.config);
     set.integer("reserved_file_descriptor_count", reserve.size());
 }

@@ -1,4 +1,4 @@
-//! Divides the memory that the process may use among the data and the connection buffers.
+//! Divides the memory that the process may use among the data, the watches and the buffers.
 
 use crate::config::{Config, Limits, Settings};
 
@@ -13,6 +13,8 @@ pub(crate) struct MemoryLimits {
     pub(crate) partial_requests: usize,
     /// The limit on unread output (`pinfold.totalUnreadBytes`).
     pub(crate) unread: usize,
+    /// The limit on watches (`pinfold.watchBytes`), or 0 if there is none.
+    pub(crate) watches: usize,
 }
 
 impl MemoryLimits {
@@ -38,6 +40,7 @@ impl MemoryLimits {
                 32,
             ),
             unread: fit(settings.total_unread_bytes, defaults.total_unread_bytes, 8),
+            watches: settings.watch_bytes.or(share(8)).unwrap_or(0),
         }
     }
 }
@@ -46,18 +49,19 @@ impl MemoryLimits {
 mod tests {
     use super::*;
 
-    fn limits_in_mib(text: &str, cap_mib: Option<u64>) -> [usize; 4] {
+    fn limits_in_mib(text: &str, cap_mib: Option<u64>) -> [usize; 5] {
         let config = Config::parse(text, "zoo.cfg").unwrap();
         let limits = MemoryLimits::new(&config, &(&config).into(), cap_mib.map(|cap| cap << 20));
-        [limits.data, limits.outstanding, limits.partial_requests, limits.unread].map(|b| b >> 20)
+        let MemoryLimits { data, outstanding, partial_requests, unread, watches } = limits;
+        [data, outstanding, partial_requests, unread, watches].map(|bytes| bytes >> 20)
     }
 
     #[test]
     fn defaults_follow_the_cap_and_settings_override_it() {
-        assert_eq!(limits_in_mib("", Some(512)), [128, 8, 16, 64]);
-        assert_eq!(limits_in_mib("", Some(64 << 10)), [16 << 10, 256, 256, 1024]);
-        assert_eq!(limits_in_mib("", None), [0, 256, 256, 1024]);
+        assert_eq!(limits_in_mib("", Some(512)), [128, 8, 16, 64, 64]);
+        assert_eq!(limits_in_mib("", Some(64 << 10)), [16 << 10, 256, 256, 1024, 8 << 10]);
+        assert_eq!(limits_in_mib("", None), [0, 256, 256, 1024, 0]);
         let text = "pinfold.dataBytes=0\npinfold.outstandingBytes=104857600";
-        assert_eq!(limits_in_mib(text, Some(512)), [0, 100, 16, 64]);
+        assert_eq!(limits_in_mib(text, Some(512)), [0, 100, 16, 64, 64]);
     }
 }

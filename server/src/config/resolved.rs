@@ -21,6 +21,9 @@ pub(crate) struct Settings {
     /// The shortest silence of the leader after which a follower starts an election
     /// (`pinfold.electionTimeoutMs`). Defaults to 500 milliseconds.
     pub(crate) election_timeout: Duration,
+    /// The limit on the memory of all watches, in bytes (`pinfold.watchBytes`). 0 means unlimited,
+    /// and the default of `None` derives the limit from the memory that the process may use.
+    pub(crate) watch_bytes: Option<usize>,
     /// The maximum memory for the unread output of all connections, in bytes
     /// (`pinfold.totalUnreadBytes`). Defaults to 1 GiB, or to the limit for one connection if that
     /// is higher. 0 means unlimited.
@@ -42,6 +45,7 @@ impl Settings {
             auto_repair: true,
             data_bytes: None,
             election_timeout: Duration::from_millis(500),
+            watch_bytes: None,
             total_unread_bytes: config.limits.unread_bytes.max(1 << 30),
             partial_request_bytes: 256 << 20,
             sessionless_timeout: Duration::from_secs(10),
@@ -67,6 +71,7 @@ impl Settings {
                 ms @ 200..=60_000 => self.election_timeout = Duration::from_millis(ms),
                 _ => return Err(setting.invalid("must be between 200 and 60000")),
             },
+            "pinfold.watchBytes" => self.watch_bytes = Some(setting.bytes(usize::MAX)?),
             "pinfold.totalUnreadBytes" => self.total_unread_bytes = setting.bytes(usize::MAX)?,
             "pinfold.partialRequestBytes" => {
                 self.partial_request_bytes = setting.bytes(usize::MAX)?;

@@ -47,10 +47,11 @@ pub(crate) struct ConnectionTable {
 }
 
 impl Connections {
-    /// Creates an empty registry. All connections together may have `unread_bytes` of unread
-    /// output, and 0 means unlimited.
-    pub(crate) fn new(unread_bytes: usize) -> Connections {
-        let (watches, table, last_id) = Default::default();
+    /// Creates an empty registry. All connections together may have `unread_bytes` of unread output
+    /// and `watch_bytes` of watches. 0 means unlimited.
+    pub(crate) fn new(unread_bytes: usize, watch_bytes: usize) -> Connections {
+        let (table, last_id) = Default::default();
+        let watches = Mutex::new(WatchTable::new(watch_bytes));
         Connections { watches, table, last_id, unread: Budget::new(unread_bytes) }
     }
 
@@ -223,7 +224,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn stalled_clients_are_disconnected_before_a_larger_one_that_reads() {
-        let connections = Connections::new(10_000);
+        let connections = Connections::new(10_000, 0);
         let stalled = [1_000, 3_000, 2_000].map(|size| connection_with_output(&connections, size));
         stalled.iter().for_each(|connection| connection.set_blocked(true));
         tokio::time::advance(Duration::from_secs(1)).await;
@@ -236,7 +237,7 @@ mod tests {
 
     #[test]
     fn budget_counts_allocated_memory_until_the_output_is_closed() {
-        let connections = Connections::new(0);
+        let connections = Connections::new(0, 0);
         let connection = connection_with_output(&connections, 1_000);
         connection.append_event(&[0]);
         assert_eq!(connections.unread().used(), 2_000, "the buffer should have doubled");

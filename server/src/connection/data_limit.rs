@@ -3,14 +3,19 @@
 //! The server that receives a write decides whether to admit it, so the state machine does not
 //! depend on any server's memory. New data stops at the limit. Writes that finish accepted work or
 //! coordinate clients draw on reserves above it.
+//!
+//! A quota counts only data, so the long paths and ACLs under a hard quota are limited here too.
 
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Deref;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 
 use pinfold_proto::Id;
-use pinfold_state::{Body, Footprint, Growth, Op, StateMachine};
+use pinfold_state::{Body, Footprint, Growth, Op, OversizedGrowth, StateMachine};
 
 use crate::connection::reply::ReplyForm;
+use crate::lock::lock;
 use crate::statistics::{Counter, LogRateLimit};
 
 /// The most that a write may add to existing znodes and still draw on the reserve, in bytes.
@@ -18,6 +23,8 @@ const SMALL_UPDATE_BYTES: i64 = 4 << 10;
 /// The most that a write may add for each znode that it changes, and still draw on the last
 /// reserve. This covers assigning, starting and cancelling a task.
 const SLIGHT_GROWTH_BYTES: i64 = 256;
+/// The number of different ACLs under one quota that pending writes can share.
+const MAX_PENDING_ACLS: usize = 64;
 const WARNING_INTERVAL_MS: i64 = 60_000;
 /// The path of the check that makes a refused write fail. The trailing slash makes it invalid.
 const REFUSAL_PATH: &str = "/refused by pinfold.dataBytes/";
@@ -33,9 +40,23 @@ pub(crate) struct DataLimit {
     loaded: AtomicI64,
     /// The growth of the writes that have been admitted but not applied yet.
     reserved: AtomicI64,
+    /// Whether hard quotas are enforced (`enforceQuota`).
+    enforces_quotas: bool,
+    /// The long paths and ACLs that are part of `reserved`, by quota.
+    reserved_by_quota: Mutex<BTreeMap<String, Pending>>,
     refusals: Counter,
     warning_log: LogRateLimit,
     refusal_log: LogRateLimit,
+    quota_log: LogRateLimit,
+}
+
+/// The long paths and ACLs under one quota that have been admitted but not applied yet.
+#[derive(Debug, Default)]
+struct Pending {
+    /// An upper bound of their memory.
+    bytes: i64,
+    /// The hashes of the latest ACLs.
+    acls: VecDeque<u64>,
 }
 
 /// The decision that a write does not fit.
@@ -47,9 +68,10 @@ pub(crate) struct Refusal {
 
 impl DataLimit {
     /// Creates a limit of `limit` bytes. A limit of 0 means unlimited.
-    pub(crate) fn new(limit: usize) -> DataLimit {
+    pub(crate) fn new(limit: usize, enforces_quotas: bool) -> DataLimit {
         // The bound leaves room to add the reserves without an overflow.
-        DataLimit { limit: (limit as u64).min(1 << 60) as i64, ..DataLimit::default() }
+        let limit = (limit as u64).min(1 << 60) as i64;
+        DataLimit { limit, enforces_quotas, ..DataLimit::default() }
     }
 
     /// Returns the limit in bytes, or 0 if there is none.
@@ -101,8 +123,65 @@ impl DataLimit {
     ///
     /// Returns the number of bytes that are reserved for the write, which the caller must
     /// [`release`](Self::release) once the write has completed. `state` is only called near the
-    /// limit, because it has to wait for the pipeline.
+    /// limit and for a long path or ACL, because it has to wait for the pipeline.
     pub(crate) fn admit<S: Deref<Target = StateMachine>>(
+        &self,
+        ops: &[Op],
+        ids: &[Id],
+        request_bytes: usize,
+        now_ms: i64,
+        state: impl Fn() -> S,
+    ) -> Result<i64, Refusal> {
+        let mut oversized = 0;
+        if self.enforces_quotas && ops.iter().any(|op| OversizedGrowth::is_possible(op, ids)) {
+            oversized = self.admit_oversized(&state(), ops, ids, now_ms)?;
+        }
+        let admitted = self.admit_data(ops, ids, request_bytes, now_ms, state);
+        admitted.map(|bytes| bytes + oversized).inspect_err(|_| self.release(oversized))
+    }
+
+    /// Checks the long paths and ACLs of a write against its quotas, and reserves their bytes.
+    fn admit_oversized(
+        &self,
+        state: &StateMachine,
+        ops: &[Op],
+        ids: &[Id],
+        now_ms: i64,
+    ) -> Result<i64, Refusal> {
+        let growths = state.oversized_growth(ops, ids);
+        let mut by_quota = lock(&self.reserved_by_quota);
+        // A release does not name its quota, but no quota can have more pending than the total.
+        let reserved = self.reserved.load(Relaxed);
+        by_quota.retain(|_, pending| {
+            pending.bytes = reserved.min(pending.bytes);
+            pending.bytes > 0
+        });
+        let mut added = 0;
+        for growth in growths {
+            let pending = by_quota.entry(growth.quota.to_string()).or_default();
+            let is_repeated = growth.acls.is_some_and(|acls| pending.acls.contains(&acls));
+            let earlier = if is_repeated { 0 } else { pending.bytes };
+            if earlier + growth.added > growth.room {
+                if self.quota_log.allows(now_ms) {
+                    tracing::warn!(
+                        quota = ?growth.quota,
+                        "refusing a write because long paths and ACLs would exceed a hard quota"
+                    );
+                }
+                return Err(Refusal { op: growth.first_op });
+            }
+            if !is_repeated {
+                pending.bytes += growth.added;
+                growth.acls.into_iter().for_each(|acls| pending.acls.push_front(acls));
+                pending.acls.truncate(MAX_PENDING_ACLS);
+                added += growth.added;
+            }
+        }
+        self.reserved.fetch_add(added, Relaxed);
+        Ok(added)
+    }
+
+    fn admit_data<S: Deref<Target = StateMachine>>(
         &self,
         ops: &[Op],
         ids: &[Id],

@@ -175,7 +175,7 @@ impl ReadContext<'_> {
         }
     }
 
-    /// Returns `QuotaExceeded` if adding these watches would exceed the per-connection limit.
+    /// Returns `QuotaExceeded` if adding these watches would exceed a limit.
     fn check_watch_limit<'p>(
         &self,
         data: impl Iterator<Item = &'p str>,
@@ -183,14 +183,15 @@ impl ReadContext<'_> {
     ) -> Result<(), ErrorCode> {
         let limit = self.reads.limits.watches_per_connection;
         let watcher = self.connection.id;
-        if self.watches(|table| table.has_capacity(watcher, limit, data, child)) {
+        let Some(setting) = self.watches(|table| table.exceeded_limit(watcher, limit, data, child))
+        else {
             return Ok(());
-        }
+        };
         self.reads.statistics.watches_rejected.add(1);
         if self.reads.statistics.watches_log.allows(self.reads.clock.now_ms()) {
             tracing::warn!(
                 peer = %self.connection.peer,
-                limit,
+                setting,
                 "too many watches; rejecting another"
             );
         }

@@ -20,6 +20,10 @@ const RECURSIVE: u8 = 4;
 const WITH_DATA: u8 = 8;
 /// The number of path bytes covered by one slot. Most paths are shorter than this.
 const BYTES_PER_SLOT: usize = 256;
+/// The memory for the index entries of a watched path, in bytes, without the path itself.
+const PATH_BYTES: usize = 192;
+/// The memory for each connection that watches a path, in bytes.
+const WATCHER_BYTES: usize = 64;
 const ANY: u8 = STANDARD | PERSISTENT | RECURSIVE;
 
 /// The ID of the connection that owns a watch.
@@ -31,6 +35,8 @@ pub type Watcher = u64;
 pub struct WatchTable {
     data: WatchIndex,
     child: WatchIndex,
+    /// The limit on the memory of all watches in bytes (`pinfold.watchBytes`), or 0 for none.
+    memory_limit: usize,
 }
 
 /// The connections to notify of an event, and whether each has asked for the znode's data.
@@ -41,19 +47,42 @@ struct WatchIndex {
     by_path: HashMap<Arc<str>, BTreeMap<Watcher, u8>>,
     by_watcher: HashMap<Watcher, WatchedPaths>,
     recursive: usize,
+    /// The estimated memory of the index, in which each path counts once.
+    bytes: usize,
 }
 
 /// The paths that one connection is watching.
 #[derive(Debug, Default)]
 struct WatchedPaths {
     paths: HashSet<Arc<str>>,
-    slots: usize,
+    usage: Usage,
 }
 
-/// Returns the number of slots that a watch on `path` counts against the watch limit. A long path
-/// uses extra slots, which lets the limit bound memory use as well.
-fn slots(path: &str) -> usize {
-    1 + path.len() / BYTES_PER_SLOT
+/// What the watches of one connection count against its limits.
+#[derive(Clone, Copy, Debug, Default)]
+struct Usage {
+    /// The number of watches, in which one on a long path counts several times.
+    slots: usize,
+    /// The memory that the watches need if no other connection watches the same paths.
+    bytes: usize,
+}
+
+impl Usage {
+    fn of(path: &str) -> Usage {
+        Usage { slots: 1 + path.len() / BYTES_PER_SLOT, bytes: path_bytes(path) + WATCHER_BYTES }
+    }
+
+    fn plus(self, other: Usage) -> Usage {
+        Usage { slots: self.slots + other.slots, bytes: self.bytes + other.bytes }
+    }
+
+    fn minus(self, other: Usage) -> Usage {
+        Usage { slots: self.slots - other.slots, bytes: self.bytes - other.bytes }
+    }
+}
+
+fn path_bytes(path: &str) -> usize {
+    PATH_BYTES + path.len()
 }
 
 /// The kind of a one-shot watch.
@@ -66,23 +95,50 @@ pub enum OneShot {
 }
 
 impl WatchTable {
-    /// Returns `true` if the connection can add these watches without using more than `limit`
-    /// slots.
+    /// Creates a table whose watches may use `memory_limit` bytes. A limit of 0 means unlimited.
+    pub(crate) fn new(memory_limit: usize) -> WatchTable {
+        WatchTable { memory_limit, ..WatchTable::default() }
+    }
+
+    /// Returns the estimated memory of all watches, in bytes.
+    pub(crate) fn bytes(&self) -> usize {
+        self.data.bytes + self.child.bytes
+    }
+
+    /// Returns the limit on [`bytes`](Self::bytes), or 0 if there is none.
+    pub(crate) fn memory_limit(&self) -> usize {
+        self.memory_limit
+    }
+
+    /// Returns the name of the setting whose limit the connection would exceed with these watches.
     ///
-    /// A `limit` of 0 means unlimited. Paths that the connection already watches do not need new
-    /// slots.
-    pub(crate) fn has_capacity<'a>(
+    /// `limit` is the maximum number of slots of a connection, and 0 means unlimited. Paths that
+    /// the connection already watches are free.
+    pub(crate) fn exceeded_limit<'a>(
         &self,
         watcher: Watcher,
         limit: usize,
         data: impl Iterator<Item = &'a str>,
         child: impl Iterator<Item = &'a str>,
-    ) -> bool {
-        let used = self.data.slots(watcher) + self.child.slots(watcher);
+    ) -> Option<&'static str> {
         let data = data.filter(|path| !self.data.has(path, watcher, ANY));
         let child = child.filter(|path| !self.child.has(path, watcher, ANY));
-        let new: usize = data.chain(child).map(slots).sum();
-        limit == 0 || new == 0 || used + new <= limit
+        let new = data.chain(child).map(Usage::of).reduce(Usage::plus)?;
+        let own = self.data.usage(watcher).plus(self.child.usage(watcher)).plus(new);
+        if limit != 0 && own.slots > limit {
+            return Some("pinfold.watchesPerConnection");
+        }
+        (!self.has_memory(own.bytes, self.bytes() + new.bytes)).then_some("pinfold.watchBytes")
+    }
+
+    /// Returns `true` if one connection may have `own` bytes of watches, and all of them `total`.
+    ///
+    /// The last quarter is reserved for connections with few watches, so that locks and elections
+    /// keep working when a client with several connections has used up the rest.
+    fn has_memory(&self, own: usize, total: usize) -> bool {
+        let limit = self.memory_limit;
+        let ceiling = if own <= limit / 1024 { limit } else { limit / 4 * 3 };
+        limit == 0 || own <= limit / 2 && total <= ceiling
     }
 
     /// Registers a one-shot watch.
@@ -185,7 +241,10 @@ impl WatchIndex {
     fn add(&mut self, path: &str, watcher: Watcher, mode: u8) {
         let key = match self.by_path.get_key_value(path) {
             Some((key, _)) => key.clone(),
-            None => Arc::from(path),
+            None => {
+                self.bytes += path_bytes(path);
+                Arc::from(path)
+            }
         };
         let modes = self.by_path.entry(key.clone()).or_default().entry(watcher).or_default();
         if mode == RECURSIVE && *modes & RECURSIVE == 0 {
@@ -194,12 +253,13 @@ impl WatchIndex {
         *modes |= mode;
         let watched = self.by_watcher.entry(watcher).or_default();
         if watched.paths.insert(key) {
-            watched.slots += slots(path);
+            watched.usage = watched.usage.plus(Usage::of(path));
+            self.bytes += WATCHER_BYTES;
         }
     }
 
-    fn slots(&self, watcher: Watcher) -> usize {
-        self.by_watcher.get(&watcher).map_or(0, |watched| watched.slots)
+    fn usage(&self, watcher: Watcher) -> Usage {
+        self.by_watcher.get(&watcher).map(|watched| watched.usage).unwrap_or_default()
     }
 
     fn has(&self, path: &str, watcher: Watcher, modes: u8) -> bool {
@@ -217,17 +277,24 @@ impl WatchIndex {
         if *flags & ANY == 0 {
             watchers.remove(&watcher);
             if watchers.is_empty() {
-                self.by_path.remove(path);
+                self.remove_path(path);
             }
             self.unindex(path, watcher);
         }
         found
     }
 
+    /// Removes a path that no connection watches any more.
+    fn remove_path(&mut self, path: &str) {
+        self.by_path.remove(path);
+        self.bytes -= path_bytes(path);
+    }
+
     fn unindex(&mut self, path: &str, watcher: Watcher) {
         if let Some(watched) = self.by_watcher.get_mut(&watcher) {
             if watched.paths.remove(path) {
-                watched.slots -= slots(path);
+                watched.usage = watched.usage.minus(Usage::of(path));
+                self.bytes -= WATCHER_BYTES;
             }
             if watched.paths.is_empty() {
                 self.by_watcher.remove(&watcher);
@@ -237,12 +304,13 @@ impl WatchIndex {
 
     fn forget(&mut self, watcher: Watcher) {
         for path in self.by_watcher.remove(&watcher).unwrap_or_default().paths {
+            self.bytes -= WATCHER_BYTES;
             let Some(watchers) = self.by_path.get_mut(&path) else { continue };
             if watchers.remove(&watcher).is_some_and(|modes| modes & RECURSIVE != 0) {
                 self.recursive -= 1;
             }
             if watchers.is_empty() {
-                self.by_path.remove(&path);
+                self.remove_path(&path);
             }
         }
     }
@@ -259,7 +327,7 @@ impl WatchIndex {
             *modes & ANY != 0
         });
         if watchers.is_empty() {
-            self.by_path.remove(path);
+            self.remove_path(path);
         }
         exhausted.into_iter().for_each(|watcher| self.unindex(path, watcher));
     }
@@ -314,7 +382,7 @@ mod tests {
         assert_eq!(table.totals(), (2, 2, 3));
         assert_eq!(fire(&mut table, Deleted, "/a"), [1, 2]);
         assert!(fire(&mut table, Deleted, "/a").is_empty());
-        assert_eq!(table.totals(), (0, 0, 0));
+        assert_eq!((table.totals(), table.bytes()), ((0, 0, 0), 0));
     }
 
     #[test]
@@ -343,6 +411,6 @@ mod tests {
         table.add("/a", 1, PersistentRecursive);
         table.forget(1);
         assert_eq!(table.totals(), (0, 0, 0));
-        assert_eq!(table.data.recursive, 0);
+        assert_eq!((table.data.recursive, table.bytes()), (0, 0));
     }
 }

@@ -111,6 +111,29 @@ fn oversized_frame_closes_the_connection() {
 }
 
 #[test]
+fn watch_memory_is_limited_for_each_connection_and_in_total() {
+    const LIMIT: u64 = 1_000_000;
+    let server = server(&format!("-Dpinfold.watchBytes={LIMIT}"));
+    let fill = |name: &str| {
+        let mut client = RawClient::connect(&server.address());
+        let is_refused = |index: &usize| {
+            let path = format!("/{}{index}", name.repeat(10_000));
+            client.code(OpCode::Exists, &ExistsRequest { path, watch: true })
+                == ErrorCode::QuotaExceeded
+        };
+        ((0..200).find(is_refused), client)
+    };
+    let greedy = ["a", "b", "c"].map(fill);
+    assert_eq!(greedy.each_ref().map(|(count, _)| *count), [Some(48), Some(25), Some(0)]);
+    assert!((LIMIT / 2..=LIMIT / 4 * 3).contains(&metric(&server, "watch_bytes").unwrap()));
+    assert_eq!(metric(&server, "watch_bytes_limit"), Some(LIMIT));
+    let mut modest = [(); 20].map(|()| RawClient::connect(&server.address()));
+    for (index, client) in modest.iter_mut().enumerate() {
+        assert_eq!(client.exists(&format!("/lock{index}"), true), ErrorCode::NoNode);
+    }
+}
+
+#[test]
 fn watches_are_limited_per_connection() {
     let server = server("-Dpinfold.watchesPerConnection=3");
     let (mut greedy, mut other) =

@@ -2,7 +2,8 @@
 //!
 //! To run these tests against Apache ZooKeeper, start it with `enforceQuota=true`.
 
-use pinfold_proto::{ErrorCode, MultiOp, OpCode};
+use pinfold_proto::records::CreateRequest;
+use pinfold_proto::{Acl, ErrorCode, Id, MultiOp, OpCode, Perms};
 use pinfold_testkit::wire::{create, delete, set};
 use pinfold_testkit::{RawClient, Target};
 
@@ -74,4 +75,41 @@ fn quota_on_the_root_is_rejected() {
     let multi = pinfold_testkit::wire::multi(vec![MultiOp::Create(limits)]);
     let reply = client.call_raw(OpCode::Multi.code(), &multi);
     assert_eq!(reply.code(), Some(ErrorCode::BadArguments));
+}
+
+#[test]
+fn long_paths_and_acls_are_bounded_by_a_hard_byte_quota() {
+    // Apache ZooKeeper does not count them, so this test needs its own server.
+    let builder = pinfold_server::Server::builder().property("enforceQuota", "true").unwrap();
+    let server = builder.start().unwrap();
+    let mut client = RawClient::connect(&server.address());
+    for team in ["/names", "/acls"] {
+        client.create(team, "");
+        client.create(&format!("{QUOTA}{team}"), "");
+        client.create(&format!("{QUOTA}{team}/zookeeper_limits"), "byteHardLimit=1000000");
+        client.create(&format!("{QUOTA}{team}/zookeeper_stats"), "");
+    }
+    let long_name = |team: &str, n: usize| create(&format!("{team}/{n:0>50000}"), "", 0);
+    let with_reader = |name: String, user: String| {
+        let reader = Acl { perms: Perms::READ, id: Id::new("digest", format!("{user}:hash")) };
+        CreateRequest { acl: vec![reader], ..create(&format!("/acls/{name}"), "", 0) }
+    };
+    let long_acl =
+        |name: usize, user: usize| with_reader(name.to_string(), format!("{user:0>50000}"));
+    let mut accepted = |requests: Vec<CreateRequest>| {
+        requests.iter().for_each(|request| _ = client.send(OpCode::Create, request));
+        let codes: Vec<_> = requests.iter().map(|_| client.reply().unwrap().code()).collect();
+        codes.into_iter().filter(|code| *code != Some(ErrorCode::QuotaExceeded)).count()
+    };
+
+    // Pipelined writes count before they are applied, and can count twice just afterwards.
+    assert!((9..=19).contains(&accepted((0..60).map(|n| long_name("/names", n)).collect())));
+    assert_eq!(accepted((200..260).map(|n| long_acl(n, 0)).collect()), 60, "they share an ACL");
+    assert_eq!((0..60).map(|n| accepted(vec![long_acl(n, n)])).sum::<usize>(), 19);
+    assert_eq!(accepted(vec![long_acl(100, 0)]), 1, "an ACL that is in use is free");
+    let ordinary = |n| with_reader(format!("{n:0>400}"), format!("user-{n}"));
+    assert_eq!(accepted((0..200).map(ordinary).collect()), 200);
+    assert_eq!(accepted((0..30).map(|n| long_name("", n)).collect()), 30, "/ has no quota");
+    client.delete("/acls/1");
+    assert_eq!(client.code(OpCode::Create, &long_acl(101, 101)), ErrorCode::Ok);
 }

@@ -196,7 +196,7 @@ impl StateMachine {
     }
 
     /// Returns the memory of an ACL, or 0 if it is invalid or a znode already uses it.
-    fn acl_growth(&self, list: &[Acl], ids: &[Id]) -> i64 {
+    pub(crate) fn acl_growth(&self, list: &[Acl], ids: &[Id]) -> i64 {
         if acl::is_for_everyone(list) {
             return 0;
         }

@@ -119,7 +119,7 @@ pub(super) async fn write(
     let Ok(reserved) =
         limit.admit(&ops, &auth, body.len(), shared.clock.now_ms(), || shared.state())
     else {
-        let message = "the data has reached its limit, pinfold.dataBytes; delete znodes first";
+        let message = "the data has reached pinfold.dataBytes or a quota; delete znodes first";
         return Err((StatusCode::INSUFFICIENT_STORAGE, message.to_owned()));
     };
     // Operators write too rarely to overshoot the limit, so nothing needs to stay reserved.

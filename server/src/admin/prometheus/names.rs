@@ -33,9 +33,9 @@ pub(super) fn conventional(name: &str) -> Option<Family> {
         "unread_bytes_limit" => {
             ("pinfold_unread_limit_bytes", "Limit on the memory of unread output.")
         }
-        "watches_rejected" => {
-            ("pinfold_rejected_watches_total", "Watches beyond a client's limit.")
-        }
+        "watch_bytes" => ("pinfold_watch_bytes", "Memory of the watches."),
+        "watch_bytes_limit" => ("pinfold_watch_limit_bytes", "Limit on the memory of the watches."),
+        "watches_rejected" => ("pinfold_rejected_watches_total", "Watches refused at a limit."),
         "writes_rejected" => {
             ("pinfold_rejected_writes_total", "Writes refused at the limit on data.")
         }

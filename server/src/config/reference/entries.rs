@@ -186,6 +186,10 @@ const LIMITS: &[SettingDoc] = settings! {
     /// 256 bytes of its path. A request that would exceed the limit fails with `QUOTA_EXCEEDED`. 0
     /// means unlimited.
     "pinfold.watchesPerConnection" = "1000000" in "watches";
+    /// The limit on the memory of all watches, in bytes, of which one connection may use half. A
+    /// request that would exceed it fails with `QUOTA_EXCEEDED`. Defaults to 1/8 of the
+    /// [memory cap](../servers/sizing.md#the-memory-cap), and 0 means unlimited.
+    "pinfold.watchBytes";
     /// Whether writes that exceed a hard quota fail with `QUOTA_EXCEEDED`.
     "enforceQuota" = "false";
 };

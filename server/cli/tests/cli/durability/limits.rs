@@ -58,6 +58,7 @@ const LIMITS: &[Limit] = &[
     setting("pinfold.unreadBytes", BUDGET, |server| stalled_watchers_are_closed(server, 1)),
     setting("pinfold.totalUnreadBytes", BUDGET, |server| stalled_watchers_are_closed(server, 16)),
     setting("pinfold.watchesPerConnection", COUNT, extra_watch_is_rejected),
+    setting("pinfold.watchBytes", BUDGET, long_watches_are_rejected),
     setting("pinfold.dataBytes", BUDGET, data_beyond_the_limit_is_rejected),
     fixed("enforceQuota", write_beyond_the_quota_is_rejected),
     fixed("ACL entries", longer_acl_is_rejected),
@@ -285,6 +286,12 @@ fn extra_watch_is_rejected(server: &mut CappedServer) {
     let mut client = server.client();
     (0..COUNT).for_each(|n| assert_eq!(client.exists(&format!("/{n}"), true), ErrorCode::NoNode));
     assert_eq!(client.exists("/extra", true), ErrorCode::QuotaExceeded);
+}
+
+fn long_watches_are_rejected(server: &mut CappedServer) {
+    let (mut client, name) = (server.client(), "n".repeat(BUDGET / 8));
+    let codes = [0, 1, 2, 3].map(|n| client.exists(&format!("/{name}{n}"), true));
+    assert_eq!(codes[2..], [ErrorCode::NoNode, ErrorCode::QuotaExceeded]);
 }
 
 fn data_beyond_the_limit_is_rejected(server: &mut CappedServer) {
