@@ -1,12 +1,27 @@
 # Prometheus alert rules for Pinfold. Each `runbook_url` is a path in Pinfold's repository.
 #
 # Every server reports every queue, so the rules for queues take the maximum within a scrape job.
-# Give each ensemble its own job.
+# Give each ensemble its own job, named `pinfold` or `pinfold-NAME`.
 groups:
   - name: pinfold-servers
     rules:
+      # Service discovery can drop a server that is down, so this rule also remembers the ensembles
+      # of the last day.
+      - alert: PinfoldEnsembleDown
+        expr: >-
+          group by (job) (
+            last_over_time(pinfold_serving[1d]) or up{job=~"pinfold(-.+)?", job!~".*workers?"} == 0
+          )
+          unless on (job) pinfold_serving == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: No server of {{ $labels.job }} serves clients.
+          runbook_url: docs/servers/alerts.md#a-server-is-down
       - alert: PinfoldServerDown
-        expr: up{job="pinfold"} == 0
+        expr: >-
+          up{job=~"pinfold(-.+)?", job!~".*workers?"} == 0
+          or (up == 0 and on (job, instance) last_over_time(pinfold_serving[1d]))
         for: 2m
         labels: { severity: critical }
         annotations:
@@ -26,6 +41,15 @@ groups:
         annotations:
           summary: A server that {{ $labels.instance }} lists as a voter does not vote.
           runbook_url: docs/servers/alerts.md#a-server-is-down
+      # In a rolling restart, each voter transfers leadership at most once, and starts once.
+      - alert: PinfoldElectionsRepeated
+        expr: >-
+          increase(looking_count[15m]) > quorum_size + 3
+          and on (job, instance) pinfold_serving
+        labels: { severity: warning }
+        annotations:
+          summary: Server {{ $labels.instance }} keeps losing its leader.
+          runbook_url: docs/servers/alerts.md#repeated-elections
       - alert: PinfoldFollowerLagging
         expr: pinfold_follower_lag_seconds > 10
         for: 1m
@@ -47,6 +71,19 @@ groups:
         annotations:
           summary: The {{ $labels.directory }} disk of {{ $labels.instance }} is almost full.
           runbook_url: docs/runbook.md#a-full-disk
+      - alert: PinfoldSnapshotsFailing
+        expr: increase(snapshot_error_count[1h]) > 0 and on (job, instance) pinfold_serving
+        labels: { severity: warning }
+        annotations:
+          summary: Server {{ $labels.instance }} cannot write snapshots, so its log keeps growing.
+          runbook_url: docs/servers/alerts.md#failed-snapshots
+      - alert: PinfoldDataLimitsDiffer
+        expr: min by (job) (pinfold_data_limit_bytes) < 0.9 * max by (job) (pinfold_data_limit_bytes)
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: The servers of {{ $labels.job }} have different limits on data.
+          runbook_url: docs/servers/alerts.md#different-data-limits
       - alert: PinfoldDataLimitNear
         expr: pinfold_data_bytes / pinfold_data_limit_bytes > 0.75
         for: 5m
@@ -60,8 +97,19 @@ groups:
         annotations:
           summary: Server {{ $labels.instance }} refuses writes at its limit on data.
           runbook_url: docs/runbook.md#out-of-memory
+      - alert: PinfoldWatchesRejected
+        expr: increase(pinfold_rejected_watches_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Server {{ $labels.instance }} refuses watches at a limit.
+          runbook_url: docs/servers/alerts.md#refused-watches
+      # A repair at the start can precede the first scrape, so the counter never visibly increases.
+      # The series is then new, or belongs to a process that is less than an hour old.
       - alert: PinfoldFilesRepaired
-        expr: increase(pinfold_repairs_total[1h]) > 0
+        expr: >-
+          increase(pinfold_repairs_total[1h]) > 0
+          or (pinfold_repairs_total > 0 unless last_over_time(pinfold_repairs_total[1d] offset 1h))
+          or (pinfold_repairs_total > 0 and uptime < 3600 * 1000)
         labels: { severity: warning }
         annotations:
           summary: Server {{ $labels.instance }} has repaired damaged files. Check its disk.
@@ -78,7 +126,14 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: The backup in {{ $labels.folder }} is more than a day old.
+          summary: The backup in {{ $labels.folder }} has not succeeded for more than a day.
+          runbook_url: docs/servers/alerts.md#an-old-backup
+      - alert: PinfoldBackupMissing
+        expr: absent(pinfold_backup_last_success_timestamp_seconds)
+        for: 26h
+        labels: { severity: warning }
+        annotations:
+          summary: No backup has reported its metrics for more than a day.
           runbook_url: docs/servers/alerts.md#an-old-backup
       - alert: PinfoldBackupSourceStopped
         expr: pinfold_backup_source_running == 0
@@ -117,13 +172,22 @@ groups:
         annotations:
           summary: No master assigns jobs to the workers of {{ $labels.queue }}.
           runbook_url: docs/servers/alerts.md#missing-workers
+      - alert: PinfoldSchedulesLate
+        expr: >-
+          max by (job, queue) (pinfold_queue_schedule_delay_seconds) > 60
+          and max by (job, queue) (pinfold_queue_has_master) == 0
+          and max by (job, queue) (pinfold_queue_paused) == 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: Schedules of {{ $labels.queue }} are due, but no worker submits their jobs.
+          runbook_url: docs/servers/alerts.md#missing-workers
       - alert: PinfoldJobsFailing
         expr: >-
-          max by (job, queue) (increase(pinfold_queue_failures_total[15m])) > 0
-          and max by (job, queue) (pinfold_queue_failed_jobs) > 0
+          time() - max by (job, queue) (pinfold_queue_last_failure_timestamp_seconds > 0) < 15 * 60
         labels: { severity: warning }
         annotations:
-          summary: Jobs in {{ $labels.queue }} have failed or were cancelled.
+          summary: Jobs in {{ $labels.queue }} have failed.
           runbook_url: docs/servers/alerts.md#failed-jobs
       - alert: PinfoldQueuesOmitted
         expr: max by (job, reason) (pinfold_queues_omitted) == 1

@@ -1,7 +1,7 @@
 # Three servers, two workers and Prometheus on one machine. See docs/servers/containers.md.
 #
-# Warning: every container in this network can read and write all data, and Prometheus logs in with
-# an example password. Change both before you use this file for more than a trial.
+# Warning: every container in this network can read and write all data, and Prometheus sends an
+# example token. Change both before you use this file for more than a trial.
 name: pinfold
 
 x-server: &server
@@ -13,11 +13,11 @@ x-server: &server
 
 x-settings: &settings
   ZOO_SERVERS: server.1=zoo1:2888:3888;2181 server.2=zoo2:2888:3888;2181 server.3=zoo3:2888:3888;2181
-  # The digest is that of monitor:example, which prometheus.yml sends to see the names of queues.
+  # prometheus.yml sends the token to read the metrics of queues.
   ZOO_CFG_EXTRA: >-
     pinfold.bootstrapNeedsAllVoters=true
     metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider
-    DigestAuthenticationProvider.superDigest=monitor:zvQ1NdCXIdtD6OYPUIWeX20ZX+Y=
+    pinfold.metricsToken=example
 
 services:
   zoo1:

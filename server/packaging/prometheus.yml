@@ -8,8 +8,8 @@ rule_files: [alerts.yml]
 scrape_configs:
   # alerts.yml expects this job name for the servers.
   - job_name: pinfold
-    # A server only shows the names of queues to local callers and to administrators.
-    authorization: { type: digest, credentials: "monitor:example" }
+    # The metrics of queues need the servers' pinfold.metricsToken.
+    authorization: { credentials: example }
     static_configs:
       - targets: ["zoo1:7000", "zoo2:7000", "zoo3:7000"]
   - job_name: pinfold-workers

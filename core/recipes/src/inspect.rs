@@ -13,6 +13,7 @@ mod listing;
 mod load;
 mod schedules;
 mod summary;
+mod survey;
 mod task;
 mod waiting;
 mod workers;
@@ -27,6 +28,7 @@ pub use listing::{TaskFilter, TaskPage};
 pub use load::QueueLoad;
 pub use schedules::ScheduleView;
 pub use summary::{QueueSummary, QueueTotals};
+pub use survey::QueueSurvey;
 pub use task::TaskDetails;
 pub use workers::WorkerView;
 
@@ -56,6 +58,11 @@ type NamedZnode = (String, StoredZnode);
 pub trait TreeReader {
     /// Returns the server's time in milliseconds since the Unix epoch.
     fn now_ms(&self) -> i64;
+
+    /// Returns the first zxid after the latest restore, or 0 if there has been none.
+    fn restore_zxid(&self) -> i64 {
+        0
+    }
 
     /// Returns a znode, or `None` if it does not exist.
     ///

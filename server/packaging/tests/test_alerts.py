@@ -65,7 +65,9 @@ def values(expression: str) -> list[float]:
 
 
 def firing() -> set[str]:
-    return {series["metric"]["alertname"] for series in query('ALERTS{alertstate="firing"}')}
+    # No node exporter delivers the metrics of a backup here.
+    alerts = query('ALERTS{alertstate="firing",alertname!="PinfoldBackupMissing"}')
+    return {series["metric"]["alertname"] for series in alerts}
 
 
 def check_names(containers: Containers, leader: str) -> None:
@@ -73,7 +75,7 @@ def check_names(containers: Containers, leader: str) -> None:
     directory = containers.directory
     backup = [directory / leader / "data", directory / "backup"]
     run("pinfold", "backup", *backup, "--metrics-file", directory / "backup.prom")
-    server = fetch(f"http://{leader}:7000/metrics", Authorization="digest monitor:example")
+    server = fetch(f"http://{leader}:7000/metrics", Authorization="Bearer example")
     own = re.findall(r"^(?:# \w+ )?pinfold_.*\n", server, re.MULTILINE)
     text = "".join([*own, fetch("http://worker:9400/metrics"), read(directory / "backup.prom")])
     run("promtool", "check", "metrics", text=text)
@@ -82,6 +84,8 @@ def check_names(containers: Containers, leader: str) -> None:
     exported.add("pinfold_certificate_expiry_timestamp_seconds")
     assert exported == {*re.findall(r"pinfold_\w+", read(ROOT / "docs/reference/metrics.md"))}
     assert exported >= {*re.findall(r"pinfold_\w+", read(PACKAGING / "alerts.yml"))}
+    for name in ("looking_count", "quorum_size", "snapshot_error_count", "uptime"):
+        assert f"\n{name} " in server
 
 
 def read(path: Path) -> str:

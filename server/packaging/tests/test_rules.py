@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+import pytest
 import yaml
 from containers import PACKAGING, ROOT, run
 
@@ -14,22 +15,28 @@ RULES = [
     for rule in group["rules"]
 ]
 
-# For each alert, the values of its series: first healthy, then faulty. `+60` grows every minute.
+# For each alert, the values of its series: healthy and faulty. `+60` grows every minute.
 CASES: dict[str, dict[str, tuple[object, object]]] = {
     "ServerDown": {"up": (1, 0)},
     "ServerNotServing": {"pinfold_serving": (1, 0)},
     "VotersMissing": {"pinfold_missing_voters": (0, 1)},
+    "ElectionsRepeated": {
+        "looking_count": (1, "1+1"),
+        "quorum_size": (3, 3),
+        "pinfold_serving": (1, 1),
+    },
     "FollowerLagging": {"pinfold_follower_lag_seconds": (0.1, 60)},
     "DiskStalled": {"pinfold_stalled": (0, 1)},
     "DiskFilling": {"pinfold_disk_free_bytes": (20, 10), "pinfold_disk_size_bytes": (100, 100)},
+    "SnapshotsFailing": {"snapshot_error_count": (0, "0+1"), "pinfold_serving": (1, 1)},
     "DataLimitNear": {"pinfold_data_bytes": (70, 80), "pinfold_data_limit_bytes": (100, 100)},
     "WritesRejected": {"pinfold_rejected_writes_total": (7, "7+1")},
-    "FilesRepaired": {"pinfold_repairs_total": (1, "0+1")},
+    "WatchesRejected": {"pinfold_rejected_watches_total": (7, "7+1")},
     "CertificateExpiring": {"pinfold_certificate_expiry_timestamp_seconds": (2e6, 1e6)},
-    "BackupOld": {"pinfold_backup_last_success_timestamp_seconds": (-80_000, -100_000)},
+    "BackupOld": {"pinfold_backup_last_success_timestamp_seconds": (-70_000, -100_000)},
     "BackupSourceStopped": {"pinfold_backup_source_running": (1, 0)},
     "QueueBacklog": {
-        "pinfold_queue_oldest_due_job_age_seconds": (600, "0+60"),
+        "pinfold_queue_oldest_due_job_age_seconds": (600, 600),
         "pinfold_queue_paused": (1, 0),
     },
     "QueueWithoutWorkers": {
@@ -38,39 +45,134 @@ CASES: dict[str, dict[str, tuple[object, object]]] = {
         "pinfold_queue_paused": (0, 0),
     },
     "QueueWithoutMaster": {"pinfold_queue_slots": (0, 4), "pinfold_queue_has_master": (0, 0)},
-    "JobsFailing": {
-        "pinfold_queue_failures_total": (3, "0+1"),
-        "pinfold_queue_failed_jobs": (3, 3),
+    "SchedulesLate": {
+        "pinfold_queue_schedule_delay_seconds": (0, 3600),
+        "pinfold_queue_has_master": (0, 0),
+        "pinfold_queue_paused": (0, 0),
     },
+    "JobsFailing": {"pinfold_queue_last_failure_timestamp_seconds": (0, "4260+60")},
     "QueuesOmitted": {"pinfold_queues_omitted": (0, 1)},
     "WorkerNotReady": {"pinfold_worker_ready": (1, 0)},
     "WorkerCrashing": {"pinfold_worker_child_restarts_total": (9, "0+1")},
 }
 
+# For the alerts that depend on missing series or on several servers, lists of series and of the
+# alerts that fire at each time. A series is named by its metric, its instance and its job.
+TIMELINES: dict[str, list[tuple[dict[str, str], dict[str, list[str]]]]] = {
+    "EnsembleDown": [
+        # One of two ensembles disappears from service discovery.
+        (
+            {"pinfold_serving a": "1+0x40", "pinfold_serving b eu": "1+0x9 stale _x19 1+0x9"},
+            {"9m": [], "20m": ["EnsembleDown"], "35m": []},
+        ),
+        (
+            {"up a eu": "1+0x9 0+0x19 1+0x9", "pinfold_serving a eu": "1+0x9 stale _x19 1+0x9"},
+            {"9m": [], "20m": ["EnsembleDown", "ServerDown"], "35m": []},
+        ),
+        ({"up a pinfold-eu": "0+0x9"}, {"5m": ["EnsembleDown", "ServerDown"]}),
+        ({"up a pinfold-workers": "0+0x9", "up a other": "0+0x9"}, {"5m": []}),
+    ],
+    "DataLimitsDiffer": [
+        (
+            {
+                "pinfold_data_limit_bytes a": "100+0x99",
+                "pinfold_data_limit_bytes b": "99+0x39 50+0x39 100+0x19",
+            },
+            {"39m": [], "79m": ["DataLimitsDiffer"], "85m": []},
+        )
+    ],
+    "FilesRepaired": [
+        (
+            {"pinfold_repairs_total": "0+0x69 1+0x99"},
+            {"69m": [], "75m": ["FilesRepaired"], "135m": []},
+        ),
+        # A pod with a new address has repaired its files before the first scrape.
+        ({"pinfold_repairs_total": "_x70 1+0x99"}, {"75m": ["FilesRepaired"], "135m": []}),
+        # A server has repaired its files at two starts in a row.
+        (
+            {"pinfold_repairs_total": "1+0x169", "uptime": "0+60000x69 0+60000x99"},
+            {"69m": [], "75m": ["FilesRepaired"], "135m": []},
+        ),
+    ],
+    "BackupMissing": [
+        (
+            {"pinfold_backup_last_success_timestamp_seconds": "_x1570 94000+0x9"},
+            {"25h": [], "1565m": ["BackupMissing"], "1575m": []},
+        )
+    ],
+}
 
-def test_each_alert_fires_for_its_fault_only(tmp_path: Path) -> None:
-    assert [f"Pinfold{name}" for name in CASES] == [rule["alert"] for rule in RULES]
-    inputs, expected = [], []
-    for name, series in CASES.items():
-        # Each case has labels of its own, which keep it apart from the others.
-        for state, label in enumerate((f"{name}-healthy", name)):
-            labels = f'job="pinfold",queue="{label}",reason="{label}"'
-            for metric, values in series.items():
-                inputs.append({"series": f"{metric}{{{labels}}}", "values": samples(values[state])})
-        expected.append({"labels": f'{{alertname="Pinfold{name}",case="{name}"}}', "value": 1})
-    firing = 'ALERTS{alertstate="firing"}'
-    for source in ("queue", "reason"):
-        firing = f'label_replace({firing}, "case", "$1", "{source}", "(.+)")'
-    query = f"count by (alertname, case) ({firing})"
-    check = {"expr": query, "eval_time": "62m", "exp_samples": expected}
-    test = {"interval": "1m", "input_series": inputs, "promql_expr_test": [check]}
-    file = tmp_path / "tests.yml"
+
+def check(directory: Path, series: dict[str, str], expected: dict[str, list[str]]) -> None:
+    """Checks which alerts fire at each time. `series` has a sample for every minute."""
+    names = 'count by (alertname) (ALERTS{alertstate="firing"}) > bool 0'
+    checks = [
+        {
+            "expr": names,
+            "eval_time": time,
+            "exp_samples": [
+                {"labels": f'{{alertname="Pinfold{it}"}}', "value": 1} for it in alerts
+            ],
+        }
+        for time, alerts in expected.items()
+    ]
+    inputs = [{"series": name, "values": values} for name, values in series.items()]
+    test = {"interval": "1m", "input_series": inputs, "promql_expr_test": checks}
+    file = directory / "tests.yml"
     file.write_text(yaml.dump({"rule_files": [str(PACKAGING / "alerts.yml")], "tests": [test]}))
     run("promtool", "test", "rules", file)
 
 
+def of(metric: str, instance: str = "a", job: str = "pinfold") -> str:
+    return f'{metric}{{job="{job}",instance="{instance}"}}'
+
+
+def test_each_alert_has_a_case() -> None:
+    assert {f"Pinfold{name}" for name in CASES | TIMELINES} == {rule["alert"] for rule in RULES}
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_alert_fires_for_its_fault_only_and_clears(tmp_path: Path, name: str) -> None:
+    series = {of("pinfold_serving", "healthy"): "1+0x220"}
+    for metric, (healthy, faulty) in CASES[name].items():
+        # A counter stays at its last value when the fault ends.
+        after = healthy if "+" not in str(faulty) else 1000
+        series[of(metric)] = f"{samples(healthy)} {samples(faulty)} {samples(after)}"
+    check(tmp_path, series, {"70m": [], "141m": [name], "212m": []})
+
+
 def samples(value: object) -> str:
-    return f"{value}x62" if "+" in str(value) else f"{value}+0x62"
+    """Returns 71 samples."""
+    return f"{value}x70" if "+" in str(value) else f"{value}+0x70"
+
+
+@pytest.mark.parametrize("name", TIMELINES)
+def test_alert_fires_on_absence_and_clears(tmp_path: Path, name: str) -> None:
+    for series, expected in TIMELINES[name]:
+        check(tmp_path, {of(*key.split()): values for key, values in series.items()}, expected)
+
+
+@pytest.mark.parametrize("voters", [3, 5])
+def test_rolling_restart_fires_nothing(tmp_path: Path, voters: int) -> None:
+    """Restarts a server every 2 minutes. Each one is the leader, and returns with more memory."""
+    series = {}
+    for server in range(voters):
+        stop = 70 + 2 * server
+        elections = [1 + min(max(0, (now - 68) // 2), voters) for now in range(120)]
+        before_and_after: dict[str, tuple[list[int], list[int]]] = {
+            "pinfold_serving": ([1] * 120, [1] * 120),
+            "quorum_size": ([voters] * 120, [voters] * 120),
+            "looking_count": (elections, [it - elections[stop] + 1 for it in elections]),
+            "uptime": ([10**9] * 120, [(now - stop) * 60_000 for now in range(120)]),
+            "pinfold_repairs_total": ([1] * 120, [0] * 120),
+            "snapshot_error_count": ([1] * 120, [0] * 120),
+            "pinfold_data_limit_bytes": ([100] * 120, [200] * 120),
+        }
+        for metric, (before, after) in before_and_after.items():
+            values = [*before[:stop], "stale", *after[stop + 1 :]]
+            series[of(metric, str(server))] = " ".join(map(str, values))
+        series[of("up", str(server))] = f"1+0x{stop - 1} 0 1+0x50"
+    check(tmp_path, series, {f"{minute}m": [] for minute in range(65, 120)})
 
 
 def test_each_alert_links_to_an_existing_section() -> None:

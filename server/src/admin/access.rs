@@ -102,6 +102,18 @@ impl Caller {
         }
     }
 
+    /// Returns `true` if the caller may see the metrics that contain znode names. That is all that
+    /// `pinfold.metricsToken` grants.
+    pub(super) fn may_see_metric_names(&self, shared: &Shared) -> bool {
+        let header = self.authorization.as_deref().and_then(|header| header.split_once(' '));
+        let has_token = header.zip(shared.settings.metrics_token.as_deref()).is_some_and(
+            |((scheme, given), token)| {
+                scheme.eq_ignore_ascii_case("bearer") && is_same_secret(given, token)
+            },
+        );
+        has_token || self.authorize(Access::Operator, shared).is_ok()
+    }
+
     /// Checks that the caller meets the server's requirement for clients to authenticate, if there
     /// is one. The super user is always admitted, because it can download all data anyway.
     pub(super) fn check_enforced_schemes(&self, shared: &Shared) -> Result<(), AccessError> {
@@ -189,6 +201,12 @@ fn password_ids(shared: &Shared, credentials: &str) -> Vec<Id> {
         ids.extend(users.check_password(user, password).unwrap_or_default());
     }
     ids
+}
+
+/// Compares two secrets in a time that does not depend on where they differ.
+fn is_same_secret(left: &str, right: &str) -> bool {
+    let difference = left.bytes().zip(right.bytes()).fold(0, |all, (a, b)| all | (a ^ b));
+    std::hint::black_box(difference) == 0 && left.len() == right.len()
 }
 
 fn is_super(ids: &[Id]) -> bool {

@@ -221,7 +221,7 @@ impl HttpConnection {
         if let Some(rejection) = reject_unless_get(&request) {
             return rejection;
         }
-        let may_see_names = caller.authorize(Access::Operator, &self.shared).is_ok();
+        let may_see_names = caller.may_see_metric_names(&self.shared);
         match self.exporter.text(may_see_names).await {
             Ok(text) => reply(StatusCode::OK, PROMETHEUS_TEXT, text),
             Err(error) => reply(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{error}\n")),

@@ -50,7 +50,7 @@ impl Exporter {
 
     /// Does the background work until the future is dropped.
     pub(super) async fn collect(&self) {
-        tokio::join!(self.queues.count_backlogs(), self.resources.sample());
+        tokio::join!(self.queues.run_rounds(), self.resources.sample());
     }
 
     /// Renders the metrics. If `may_see_names` is `false`, omits the metrics that name znodes.

@@ -116,7 +116,7 @@ const HIDDEN: &str = "*****";
 /// Returns `true` if the setting's value is a password or can be used as one.
 fn is_secret(name: &str) -> bool {
     let name = name.trim().to_ascii_lowercase();
-    name.ends_with("password") || name.ends_with("superdigest")
+    ["password", "superdigest", "metricstoken"].iter().any(|end| name.ends_with(end))
 }
 
 /// The text and the source of each setting in a configuration.

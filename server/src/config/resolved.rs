@@ -36,6 +36,9 @@ pub(crate) struct Settings {
     pub(crate) sessionless_timeout: Duration,
     /// The maximum number of task queues in the metrics (`pinfold.metricsQueues`). Defaults to 200.
     pub(crate) metrics_queues: usize,
+    /// The bearer token with which a caller may read the metrics that contain znode names
+    /// (`pinfold.metricsToken`). Unset by default.
+    pub(crate) metrics_token: Option<String>,
 }
 
 impl Settings {
@@ -50,6 +53,7 @@ impl Settings {
             partial_request_bytes: 256 << 20,
             sessionless_timeout: Duration::from_secs(10),
             metrics_queues: 200,
+            metrics_token: None,
         }
     }
 
@@ -77,6 +81,9 @@ impl Settings {
                 self.partial_request_bytes = setting.bytes(usize::MAX)?;
             }
             "pinfold.metricsQueues" => self.metrics_queues = setting.positive()? as usize,
+            "pinfold.metricsToken" => {
+                self.metrics_token = Some(setting.value.to_owned()).filter(|it| !it.is_empty());
+            }
             "nio.sessionlessCnxnTimeout" => {
                 self.sessionless_timeout = Duration::from_millis(setting.positive()?.into());
             }

@@ -36,6 +36,8 @@ pub struct QueueTotals {
     pub waiting: u32,
     results: Stat,
     dead: Stat,
+    /// The zxid of the latest restore, before and after the reading. A restore moves the counters.
+    restore_zxids: [i64; 2],
 }
 
 impl QueueTotals {
@@ -43,15 +45,22 @@ impl QueueTotals {
     #[must_use]
     pub fn at_creation(&self) -> QueueTotals {
         let empty = |stat: &Stat| Stat { cversion: 0, num_children: 0, ..*stat };
-        QueueTotals { waiting: 0, results: empty(&self.results), dead: empty(&self.dead), ..*self }
+        QueueTotals {
+            waiting: 0,
+            results: empty(&self.results),
+            dead: empty(&self.dead),
+            restore_zxids: self.restore_zxids.map(|zxid| zxid.min(self.created.czxid)),
+            ..*self
+        }
     }
 
     /// Returns how many results and how many dead letters were created since `earlier`. Returns
-    /// `None` if the queue's znodes have been recreated in between.
+    /// `None` if the queue's znodes have been recreated or restored in between.
     pub fn finished_since(&self, earlier: &QueueTotals) -> Option<(u32, u32)> {
         // A znode that did not exist yet has a czxid of 0, and counters of 0.
         let is_same = |now: &Stat, earlier: &Stat| [0, now.czxid].contains(&earlier.czxid);
         let is_continued = self.created.czxid == earlier.created.czxid
+            && self.restore_zxids == earlier.restore_zxids
             && is_same(&self.results, &earlier.results)
             && is_same(&self.dead, &earlier.dead);
         is_continued.then(|| {
@@ -101,12 +110,13 @@ impl Inspector<'_> {
         let stat = |path: String| {
             Ok::<_, Error>(self.tree.get(&path)?.map(|znode| znode.stat).unwrap_or_default())
         };
-        let tasks = stat(self.layout.tasks())?;
+        let (tasks, restore_zxid) = (stat(self.layout.tasks())?, self.tree.restore_zxid());
         Ok(QueueTotals {
             created: self.created,
             waiting: u32::try_from(tasks.num_children).unwrap_or(0),
             results: stat(self.layout.results())?,
             dead: stat(self.layout.dead())?,
+            restore_zxids: [restore_zxid, self.tree.restore_zxid()],
         })
     }
 

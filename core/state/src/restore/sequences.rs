@@ -34,6 +34,11 @@ impl StateMachine {
         MIN_SKIP + (room * age_ms / (age_ms + DAY_MS)) as i32
     }
 
+    /// Returns the first zxid after the latest restore, or 0 if there has been none.
+    pub fn restore_zxid(&self) -> i64 {
+        self.restores.skips.last().map_or(0, |skip| skip.zxid)
+    }
+
     /// Advances the sequence counters of all znodes by `count`, without changing their `Stat`.
     pub fn skip_sequences(&mut self, count: i32) {
         self.advance_counters(count);

@@ -8,7 +8,7 @@ use clap::Args;
 use pinfold_storage::{BackupReport, Inspection, OsFileSystem, RestorableRange, back_up};
 use serde::Serialize;
 
-use super::backup_metrics::MetricsFile;
+use super::backup_metrics::{MetricsFile, record_failure};
 use super::completeness::{check_log, has_running_server, is_data_directory};
 use super::log::inspect;
 use super::output::{OfflineError, Output, error_at, other_error, warn};
@@ -48,7 +48,7 @@ pub(crate) struct Backup {
     #[arg(long, conflicts_with = "destination")]
     pub(super) verify: bool,
     /// Replaces this file after a successful backup with its time and position, for the textfile
-    /// collector of Prometheus's node exporter.
+    /// collector of Prometheus's node exporter. A failed backup only creates it, with the time 0.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "verify"])]
     metrics_file: Option<PathBuf>,
     /// Prints JSON, one object per line.
@@ -75,8 +75,15 @@ impl fmt::Display for BackupSummary {
     }
 }
 
+/// Runs the backup into `folder`, and records a failure in the metrics.
+pub(super) fn backup(out: &mut Output, args: &Backup, folder: &Path) -> Result<bool, OfflineError> {
+    extend(out, args, folder).inspect_err(|_| {
+        args.metrics_file.iter().for_each(|path| record_failure(folder, path));
+    })
+}
+
 /// Copies any data of `directory` that is missing from the backup in `folder`.
-pub(super) fn backup(
+fn extend(
     out: &mut Output,
     Backup { directory, metrics_file, .. }: &Backup,
     folder: &Path,

@@ -42,6 +42,18 @@ impl MetricsFile<'_> {
     }
 }
 
+/// Creates the file at `path` with a last success at time 0, unless it exists. A backup that has
+/// never succeeded then looks old instead of having no metrics.
+pub(super) fn record_failure(folder: &Path, path: &Path) {
+    if !matches!(path.try_exists(), Ok(false)) {
+        return;
+    }
+    let mut exposition = Exposition::default();
+    exposition.gauge(SUCCESS, &[("folder", &resolve(folder).to_string_lossy())], 0);
+    // The caller reports why the backup failed, which matters more.
+    let _ = replace(path, &exposition.into_text());
+}
+
 fn replace(path: &Path, text: &str) -> io::Result<()> {
     let path = path.canonicalize().or_else(|_| std::path::absolute(path))?;
     if path.metadata().is_ok_and(|metadata| !metadata.is_file()) {

@@ -3,6 +3,7 @@
 //! Most of them are in the stats of a few parent znodes. Only the records of the waiting tasks show
 //! which ones are due. A scrape reads a fixed number of records, and uses a count from the
 //! background for a backlog that is longer. The server keeps no index, so writes cost nothing more.
+//! The schedules and the dead letters are only read in the background.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -10,7 +11,7 @@ use std::time::Duration;
 
 use pinfold_client::Error;
 use pinfold_proto::Id;
-use pinfold_recipes::inspect::{BacklogCount, Inspector};
+use pinfold_recipes::inspect::{BacklogCount, Inspector, QueueSurvey, QueueTotals};
 use pinfold_state::acl::SUPER_SCHEME;
 use tokio::time::{Instant, sleep};
 
@@ -41,6 +42,12 @@ const OLDEST: Family =
 const COMPLETIONS: Family = Family("pinfold_queue_completions_total", "Jobs that have succeeded.");
 const FAILURES: Family =
     Family("pinfold_queue_failures_total", "Jobs that have failed for good or were cancelled.");
+const LAST_FAILURE: Family = Family(
+    "pinfold_queue_last_failure_timestamp_seconds",
+    "Time of the newest failed job that is kept and was not cancelled.",
+);
+const SCHEDULE_DELAY: Family =
+    Family("pinfold_queue_schedule_delay_seconds", "Longest time that a schedule has been due.");
 const WORKERS: Family = Family("pinfold_queue_workers", "Registered workers.");
 const SLOTS: Family = Family("pinfold_queue_slots", "Jobs that the workers accept at once.");
 const HAS_MASTER: Family = Family("pinfold_queue_has_master", "Whether a master leads.");
@@ -52,11 +59,27 @@ pub(super) struct QueueMetrics {
     shared: Arc<Shared>,
     /// The latest complete count of each exported queue, by root.
     backlogs: Mutex<HashMap<String, BacklogCount>>,
+    /// The latest complete survey of each exported queue, by root.
+    surveys: Mutex<HashMap<String, QueueSurvey>>,
+    /// This server's first reading of each exported queue that has been restored, by root.
+    baselines: Mutex<HashMap<String, QueueTotals>>,
 }
+
+/// The work of one background round for a queue.
+struct Round {
+    root: String,
+    /// The new count of the backlog, or `None` if the last one is still current.
+    count: Option<BacklogCount>,
+    survey: QueueSurvey,
+}
+
+/// Continues a pass over a queue within a budget of reads, and returns `true` once it is complete.
+type Step<T> = fn(&Inspector<'_>, &mut T, &mut usize) -> Result<bool, Error>;
 
 impl QueueMetrics {
     pub(super) fn new(shared: Arc<Shared>) -> QueueMetrics {
-        QueueMetrics { shared, backlogs: Mutex::default() }
+        let (backlogs, surveys, baselines) = Default::default();
+        QueueMetrics { shared, backlogs, surveys, baselines }
     }
 
     /// Returns the metrics of all queues. This must run on a blocking thread.
@@ -88,7 +111,7 @@ impl QueueMetrics {
         budget: &mut usize,
     ) -> Result<(), Error> {
         let (labels, load, totals) = ([("queue", root)], queue.load()?, queue.totals()?);
-        let (done, dead) = totals.finished_since(&totals.at_creation()).unwrap_or_default();
+        let (done, dead) = self.finished(root, &totals);
         exposition.counter(COMPLETIONS, &labels, done);
         exposition.counter(FAILURES, &labels, dead);
         exposition.gauge(RUNNING, &labels, load.running);
@@ -97,6 +120,12 @@ impl QueueMetrics {
         exposition.gauge(SLOTS, &labels, load.slots);
         exposition.gauge(HAS_MASTER, &labels, u8::from(load.has_master));
         exposition.gauge(PAUSED, &labels, u8::from(load.is_paused));
+
+        let survey = lock(&self.surveys).get(root).cloned().unwrap_or_default();
+        let now_ms = self.shared.environment.wall_ms();
+        let delay_ms = survey.next_schedule_ms.map_or(0, |due| now_ms.saturating_sub(due).max(0));
+        exposition.gauge(SCHEDULE_DELAY, &labels, delay_ms as f64 / 1000.0);
+        exposition.gauge(LAST_FAILURE, &labels, survey.last_failure_ms.unwrap_or(0) / 1000);
 
         let mut count = lock(&self.backlogs).get(root).cloned();
         let is_current = count.as_ref().is_some_and(|count| queue.is_current(count));
@@ -116,50 +145,77 @@ impl QueueMetrics {
         Ok(())
     }
 
-    /// Counts the backlogs that have changed, in rounds, until the future is dropped.
-    pub(super) async fn count_backlogs(self: &Arc<Self>) {
+    /// Returns the numbers of results and dead letters since the queue was created.
+    ///
+    /// A restore takes the counters back and then skips millions of numbers. Prometheus would read
+    /// either as finished jobs, so a restored queue counts from this server's first reading.
+    fn finished(&self, root: &str, totals: &QueueTotals) -> (u32, u32) {
+        totals.finished_since(&totals.at_creation()).unwrap_or_else(|| {
+            let mut baselines = lock(&self.baselines);
+            let finished = baselines.get(root).and_then(|first| totals.finished_since(first));
+            if finished.is_none() {
+                baselines.insert(root.to_owned(), *totals);
+            }
+            finished.unwrap_or_default()
+        })
+    }
+
+    /// Counts the backlogs and surveys the queues, in rounds, until the future is dropped.
+    pub(super) async fn run_rounds(self: &Arc<Self>) {
         loop {
             let (started, metrics) = (Instant::now(), self.clone());
-            let outdated = self.shared.environment.offload(move || metrics.outdated()).await;
-            for (root, count) in outdated.unwrap_or_default() {
-                if let Some(count) = self.finish_count(&root, count).await {
-                    lock(&self.backlogs).insert(root, count);
+            let rounds = self.shared.environment.offload(move || metrics.start_rounds()).await;
+            for Round { root, count, survey } in rounds.unwrap_or_default() {
+                let step: Step<_> = |queue, count, budget| queue.continue_count(count, budget);
+                if let Some(count) = count
+                    && let Some(count) = self.finish(&root, count, step).await
+                {
+                    lock(&self.backlogs).insert(root.clone(), count);
+                }
+                let step: Step<_> = |queue, survey, budget| queue.continue_survey(survey, budget);
+                if let Some(survey) = self.finish(&root, survey, step).await {
+                    lock(&self.surveys).insert(root, survey);
                 }
             }
             sleep(MIN_PAUSE.max(started.elapsed() * PAUSE_FACTOR)).await;
         }
     }
 
-    /// Starts a count for each queue that needs one, and forgets the queues that are not exported.
-    fn outdated(&self) -> Vec<(String, BacklogCount)> {
+    /// Starts a round for each exported queue, and forgets the other queues.
+    fn start_rounds(&self) -> Vec<Round> {
         let (roots, _) = self.roots();
-        lock(&self.backlogs).retain(|root, _| roots.binary_search(root).is_ok());
-        let start = |root: String| {
-            let last = lock(&self.backlogs).get(&root).cloned();
-            let count = self.inspect(&root, |queue| match last {
-                Some(last) if queue.is_current(&last) => Ok(None),
-                _ => queue.start_count().map(Some),
-            });
-            Some((root, count.ok()??))
+        let is_exported = |root: &String| roots.binary_search(root).is_ok();
+        lock(&self.backlogs).retain(|root, _| is_exported(root));
+        lock(&self.surveys).retain(|root, _| is_exported(root));
+        lock(&self.baselines).retain(|root, _| is_exported(root));
+        let start = |root: &String, queue: &Inspector<'_>| {
+            let last = lock(&self.backlogs).get(root).cloned();
+            let count = match last {
+                Some(last) if queue.is_current(&last) => None,
+                _ => Some(queue.start_count()?),
+            };
+            let last = lock(&self.surveys).get(root).cloned();
+            Ok(Round { root: root.clone(), count, survey: queue.start_survey(last.as_ref())? })
         };
-        roots.into_iter().filter_map(start).collect()
+        roots.iter().filter_map(|root| self.inspect(root, |it| start(root, it)).ok()).collect()
     }
 
-    /// Completes a count. Returns `None` if the queue has been deleted.
-    async fn finish_count(
+    /// Completes a pass over a queue. Returns `None` if the queue has been deleted.
+    async fn finish<T: Send + 'static>(
         self: &Arc<Self>,
         root: &str,
-        mut count: BacklogCount,
-    ) -> Option<BacklogCount> {
+        mut pass: T,
+        step: Step<T>,
+    ) -> Option<T> {
         loop {
             let (metrics, root, mut budget) = (self.clone(), root.to_owned(), READS_PER_STEP);
-            let step = self.shared.environment.offload(move || {
-                let step = metrics.inspect(&root, |it| it.continue_count(&mut count, &mut budget));
-                Some((step.ok()?, count))
+            let progress = self.shared.environment.offload(move || {
+                let is_complete = metrics.inspect(&root, |it| step(it, &mut pass, &mut budget));
+                Some((is_complete.ok()?, pass))
             });
-            match step.await.ok()?? {
+            match progress.await.ok()?? {
                 (true, complete) => return Some(complete),
-                (false, partial) => count = partial,
+                (false, partial) => pass = partial,
             }
         }
     }

@@ -4,13 +4,18 @@ use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
 use pinfold_client::{Acl, Client, CreateMode, MultiOp, Options};
-use pinfold_recipes::{Master, MasterOptions, TaskOptions, TaskQueue, Worker, WorkerOptions};
+use pinfold_recipes::{
+    Failure, Master, MasterOptions, Schedule, Schedules, TaskOptions, TaskQueue, Worker,
+    WorkerOptions,
+};
 use pinfold_server::Server;
 use pinfold_testkit::certificates::{Authority, write};
 use pinfold_testkit::http::{get, request};
 use pinfold_testkit::process::SUPER_DIGEST;
 
 const PROMETHEUS: &str = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
+const ADMIN: [(&str, &str); 2] = [("admin.enableServer", "true"), ("admin.serverPort", "0")];
+const SUPER_USER: (&str, &str) = ("Authorization", "digest super:admin");
 const DEADLINE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -146,7 +151,7 @@ async fn queue_names_are_bounded_escaped_and_only_shown_to_operators() {
         client.multi(roots.iter().flat_map(znodes).map(create).collect()).await.unwrap();
     }
     let text = scrape(&server);
-    assert_eq!(text.lines().filter(|line| line.contains("{queue=")).count(), 200 * 12);
+    assert_eq!(text.lines().filter(|line| line.contains("{queue=")).count(), 200 * 14);
     assert_eq!(value(&text, r#"pinfold_queue_due_jobs{queue="/a\"} 1 \\"}"#), Some(0.0));
     assert_eq!(value(&text, "pinfold_queues_omitted{reason=\"limit\"}"), Some(1.0));
 
@@ -158,6 +163,67 @@ async fn queue_names_are_bounded_escaped_and_only_shown_to_operators() {
     let denied = remote("digest super:wrong");
     assert!(!denied.contains("{queue="));
     assert_eq!(value(&denied, "pinfold_queues_omitted{reason=\"access\"}"), Some(1.0));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn token_shows_the_queues_and_grants_nothing_else() {
+    let (server, client) = serve(&[ADMIN[0], ADMIN[1], ("pinfold.metricsToken", "s3cret")]).await;
+    TaskQueue::new(client, "/q").submit_many(vec!["".into()]).await.unwrap();
+    let remote = |address, path, credentials| {
+        let headers = [("X-Forwarded-For", "10.0.0.9"), ("Authorization", credentials)];
+        request(address, "GET", path, &headers, b"").unwrap()
+    };
+    let due = |credentials| {
+        let reply = remote(server.metrics_address().unwrap(), "/metrics", credentials);
+        of_queue(&reply.text(), "due_jobs")
+    };
+    assert_eq!(due("Bearer s3cret"), Some(1.0));
+    assert_eq!(["Bearer s3cre", "Bearer s3crex", "Bearer ", "s3cret"].map(due), [None; 4]);
+    let admin = server.admin_address().unwrap();
+    for path in ["/commands/snapshot", "/commands/connections"] {
+        assert_eq!(remote(admin, path, "Bearer s3cret").status, 401, "{path}");
+    }
+    let properties = get(admin, "/commands/system_properties").unwrap().text();
+    assert!(properties.contains("metricsToken") && !properties.contains("s3cret"), "{properties}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn schedule_is_late_without_a_master_and_a_cancellation_is_no_failure() {
+    const FAILURE: &str = "last_failure_timestamp_seconds";
+    let (server, client) = serve(&[]).await;
+    let queue = TaskQueue::new(client.clone(), "/q");
+    let tasks = queue.submit_many(vec!["".into(); 2]).await.unwrap();
+    queue.cancel(&tasks[0], "").await.unwrap();
+    let schedules = Schedules::new(client, "/q");
+    schedules.add("often", &Schedule::every(1000, "")).await.unwrap();
+    // A delay shows that a survey has run since the cancellation.
+    let text = wait_until(&server, |it| of_queue(it, "schedule_delay_seconds") > Some(0.0)).await;
+    assert_eq!(of_queue(&text, FAILURE), Some(0.0));
+
+    schedules.pause("often").await.unwrap();
+    queue.claim("w").await.unwrap().fail(Failure::fatal("broken")).await.unwrap();
+    let text = wait_until(&server, |text| of_queue(text, FAILURE) > Some(1e9)).await;
+    assert_eq!(of_queue(&text, "schedule_delay_seconds"), Some(0.0));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_restarts_the_counters_of_a_queue() {
+    let (server, client) = serve(&ADMIN).await;
+    let complete = async |client| {
+        let queue = TaskQueue::new(client, "/q");
+        queue.submit_many(vec!["".into()]).await.unwrap();
+        queue.claim("w").await.unwrap().complete("".into()).await.unwrap();
+    };
+    complete(client.clone()).await;
+    let admin = server.admin_address().unwrap();
+    let image = request(admin, "GET", "/commands/snapshot", &[SUPER_USER], b"").unwrap().body;
+    complete(client).await;
+    wait_for(&server, &[("completions_total", 2)]).await;
+    let restored = request(admin, "POST", "/commands/restore", &[SUPER_USER], &image).unwrap();
+    assert_eq!(restored.status, 200, "{}", restored.text());
+    assert_eq!(of_queue(&scrape(&server), "completions_total"), Some(0.0));
+    complete(Client::connect(Options::new(server.address())).await.unwrap()).await;
+    assert_eq!(of_queue(&scrape(&server), "completions_total"), Some(1.0));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -145,6 +145,14 @@ impl ScheduleRecord {
         Ok(times.plan(times.covered_until(*last, *offset).max(*since), now_ms, *missed))
     }
 
+    /// Returns the first due time after the last one that was handled, or `None` if the schedule is
+    /// paused.
+    pub(crate) fn first_pending_ms(&self) -> Option<i64> {
+        let ScheduleHead { timing, since, last, offset, paused, .. } = &self.head;
+        let times = timing.due_times(*since).ok().filter(|_| !paused)?;
+        times.after(times.covered_until(*last, *offset).max(*since))
+    }
+
     /// Returns the latest time that the schedule has reached. The servers' clock shows an earlier
     /// time only if it was set back.
     pub(crate) fn reached_ms(&self) -> i64 {

@@ -397,6 +397,14 @@ fn restore_by_time_refuses_a_clock_that_went_back() {
 }
 
 #[test]
+fn metrics_file_shows_a_backup_that_has_never_succeeded() {
+    let scratch = Scratch::populated();
+    assert_eq!(scratch.run("backup absent backup --metrics-file backup.prom").status, Some(2));
+    let metrics = fs::read_to_string(scratch.path("backup.prom")).unwrap();
+    assert!(metrics.contains("last_success") && metrics.ends_with("backup\"} 0\n"), "{metrics}");
+}
+
+#[test]
 fn metrics_file_shows_the_last_success_and_a_stopped_source() {
     let scratch = Scratch::populated();
     let line = "backup data backup --metrics-file backup.prom";

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use pinfold_client::Error;
-use pinfold_proto::{ErrorCode, Id, Perms};
+use pinfold_proto::{ErrorCode, Id, Perms, Stat};
 use pinfold_recipes::inspect::{Inspector, ListedChild, StoredZnode, TreeReader};
 use pinfold_state::{Node, StateMachine, acl};
 
@@ -74,6 +74,10 @@ impl TreeReader for CallerTree<'_> {
         self.shared.environment.wall_ms()
     }
 
+    fn restore_zxid(&self) -> i64 {
+        self.shared.state().restore_zxid()
+    }
+
     fn get(&self, path: &str) -> Result<Option<StoredZnode>, Error> {
         Ok(self.readable(&self.shared.state(), path)?.map(stored))
     }
@@ -102,5 +106,8 @@ impl TreeReader for CallerTree<'_> {
 
 fn stored(node: &Node) -> StoredZnode {
     let data = node.data.clone().map(Bytes::from_owner).unwrap_or_default();
-    StoredZnode { data, stat: node.stat() }
+    // Clients see the numbers that a restore has skipped only at the next change of the children,
+    // where the inspector would take them for finished tasks.
+    let cversion = node.creations.wrapping_mul(2).wrapping_sub(node.child_count() as i32);
+    StoredZnode { data, stat: Stat { cversion, ..node.stat() } }
 }
