@@ -1,4 +1,5 @@
 # An ensemble of three servers, each with its own volume. Clients connect to pinfold:2181.
+# Create the Secret pinfold-metrics first, as docs/servers/containers.md shows.
 apiVersion: v1
 kind: Service
 metadata:
@@ -36,7 +37,8 @@ data:
     metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider
     # A restarted pod has a new IP address, but its own DNS name can still resolve to the old one.
     quorumListenOnAllIPs=true
-    # Two pods with empty volumes must not start a second ensemble while the third pod is down.
+    # Two pods with empty volumes must not start a second ensemble while the third pod is down, or
+    # while it still runs as a standalone server.
     pinfold.bootstrapNeedsAllVoters=true
     server.1=pinfold-0.pinfold-servers:2888:3888;2181
     server.2=pinfold-1.pinfold-servers:2888:3888;2181
@@ -85,7 +87,12 @@ spec:
       automountServiceAccountToken: false
       # Give a leader time to transfer leadership before it exits.
       terminationGracePeriodSeconds: 30
-      securityContext: { runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001 }
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        seccompProfile: { type: RuntimeDefault }
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -102,6 +109,10 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            # With this token, monitoring.yaml can read the metrics of queues, and nothing else.
+            - name: METRICS_TOKEN
+              valueFrom: { secretKeyRef: { name: pinfold-metrics, key: token } }
+            - { name: SERVER_JVMFLAGS, value: -Dpinfold.metricsToken=$(METRICS_TOKEN) }
           ports:
             - { name: client, containerPort: 2181 }
             - { name: peers, containerPort: 2888 }
@@ -110,6 +121,7 @@ spec:
           livenessProbe:
             httpGet: { path: /livez, port: admin }
             periodSeconds: 10
+            timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
             httpGet: { path: /readyz, port: admin }

@@ -1,4 +1,4 @@
-"""The fixtures of the tests of the Compose file and the alert rules."""
+"""The fixtures of the tests of the Compose file, the manifests and the alert rules."""
 
 from collections.abc import Iterator
 from pathlib import Path

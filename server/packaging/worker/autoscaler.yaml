@@ -1,4 +1,4 @@
-# Scales deployment.yaml on the backlog. This needs KEDA and a Prometheus that scrapes the servers.
+# Scales deployment.yaml on the backlog. This needs KEDA and ../monitoring.yaml.
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject
 metadata:
@@ -11,7 +11,8 @@ spec:
   triggers:
     - type: prometheus
       metadata:
-        serverAddress: http://prometheus:9090
+        # KEDA sends the query from its own namespace, so the address names ours, `pinfold`.
+        serverAddress: http://pinfold-prometheus.pinfold.svc:9090
         query: >-
           max(pinfold_queue_due_jobs{queue="/shop"} + pinfold_queue_running_jobs{queue="/shop"})
         # The slots of one pod: --processes times --concurrency.

@@ -16,7 +16,11 @@ spec:
       automountServiceAccountToken: false
       # This must exceed --grace, so that jobs that are still running return to the queue.
       terminationGracePeriodSeconds: 60
-      securityContext: { runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001 }
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        seccompProfile: { type: RuntimeDefault }
       containers:
         - name: worker
           # Build this image from the Dockerfile next to this file.

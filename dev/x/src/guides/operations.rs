@@ -1,40 +1,63 @@
-//! Tests the Compose file and the alert rules of server/packaging with the real programs.
+//! Tests the Compose file, the manifests and the alert rules of server/packaging with the real
+//! programs.
 
 use super::Args;
 use crate::build::{cache, debian, python, workspace};
 use crate::step;
 use anyhow::Result;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const NAME: &str = "operations";
 const COMPOSE: &[&str] = &["docker-compose=5.5.1"];
+const KUBERNETES: &[&str] = &["kubernetes-server=1.34.3", "etcd=3.4.16", "openssl"];
+const TESTS: &str = "server/packaging/tests";
+const API_SERVER_TESTS: &str = "server/packaging/tests/test_api_server.py";
 const REQUIREMENTS: &[&str] = &[python::PYTEST, "pyyaml==6.0.5"];
 
 pub(super) fn run(args: &Args, failures: &mut Vec<String>) {
-    let tools = ["apt-get", "ip", "micromamba", "nsenter", "unshare"];
-    if args.selects(NAME) && !step::skip_without(&tools, "the tests of Compose and the alerts") {
-        step::record_result(NAME, test(), failures);
+    if args.selects("operations") && can_run("the tests of Compose and the alerts") {
+        step::record_result("operations", test_operations(), failures);
+    }
+    // A quick run omits this test, because the API server is a download of about 200 MB.
+    if args.selects("kubernetes") && !args.quick && can_run("the test with Kubernetes") {
+        step::record_result("kubernetes", test_kubernetes(), failures);
     }
 }
 
-fn test() -> Result<()> {
-    if let Err(error) = step::output(isolated().arg("true")) {
-        step::skip("the tests of Compose and the alerts", format!("{error:#}"));
-        return Ok(());
-    }
+/// Returns `true` if this machine can run the tests, and otherwise reports them as skipped.
+fn can_run(tests: &str) -> bool {
+    let tools = ["apt-get", "ip", "micromamba", "nsenter", "unshare"];
+    !step::skip_without(&tools, tests)
+        && step::output(isolated().arg("true"))
+            .inspect_err(|error| step::skip(tests, format!("{error:#}")))
+            .is_ok()
+}
+
+fn test_operations() -> Result<()> {
     python::interpreter()?;
-    let compose = cache::get_or_create("conda-compose", &COMPOSE.join(" "), |dir| {
-        cache::conda_forge(dir, COMPOSE).map(drop)
-    })?;
+    let programs = vec![workspace::debug_dir()?, conda_programs("conda-compose", COMPOSE)?];
+    pytest(&[TESTS, "--ignore", API_SERVER_TESTS], [programs, prometheus()?].concat())
+}
+
+fn test_kubernetes() -> Result<()> {
+    pytest(&[API_SERVER_TESTS], vec![conda_programs("conda-kubernetes", KUBERNETES)?])
+}
+
+/// Runs pytest in namespaces of its own, with the directories `programs` at the start of `PATH`.
+fn pytest(arguments: &[&str], programs: Vec<PathBuf>) -> Result<()> {
     let mut pytest = isolated();
     pytest.arg(cache::venv("operations-python", REQUIREMENTS)?);
-    pytest.args(["-m", "pytest", "-q", "-p", "no:cacheprovider", "server/packaging/tests"]);
+    pytest.args(["-m", "pytest", "-q", "-p", "no:cacheprovider"]).args(arguments);
     pytest.current_dir(workspace::root()).env("PYTHONPATH", workspace::root().join("python/src"));
-    let programs = [workspace::debug_dir()?, compose.join("root/bin")].into_iter();
     let inherited = std::env::var_os("PATH").unwrap_or_default();
-    let path = programs.chain(prometheus()?).chain(std::env::split_paths(&inherited));
+    let path = programs.into_iter().chain(std::env::split_paths(&inherited));
     step::run(pytest.env("PATH", std::env::join_paths(path)?).env("PYTHONDONTWRITEBYTECODE", "1"))
+}
+
+/// Installs `packages` from conda-forge in the cache entry `name`, and returns their `bin`.
+fn conda_programs(name: &str, packages: &[&str]) -> Result<PathBuf> {
+    let install = |dir: &Path| cache::conda_forge(dir, packages).map(drop);
+    Ok(cache::get_or_create(name, &packages.join(" "), install)?.join("root/bin"))
 }
 
 /// Returns a command that runs its arguments with a network and mounts of their own. Its processes
