@@ -22,7 +22,11 @@ struct Relayed {
 impl Relayed {
     /// Starts the servers. Their elections are slow, so that a busy machine does not cause any.
     fn start() -> Relayed {
-        let settings = "pinfold.electionTimeoutMs=1000\nmaxSessionTimeout=60000\n";
+        Relayed::with_election_timeout(1000)
+    }
+
+    fn with_election_timeout(ms: u32) -> Relayed {
+        let settings = &format!("pinfold.electionTimeoutMs={ms}\nmaxSessionTimeout=60000\n");
         let (mut ensemble, mut links) = (Ensemble::prepared(3, 0, settings), BTreeMap::new());
         for (from, to) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)] {
             let address =
@@ -96,7 +100,8 @@ fn small_write_does_not_wait_for_all_forwarded_bulk_writes() {
 
 #[test]
 fn follower_whose_writes_do_not_reach_the_leader_disconnects_its_clients() {
-    let relayed = Relayed::start();
+    // The follower waits for 20 election timeouts, twice.
+    let relayed = Relayed::with_election_timeout(500);
     let connect = || relayed.ensemble.open(relayed.follower, &handshake(60_000));
     let (mut writer, mut bystander) = (connect(), connect());
     writer.create("/value", "");
