@@ -65,6 +65,8 @@ const ACCEPTED: &[(&str, &str)] = &[
     ("10b8943", "pub fn pinfold_server::embedded::Server::set_link(&self, Option<i64>, Link)"),
     ("55977a68", "pub use pinfold_server::embedded::Link"),
     ("55977a68", "pub fn pinfold_server::embedded::Server::set_link(&self, Option<i64>, Link)"),
+    ("4478510d", "pub use pinfold_server::embedded::Link"),
+    ("4478510d", "pub fn pinfold_server::embedded::Server::set_link(&self, Option<i64>, Link)"),
 ];
 
 /// Check that programs written for a release still work and that its stored data still opens

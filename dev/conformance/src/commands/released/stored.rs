@@ -35,6 +35,9 @@ const QUEUE: &str = "/app";
 /// The root of an App whose only task is `triple(number)`. The earliest archives have no App.
 const APP: &str = "/shop";
 
+/// The root of an App with workflows, whose only task is `add(numbers, extra=0)`.
+const FLOWS: &str = "/flow";
+
 /// The maximum time for checking one archive after its servers have started.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -52,6 +55,16 @@ struct Expected {
     /// The ID and the result of each finished or waiting job of the App at [`APP`].
     #[serde(default)]
     jobs: BTreeMap<String, i64>,
+    /// The workflows at [`FLOWS`]. The earlier archives have none.
+    flows: Option<Flows>,
+}
+
+#[derive(Deserialize)]
+struct Flows {
+    /// The ID of the job that has failed by itself.
+    retry: String,
+    /// The result of each job, once that job has been retried.
+    results: BTreeMap<String, i64>,
 }
 
 pub(super) fn prepare() -> Result<Comparison> {
@@ -104,7 +117,9 @@ fn check_archive(binary: &Path, archive: &Path) -> Result<()> {
         let double = |number: Value| Some(2 * number.as_i64()?);
         run_waiting_tasks(address, QUEUE, &expected.waiting, double).await?;
         let triple = |call: Value| Some(3 * call["args"][0].as_i64()?);
-        run_waiting_tasks(address, APP, &expected.jobs, triple).await
+        run_waiting_tasks(address, APP, &expected.jobs, triple).await?;
+        let Some(flows) = &expected.flows else { return Ok(()) };
+        finish_workflows(address, flows).await
     };
     let runtime = tokio::runtime::Runtime::new()?;
     runtime.block_on(async { tokio::time::timeout(TIMEOUT, checks).await })?
@@ -217,6 +232,19 @@ async fn resume_session(servers: &[ServerProcess], expected: &Expected) -> Resul
     Ok(other.close().await?)
 }
 
+/// Retries the failed job, and checks that every job of the workflows reaches its result.
+async fn finish_workflows(address: &str, flows: &Flows) -> Result<()> {
+    let client = Client::connect(Options::new(address)).await?;
+    let failed = TaskId::parse(&flows.retry).context("invalid ID of the failed job")?;
+    ensure!(TaskQueue::new(client.clone(), FLOWS).retry(&failed).await?, "{failed} has not failed");
+    client.close().await?;
+    let add = |call: Value| {
+        let numbers = call["args"][0].as_array()?.iter().map(Value::as_i64);
+        Some(numbers.sum::<Option<i64>>()? + call["kwargs"]["extra"].as_i64().unwrap_or(0))
+    };
+    run_waiting_tasks(address, FLOWS, &flows.results, add).await
+}
+
 /// Checks that a current master and worker complete the waiting tasks of the queue at `root`, and
 /// that every task has its expected result. `handler` computes a result from a JSON payload.
 async fn run_waiting_tasks(
@@ -227,7 +255,7 @@ async fn run_waiting_tasks(
 ) -> Result<()> {
     let client = Client::connect(Options::new(address)).await?;
     let master = Master::start(&client, root, MasterOptions::new("current")).await?;
-    let abilities = vec!["()".to_owned(), "triple()".to_owned()];
+    let abilities = ["()", "triple()", "add()"].map(str::to_owned).into();
     let options = WorkerOptions { abilities, ..WorkerOptions::new("current", 2) };
     let worker = Worker::start(&client, root, options).await?;
     let work = async {
