@@ -25,11 +25,21 @@ fn assert_passes(config: RunConfig, seeds: u64) -> Report {
 /// Plants the bug `name` and asserts that one of the first `seeds` seeds catches it. The violation
 /// message must contain `expected`.
 fn assert_caught(config: RunConfig, seeds: u64, name: &str, expected: &str) {
+    assert_caught_by(config, 0..seeds, name, expected);
+}
+
+/// Like [`assert_caught`], for the given seeds.
+fn assert_caught_by(
+    config: RunConfig,
+    mut seeds: impl Iterator<Item = u64>,
+    name: &str,
+    expected: &str,
+) {
     let bug = Bug::from_name(name);
     assert!(bug.is_some(), "unknown bug {name}");
     // The first seed catches most bugs, so running several seeds in parallel would waste time.
-    let caught = (0..seeds).find_map(|seed| run(&RunConfig { seed, bug, ..config }).err());
-    let violation = caught.unwrap_or_else(|| panic!("no seed below {seeds} catches {name}"));
+    let caught = seeds.find_map(|seed| run(&RunConfig { seed, bug, ..config }).err());
+    let violation = caught.unwrap_or_else(|| panic!("no seed catches {name}"));
     assert!(violation.message.contains(expected), "{name}: {violation}");
 }
 
@@ -58,6 +68,25 @@ fn planted_server_bugs_are_caught() {
     assert_caught(REQUESTS, 200, "deposed-expiry", "was expired at");
     for name in ["ack-before-fsync", "ack-before-persist", "truncate-committed"] {
         assert_caught(REQUESTS, 200, name, "");
+    }
+}
+
+/// The seeds take turns with the seven kinds of first fault. To save time, each bug only gets the
+/// seeds below 200 whose first fault can trigger it.
+#[test]
+fn planted_timing_bugs_are_caught() {
+    for (name, (first, step), seconds, expected) in [
+        ("unconfirmed-lease", (2, 7), 22, "was answered"),
+        ("late-handshake", (0, 7), 30, "abandoned handshake"),
+        ("control-behind-data", (2, 7), 22, "the leader was healthy"),
+        ("lease-survives-pause", (3, 7), 22, "was answered"),
+        ("repeated-read-context", (3, 7), 20, "a sync returned"),
+        ("stale-membership", (6, 7), 24, "changes old"),
+        // In every fourth seed, the first fault runs alone.
+        ("stall-restarts-timeouts", (19, 28), 32, "is still open"),
+    ] {
+        let config = RunConfig { seconds, ..REQUESTS };
+        assert_caught_by(config, (first..200).step_by(step), name, expected);
     }
 }
 
