@@ -135,6 +135,7 @@ impl Client {
     /// [`Options::connect_timeout`] for a server.
     ///
     /// The returned client is bound to a single session, even if [`Options::renew_session`] is set.
+    /// When that session expires, its unsent calls fail and each of its [`crate::Watch`]es ends.
     #[must_use]
     pub fn living(&self) -> Client {
         let shared = self.chain.current_or_next();
@@ -191,12 +192,17 @@ impl Client {
             _ => None,
         };
         let watch = request.watch_kind().map(|_| Target::Sink(ticket, sink.clone()));
-        Ok(Call { watch, remove, ..Call::new(request, Completion::Sink(ticket)) })
+        Ok(Call { watch, remove, ..self.call(request, Completion::Sink(ticket)) })
+    }
+
+    /// Creates a call, which is bound to the current session unless this handle renews it.
+    fn call(&self, request: Request, completion: Completion) -> Call {
+        Call { outlives_session: self.auto_renew, ..Call::new(request, completion) }
     }
 
     fn submit_future<T>(&self, request: Request, convert: fn(Response) -> Option<T>) -> Pending<T> {
         let (sender, receiver) = oneshot::channel();
-        match self.shared().submit(Call::new(request, Completion::Future(sender))) {
+        match self.shared().submit(self.call(request, Completion::Future(sender))) {
             Ok(()) => Pending::waiting(receiver, convert),
             Err(error) => Pending::rejected(error, convert),
         }
@@ -383,6 +389,9 @@ impl Client {
     ///
     /// The server restarts the session's timer when it receives a request. This means that the
     /// current session timeout started no earlier than the returned instant.
+    ///
+    /// An `Instant` does not advance while the machine is suspended. On Linux, the result moves
+    /// back by the length of each suspension, so that its age is the time that has really passed.
     pub fn last_contact(&self) -> Instant {
         self.shared().clock.last_contact().into_std()
     }

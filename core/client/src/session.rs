@@ -8,32 +8,28 @@ use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
-use pinfold_proto::frame;
-use pinfold_proto::records::{ConnectRequest, ConnectResponse};
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until};
 
+use crate::hosts::address::History;
 use crate::session::chain::SessionChain;
 use crate::shared::{Call, Completion, Shared};
-use crate::stream::Stream;
 use crate::watches::Watches;
-use crate::wire::ServerVersion;
-use crate::{Error, ErrorCode, Request, Response, SessionState, SessionToken, hosts, sasl};
+use crate::{Error, ErrorCode, Request, Response, SessionState, hosts};
 
 mod backoff;
 pub(crate) mod chain;
 mod compat;
 mod connection;
+mod handshake;
 mod in_flight;
 mod version_detection;
 mod writable_server;
 
 use backoff::Backoff;
 use connection::{Connection, Disconnect};
+use handshake::Attempt;
 use version_detection::VersionCache;
 
-/// The maximum size of a handshake response, in bytes.
-const MAX_HANDSHAKE: usize = 1024;
 /// The age at which a connection counts as healthy, even if it has not completed any request.
 ///
 /// If a connection is lost before it becomes healthy, we treat the loss as a failed connection
@@ -63,6 +59,9 @@ pub(crate) struct Session {
     next_host: usize,
     /// The address of the most recent connection attempt.
     address: String,
+    history: History,
+    /// How long the last successful connection attempt took, or `None` before the first one.
+    attempt_duration: Option<Duration>,
     /// The pending close calls, which complete after all other calls.
     close_waiters: Vec<Completion>,
     /// The reason why authentication failed, if known.
@@ -83,20 +82,6 @@ pub(crate) struct Session {
     versions: VersionCache,
 }
 
-/// The result of a connection attempt.
-enum Attempt {
-    /// The handshake succeeded. Contains the stream, any bytes received after the handshake, and
-    /// the server's protocol version.
-    Connected(Stream, BytesMut, ServerVersion),
-    /// The server closed the connection during version detection, so the client must connect again.
-    Reconnect,
-    /// The server reported that the session has expired.
-    Expired,
-    /// Authentication failed for the given reason. Trying another server would not help.
-    AuthFailed(String),
-    Failed,
-}
-
 impl Session {
     pub(crate) fn new(shared: Arc<Shared>, chain: Weak<SessionChain>) -> Session {
         Session {
@@ -107,6 +92,8 @@ impl Session {
             next_xid: 1,
             next_host: 0,
             address: String::new(),
+            history: History::default(),
+            attempt_duration: None,
             close_waiters: Vec::new(),
             auth_failure: None,
             calls: Vec::new(),
@@ -169,15 +156,21 @@ impl Session {
             (self.shared.queue.end(self.end_error(state)).into_iter())
                 .partition(|call| call.request == Request::Close);
         self.close_waiters.extend(closes.into_iter().map(|call| call.completion));
+        // A call that is bound to this session may rely on its ephemeral nodes, or create one that
+        // the caller would not recognise in the next session.
+        let moves_all = self.shared.config.is_planted("move-bound-calls");
+        let (moved, failed): (Vec<_>, Vec<_>) = (calls.into_iter())
+            .partition(|call| next.is_some() && (call.outlives_session || moves_all));
+        for call in failed {
+            let error = call.add_path(self.end_error(state));
+            self.shared.complete(call.completion, Err(error));
+        }
         match next {
-            Some(next) => next.queue.take_over(calls),
-            None => {
-                for call in calls {
-                    let error = call.add_path(self.end_error(state));
-                    self.shared.complete(call.completion, Err(error));
-                }
-                self.watches.clear();
+            Some(next) => {
+                next.queue.take_over(moved);
+                self.watches.end_bound();
             }
+            None => self.watches.clear(),
         }
         self.shared.set_state(state);
         for waiter in self.close_waiters.drain(..) {
@@ -185,7 +178,7 @@ impl Session {
         }
     }
 
-    /// Switches this task to the session `next`, keeping the existing watches.
+    /// Switches this task to the session `next`, keeping the remaining watches.
     ///
     /// The client restores the watches before the new session has seen any zxid. As a result, the
     /// server cannot tell which changes the client has missed. It fires every one-shot watch whose
@@ -199,6 +192,7 @@ impl Session {
         let mut session = Session::new(next, self.chain.clone());
         std::mem::swap(&mut session.watches, &mut self.watches);
         session.versions = std::mem::take(&mut self.versions);
+        session.history = std::mem::take(&mut self.history);
         *self = session;
     }
 
@@ -317,108 +311,6 @@ impl Session {
     /// Returns the final state after [`Session::run_unless_ended`] has returned `None`.
     fn interrupted_state(&self) -> SessionState {
         if self.shared.queue.is_closing() { SessionState::Closed } else { SessionState::Expired }
-    }
-
-    /// Tries to connect to the next host.
-    async fn attempt(&mut self) -> Attempt {
-        self.shared.lifecycle.resumed().await;
-        let addresses = &self.shared.config.hosts.addresses;
-        self.address.clone_from(&addresses[self.next_host % addresses.len()]);
-        let address = self.address.clone();
-        self.shared.last_failure.record_attempt(&address);
-        self.next_host = (self.next_host + 1) % addresses.len();
-        // Give each host an equal share of the session timeout. If one host is unresponsive, we
-        // then still have time to try the others before the session expires.
-        let per_host = self.shared.clock.timeout() / u32::try_from(addresses.len()).unwrap_or(1);
-        let limit =
-            per_host.min(self.shared.config.options.connect_timeout).max(Duration::from_secs(1));
-        let attempt = async {
-            loop {
-                match self.handshake(&address, limit).await {
-                    Ok(Attempt::Reconnect) => {}
-                    attempt => return attempt,
-                }
-            }
-        };
-        let failure = match timeout(limit, attempt).await {
-            Ok(Ok(attempt)) => return attempt,
-            Ok(Err(error)) => format!("{address}: {error}"),
-            Err(_) => format!("{address}: no response within {limit:?}"),
-        };
-        tracing::info!("failed to connect to {failure}");
-        self.shared.last_failure.set(failure);
-        Attempt::Failed
-    }
-
-    async fn handshake(&mut self, address: &str, limit: Duration) -> std::io::Result<Attempt> {
-        let shared = self.shared.clone();
-        let mut stream = Stream::connect(address, &shared.config, limit).await?;
-        let mut input = BytesMut::new();
-        let token = shared.identity.token().filter(|_| !self.provisional);
-        let requested_ms = shared.config.options.session_timeout.as_millis();
-        // A server that has lost data does not answer a client that has seen a later zxid. An
-        // overdue session therefore first asks without its zxid, and does not use that connection.
-        let is_overdue = self.presumed_expiry().is_some_and(|at| at <= Instant::now());
-        let is_probe = is_overdue && self.awaits_revalidation();
-        let request = ConnectRequest {
-            protocol_version: 0,
-            last_zxid_seen: if is_probe { 0 } else { self.last_zxid },
-            timeout_ms: i32::try_from(requested_ms).unwrap_or(i32::MAX),
-            session_id: token.map_or(0, |token| token.id),
-            password: Some(Bytes::copy_from_slice(&token.map_or([0; 16], |token| token.password))),
-            read_only: Some(shared.config.options.read_only),
-        };
-        let mut out = BytesMut::new();
-        frame::write(&mut out, |out| request.encode(out));
-        let sent_at = Instant::now();
-        stream.write_all(&out).await?;
-        let body = stream.read_handshake(&mut input, MAX_HANDSHAKE).await?;
-        let response = ConnectResponse::decode(&body).map_err(std::io::Error::other)?;
-        if response.timeout_ms <= 0 {
-            return Ok(Attempt::Expired);
-        }
-        if is_probe {
-            (self.is_revalidated, self.last_acked_at) = (true, sent_at);
-            return Ok(Attempt::Reconnect);
-        }
-        let mut password = [0; 16];
-        let received = response.password.unwrap_or_default();
-        let length = received.len().min(16);
-        password[..length].copy_from_slice(&received[..length]);
-        let token = SessionToken { id: response.session_id, password };
-        let timeout = Duration::from_millis(u64::from(response.timeout_ms.unsigned_abs()));
-        self.read_only = response.read_only == Some(true);
-        self.provisional = self.read_only && request.session_id == 0;
-        shared.identity.set_token(token);
-        shared.clock.set_timeout(timeout);
-        self.record_contact(sent_at);
-        if let Some(sasl) = &shared.config.options.sasl {
-            let xids = [self.xid(), self.xid()];
-            match sasl::authenticate(sasl, &mut stream, &mut input, xids).await {
-                Ok(()) => {}
-                Err(sasl::Failure::Io(error)) => return Err(error),
-                Err(sasl::Failure::Rejected(reason)) => return Ok(Attempt::AuthFailed(reason)),
-            }
-        }
-        let known = self.versions.get(address);
-        let credentials = shared.identity.credentials();
-        let detected = version_detection::detect(&mut stream, &mut input, credentials, known).await;
-        let server_version = match self.versions.record(address, detected) {
-            Ok(server_version) => server_version,
-            Err(version_detection::Failure::Unsupported(_)) => return Ok(Attempt::Reconnect),
-            Err(version_detection::Failure::AuthFailed(reason)) => {
-                return Ok(Attempt::AuthFailed(reason.to_owned()));
-            }
-            Err(version_detection::Failure::Io(error)) => return Err(error),
-        };
-        if !self.provisional {
-            shared.queue.set_established();
-        }
-        shared.set_state(match self.read_only {
-            true => SessionState::ReadOnly,
-            false => SessionState::Connected,
-        });
-        Ok(Attempt::Connected(stream, input, server_version))
     }
 
     /// Serves a connection until it ends. A connection to a read-only server is also abandoned as

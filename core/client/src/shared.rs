@@ -10,6 +10,7 @@ mod identity;
 mod last_failure;
 mod lifecycle;
 mod queue;
+mod sleep;
 mod task;
 
 use std::sync::Arc;
@@ -51,8 +52,8 @@ impl Shared {
 
     /// Creates the state of the client's next session.
     ///
-    /// If `renew_session` is set, the next session takes over the watches and queued calls of this
-    /// session. In that case, the caller passes this session's sink as `sink`.
+    /// If `renew_session` is set, the next session takes over the watches and queued calls that are
+    /// not bound to this session. In that case, the caller passes this session's sink as `sink`.
     pub(crate) fn successor(&self, sink: Option<Arc<dyn Sink>>) -> Shared {
         let Config { options, hosts, connector } = &self.config;
         let options = options.for_new_session(self.identity.credentials());
@@ -69,7 +70,7 @@ impl Shared {
         Shared {
             queue: CallQueue::default(),
             identity: Identity::new(&config.options),
-            clock: SessionClock::new(config.options.session_timeout),
+            clock: SessionClock::new(config.options.session_timeout, config.sleep_clock()),
             last_failure: LastFailure::default(),
             config,
             sink,
@@ -95,7 +96,7 @@ impl Shared {
     pub(crate) fn remove_watch(&self, key: WatchKey) {
         let removal = Call::new(Request::RemoveWatches { ticket: 0 }, Completion::Discard);
         // This fails only if the session has ended, in which case the watch is already gone.
-        let _ = self.enqueue(Call { remove: Some(key), ..removal });
+        let _ = self.enqueue(Call { remove: Some(key), outlives_session: true, ..removal });
     }
 
     /// Queues a call, and sends it from the calling thread if no other call is in flight.

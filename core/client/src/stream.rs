@@ -18,7 +18,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::connector::TlsConnection;
-use crate::hosts::address::resolve;
+use crate::hosts::address::{History, resolve};
 use crate::shared::Config;
 use crate::simulation;
 
@@ -35,15 +35,16 @@ pub(crate) struct Stream {
 impl Stream {
     /// Connects to `address`, and performs the TLS handshake if TLS is enabled. If the host name
     /// resolves to several IP addresses, each address gets an equal share of the time limit
-    /// `limit`.
+    /// `limit`, and those in `history` are tried last.
     pub(crate) async fn connect(
         address: &str,
         config: &Config,
         limit: Duration,
+        history: &mut History,
     ) -> io::Result<Stream> {
         let socket = match &config.options.world {
             Some(world) => Transport::Simulated(world.connect(address).await?),
-            None => Transport::Tcp(connect(address, config, limit).await?),
+            None => Transport::Tcp(connect(address, config, limit, history).await?),
         };
         let tls = match &config.connector {
             Some(connector) => Some(connector.connect(address)?),
@@ -209,16 +210,23 @@ impl Drop for FinalWrite {
     }
 }
 
-/// Resolves `address` and tries the resulting IP addresses in turn. We start at a random address,
-/// so that a single dead address cannot keep the client from reaching the others.
-async fn connect(address: &str, config: &Config, limit: Duration) -> io::Result<TcpStream> {
+/// Resolves `address` and tries the resulting IP addresses in turn. Among the addresses that are
+/// not in `history`, we start at a random one, so that the clients spread over the servers.
+async fn connect(
+    address: &str,
+    config: &Config,
+    limit: Duration,
+    history: &mut History,
+) -> io::Result<TcpStream> {
     let mut addresses = resolve(address).await?;
     let count = addresses.len();
     addresses.rotate_left(config.random(count));
+    history.sort(&mut addresses);
     let per_address = limit / u32::try_from(count).unwrap_or(u32::MAX).max(1);
     let mut failure =
         io::Error::new(ErrorKind::NotFound, "the host name did not resolve to any address");
     for address in addresses {
+        history.record(address);
         match timeout(per_address, TcpStream::connect(address)).await {
             Ok(Ok(socket)) => {
                 socket.set_nodelay(true)?;

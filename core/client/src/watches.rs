@@ -74,6 +74,11 @@ impl Target {
         }
     }
 
+    /// Returns `true` if the watch ends with its session, even if `renew_session` is set.
+    fn is_bound(&self) -> bool {
+        matches!(self, Target::Channel(_, sender) if !sender.outlives_session)
+    }
+
     fn deliver(&self, event: WatchEvent, data: Option<&NodeData>) {
         match self {
             Target::Sink(ticket, sink) => sink.event(*ticket, event),
@@ -327,12 +332,9 @@ impl Watches {
 
     /// Returns the requests that restore all watches, split into batches that any server accepts.
     pub(crate) fn restore_requests(&mut self, relative_zxid: i64) -> Vec<SetWatches2> {
-        for table in &mut self.tables {
-            table.retain(|_, targets| {
-                remove_dropped(targets, &mut self.active);
-                !targets.is_empty()
-            });
-        }
+        // Dropping a receiver queues a removal request, but that request might still be unsent or
+        // might have been lost with the connection.
+        self.end_matching(Target::is_dropped);
         let mut batches = Vec::new();
         let empty = || SetWatches2 { relative_zxid, ..SetWatches2::default() };
         let (mut batch, mut size) = (empty(), 0);
@@ -361,27 +363,31 @@ impl Watches {
         batches
     }
 
-    /// Ends all watches in the order in which they were created. No further events are delivered.
+    /// Ends all watches. No further events are delivered.
     pub(crate) fn clear(&mut self) {
+        self.end_matching(|_| true);
         (self.active, self.merged) = Default::default();
-        let tables = std::mem::take(&mut self.tables);
-        let mut ended: Vec<Target> =
-            tables.into_iter().flat_map(FxHashMap::into_values).flatten().collect();
-        ended.sort_unstable_by_key(Target::key);
-        ended.into_iter().for_each(drop);
     }
-}
 
-/// Removes the watches whose receivers have been dropped. Dropping a receiver queues a removal
-/// request, but that request might still be unsent or might have been lost with the connection.
-fn remove_dropped(targets: &mut Vec<Target>, active: &mut ActiveWatches) {
-    targets.retain(|target| {
-        let dropped = target.is_dropped();
-        if dropped {
-            active.remove(target.key());
+    /// Ends the watches that must not move to the next session.
+    pub(crate) fn end_bound(&mut self) {
+        self.end_matching(Target::is_bound);
+    }
+
+    /// Ends the watches that match `predicate`, in the order in which they were created.
+    fn end_matching(&mut self, predicate: fn(&Target) -> bool) {
+        let mut ended = Vec::new();
+        for table in &mut self.tables {
+            table.retain(|_, targets| {
+                ended.extend(targets.extract_if(.., |target| predicate(target)));
+                !targets.is_empty()
+            });
         }
-        !dropped
-    });
+        ended.sort_unstable_by_key(Target::key);
+        for target in ended {
+            self.active.remove(target.key());
+        }
+    }
 }
 
 /// Returns the client's watch kinds that correspond to the protocol's watcher type `wanted`.
@@ -402,7 +408,7 @@ mod tests {
     }
 
     fn channel(watches: &mut Watches, kind: WatchKind, path: &str, id: u64) -> Receiver {
-        let (sender, receiver) = event_channel(false);
+        let (sender, receiver) = event_channel(false, false);
         let path = watches.begin_add(kind, path, WatchKey::Channel(id));
         watches.add(kind, path, Target::Channel(id, sender));
         receiver

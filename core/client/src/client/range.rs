@@ -37,7 +37,7 @@ impl Client {
     fn get_child_range(&self, path: &str, range: ChildRange) -> Pending<(Vec<String>, Stat)> {
         let request = Request::GetChildren { path: path.to_owned(), watch: false };
         let (sender, receiver) = tokio::sync::oneshot::channel();
-        let call = Call::new(request, Completion::Future(sender));
+        let call = self.call(request, Completion::Future(sender));
         match self.shared().submit(Call { range: Some(Box::new(range)), ..call }) {
             Ok(()) => Pending::waiting(receiver, to_children),
             Err(error) => Pending::rejected(error, to_children),

@@ -99,10 +99,10 @@ impl Client {
     ) -> (Pending<T>, Watch) {
         let shared = self.shared().into_owned();
         let id = shared.next_watch();
-        let (events, event_receiver) = event_channel(wants_data);
+        let (events, event_receiver) = event_channel(wants_data, self.auto_renew);
         let (sender, receiver) = oneshot::channel();
         let watch = Some(Target::Channel(id, events));
-        let call = Call { watch, ..Call::new(request, Completion::Future(sender)) };
+        let call = Call { watch, ..self.call(request, Completion::Future(sender)) };
         let pending = match shared.submit(call) {
             Ok(()) => Pending::waiting(receiver, convert),
             Err(error) => Pending::rejected(error, convert),

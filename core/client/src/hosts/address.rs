@@ -5,6 +5,29 @@ use std::net::{Ipv6Addr, SocketAddr, SocketAddrV6};
 
 use tokio::net::lookup_host;
 
+/// The number of addresses that a [`History`] remembers.
+const MAX_HISTORY: usize = 64;
+
+/// The IP addresses that a client has tried, oldest first. A client only connects again after a
+/// failure, so the latest address is the least likely to work.
+#[derive(Default)]
+pub(crate) struct History(Vec<SocketAddr>);
+
+impl History {
+    pub(crate) fn record(&mut self, address: SocketAddr) {
+        self.0.retain(|tried| *tried != address);
+        if self.0.len() == MAX_HISTORY {
+            self.0.remove(0);
+        }
+        self.0.push(address);
+    }
+
+    /// Moves the addresses that have been tried to the end, with the latest one last.
+    pub(crate) fn sort(&self, addresses: &mut [SocketAddr]) {
+        addresses.sort_by_key(|address| self.0.iter().position(|tried| tried == address));
+    }
+}
+
 /// Returns the host of `address` without brackets, and its zone if it has one. The zone of
 /// `[fe80::1%eth0]:2181` is `eth0`.
 pub(crate) fn host_and_zone(address: &str) -> (&str, Option<&str>) {
@@ -40,6 +63,15 @@ mod tests {
     use super::*;
 
     const LOOPBACK: &str = if cfg!(target_os = "linux") { "lo" } else { "lo0" };
+
+    #[test]
+    fn most_recently_tried_address_comes_last() {
+        let [a, b, c] = [1, 2, 3].map(|host| SocketAddr::from(([127, 0, 0, host], 2181)));
+        let (mut history, mut addresses) = (History::default(), [a, b, c]);
+        [a, b, a].into_iter().for_each(|address| history.record(address));
+        history.sort(&mut addresses);
+        assert_eq!(addresses, [c, b, a]);
+    }
 
     #[tokio::test]
     async fn interface_name_resolves_to_its_index() {

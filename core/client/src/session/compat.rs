@@ -7,7 +7,6 @@ use std::mem;
 
 use pinfold_proto::records::{SetWatches, SetWatches2};
 use pinfold_proto::{AddWatchMode, EventType, OpCode, WatcherType, XID_SET_WATCHES};
-use tokio::time::Instant;
 
 use super::Session;
 use super::connection::{Connection, Disconnect, WRITE_HIGH_WATER};
@@ -131,8 +130,12 @@ impl Session {
                 Aspect::Children => (OpCode::GetChildren2, ReplyKind::Children),
             };
             let offset = connection.next_offset();
-            let mut pending =
-                PendingRequest::new(self.xid(), Completion::Discard, offset, Instant::now());
+            let mut pending = PendingRequest::new(
+                self.xid(),
+                Completion::Discard,
+                offset,
+                self.shared.clock.send_time(),
+            );
             wire::put(&mut connection.out, pending.xid, op, &(&*probe.path, true));
             pending.kind = kind;
             pending.probe = Some(probe);

@@ -219,7 +219,7 @@ impl Session {
                     connection.check_read_timeout(read_timeout)?;
                     if connection.last_sent.elapsed() >= ping_interval {
                         wire::put_header(&mut connection.out, XID_PING, OpCode::Ping);
-                        connection.pings.push_back(Instant::now());
+                        connection.pings.push_back(shared.clock.send_time());
                         connection.last_sent = Instant::now();
                     }
                     let read_deadline = connection.last_received + read_timeout;
@@ -248,7 +248,7 @@ impl Session {
         let mut calls = std::mem::take(&mut self.calls);
         self.shared.queue.take_all(&mut calls);
         if !calls.is_empty() {
-            let now = Instant::now();
+            let now = self.shared.clock.send_time();
             let mut pending = calls.drain(..);
             while !connection.emulated.is_loading()
                 && let Some(call) = pending.next()
@@ -276,6 +276,7 @@ impl Session {
         pending.is_write = request.is_write();
         pending.is_close = request == Request::Close;
         pending.lost_connections = lost_connections;
+        pending.outlives_session = call.outlives_session;
         pending.range = range;
         match remove {
             Some(key) => self.send_removal(connection, &mut pending, key),

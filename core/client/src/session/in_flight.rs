@@ -49,6 +49,8 @@ pub(crate) struct PendingRequest {
     pub(crate) sent_at: Instant,
     /// The number of connections that were lost while this request was in flight.
     pub(crate) lost_connections: u8,
+    /// The value of [`Call::outlives_session`], for a read that has to be sent again.
+    pub(crate) outlives_session: bool,
 }
 
 impl PendingRequest {
@@ -74,6 +76,7 @@ impl PendingRequest {
             offset,
             sent_at: now,
             lost_connections: 0,
+            outlives_session: false,
         }
     }
 
@@ -91,6 +94,7 @@ impl PendingRequest {
             watch,
             range: self.range,
             lost_connections,
+            outlives_session: self.outlives_session,
             ..Call::new(request, self.completion)
         })
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use tokio::time::{sleep, timeout};
 
+use crate::hosts::address::History;
 use crate::shared::Config;
 use crate::stream::Stream;
 
@@ -44,7 +45,8 @@ pub(super) async fn find(config: &Config, current: usize) -> usize {
 
 /// Sends the four-letter word `isro`, which every server with a read-only mode supports.
 async fn is_writable(address: &str, config: &Config) -> io::Result<bool> {
-    let mut stream = Stream::connect(address, config, CHECK_TIMEOUT).await?;
+    let mut stream =
+        Stream::connect(address, config, CHECK_TIMEOUT, &mut History::default()).await?;
     stream.write_all(b"isro").await?;
     let mut response = BytesMut::new();
     while response.len() < 2 {

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::sleep::SleepClock;
+
 /// The value of `server_clock_ms` until a server has reported its time.
 const UNKNOWN: i64 = i64::MIN;
 
@@ -15,18 +17,29 @@ pub(crate) struct SessionClock {
     /// The instant at which this clock was created.
     base: Instant,
     /// The time at which the client sent its most recently answered request, in microseconds after
-    /// `base`.
+    /// `base`. This includes the suspensions of the machine before that request.
     last_contact_us: AtomicU64,
+    sleep_clock: SleepClock,
+    /// The value of `sleep_clock` at `base`.
+    base_sleep_us: i64,
+    /// The suspensions since `base` that [`SessionClock::send_time`] has seen, in microseconds.
+    known_sleep_us: AtomicU64,
+    /// The time at which `known_sleep_us` last grew, in microseconds after `base`.
+    awake_since_us: AtomicU64,
     /// The servers' time at `base`, in milliseconds since the Unix epoch.
     server_clock_ms: AtomicI64,
 }
 
 impl SessionClock {
-    pub(super) fn new(timeout: Duration) -> SessionClock {
+    pub(super) fn new(timeout: Duration, sleep_clock: SleepClock) -> SessionClock {
         SessionClock {
             timeout_ms: AtomicU32::new(saturating_millis(timeout)),
             base: Instant::now(),
             last_contact_us: AtomicU64::new(0),
+            sleep_clock,
+            base_sleep_us: sleep_clock(),
+            known_sleep_us: AtomicU64::new(0),
+            awake_since_us: AtomicU64::new(0),
             server_clock_ms: AtomicI64::new(UNKNOWN),
         }
     }
@@ -39,15 +52,40 @@ impl SessionClock {
         self.timeout_ms.store(saturating_millis(timeout), Ordering::Relaxed);
     }
 
-    /// Records that a server answered a request that was sent at `sent_at`.
-    pub(crate) fn record_contact(&self, sent_at: Instant) {
-        let since = sent_at.saturating_duration_since(self.base).as_micros();
-        self.last_contact_us.fetch_max(u64::try_from(since).unwrap_or(0), Ordering::Relaxed);
+    /// Returns the current time, for a request that the session task is about to send.
+    pub(crate) fn send_time(&self) -> Instant {
+        let (sleep_us, now) = (self.sleep_us(), Instant::now());
+        if sleep_us > self.known_sleep_us.load(Ordering::Relaxed) {
+            self.known_sleep_us.store(sleep_us, Ordering::Relaxed);
+            self.awake_since_us.store(self.micros_until(now), Ordering::Relaxed);
+        }
+        now
     }
 
-    /// Returns the time at which the client sent its most recently answered request.
+    /// Records that a server answered a request that was sent at `sent_at`.
+    pub(crate) fn record_contact(&self, sent_at: Instant) {
+        let sent_us = self.micros_until(sent_at);
+        // A request from before the latest suspension proves nothing about the time after it.
+        if sent_us >= self.awake_since_us.load(Ordering::Relaxed) {
+            let sleep_us = self.known_sleep_us.load(Ordering::Relaxed);
+            self.last_contact_us.fetch_max(sent_us + sleep_us, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns the time at which the client sent its most recently answered request, moved back by
+    /// the time for which the machine has been suspended since then.
     pub(crate) fn last_contact(&self) -> Instant {
-        self.base + Duration::from_micros(self.last_contact_us.load(Ordering::Relaxed))
+        let contact = Duration::from_micros(self.last_contact_us.load(Ordering::Relaxed));
+        self.base + contact - Duration::from_micros(self.sleep_us())
+    }
+
+    /// Returns how long the machine has been suspended since `base`, in microseconds.
+    fn sleep_us(&self) -> u64 {
+        u64::try_from((self.sleep_clock)() - self.base_sleep_us).unwrap_or(0)
+    }
+
+    fn micros_until(&self, instant: Instant) -> u64 {
+        u64::try_from(instant.saturating_duration_since(self.base).as_micros()).unwrap_or(0)
     }
 
     /// Records the servers' current time, in milliseconds since the Unix epoch. Values that are not
@@ -73,4 +111,26 @@ impl SessionClock {
 
 fn saturating_millis(duration: Duration) -> u32 {
     u32::try_from(duration.as_millis()).unwrap_or(u32::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn suspension_of_the_machine_counts_as_silence() {
+        const HOUR: Duration = Duration::from_secs(3_600);
+        static SLEEP_US: AtomicI64 = AtomicI64::new(7);
+        let clock = SessionClock::new(HOUR, || SLEEP_US.load(Ordering::Relaxed));
+        let before = clock.send_time();
+        SLEEP_US.fetch_add(HOUR.as_micros() as i64, Ordering::Relaxed);
+        assert!(clock.last_contact().elapsed() >= HOUR);
+        // The reply to a request from before the suspension does not end the silence.
+        while before.elapsed() < Duration::from_micros(2) {}
+        let after = clock.send_time();
+        clock.record_contact(before);
+        assert!(clock.last_contact().elapsed() >= HOUR);
+        clock.record_contact(after);
+        assert!(after - clock.last_contact() <= Duration::from_micros(1));
+    }
 }

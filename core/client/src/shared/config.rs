@@ -3,6 +3,7 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::default_acl;
+use super::sleep::{SleepClock, total_sleep_us};
 use crate::connector::Connector;
 use crate::hosts::Hosts;
 use crate::{ClientBuilder, Error, ErrorKind};
@@ -58,6 +59,19 @@ impl Config {
             chunk.copy_from_slice(&world.random().to_ne_bytes()[..chunk.len()]);
         }
         true
+    }
+
+    /// Returns `true` if the simulation has planted the bug called `name`.
+    pub(crate) fn is_planted(&self, name: &str) -> bool {
+        self.options.world.as_ref().is_some_and(|world| world.is_planted(name))
+    }
+
+    /// Returns the source of the time that the machine has spent suspended.
+    pub(super) fn sleep_clock(&self) -> SleepClock {
+        match self.options.world {
+            Some(_) => || 0,
+            None => total_sleep_us,
+        }
     }
 
     /// Returns the client's wall-clock time in milliseconds since the Unix epoch.

@@ -29,6 +29,8 @@ pub(crate) struct Call {
     pub(crate) queued_at: Option<Instant>,
     /// The number of connections that were lost while the call was in flight.
     pub(crate) lost_connections: u8,
+    /// Whether the call moves to the next session if this one expires before the call is sent.
+    pub(crate) outlives_session: bool,
 }
 
 impl Call {
@@ -41,6 +43,7 @@ impl Call {
             range: None,
             queued_at: None,
             lost_connections: 0,
+            outlives_session: false,
         }
     }
 

@@ -5,6 +5,7 @@ use std::io::{self, ErrorKind};
 use bytes::BytesMut;
 
 use crate::Options;
+use crate::hosts::address::History;
 use crate::shared::Config;
 use crate::stream::Stream;
 
@@ -23,7 +24,7 @@ const READ_BYTES: usize = 16 << 10;
 pub async fn four_letter_word(options: Options, word: &str) -> io::Result<String> {
     let config = Config::load(options).map_err(io::Error::other)?;
     let (address, limit) = (&config.hosts.addresses[0], config.options.connect_timeout);
-    let mut stream = Stream::connect(address, &config, limit).await?;
+    let mut stream = Stream::connect(address, &config, limit, &mut History::default()).await?;
     stream.write_all(word.as_bytes()).await?;
     let mut response = BytesMut::new();
     while response.len() <= MAX_RESPONSE_BYTES {

@@ -17,10 +17,14 @@ pub(crate) type NodeData = (Bytes, Stat);
 pub(crate) type Queued = (WatchEvent, Option<Box<NodeData>>);
 
 /// Creates a channel. It has no capacity of its own, because the watch table enforces the limit.
-pub(crate) fn event_channel(wants_data: bool) -> (EventSender, EventReceiver) {
+pub(crate) fn event_channel(
+    wants_data: bool,
+    outlives_session: bool,
+) -> (EventSender, EventReceiver) {
     let (sender, receiver) = mpsc::unbounded_channel();
     let unread = Arc::<AtomicUsize>::default();
-    (EventSender { sender, unread: unread.clone(), wants_data }, EventReceiver { receiver, unread })
+    let sender = EventSender { sender, unread: unread.clone(), wants_data, outlives_session };
+    (sender, EventReceiver { receiver, unread })
 }
 
 #[derive(Clone)]
@@ -29,6 +33,8 @@ pub(crate) struct EventSender {
     unread: Arc<AtomicUsize>,
     /// Whether the watch asks for the data of each created node.
     pub(crate) wants_data: bool,
+    /// Whether the watch moves to the next session when this one expires.
+    pub(crate) outlives_session: bool,
 }
 
 impl EventSender {

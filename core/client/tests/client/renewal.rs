@@ -1,12 +1,15 @@
-//! Tests how a client continues in a new session after an expiry.
+//! Tests how a client keeps its session, and how it continues in a new one after an expiry.
 
 use std::time::Duration;
 
 use pinfold_client::{
-    Acl, AddWatchMode, Client, CreateMode, ErrorCode, EventKind, Options, SessionState,
+    Acl, AddWatchMode, Client, CreateMode, ErrorCode, EventKind, Options, Pending, SessionState,
+    Stat,
 };
 use pinfold_server::embedded::Server;
 use pinfold_testkit::relay::Relay;
+use tokio::io::copy_bidirectional;
+use tokio::net::{TcpListener, TcpStream};
 
 use crate::{client, options};
 
@@ -87,4 +90,61 @@ async fn renew_session_keeps_queued_requests_and_watches() {
     assert!(error.is(ErrorCode::NoWatcher), "{error}");
     client.close().await.unwrap();
     assert!(client.exists("/").await.unwrap_err().code() == -1000);
+}
+
+#[tokio::test]
+async fn calls_and_watches_of_a_bound_handle_end_with_their_session() {
+    let fixture = Fixture::new(true).await;
+    let (client, bound) = (&fixture.client, fixture.client.living());
+    let mut watch = bound.add_watch("/bound", AddWatchMode::Persistent).await.unwrap();
+    let mut states = bound.states();
+    fixture.relay.close();
+    states.wait_for(|state| *state != SessionState::Connected).await.unwrap();
+    let create = bound.create("/bound", "", CreateMode::Ephemeral, &Acl::open_unsafe());
+    states.wait_for(|state| *state == SessionState::Expired).await.unwrap();
+    fixture.relay.open();
+    assert!(create.await.unwrap_err().is(ErrorCode::SessionExpired));
+    assert_eq!(watch.next().await, None);
+    assert_eq!(client.exists("/bound").await.unwrap(), None);
+}
+
+/// The first reconnection is never answered, as by a frozen server behind a load balancer.
+#[tokio::test]
+async fn unanswered_handshake_leaves_time_for_another_attempt() {
+    let server = crate::server();
+    let balancer = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let session_timeout = Duration::from_secs(4);
+    let config = Options { session_timeout, ..options(balancer.local_addr().unwrap().to_string()) };
+    let client = Client::start(config, None).unwrap();
+    let forward_until = async |done: Pending<Option<Stat>>| {
+        let mut near = balancer.accept().await.unwrap().0;
+        let mut far = TcpStream::connect(server.address()).await.unwrap();
+        tokio::select! {
+            _ = copy_bidirectional(&mut near, &mut far) => panic!("the connection has ended"),
+            done = done => done.unwrap(),
+        }
+    };
+    forward_until(client.exists("/")).await;
+    let (_frozen, expires_at) = (balancer.accept().await.unwrap(), client.expires_at());
+    forward_until(client.exists("/")).await;
+    assert!(client.last_contact() < expires_at);
+}
+
+#[tokio::test]
+async fn session_keeps_its_timeout_when_the_limits_of_the_server_change() {
+    let data_dir = tempfile::tempdir().unwrap();
+    let start = |listen: &str, max_ms: &str| {
+        let server = Server::builder().data_dir(data_dir.path()).listen(listen);
+        server.property("maxSessionTimeout", max_ms).unwrap().start().unwrap()
+    };
+    let mut server = start("127.0.0.1:0", "30000");
+    let address = server.address();
+    let config = Options { session_timeout: Duration::from_secs(40), ..options(&address) };
+    let client = Client::connect(config).await.unwrap();
+    for max_ms in ["10000", "40000"] {
+        drop(server);
+        server = start(&address, max_ms);
+        client.repeat_freely(|| client.sync("/")).await.unwrap();
+        assert_eq!(client.session_timeout(), Duration::from_secs(30), "{max_ms}");
+    }
 }

@@ -1,0 +1,166 @@
+//! One attempt to connect a session: the choice of a host, the time limit and the handshake.
+
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use pinfold_proto::frame;
+use pinfold_proto::records::{ConnectRequest, ConnectResponse};
+use tokio::time::{Instant, timeout};
+
+use super::{Session, version_detection};
+use crate::stream::Stream;
+use crate::wire::ServerVersion;
+use crate::{SessionState, SessionToken, sasl};
+
+/// The maximum size of a handshake response, in bytes.
+const MAX_HANDSHAKE: usize = 1024;
+/// The shortest time limit of a connection attempt.
+const MIN_ATTEMPT: Duration = Duration::from_secs(1);
+
+/// The result of a connection attempt.
+pub(super) enum Attempt {
+    /// The handshake succeeded. Contains the stream, any bytes received after the handshake, and
+    /// the server's protocol version.
+    Connected(Stream, BytesMut, ServerVersion),
+    /// The server closed the connection during version detection, so the client must connect again.
+    Reconnect,
+    /// The server reported that the session has expired.
+    Expired,
+    /// Authentication failed for the given reason. Trying another server would not help.
+    AuthFailed(String),
+    Failed,
+}
+
+impl Session {
+    /// Tries to connect to the next host.
+    pub(super) async fn attempt(&mut self) -> Attempt {
+        self.shared.lifecycle.resumed().await;
+        let addresses = &self.shared.config.hosts.addresses;
+        self.address.clone_from(&addresses[self.next_host % addresses.len()]);
+        let address = self.address.clone();
+        self.shared.last_failure.record_attempt(&address);
+        self.next_host = (self.next_host + 1) % addresses.len();
+        // Give each host an equal share of the session timeout. If one host is unresponsive, we
+        // then still have time to try the others before the session expires.
+        let per_host = self.shared.clock.timeout() / u32::try_from(addresses.len()).unwrap_or(1);
+        let limit = per_host.min(self.shared.config.options.connect_timeout).max(MIN_ATTEMPT);
+        let (started, total_limit) = (Instant::now(), self.leave_time_for_retry(limit));
+        let attempt = async {
+            loop {
+                match self.handshake(&address, limit).await {
+                    Ok(Attempt::Reconnect) => {}
+                    attempt => return attempt,
+                }
+            }
+        };
+        let failure = match timeout(total_limit, attempt).await {
+            Ok(Ok(attempt)) => {
+                self.attempt_duration = Some(started.elapsed());
+                return attempt;
+            }
+            Ok(Err(error)) => format!("{address}: {error}"),
+            Err(_) => format!("{address}: no response within {total_limit:.1?}"),
+        };
+        tracing::info!("failed to connect to {failure}");
+        self.shared.last_failure.set(failure);
+        Attempt::Failed
+    }
+
+    /// Shortens the time limit of a connection attempt to half of the time for which the session is
+    /// still certain to live.
+    ///
+    /// One host can stand for several servers, through DNS or a load balancer. If one of them
+    /// hangs, the client can then reach another before it has to give up its locks.
+    fn leave_time_for_retry(&self, limit: Duration) -> Duration {
+        let clock = &self.shared.clock;
+        let remaining = clock.timeout().saturating_sub(clock.last_contact().elapsed());
+        match self.attempt_duration {
+            // A distant server must still have time to answer.
+            Some(usual) if !remaining.is_zero() => {
+                limit.min((remaining / 2).max(usual * 2).max(MIN_ATTEMPT))
+            }
+            _ => limit,
+        }
+    }
+
+    async fn handshake(&mut self, address: &str, limit: Duration) -> std::io::Result<Attempt> {
+        let shared = self.shared.clone();
+        let mut stream = Stream::connect(address, &shared.config, limit, &mut self.history).await?;
+        let mut input = BytesMut::new();
+        let token = shared.identity.token().filter(|_| !self.provisional);
+        let requested_ms = shared.config.options.session_timeout.as_millis();
+        // A server that has lost data does not answer a client that has seen a later zxid. An
+        // overdue session therefore first asks without its zxid, and does not use that connection.
+        let is_overdue = self.presumed_expiry().is_some_and(|at| at <= Instant::now());
+        let is_probe = is_overdue && self.awaits_revalidation();
+        let request = ConnectRequest {
+            protocol_version: 0,
+            last_zxid_seen: if is_probe { 0 } else { self.last_zxid },
+            timeout_ms: i32::try_from(requested_ms).unwrap_or(i32::MAX),
+            session_id: token.map_or(0, |token| token.id),
+            password: Some(Bytes::copy_from_slice(&token.map_or([0; 16], |token| token.password))),
+            read_only: Some(shared.config.options.read_only),
+        };
+        let mut out = BytesMut::new();
+        frame::write(&mut out, |out| request.encode(out));
+        let sent_at = shared.clock.send_time();
+        stream.write_all(&out).await?;
+        let body = stream.read_handshake(&mut input, MAX_HANDSHAKE).await?;
+        let response = ConnectResponse::decode(&body).map_err(std::io::Error::other)?;
+        if response.timeout_ms <= 0 {
+            return Ok(Attempt::Expired);
+        }
+        if is_probe {
+            (self.is_revalidated, self.last_acked_at) = (true, sent_at);
+            return Ok(Attempt::Reconnect);
+        }
+        let mut password = [0; 16];
+        let received = response.password.unwrap_or_default();
+        let length = received.len().min(16);
+        password[..length].copy_from_slice(&received[..length]);
+        let token = SessionToken { id: response.session_id, password };
+        self.read_only = response.read_only == Some(true);
+        self.provisional = self.read_only && request.session_id == 0;
+        shared.identity.set_token(token);
+        self.adopt_timeout(response.timeout_ms, request.session_id != 0);
+        self.record_contact(sent_at);
+        if let Some(sasl) = &shared.config.options.sasl {
+            let xids = [self.xid(), self.xid()];
+            match sasl::authenticate(sasl, &mut stream, &mut input, xids).await {
+                Ok(()) => {}
+                Err(sasl::Failure::Io(error)) => return Err(error),
+                Err(sasl::Failure::Rejected(reason)) => return Ok(Attempt::AuthFailed(reason)),
+            }
+        }
+        let known = self.versions.get(address);
+        let credentials = shared.identity.credentials();
+        let detected = version_detection::detect(&mut stream, &mut input, credentials, known).await;
+        let server_version = match self.versions.record(address, detected) {
+            Ok(server_version) => server_version,
+            Err(version_detection::Failure::Unsupported(_)) => return Ok(Attempt::Reconnect),
+            Err(version_detection::Failure::AuthFailed(reason)) => {
+                return Ok(Attempt::AuthFailed(reason.to_owned()));
+            }
+            Err(version_detection::Failure::Io(error)) => return Err(error),
+        };
+        if !self.provisional {
+            shared.queue.set_established();
+        }
+        shared.set_state(match self.read_only {
+            true => SessionState::ReadOnly,
+            false => SessionState::Connected,
+        });
+        Ok(Attempt::Connected(stream, input, server_version))
+    }
+
+    /// Stores the session timeout from the response to a handshake.
+    fn adopt_timeout(&self, timeout_ms: i32, is_resumed: bool) {
+        let mut timeout = Duration::from_millis(u64::from(timeout_ms.unsigned_abs()));
+        if is_resumed && self.attempt_duration.is_some() {
+            // Do not rely on a longer timeout than before. A read-only server cannot grant one, and
+            // a server that lags may shorten it again in a handshake whose reply is lost.
+            timeout = timeout.min(self.shared.clock.timeout());
+        }
+        self.shared.clock.set_timeout(timeout);
+    }
+}
