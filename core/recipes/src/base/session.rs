@@ -8,8 +8,9 @@ use crate::base::failpoint::{Failpoint, is_planted};
 /// The cause of a failed request, which determines how to retry it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ErrorClass {
-    /// The client is disconnected, or has too many requests in flight. The server may have applied
-    /// the request. To find out, the caller must read the affected znodes after reconnecting.
+    /// The client is disconnected, is connected to a read-only server, or has too many requests in
+    /// flight. The server may have applied the request. To find out, the caller must read the
+    /// affected znodes after reconnecting.
     Connection,
     /// The session has ended, which releases every lock and claim that it held.
     Session,
@@ -21,7 +22,7 @@ pub(crate) enum ErrorClass {
 pub(crate) fn classify(error: &Error) -> ErrorClass {
     match (error.outcome(), error.kind()) {
         (Outcome::SessionOver, _) | (_, ErrorKind::Closed) => ErrorClass::Session,
-        (_, ErrorKind::Protocol(ErrorCode::ConnectionLoss))
+        (_, ErrorKind::Protocol(ErrorCode::ConnectionLoss | ErrorCode::NotReadOnly))
         | (_, ErrorKind::NotConnected | ErrorKind::InFlightFull) => ErrorClass::Connection,
         (Outcome::MaybeApplied, _) => ErrorClass::Connection,
         (Outcome::NotApplied, _) => ErrorClass::Rejected,
@@ -89,7 +90,8 @@ pub(crate) fn is_own_session(client: &Client, owner: i64) -> bool {
     owner != 0 && (is_own || is_planted(client, Failpoint::SkipOwnerCheck))
 }
 
-/// Waits until the session is connected to a server.
+/// Waits until the session is connected to a server that accepts writes. A session's first
+/// connection also ends the wait if it is read-only.
 ///
 /// # Errors
 /// Returns an error if the session ends, or if its first connection times out.

@@ -10,9 +10,10 @@ use pinfold_recipes::{
     Queue, SubmitOptions, TaskQueue, TreeCache,
 };
 use pinfold_server::embedded::Server;
+use pinfold_testkit::ensemble::Ensemble;
 use pinfold_testkit::relay::Relay;
 
-use crate::fixture::{Fixture, connect_with_short_session, wait_for_expiry};
+use crate::fixture::{Fixture, SESSION_TIMEOUT, connect_with_short_session, wait_for_expiry};
 
 /// Connects a client through a proxy that the test can close.
 async fn connect_via_proxy(fixture: &Fixture) -> (Relay, Client) {
@@ -147,4 +148,45 @@ async fn client_closed_after_expiry_stays_closed() {
     assert!(LeaderElection::new(client.clone(), "/closed").terms("").next().await.is_err());
     let cache = TreeCache::start(client, "/closed", None).unwrap();
     while cache.next().await.is_some() {}
+}
+
+#[tokio::test]
+async fn campaign_during_an_outage_leaves_no_candidate_in_a_renewed_session() {
+    let fixture = Fixture::start();
+    let (path, relay) = (fixture.root("outage"), fixture.proxy());
+    let (session_timeout, renew_session) = (SESSION_TIMEOUT, true);
+    let options = Options { session_timeout, renew_session, ..Options::new(relay.address()) };
+    let client = Client::connect(options).await.unwrap();
+    let election = LeaderElection::new(client.clone(), &path);
+    let (mut terms, first_session) = (election.terms(""), client.living());
+    let term = terms.next().await.unwrap();
+    relay.close();
+    term.lost().await;
+    drop(term);
+    let heal = async {
+        wait_for_expiry(&first_session).await;
+        relay.open();
+    };
+    let (term, ()) = tokio::join!(biased; terms.next(), heal);
+    assert!(term.unwrap().is_held());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn release_on_a_read_only_server_completes_when_the_quorum_returns() {
+    let mut ensemble = Ensemble::with(2, "readonlymode.enabled=true\n");
+    let options = Options { read_only: true, ..Options::new(ensemble.address(0)) };
+    let client = Client::connect(options).await.unwrap();
+    let lock = Lock::new(client.clone(), "/lock");
+    let hold = lock.acquire(Bytes::new()).await.unwrap();
+    ensemble.stop(1);
+    client.states().wait_for(|state| *state == SessionState::ReadOnly).await.unwrap();
+    let heal = async {
+        // The delete was sent before this read, so it has been rejected.
+        client.exists("/").await.unwrap();
+        tokio::task::block_in_place(|| ensemble.start(1));
+    };
+    let (released, ()) = tokio::join!(biased; hold.release(), heal);
+    // On a slow machine, the session can expire before the quorum returns.
+    assert!(released.err().is_none_or(|error| error.name() == "SESSION_EXPIRED"));
+    assert!(lock.acquire(Bytes::new()).await.unwrap().is_held());
 }
