@@ -43,8 +43,8 @@
 //!    as an error or an event, and is never hidden by a retry.
 //! 2. A claim counts as held only after its `ephemeralOwner` has been checked against the current
 //!    session.
-//! 3. The fencing token is the czxid of the claim's znode. A guarded write checks that znode in the
-//!    same multi.
+//! 3. The fencing token is the czxid of the claim's znode. A guarded write checks, in the same
+//!    multi, a znode of the claim whose name is never reused.
 //! 4. Each attempt to acquire a claim uses a unique name.
 //! 5. A task result is committed in a single multi, which checks the claim, creates the result
 //!    under the task's ID and deletes the assignment.

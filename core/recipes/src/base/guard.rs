@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::select_all;
 use pinfold_client::Client;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -23,13 +24,20 @@ pub(crate) struct Guard {
 impl Guard {
     /// Starts monitoring the znode at `path` that was created with `czxid`.
     pub(crate) fn start(client: &Client, path: &str, czxid: i64) -> Guard {
+        Guard::start_all(client, vec![path.to_owned()], czxid)
+    }
+
+    /// Starts monitoring the znodes that one multi has created with `czxid`. The loss of one is the
+    /// loss of all, after which the guard deletes the others in the order of `paths`.
+    pub(crate) fn start_all(client: &Client, paths: Vec<String>, czxid: i64) -> Guard {
         let (lost_tx, lost) = watch::channel(None);
-        let (task_client, task_path) = (client.clone(), path.to_owned());
+        let task_client = client.clone();
         let task = tokio::spawn(async move {
+            let removals = paths.iter().map(|path| wait_for_removal(&task_client, path, czxid));
             let reason = tokio::select! {
                 reason = wait_for_session_lapse(&task_client) => reason,
-                () = wait_for_removal(&task_client, &task_path, czxid) => {
-                    format!("{task_path} was removed")
+                (_, index, _) = select_all(removals.map(Box::pin)) => {
+                    format!("{} was removed", paths[index])
                 }
             };
             lost_tx.send_replace(Some(reason));
@@ -39,16 +47,15 @@ impl Guard {
             // We must delete the abandoned znode ourselves, because the session may survive the
             // outage. A leftover znode would block all other contenders, including this client's
             // own later attempts.
-            let deleted = retry_on_disconnect(&task_client, || {
-                delete_if_czxid(&task_client, &task_path, czxid)
-            })
-            .await;
-            if let Err(error) = deleted {
-                tracing::debug!(
-                    %error,
-                    path = task_path,
-                    "cannot delete a lost claim; it remains until the session ends"
-                );
+            for path in &paths {
+                let delete = || delete_if_czxid(&task_client, path, czxid);
+                if let Err(error) = retry_on_disconnect(&task_client, delete).await {
+                    tracing::debug!(
+                        %error,
+                        path,
+                        "cannot delete a lost claim; it remains until the session ends"
+                    );
+                }
             }
         });
         Guard { client: client.clone(), lost, task }
@@ -135,8 +142,8 @@ pub(crate) async fn wait_for_session_lapse(client: &Client) -> String {
         }
         let expires_at = deadline(client);
         if Instant::now() >= expires_at {
-            let silence = last_contact(client).elapsed();
-            return format!("no response from the server for {} ms", silence.as_millis());
+            let silence = last_contact(client).elapsed().as_millis();
+            return format!("no response from the server to any request of the last {silence} ms");
         }
         tokio::select! {
             () = tokio::time::sleep_until(expires_at) => {}

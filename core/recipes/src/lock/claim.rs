@@ -1,18 +1,24 @@
 //! An exclusive claim, represented by an ephemeral znode with a well-known name. The client that
 //! creates the znode holds the claim.
 //!
-//! The znode's data is unique to each attempt to acquire the claim. After a lost reply, the client
-//! reads the data to find out whether the znode is its own.
+//! ```text
+//! <path>          ephemeral; the claim, which holds the owner and a unique ID
+//! <path>~<guid>   ephemeral; the fence, created and deleted together with the claim
+//! ```
 //!
-//! If a claim is deleted externally, another client can recreate it before the old holder notices.
-//! The old holder might then still send writes. To reduce this risk, each claim's znode starts at
-//! one of eight random versions, and the holder's guarded writes check that version. The server
-//! therefore rejects seven out of eight writes from an old holder.
+//! After a lost reply, the client reads the claim's data to find out whether the claim is its own.
+//!
+//! The next holder's claim has the same name, so a guarded write cannot rely on that name. It
+//! checks the fence, whose name is never reused. The claim alone decides who the holder is, so
+//! clients that create no fence can share the resource.
+//!
+//! An operator may delete a claim but not its fence. For that case, each claim starts at one of
+//! eight random versions, and guarded writes check that version too.
 
 use bytes::Bytes;
 use pinfold_client::ErrorCode::{BadVersion, NoAuth, NoNode, NodeExists};
 use pinfold_client::ErrorKind::Protocol;
-use pinfold_client::{Client, CreateMode, Error, MultiOp, MultiResult, Stat};
+use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, MultiResult, Stat};
 use tokio::runtime::Handle;
 
 use crate::base::retry::{create_once, retry_on_disconnect};
@@ -21,12 +27,17 @@ use crate::base::session::{
 };
 use crate::base::znode::{create_at_version_ops, none_if_missing};
 
-/// A claim on a well-known path. Dropping it deletes the znode, even if the create is still in
+/// The character between the claim's name and the unique ID in the name of a fence.
+pub(crate) const FENCE_SEPARATOR: char = '~';
+
+/// A claim on a well-known path. Dropping it deletes its znodes, even if the create is still in
 /// flight.
 #[derive(Debug)]
 pub(crate) struct EphemeralClaim {
     pub(crate) client: Client,
     pub(crate) path: String,
+    /// The path of the fence, which is unique to this attempt.
+    pub(crate) fence: String,
     /// The znode's data, which is unique to this attempt.
     data: Bytes,
     /// The version of the znode, which is chosen at random and never changes.
@@ -58,6 +69,7 @@ impl EphemeralClaim {
         let mut claim = EphemeralClaim {
             client: client.clone(),
             path: path.to_owned(),
+            fence: format!("{path}{FENCE_SEPARATOR}{attempt}"),
             version: u8::from_str_radix(&attempt[..1], 16).map_or(0, |digit| i32::from(digit % 8)),
             data: Bytes::from(format!("{owner}{attempt}")),
             czxid: None,
@@ -91,7 +103,17 @@ impl EphemeralClaim {
         let (path, data, version) = (self.path.clone(), self.data.clone(), self.version);
         let required = MultiOp::Check { path: required.to_owned(), version: -1 };
         let create = create_at_version_ops(path, CreateMode::Ephemeral, data, version);
-        std::iter::once(required).chain(create).collect()
+        let fence = MultiOp::create(&self.fence, "", CreateMode::Ephemeral, &Acl::client_default());
+        std::iter::once(required).chain(create).chain([fence]).collect()
+    }
+
+    /// Returns the operations that delete the fence and the claim. They fail if the claim has
+    /// ended.
+    pub(crate) fn delete_ops(&self) -> Vec<MultiOp> {
+        vec![
+            MultiOp::Delete { path: self.fence.clone(), version: -1 },
+            MultiOp::Delete { path: self.path.clone(), version: self.version },
+        ]
     }
 
     /// Verifies that the znode belongs to this session. The claim does not count as held until this
@@ -131,25 +153,41 @@ impl EphemeralClaim {
         self.withdrawn = true;
     }
 
-    /// Deletes the znode if it still belongs to this attempt.
+    /// Deletes the znodes that still belong to this attempt.
     ///
     /// If the future is dropped early, dropping the claim finishes the delete in the background.
     pub(crate) async fn withdraw(&mut self) -> Result<(), Error> {
-        self.delete_znode().await?;
+        self.delete_znodes().await?;
         self.withdrawn = true;
         Ok(())
     }
 
-    /// Deletes the znode like [`EphemeralClaim::withdraw`], but does not record that it is gone.
-    pub(crate) async fn delete_znode(&self) -> Result<(), Error> {
-        while let Some(stat) = self.find().await? {
-            match self.client.delete(&self.path, stat.version).await {
+    /// Deletes the znodes like [`EphemeralClaim::withdraw`], but does not record that they are
+    /// gone.
+    pub(crate) async fn delete_znodes(&self) -> Result<(), Error> {
+        let client = &self.client;
+        while self.find().await?.is_some() {
+            let mut deleted = client.multi(self.delete_ops()).await.map(drop);
+            if deleted.as_ref().is_err_and(|error| error.op_index().is_some()) {
+                // Another client has deleted or modified one of the two znodes.
+                self.delete_fence().await?;
+                deleted = match self.find().await? {
+                    Some(stat) => client.delete(&self.path, stat.version).await,
+                    None => Ok(()),
+                };
+            }
+            match deleted {
                 Err(error) if classify(&error) == ErrorClass::Connection => {}
                 Err(error) if matches!(error.kind(), Protocol(NoNode | BadVersion)) => {}
-                outcome => outcome?,
+                outcome => return outcome,
             }
         }
-        Ok(())
+        self.delete_fence().await
+    }
+
+    async fn delete_fence(&self) -> Result<(), Error> {
+        let deleted = retry_on_disconnect(&self.client, || self.client.delete(&self.fence, -1));
+        none_if_missing(deleted.await).map(drop)
     }
 }
 
@@ -161,6 +199,7 @@ impl Drop for EphemeralClaim {
         let mut detached = EphemeralClaim {
             client: self.client.clone(),
             path: std::mem::take(&mut self.path),
+            fence: std::mem::take(&mut self.fence),
             data: std::mem::take(&mut self.data),
             version: self.version,
             czxid: self.czxid,

@@ -21,9 +21,6 @@ pub struct Hold {
     kind: Kind,
     client: Client,
     path: String,
-    /// The version that the hold's znode must have for a guarded write to succeed. We use -1 (any
-    /// version) if the znode's name can never be reused.
-    version: i32,
     token: i64,
     guard: Guard,
 }
@@ -41,13 +38,13 @@ impl Hold {
         let (path, token) = contender.znode();
         let path = path.to_owned();
         let guard = Guard::start(&client, &path, token);
-        Hold { kind: Kind::Contender(contender), client, path, version: -1, token, guard }
+        Hold { kind: Kind::Contender(contender), client, path, token, guard }
     }
 
     pub(crate) fn from_claim(claim: EphemeralClaim) -> Hold {
         let (client, path, token) = (claim.client.clone(), claim.path.clone(), claim.token());
-        let (guard, version) = (Guard::start(&client, &path, token), claim.version);
-        Hold { kind: Kind::Ephemeral(claim), client, path, version, token, guard }
+        let guard = Guard::start_all(&client, vec![claim.fence.clone(), path.clone()], token);
+        Hold { kind: Kind::Ephemeral(claim), client, path, token, guard }
     }
 
     /// Returns the fencing token, which is greater than that of every previous holder.
@@ -63,11 +60,25 @@ impl Hold {
     /// Returns a check operation to include in a multi. If this hold has ended, the check makes the
     /// multi fail, even if this process has not noticed the loss yet.
     ///
-    /// There is one exception, which applies to claims on items. Suppose that a claim is deleted
-    /// manually while this client is disconnected, and that another client then recreates the
-    /// claim. In that case, the check wrongly passes with a probability of one in eight.
+    /// For an item of a queue, the check names a second znode, because the next consumer reuses
+    /// [`Hold::path`]. If an operator deletes only the znode at that path, the check passes until
+    /// this client has noticed the deletion. Pinfold's consumers wait for that, but kazoo's do not.
     pub fn check(&self) -> MultiOp {
-        MultiOp::Check { path: self.path.clone(), version: self.version }
+        let path = match &self.kind {
+            Kind::Contender(_) => &self.path,
+            Kind::Ephemeral(claim) => &claim.fence,
+        };
+        MultiOp::Check { path: path.clone(), version: -1 }
+    }
+
+    /// Returns the operations that guard a write.
+    fn checks(&self) -> Vec<MultiOp> {
+        let check = |path: &str, version| MultiOp::Check { path: path.to_owned(), version };
+        match &self.kind {
+            _ if is_planted(&self.client, Failpoint::CommitWithoutCheck) => vec![check("/", -1)],
+            Kind::Contender(_) => vec![self.check()],
+            Kind::Ephemeral(claim) => vec![self.check(), check(&claim.path, claim.version)],
+        }
     }
 
     /// Returns `true` if the holder may continue working, based on the local monotonic clock.
@@ -77,8 +88,8 @@ impl Hold {
     ///
     /// - An Apache ZooKeeper server that is partitioned from its leader keeps responding for up to
     ///   `tickTime` times `syncLimit`.
-    /// - The monotonic clock stops while the machine is suspended. After a resume, the result can
-    ///   be wrong for up to a third of the session timeout.
+    /// - On macOS, the monotonic clock stops while the machine is suspended. After a resume, the
+    ///   result can be wrong for up to a third of the session timeout.
     pub fn is_held(&self) -> bool {
         self.guard.is_held()
     }
@@ -103,21 +114,18 @@ impl Hold {
         if !self.is_held() {
             return Err(claim_lost(&self.path, "the lock or claim is no longer held"));
         }
-        let check = match is_planted(&self.client, Failpoint::CommitWithoutCheck) {
-            true => MultiOp::Check { path: "/".to_owned(), version: -1 },
-            false => self.check(),
-        };
-        let guarded = std::iter::once(check).chain(ops).collect();
+        let mut guarded = self.checks();
+        let offset = guarded.len();
+        guarded.extend(ops);
         match self.client.multi(guarded).await {
-            Ok(mut results) => {
-                results.remove(0);
-                Ok(results)
-            }
+            Ok(mut results) => Ok(results.split_off(offset)),
             Err(error) => Err(match error.op_index() {
-                Some(0) if matches!(error.kind(), Protocol(NoNode | BadVersion)) => {
+                Some(index)
+                    if index < offset && matches!(error.kind(), Protocol(NoNode | BadVersion)) =>
+                {
                     claim_lost(&self.path, "the holder's znode was removed or replaced")
                 }
-                Some(index) => error.with_op_index(index.checked_sub(1)),
+                Some(index) => error.with_op_index(index.checked_sub(offset)),
                 None => error,
             }),
         }
@@ -144,16 +152,18 @@ impl Hold {
         };
         shared.guard.stop();
         match &shared.kind {
-            Kind::Ephemeral(claim) => claim.delete_znode().await,
+            Kind::Ephemeral(claim) => claim.delete_znodes().await,
             // Dropping the last reference withdraws a contender.
             Kind::Contender(_) => Ok(()),
         }
     }
 
-    /// Returns an operation that deletes this hold's znode. The operation checks the version, to
-    /// avoid deleting a newer znode with the same name.
-    pub(crate) fn delete_op(&self) -> MultiOp {
-        MultiOp::Delete { path: self.path.clone(), version: self.version }
+    /// Returns the operations that delete this hold's znodes. They fail if the hold has ended.
+    pub(crate) fn delete_ops(&self) -> Vec<MultiOp> {
+        match &self.kind {
+            Kind::Contender(_) => vec![MultiOp::Delete { path: self.path.clone(), version: -1 }],
+            Kind::Ephemeral(claim) => claim.delete_ops(),
+        }
     }
 
     /// Returns a future like [`Hold::lost`] that does not borrow the hold.

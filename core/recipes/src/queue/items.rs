@@ -26,6 +26,7 @@ use crate::base::payload::check_payload;
 use crate::base::retry::retry_on_disconnect;
 use crate::base::session::{claim_lost, invalid_argument};
 use crate::base::znode::{none_if_missing, none_if_unreadable};
+use crate::lock::claim::FENCE_SEPARATOR;
 use crate::lock::hold::Hold;
 
 /// The priority of items that are added without one. Priority 0 is taken first, and
@@ -153,15 +154,22 @@ impl Items {
     }
 
     /// Waits for this handle's earlier writes to finish, then applies `ops` exactly once. Returns
-    /// `CLAIM_LOST` if the caller has lost `claim` by the end of the wait.
+    /// `CLAIM_LOST` if the caller has lost `claim` by the end of the wait, or if the znode at
+    /// `item` is no longer the one that was created with `czxid`.
     pub(crate) async fn commit_if_held(
         &self,
         claim: &Hold,
+        (item, czxid): (&str, i64),
         ops: Vec<MultiOp>,
     ) -> Result<(), Error> {
         let mut writer = self.writer.lock().await;
         if !claim.is_held() {
             return Err(claim_lost(claim.path(), "the claim on the item is no longer held"));
+        }
+        // Item names are reused if the parent is deleted and created again.
+        let found = retry_on_disconnect(&self.client, || self.client.exists(item)).await?;
+        if found.is_none_or(|stat| stat.czxid != czxid) {
+            return Err(claim_lost(claim.path(), "the item was removed"));
         }
         writer.commit(&[ops]).await
     }
@@ -212,8 +220,10 @@ impl Items {
     }
 
     fn unclaimed(&self, mut items: Vec<String>, claims: Vec<String>) -> Vec<String> {
-        let claims: HashSet<String> = claims.into_iter().collect();
-        items.retain(|name| priority(name).is_some() && !claims.contains(name));
+        // A fence without its claim also counts, because its holder has not noticed the loss yet.
+        let claims: HashSet<&str> =
+            claims.iter().filter_map(|name| name.split(FENCE_SEPARATOR).next()).collect();
+        items.retain(|name| priority(name).is_some() && !claims.contains(name.as_str()));
         items.sort_unstable();
         items
     }

@@ -3,6 +3,7 @@
 //! ```text
 //! <path>/entries/entry-<ppp>-<seq>   persistent sequential; holds the item
 //! <path>/taken/entry-<ppp>-<seq>     ephemeral; a consumer's claim on the item of the same name
+//! <path>/taken/<claim>~<guid>        ephemeral; the claim's fence, which guarded writes check
 //! <path>/handles/m-<guid>            ephemeral marker, one per handle that modifies the queue
 //! <path>/handles/line                persistent; the lock that orders the waiting consumers
 //! ```
@@ -154,11 +155,12 @@ async fn try_consume(items: &Items) -> Result<Option<Consumption>, Error> {
         };
         // The item is only missing if another client ignored our claim and deleted it. In that
         // case, we drop `claim`, which deletes the claim's znode.
-        if let Some((item, _)) = items.read(&name).await? {
+        if let Some((item, stat)) = items.read(&name).await? {
             return Ok(Some(Consumption {
                 hold: Hold::from_claim(claim),
                 items: items.clone(),
                 item,
+                czxid: stat.czxid,
             }));
         }
         tried.insert(name);
@@ -173,6 +175,8 @@ pub struct Consumption {
     hold: Hold,
     items: Items,
     item: QueueItem,
+    /// The czxid of the item's znode.
+    czxid: i64,
 }
 
 impl Consumption {
@@ -201,10 +205,11 @@ impl Consumption {
     pub async fn complete_with(self, ops: Vec<MultiOp>) -> Result<(), Error> {
         let claim = self.hold.path().to_owned();
         let delete_item = MultiOp::Delete { path: self.item.path.clone(), version: -1 };
-        let own_ops = vec![self.hold.delete_op(), delete_item];
+        let mut own_ops = self.hold.delete_ops();
+        own_ops.push(delete_item);
         let offset = own_ops.len();
-        match self.items.commit_if_held(&self.hold, own_ops.into_iter().chain(ops).collect()).await
-        {
+        own_ops.extend(ops);
+        match self.items.commit_if_held(&self.hold, (&self.item.path, self.czxid), own_ops).await {
             Ok(()) => {
                 self.hold.mark_deleted();
                 Ok(())

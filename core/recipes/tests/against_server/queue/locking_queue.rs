@@ -14,6 +14,12 @@ async fn wait_for_consumers(client: &Client, path: &str, count: usize) {
     while client.get_children(&lock).await.map_or(0, |(names, _)| names.len()) != count {}
 }
 
+/// Deletes all children of `parent`, as an operator would.
+async fn delete_children(client: &Client, parent: &str) {
+    let delete = |name| MultiOp::Delete { path: format!("{parent}/{name}"), version: -1 };
+    client.multi(children(client, parent).await.into_iter().map(delete).collect()).await.unwrap();
+}
+
 #[tokio::test]
 async fn stale_consumer_cannot_use_a_recreated_claim() {
     let fixture = Fixture::start();
@@ -21,28 +27,76 @@ async fn stale_consumer_cannot_use_a_recreated_claim() {
     let (direct, proxy) = (fixture.client().await, fixture.proxy());
     let theirs = LockingQueue::new(direct.clone(), &path);
     theirs.put("item").await.unwrap();
-    let isolated = LockingQueue::new(connect_with_short_session(proxy.address()).await, &path);
+    let isolated = LockingQueue::new(connect(proxy.address()).await, &path);
     for completes in [false, true] {
         let lost = isolated.consume().await.unwrap();
         let version = async || direct.exists(lost.path()).await.unwrap().unwrap().version;
         let before = version().await;
         proxy.silence();
-        direct.delete(lost.path(), -1).await.unwrap();
+        delete_children(&direct, &format!("{path}/taken")).await;
+        // The next claim has the same name and the same version.
         let mut next = theirs.consume().await.unwrap();
-        while version().await == before {
+        while version().await != before {
             next.release().await.unwrap();
             next = theirs.consume().await.unwrap();
         }
-        let set = MultiOp::SetData { path: path.clone(), data: None, version: -1 };
+        assert!(direct.multi(vec![lost.check()]).await.is_err());
+        direct.multi(vec![next.check()]).await.unwrap();
+        let set = set_data_op(&path);
         let late = async {
             if completes { lost.complete().await } else { lost.write(vec![set]).await.map(drop) }
         };
-        let (late, ()) = tokio::join!(late, async { proxy.open() });
+        let (late, ()) = tokio::join!(biased; late, async { proxy.open() });
         assert_eq!(late.unwrap_err().name(), "CLAIM_LOST");
         assert!(next.is_held());
         next.release().await.unwrap();
     }
     assert_eq!(theirs.len().await.unwrap(), 1);
+}
+
+#[tokio::test]
+async fn item_whose_claim_was_deleted_passes_on_once_its_holder_knows() {
+    let fixture = Fixture::start();
+    let path = fixture.root("locking");
+    let (direct, proxy) = (fixture.client().await, fixture.proxy());
+    let theirs = LockingQueue::new(direct.clone(), &path);
+    theirs.put("item").await.unwrap();
+    let lost = LockingQueue::new(connect(proxy.address()).await, &path).consume().await.unwrap();
+    proxy.silence();
+    direct.delete(lost.path(), -1).await.unwrap();
+    assert!(theirs.try_consume().await.unwrap().is_none());
+    proxy.open();
+    let _next = theirs.consume().await.unwrap();
+    assert!(!lost.is_held() && direct.multi(vec![lost.check()]).await.is_err());
+}
+
+/// Earlier releases and kazoo create only the claim.
+#[tokio::test]
+async fn claims_with_and_without_a_fence_exclude_each_other() {
+    let fixture = Fixture::start();
+    let (path, client) = (fixture.root("locking"), fixture.client().await);
+    let queue = LockingQueue::new(client.clone(), &path);
+    queue.put("item").await.unwrap();
+    let item = queue.consume().await.unwrap();
+    let claim = format!("{path}/taken/entry-100-0000000000");
+    let take = || client.create(&claim, "", CreateMode::Ephemeral, &Acl::open_unsafe());
+    assert_eq!(take().await.unwrap_err().name(), "NODE_EXISTS");
+    item.release().await.unwrap();
+    take().await.unwrap();
+    assert!(queue.try_consume().await.unwrap().is_none());
+}
+
+#[tokio::test]
+async fn completion_spares_a_new_item_with_the_same_name() {
+    let fixture = Fixture::start();
+    let (path, client) = (fixture.root("locking"), fixture.client().await);
+    let queue = LockingQueue::new(client.clone(), &path);
+    queue.put("old").await.unwrap();
+    let old = queue.consume().await.unwrap();
+    pinfold_recipes::delete_tree(&client, &format!("{path}/entries")).await.unwrap();
+    queue.put("new").await.unwrap();
+    assert_eq!(old.complete().await.unwrap_err().name(), "CLAIM_LOST");
+    assert_eq!(queue.consume().await.unwrap().item().data, "new");
 }
 
 #[tokio::test]
