@@ -1,6 +1,7 @@
-//! Fits bulk work into a client's limits: `max_request` for multis, `in_flight_limit` for reads.
+//! Fits bulk work into a client's limits: `max_request` for multis, `in_flight_limit` and the
+//! speed of the connection for reads.
 
-use std::collections::VecDeque;
+mod reads;
 
 use bytes::Bytes;
 use futures::future::{Either, FutureExt, ready};
@@ -9,8 +10,9 @@ use pinfold_client::{Client, Error, MultiOp, Pending, ReadOp, ReadResult, Stat};
 
 use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::none_if_missing;
+pub(crate) use reads::{Reads, ReplySize};
 
-/// The preferred number of concurrent reads in [`read_each`].
+/// The preferred number of concurrent reads in a [`Reads`].
 const MAX_READS_IN_FLIGHT: usize = 256;
 /// The maximum number of znodes that one request reads, and their preferred total size in bytes.
 const MAX_READ_BATCH_LEN: usize = 32;
@@ -24,20 +26,32 @@ pub(crate) fn window(client: &Client, preferred: usize) -> usize {
     preferred.min(client.options().in_flight_limit / 4).max(1)
 }
 
-/// Calls `read` for each path, with a [`window`] of requests in flight. Returns the results in the
-/// order of `paths`, with `None` for a missing znode.
-pub(crate) async fn read_each<T>(
+/// Calls `read` for each path, paced by a [`Reads`]. Returns the results in the order of `paths`,
+/// with `None` for a missing znode.
+pub(crate) async fn read_each<T: ReplySize>(
     client: &Client,
     paths: Vec<String>,
     read: fn(&Client, &str) -> Pending<T>,
 ) -> Result<Vec<Option<T>>, Error> {
-    let (mut results, mut in_flight) = (Vec::with_capacity(paths.len()), VecDeque::new());
+    read_all(client, paths, |path| read(client, &path).map(none_if_missing)).await
+}
+
+/// Runs `read` for each path, paced by a [`Reads`]. Returns the results in the order of `paths`.
+pub(crate) async fn read_all<T: ReplySize, F: Future<Output = Result<T, Error>>>(
+    client: &Client,
+    paths: Vec<String>,
+    read: impl Fn(String) -> F,
+) -> Result<Vec<T>, Error> {
+    let (mut results, mut reads) = (Vec::with_capacity(paths.len()), Reads::new(client));
     let mut paths = paths.into_iter();
     loop {
-        let room = window(client, MAX_READS_IN_FLIGHT) - in_flight.len();
-        in_flight.extend(paths.by_ref().take(room).map(|path| read(client, &path)));
-        let Some(oldest) = in_flight.pop_front() else { return Ok(results) };
-        results.push(none_if_missing(oldest.await)?);
+        while reads.has_room()
+            && let Some(path) = paths.next()
+        {
+            reads.push(read(path));
+        }
+        let Some(result) = reads.next().await else { return Ok(results) };
+        results.push(result?);
     }
 }
 

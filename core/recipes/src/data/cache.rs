@@ -2,7 +2,8 @@
 //!
 //! A single persistent watch covers the subtree. When the watch reports that a znode was created or
 //! changed, a background task reads the znode and stores it in the cache. These reads are
-//! pipelined.
+//! pipelined, with one in flight for each znode. If the znode changes in the meantime, the task
+//! stores the reply and reads the znode again.
 //!
 //! A persistent watch does not report changes made while the client is disconnected. After each
 //! reconnect or session expiry, the task therefore reloads the subtree, compares every znode with
@@ -12,29 +13,19 @@
 //! is created and deleted during a disconnect is not reported, and changes that arrive faster than
 //! the application consumes them are merged into one event.
 
+mod updater;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use bytes::Bytes;
-use futures::stream::{FuturesUnordered, StreamExt};
-use pinfold_client::ErrorCode::NoAuth;
-use pinfold_client::{
-    AddWatchMode, Client, Error, ErrorCode, EventKind, SessionState, Stat, Watch, WatchEvent,
-};
+use pinfold_client::{Client, Error, Stat};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 
-use crate::base::bulk::window;
-use crate::base::retry::{Backoff, retry_on_disconnect};
-use crate::base::session::{
-    invalid_argument, log_stopped, session_ended_error, wait_for_connection,
-};
-use crate::base::znode::none_if_missing;
+use crate::base::session::invalid_argument;
+use updater::Updater;
 
-/// The maximum number of znodes that are read concurrently.
-const MAX_IN_FLIGHT: usize = 256;
 /// The number of extra pending events that the cache allows before pruning obsolete events.
 const PRUNE_SLACK: usize = 64;
 
@@ -96,18 +87,7 @@ impl TreeCache {
         pinfold_client::path::validate(path)
             .map_err(|error| invalid_argument(format!("cannot cache {path:?}: {error}")))?;
         let shared = Arc::new(Shared::default());
-        let client = client.living();
-        let updater = Updater {
-            states: client.states(),
-            client,
-            root: path.to_owned(),
-            max_depth,
-            shared: Arc::clone(&shared),
-            latest_reads: BTreeMap::new(),
-            reads: Reads::new(),
-            unsent_reads: VecDeque::new(),
-            last_read_id: 0,
-        };
+        let updater = Updater::new(client.living(), path, max_depth, Arc::clone(&shared));
         Ok(TreeCache { shared, task: tokio::spawn(updater.run()) })
     }
 
@@ -378,219 +358,6 @@ fn split(path: &str) -> Option<(&str, &str)> {
         return None;
     }
     Some((if parent.is_empty() { "/" } else { parent }, name))
-}
-
-/// A completed read, consisting of the path, the read's ID and the result.
-type Read = (String, u64, Result<Option<(Bytes, Stat)>, Error>);
-type Reads = FuturesUnordered<Pin<Box<dyn Future<Output = Read> + Send>>>;
-
-/// The background task that keeps the cache up to date.
-struct Updater {
-    client: Client,
-    states: watch::Receiver<SessionState>,
-    root: String,
-    max_depth: Option<usize>,
-    shared: Arc<Shared>,
-    /// The ID of the latest read for each path that has a pending watch event. We discard the
-    /// responses to earlier reads of a path, because they may be stale.
-    latest_reads: BTreeMap<String, u64>,
-    reads: Reads,
-    unsent_reads: VecDeque<(String, u64)>,
-    last_read_id: u64,
-}
-
-impl Updater {
-    async fn run(mut self) {
-        let mut backoff = Backoff::with_max_delay(Duration::from_millis(400));
-        while let Err(error) = self.run_session().await {
-            match backoff.retry_across_sessions(&mut self.client, error).await {
-                Ok(false) => {}
-                Ok(true) => {
-                    self.states = self.client.states();
-                    self.shared.renewed.notify_one();
-                }
-                Err(error) => {
-                    log_stopped("the cache", &self.root, &error);
-                    break;
-                }
-            }
-        }
-        self.shared.close();
-    }
-
-    /// Updates the cache until the session ends or a request fails. Reloads the subtree after every
-    /// reconnect.
-    async fn run_session(&mut self) -> Result<(), Error> {
-        let mode = match self.max_depth {
-            Some(0) => AddWatchMode::Persistent,
-            _ => AddWatchMode::PersistentRecursive,
-        };
-        let mut watch =
-            retry_on_disconnect(&self.client, || self.client.add_watch(&self.root, mode)).await?;
-        loop {
-            self.states.mark_unchanged();
-            // Discard the queued watch events, because the reload includes their changes. Events
-            // that arrive later are applied after the reload.
-            while watch.try_next().is_some() {}
-            self.reload().await?;
-            self.shared.mark_initialized();
-            self.process_events(&mut watch).await?;
-            wait_for_connection(&self.client).await?;
-        }
-    }
-
-    /// Processes watch events and the reads that they trigger, until the connection state changes.
-    async fn process_events(&mut self, watch: &mut Watch) -> Result<(), Error> {
-        self.latest_reads.clear();
-        self.unsent_reads.clear();
-        self.reads = Reads::new();
-        loop {
-            while self.reads.len() < window(&self.client, MAX_IN_FLIGHT)
-                && let Some((path, read_id)) = self.unsent_reads.pop_front()
-            {
-                let response = self.client.get(&path);
-                self.reads.push(Box::pin(async move {
-                    (path, read_id, none_if_missing(response.await))
-                }));
-            }
-            let mut read = None;
-            tokio::select! {
-                biased;
-                changed = self.states.changed() => {
-                    return changed.map_err(|_| closed_error());
-                }
-                event = watch.next() => match event {
-                    Some(event) => self.handle_event(&event),
-                    None => {
-                        wait_for_connection(&self.client).await?;
-                        // The watch was removed. Return a retryable error, so that the caller adds
-                        // the watch again.
-                        return Err(Error::protocol(ErrorCode::ConnectionLoss));
-                    }
-                },
-                Some(completed) = self.reads.next() => read = Some(completed),
-            }
-            // Apply the queued watch events first, as the server sent them before this response.
-            while let Some(event) = watch.try_next() {
-                self.handle_event(&event);
-            }
-            if let Some((path, read_id, outcome)) = read {
-                self.apply_read(&path, read_id, outcome)?;
-            }
-        }
-    }
-
-    fn handle_event(&mut self, event: &WatchEvent) {
-        if !self.covers(&event.path) {
-            return;
-        }
-        match event.kind {
-            EventKind::Deleted => {
-                self.latest_reads.remove(&event.path);
-                self.shared.apply_delete(&event.path, event.zxid);
-            }
-            EventKind::Created | EventKind::DataChanged => {
-                self.last_read_id += 1;
-                self.latest_reads.insert(event.path.clone(), self.last_read_id);
-                self.unsent_reads.push_back((event.path.clone(), self.last_read_id));
-            }
-            _ => {}
-        }
-        if self.unsent_reads.len() > 2 * self.latest_reads.len() + PRUNE_SLACK {
-            self.unsent_reads.retain(|(path, id)| self.latest_reads.get(path) == Some(id));
-        }
-    }
-
-    fn apply_read(
-        &mut self,
-        path: &str,
-        read_id: u64,
-        outcome: Result<Option<(Bytes, Stat)>, Error>,
-    ) -> Result<(), Error> {
-        let found = self.skip_unreadable(path, outcome)?;
-        if self.latest_reads.get(path) != Some(&read_id) {
-            return Ok(());
-        }
-        self.latest_reads.remove(path);
-        // If the znode no longer exists, its delete event will follow.
-        if let Some((data, stat)) = found {
-            self.shared.put(path, CachedNode { data, stat });
-        }
-        Ok(())
-    }
-
-    /// Returns `true` if `path` is in the cached subtree and within the depth limit.
-    fn covers(&self, path: &str) -> bool {
-        let relative = match path.strip_prefix(self.root.as_str()) {
-            Some("") => return true,
-            Some(relative) if self.root == "/" => relative,
-            Some(relative) => match relative.strip_prefix('/') {
-                Some(relative) => relative,
-                None => return false,
-            },
-            None => return false,
-        };
-        self.max_depth.is_none_or(|depth| relative.split('/').count() <= depth)
-    }
-
-    /// Reads the whole subtree and updates the cache to match.
-    async fn reload(&mut self) -> Result<(), Error> {
-        let mut found = BTreeSet::new();
-        let mut todo = VecDeque::from([self.root.clone()]);
-        let mut reads = FuturesUnordered::new();
-        loop {
-            while reads.len() < window(&self.client, MAX_IN_FLIGHT)
-                && let Some(path) = todo.pop_front()
-            {
-                let node = self.client.get(&path);
-                let listed =
-                    self.covers_children_of(&path).then(|| self.client.get_children(&path));
-                reads.push(async move {
-                    let node = none_if_missing(node.await);
-                    let names = match listed {
-                        Some(listed) => none_if_missing(listed.await),
-                        None => Ok(None),
-                    };
-                    (path, node, names)
-                });
-            }
-            let Some((path, node, names)) = reads.next().await else { break };
-            let node = self.skip_unreadable(&path, node)?;
-            let names = self.skip_unreadable(&path, names)?;
-            let Some((data, stat)) = node else { continue };
-            self.shared.put(&path, CachedNode { data, stat });
-            let parent = if path == "/" { "" } else { &path };
-            let children = names.into_iter().flat_map(|(names, _)| names);
-            todo.extend(children.map(|name| format!("{parent}/{name}")));
-            found.insert(path);
-        }
-        self.shared.retain(&found);
-        Ok(())
-    }
-
-    fn covers_children_of(&self, path: &str) -> bool {
-        self.max_depth != Some(0) && self.covers(&format!("{}/x", path.trim_end_matches('/')))
-    }
-
-    /// Treats a znode that this session cannot read as missing, and logs a warning.
-    fn skip_unreadable<T>(
-        &self,
-        path: &str,
-        outcome: Result<Option<T>, Error>,
-    ) -> Result<Option<T>, Error> {
-        match outcome {
-            Err(error) if error.is(NoAuth) => {
-                tracing::warn!(%error, path, "omitting an unreadable znode from the cache");
-                Ok(None)
-            }
-            outcome => outcome,
-        }
-    }
-}
-
-/// Returns the error for a client that has been dropped, which closes its session.
-fn closed_error() -> Error {
-    session_ended_error(SessionState::Closed)
 }
 
 #[cfg(test)]

@@ -2,19 +2,16 @@
 //! is small enough.
 
 use bytes::Bytes;
-use futures::stream::{self, StreamExt, TryStreamExt};
 use pinfold_client::ErrorCode::{NoAuth, NoNode, NotEmpty};
 use pinfold_client::ErrorKind::Protocol;
-use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, Outcome};
+use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, Outcome, Stat};
 
-use crate::base::bulk::{split_into_batches, window};
+use crate::base::bulk::{ReplySize, read_all, split_into_batches};
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{after_partial_write, invalid_argument};
 use crate::base::znode::{create_path, none_if_missing, parent};
 use crate::data::sequence::{advance_sequences, next_sequence};
 
-/// The maximum number of znodes that are read concurrently.
-const MAX_IN_FLIGHT: usize = 256;
 /// The maximum number of znodes in one multi.
 const MAX_BATCH_LEN: usize = 1_000;
 /// The maximum number of retries when deleting a subtree. A retry is needed if another client
@@ -93,9 +90,7 @@ pub async fn copy_tree(client: &Client, from: &str, to: &str) -> Result<(), Erro
 async fn copy_subtree(multis: &mut Multis, from: &str, to: &str) -> Result<(), Error> {
     let client = &multis.client.clone();
     let paths = subtree(client, from).await?;
-    let reads =
-        stream::iter(paths).map(|path| read(client, path)).buffered(window(client, MAX_IN_FLIGHT));
-    let nodes: Vec<Option<Node>> = reads.try_collect().await?;
+    let nodes = read_all(client, paths, |path| read(client, path)).await?;
     retry_on_disconnect(client, || create_path(client, parent(to))).await?;
     let (mut creates, mut counters) = (Vec::new(), Vec::new());
     for Node { path, data, acl, sequence } in nodes.into_iter().flatten() {
@@ -172,6 +167,12 @@ struct Node {
     sequence: u32,
 }
 
+impl ReplySize for Node {
+    fn bytes(&self) -> usize {
+        self.data.as_ref().map_or(0, Bytes::len)
+    }
+}
+
 /// Reads the data and ACL of a znode. Returns `None` if the znode is missing or ephemeral.
 async fn read(client: &Client, path: String) -> Result<Option<Node>, Error> {
     let read_data_and_acl = || async {
@@ -184,20 +185,22 @@ async fn read(client: &Client, path: String) -> Result<Option<Node>, Error> {
     }))
 }
 
-/// Returns `path` and the names of its children, or `None` if the znode does not exist.
-async fn list(client: &Client, path: String) -> Result<Option<(String, Vec<String>)>, Error> {
+/// Returns `path` with the names of its children and its stat, or `None` if the znode does not
+/// exist.
+async fn list(
+    client: &Client,
+    path: String,
+) -> Result<Option<(String, (Vec<String>, Stat))>, Error> {
     let listed = retry_on_disconnect(client, || client.get_children(&path)).await;
-    Ok(none_if_missing(listed)?.map(|(names, _)| (path, names)))
+    Ok(none_if_missing(listed)?.map(|listing| (path, listing)))
 }
 
 /// Returns the paths of `root` and all of its descendants, parents first.
 async fn subtree(client: &Client, root: &str) -> Result<Vec<String>, Error> {
     let (mut found, mut level) = (Vec::new(), vec![root.to_owned()]);
     while !level.is_empty() {
-        let lists = stream::iter(std::mem::take(&mut level)).map(|path| list(client, path));
-        let lists: Vec<Option<(String, Vec<String>)>> =
-            lists.buffered(window(client, MAX_IN_FLIGHT)).try_collect().await?;
-        for (path, names) in lists.into_iter().flatten() {
+        let lists = read_all(client, std::mem::take(&mut level), |path| list(client, path)).await?;
+        for (path, (names, _)) in lists.into_iter().flatten() {
             let parent = path.trim_end_matches('/');
             level.extend(names.iter().map(|name| format!("{parent}/{name}")));
             found.push(path);

@@ -1,7 +1,10 @@
 //! Cache tests against a real server, including disconnects.
 
-use pinfold_client::{Acl, Client, CreateMode, WatcherType};
-use pinfold_recipes::{CacheEvent, Group, NodeCache, TreeCache};
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use pinfold_client::{Acl, Client, CreateMode, Options, WatcherType};
+use pinfold_recipes::{CacheEvent, Group, Lock, NodeCache, TreeCache};
 
 use crate::fixture::{Fixture, connect};
 
@@ -152,4 +155,51 @@ async fn node_cache_tracks_a_single_znode() {
     client.delete(&path, -1).await.unwrap();
     assert_eq!(cache.next().await, Some(None));
     assert_eq!(cache.get(), None);
+}
+
+#[tokio::test]
+async fn cache_stores_a_reply_that_a_later_change_has_overtaken() {
+    let fixture = Fixture::start();
+    let (root, proxy) = (fixture.root("cache"), fixture.proxy());
+    let client = connect(proxy.address()).await;
+    let cache = NodeCache::start(client.clone(), &root).unwrap();
+    assert_eq!(cache.next().await, Some(None));
+    proxy.set_delay(Duration::from_millis(1));
+    // The writes share the cache's session, so some are always ahead of its read.
+    drop(client.create(&root, "", CreateMode::Persistent, &Acl::open_unsafe()));
+    let mut writes: VecDeque<_> = (0..16).map(|_| client.set(&root, "x", -1)).collect();
+    while cache.get().is_none() {
+        writes.push_back(client.set(&root, "x", -1));
+        let stat = writes.pop_front().unwrap().await.unwrap();
+        assert!(stat.version < 200, "the cache stands still");
+    }
+    let last = writes.pop_back().unwrap().await.unwrap().version;
+    while cache.next().await.unwrap().unwrap().stat.version != last {}
+}
+
+#[tokio::test]
+async fn loading_over_a_slow_link_costs_no_lock_and_is_not_repeated() {
+    const ZNODE_BYTES: usize = 64 << 10;
+    let fixture = Fixture::start();
+    let (root, direct, proxy) = (fixture.root("cache"), fixture.client().await, fixture.proxy());
+    create(&direct, &root, "").await;
+    for index in 0..80 {
+        create(&direct, &format!("{root}/{index}"), &"x".repeat(ZNODE_BYTES)).await;
+    }
+    let session_timeout = Duration::from_millis(2_500);
+    let options = Options { session_timeout, ..Options::new(proxy.address()) };
+    let client = Client::connect(options).await.unwrap();
+    let hold = Lock::new(client.clone(), &format!("{root}-lock")).acquire("".into()).await.unwrap();
+    // The load takes longer than the session timeout.
+    proxy.set_rate(Some(2_000_000));
+    let cache = TreeCache::start(client, &root, None).unwrap();
+    assert!(cache.filled().await && hold.is_held());
+    while cache.next().await != Some(CacheEvent::Initialized) {}
+
+    proxy.close();
+    let replied = proxy.replied_bytes();
+    direct.delete(&format!("{root}/0"), -1).await.unwrap();
+    proxy.open();
+    assert_eq!(next_event(&cache, &root).await, "-/0");
+    assert!(proxy.replied_bytes() - replied < ZNODE_BYTES);
 }
