@@ -26,6 +26,9 @@ use crate::lock::naming::{Mode, Naming, Ranked};
 use crate::lock::parent::Parent;
 use crate::lock::sequence;
 
+/// How often a waiter of a semaphore checks for a free lease, in each session timeout.
+const POLLS_PER_TIMEOUT: u32 = 5;
+
 /// The condition under which a contender acquires the lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rule {
@@ -64,6 +67,23 @@ impl Rule {
     }
 }
 
+/// Twice the number of contenders that have left a queue, as a counter that wraps.
+#[derive(Clone, Copy, Debug, Default)]
+struct Departures(u32);
+
+impl Departures {
+    fn of(parent: &Stat) -> Departures {
+        // `cversion` is the sum of the creates and the deletes, and `num_children` their
+        // difference.
+        Departures(parent.cversion.wrapping_sub(parent.num_children) as u32)
+    }
+
+    /// Returns the number of contenders that have left since `earlier`.
+    fn since(self, earlier: Departures) -> usize {
+        self.0.wrapping_sub(earlier.0) as usize / 2
+    }
+}
+
 /// An entry in a lock queue. Dropping it deletes the znode, even if the create is still in flight.
 #[derive(Debug)]
 pub(crate) struct Contender {
@@ -80,7 +100,9 @@ pub(crate) struct Contender {
     may_have_duplicates: bool,
     /// The children that were listed immediately after the create. The first check of the queue
     /// consumes this list.
-    initial_children: Option<Vec<String>>,
+    initial_children: Option<(Vec<String>, Departures)>,
+    /// The contender's position in the queue and the departures, as of the latest listing.
+    last_seen: (usize, Departures),
     withdrawn: bool,
     runtime: Handle,
 }
@@ -105,6 +127,7 @@ impl Contender {
             znode: None,
             may_have_duplicates: true,
             initial_children: None,
+            last_seen: Default::default(),
             withdrawn: false,
             runtime: Handle::current(),
         };
@@ -138,7 +161,8 @@ impl Contender {
                 async { client.get_children(parent).await },
             );
             let created = created?;
-            Ok((created.path, Some(created.stat), listed.ok().map(|(names, _)| names)))
+            let listed = listed.ok().map(|(names, stat)| (names, Departures::of(&stat)));
+            Ok((created.path, Some(created.stat), listed))
         };
         let find = || async {
             let first = self.find().await?.into_iter().next();
@@ -215,7 +239,31 @@ impl Contender {
                 Err(error) if error.is(NoNode) => continue,
                 Err(error) => return Err(error),
             };
-            wait_for_watch(&self.client, watch).await?;
+            tokio::select! {
+                biased;
+                fired = wait_for_watch(&self.client, watch) => fired?,
+                () = self.wait_for_departures() => {}
+            }
+        }
+    }
+
+    /// Waits until enough contenders have left a semaphore for this one to acquire a lease.
+    ///
+    /// A waiter is normally woken by its predecessor, but a predecessor that has crashed wakes no
+    /// one until its session expires. Polling the stat of the parent costs the same for any length
+    /// of the queue.
+    async fn wait_for_departures(&self) {
+        let (position, listed) = &self.last_seen;
+        let needed = match self.rule {
+            Rule::FirstN(permits) if *position > permits => position - permits + 1,
+            _ => return std::future::pending().await,
+        };
+        loop {
+            tokio::time::sleep(self.client.session_timeout() / POLLS_PER_TIMEOUT).await;
+            let Ok(Some(stat)) = self.client.exists(&self.parent.path).await else { return };
+            if Departures::of(&stat).since(*listed) >= needed {
+                return;
+            }
         }
     }
 
@@ -224,13 +272,15 @@ impl Contender {
         // We can only use the initial list of children if it includes our znode. It does not if our
         // first create request failed because the parent was missing.
         let is_own = |name: &String| name.starts_with(&self.name_prefix);
-        if let Some(names) = self.initial_children.take().filter(|names| names.iter().any(is_own)) {
-            return self.blocker_among(&names).await;
+        if let Some((names, departures)) = self.initial_children.take()
+            && names.iter().any(is_own)
+        {
+            return self.blocker_among(&names, departures).await;
         }
         let listed =
             retry_on_disconnect(&self.client, || self.client.get_children(&self.parent.path));
         match listed.await {
-            Ok((names, _)) => self.blocker_among(&names).await,
+            Ok((names, stat)) => self.blocker_among(&names, Departures::of(&stat)).await,
             Err(error) if error.is(NoNode) => {
                 Err(claim_lost(self.znode().0, "the contender's znode and its parent were removed"))
             }
@@ -238,7 +288,11 @@ impl Contender {
         }
     }
 
-    async fn blocker_among(&mut self, names: &[String]) -> Result<Blocker, Error> {
+    async fn blocker_among(
+        &mut self,
+        names: &[String],
+        departures: Departures,
+    ) -> Result<Blocker, Error> {
         let ranked = self.naming.ranked(names);
         // This attempt can have duplicate znodes if we retried the create request. Use the znode
         // that is first in the queue, so that the contender never waits for its own duplicate.
@@ -250,6 +304,7 @@ impl Contender {
         if path != self.znode().0 {
             self.adopt(path, None).await?;
         }
+        self.last_seen = (position, departures);
         Ok(self.rule.blocker(&ranked, position))
     }
 
@@ -268,8 +323,9 @@ impl Contender {
     async fn watch_children(&mut self) -> Result<Option<Watch>, Error> {
         let watched =
             retry_on_disconnect(&self.client, || self.client.get_children_watch(&self.parent.path));
-        let (names, _, watch) = watched.await?;
-        let is_first_waiter = self.blocker_among(&names).await? == Blocker::AnyHolder;
+        let (names, stat, watch) = watched.await?;
+        let is_first_waiter =
+            self.blocker_among(&names, Departures::of(&stat)).await? == Blocker::AnyHolder;
         Ok(is_first_waiter.then_some(watch))
     }
 
@@ -327,6 +383,7 @@ impl Drop for Contender {
             znode: self.znode.take(),
             may_have_duplicates: self.may_have_duplicates,
             initial_children: None,
+            last_seen: self.last_seen,
             withdrawn: true,
             runtime: self.runtime.clone(),
         };

@@ -7,7 +7,8 @@
 //!
 //! The first waiter watches the children of `<path>`, and every other waiter watches its
 //! predecessor. When a waiter gets a lease, it rewrites its own znode to notify the next waiter.
-//! Releasing a lease therefore wakes only one waiter.
+//! Releasing a lease therefore wakes only one waiter. The waiters also poll, so that a waiter that
+//! has crashed ties up only its own lease.
 
 use bytes::Bytes;
 use pinfold_client::{Client, Error};

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use bytes::Bytes;
 use futures::FutureExt;
-use pinfold_client::{Acl, Client, CreateMode, MultiOp, Options};
+use pinfold_client::{Acl, Client, CreateMode, MultiOp, Options, WatcherType};
 use pinfold_recipes::{Hold, Lock, LockLayout, Participant, ReadWriteLock, Semaphore};
 use pinfold_server::embedded::Server;
 
@@ -316,4 +316,28 @@ async fn lock_is_not_held_once_the_client_starts_closing() {
     let closing = client.close();
     assert!(!hold.is_held());
     closing.await.unwrap();
+}
+
+#[tokio::test]
+async fn unresponsive_waiter_ties_up_only_its_own_lease() {
+    let fixture = Fixture::start();
+    let path = fixture.root("semaphore");
+    let (client, proxy) = (fixture.client().await, fixture.proxy());
+    let semaphore = Semaphore::new(client.clone(), &path, 2);
+    let one = semaphore.acquire(data("a")).await.unwrap();
+    let two = semaphore.acquire(data("b")).await.unwrap();
+    let frozen = Semaphore::new(connect(proxy.address()).await, &path, 2);
+    let _frozen = tokio::spawn(async move { frozen.acquire(data("frozen")).await });
+    wait_for_contenders(&client, &path, 3).await;
+    proxy.silence();
+    let session_timeout = std::time::Duration::from_secs(4);
+    let options = Options { session_timeout, ..Options::new(&fixture.hosts) };
+    let theirs = Client::connect(options).await.unwrap();
+    let live = Semaphore::new(theirs.clone(), &path, 2);
+    let live = tokio::spawn(async move { live.acquire(data("live")).await });
+    let predecessor = semaphore.participants().await.unwrap().remove(2).path;
+    while theirs.check_watches(&predecessor, WatcherType::Data).await.is_err() {}
+    tokio::try_join!(one.release(), two.release()).unwrap();
+    let _lease = live.await.unwrap().unwrap();
+    assert_eq!(describe(&semaphore.participants().await.unwrap()), ["frozen*", "live*"]);
 }
