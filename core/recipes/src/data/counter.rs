@@ -11,7 +11,8 @@
 //! to the handle. If the reply is lost, the marker's version shows whether the update was applied.
 //!
 //! To prevent starvation, a client that hits three conflicts in a row acquires a lock before it
-//! retries.
+//! retries. While that lock is in use, every other update acquires it too. Otherwise a nearby
+//! client, which has no conflicts, would keep overtaking a distant one.
 
 use std::sync::Arc;
 
@@ -116,23 +117,27 @@ impl Counter {
     ) -> Result<Option<i64>, Error> {
         let mut writer = self.writer.lock().await;
         let mut hold: Option<Hold> = None;
-        let mut conflicts = 0;
+        let (mut conflicts, line) = (0, format!("{}/line", self.path));
         let updated = loop {
             writer.ensure_marker().await?;
             let client = self.client.living();
+            let waiting = hold.is_none().then(|| client.exists(&line));
             let read = retry_on_disconnect(&client, || client.get(&self.path)).await;
             let Some((data, stat)) = none_if_missing(read)? else {
                 writer.create_parents().await?;
                 continue;
             };
             let Some(number) = compute(self.parse_value(&data)?)? else { break None };
+            if let Some(waiting) = waiting
+                && (conflicts >= MAX_CONFLICTS
+                    || matches!(waiting.await, Ok(Some(stat)) if stat.num_children > 0))
+            {
+                hold = Some(Lock::new(client, &line).acquire(Bytes::new()).await?);
+                continue;
+            }
             match self.try_update(&mut writer, number, stat.version).await? {
                 Attempt::Applied => break Some(number),
                 Attempt::Conflict => conflicts += 1,
-            }
-            if conflicts == MAX_CONFLICTS {
-                let lock = Lock::new(client, &format!("{}/line", self.path));
-                hold = Some(lock.acquire(Bytes::new()).await?);
             }
         };
         if let Some(hold) = hold {

@@ -120,3 +120,18 @@ async fn repeated_conflicts_fall_back_to_the_lock() {
     }
     assert_eq!(adding.await.unwrap(), 2);
 }
+
+#[tokio::test]
+async fn update_without_conflicts_waits_for_the_clients_that_have_them() {
+    let fixture = Fixture::start();
+    let (path, client) = (fixture.root("counter"), fixture.client().await);
+    let line = format!("{path}/line");
+    let distant = pinfold_recipes::Lock::new(client.clone(), &line);
+    let distant = distant.acquire(bytes::Bytes::new()).await.unwrap();
+    let nearby = Counter::new(fixture.client().await, &path);
+    let adding = tokio::spawn(async move { nearby.add(1).await.unwrap() });
+    while children(&client, &line).await.len() < 2 && !adding.is_finished() {}
+    client.set(&path, "10", -1).await.unwrap();
+    distant.release().await.unwrap();
+    assert_eq!(adding.await.unwrap(), 11);
+}
