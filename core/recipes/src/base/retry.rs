@@ -67,6 +67,15 @@ impl Backoff {
         tokio::time::sleep(delay).await;
     }
 
+    /// Waits like [`Backoff::wait`] after a rejection for lack of room. The first rejection is
+    /// logged as `cannot {action}`.
+    pub(crate) async fn wait_for_room(&mut self, action: &str, error: &Error) {
+        if self.attempts == 0 {
+            tracing::warn!(%error, "cannot {action}; waiting until there is room");
+        }
+        self.wait().await;
+    }
+
     /// Waits until the client is connected, then sleeps for the current delay.
     ///
     /// # Errors
@@ -179,12 +188,7 @@ where
     let mut backoff = Backoff::new();
     loop {
         match step().await {
-            Err(error) if error.is(QuotaExceeded) => {
-                if backoff.attempts() == 0 {
-                    tracing::warn!(%error, "cannot {action}; waiting until there is room");
-                }
-                backoff.wait().await;
-            }
+            Err(error) if error.is(QuotaExceeded) => backoff.wait_for_room(action, &error).await,
             done => return done,
         }
     }

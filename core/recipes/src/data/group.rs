@@ -226,6 +226,12 @@ impl Membership {
         self.guard.lost().await
     }
 
+    /// Stops watching the membership, so that its znode is not deleted in the background after a
+    /// loss. Leaving or dropping the membership still deletes it.
+    pub(crate) fn stop_guard(&self) {
+        self.guard.stop();
+    }
+
     /// Replaces the member's data. If the connection drops, the call waits for it to recover.
     ///
     /// # Errors

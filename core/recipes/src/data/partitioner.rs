@@ -1,8 +1,9 @@
 //! Distributes items across the live members of a group, with at most one owner per item.
 //!
 //! ```text
-//! <path>/members/<id>    ephemeral; a group member with its capacity
-//! <path>/claims/<item>   ephemeral; holds the member's ID and a unique ID for the claim
+//! <path>/members/<id>           ephemeral; a group member with its capacity
+//! <path>/claims/<item>          ephemeral; holds the member's ID and a unique ID for the claim
+//! <path>/claims/<item>~<guid>   ephemeral; the claim's fence, which guarded writes check
 //! ```
 //!
 //! There is no coordinator. Each member computes its own share of the items from the member list.
@@ -13,18 +14,19 @@
 //! Members can briefly disagree about the member list, so only the claim determines who owns an
 //! item. The fencing token of an item is the czxid of its claim.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use futures::FutureExt;
-use futures::stream::{FuturesUnordered, StreamExt};
-use pinfold_client::ErrorCode::NoNode;
+use futures::stream::{self, FuturesUnordered, StreamExt};
+use pinfold_client::ErrorCode::{NoNode, QuotaExceeded};
 use pinfold_client::{Client, Error, MultiOp, MultiResult};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
+use crate::base::bulk::window;
 use crate::base::events::EventQueue;
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{
@@ -36,6 +38,9 @@ use crate::data::group::{Group, GroupEvent, Members, Membership};
 use crate::data::rendezvous::owner_of;
 use crate::lock::claim::{Attempt, EphemeralClaim};
 use crate::lock::hold::Hold;
+
+/// The maximum number of claims that are created or released concurrently.
+const MAX_CLAIMS_IN_FLIGHT: usize = 128;
 
 /// A change in the set of items that a member owns.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -92,14 +97,19 @@ pub enum PartitionEvent {
 pub struct Partitioner {
     events: Arc<EventQueue<PartitionEvent>>,
     owned: Arc<OwnedItems>,
-    released: mpsc::UnboundedSender<()>,
+    released: mpsc::UnboundedSender<String>,
     stop: watch::Sender<bool>,
     task: Option<JoinHandle<Result<(), Error>>>,
 }
 
 /// The items that this member currently owns, by name.
 #[derive(Debug, Default)]
-struct OwnedItems(Mutex<BTreeMap<String, OwnedItem>>);
+struct OwnedItems {
+    entries: Mutex<BTreeMap<String, OwnedItem>>,
+    /// The items that were lost after they had been revoked, and whose release is still to come.
+    /// This lock is only taken while `entries` is locked.
+    unreleased: Mutex<BTreeSet<String>>,
+}
 
 #[derive(Debug)]
 struct OwnedItem {
@@ -110,7 +120,31 @@ struct OwnedItem {
 
 impl OwnedItems {
     fn entries(&self) -> MutexGuard<'_, BTreeMap<String, OwnedItem>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn unreleased(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.unreleased.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Removes an item that the application releases. Returns `None` if the release belongs to an
+    /// earlier claim, or if the item is not owned.
+    fn take_released(&self, item: &str) -> Option<OwnedItem> {
+        let mut entries = self.entries();
+        let is_late = self.unreleased().remove(item) && !entries.get(item)?.revoked;
+        if is_late { None } else { entries.remove(item) }
+    }
+
+    /// Removes a lost item. Returns `false` if it has since been released or claimed again.
+    fn remove_lost(&self, item: &str, token: i64) -> bool {
+        let mut entries = self.entries();
+        if entries.get(item).is_none_or(|entry| entry.hold.token() != token) {
+            return false;
+        }
+        if entries.remove(item).is_some_and(|entry| entry.revoked) {
+            self.unreleased().insert(item.to_owned());
+        }
+        true
     }
 }
 
@@ -162,6 +196,8 @@ impl Partitioner {
             id: id.to_owned(),
             capacity,
             items,
+            share: BTreeSet::new(),
+            claim_slots: Arc::new(Semaphore::new(window(client, MAX_CLAIMS_IN_FLIGHT))),
             members,
             events: Arc::clone(&events),
             owned: Arc::clone(&owned),
@@ -191,13 +227,15 @@ impl Partitioner {
     /// Call this after [`PartitionEvent::Revoked`]. If the item still belongs to this member's
     /// share, it is claimed again. The call does nothing if this member does not own the item.
     ///
+    /// A revoked item can be lost and gained again before the application has finished with it. The
+    /// release that follows then does nothing, unless the item has also been revoked again.
+    ///
     /// # Errors
     /// Returns an error if the session ends, which also releases the item.
     pub async fn release(&self, item: &str) -> Result<(), Error> {
-        let entry = self.owned.entries().remove(item);
-        let Some(entry) = entry else { return Ok(()) };
+        let Some(entry) = self.owned.take_released(item) else { return Ok(()) };
         // The send fails only if the background task has already stopped.
-        let _ = self.released.send(());
+        let _ = self.released.send(item.to_owned());
         entry.hold.release_shared_claim().await
     }
 
@@ -248,6 +286,10 @@ struct PartitionLoop {
     id: String,
     capacity: u32,
     items: Vec<String>,
+    /// The items that the latest member list assigns to this member.
+    share: BTreeSet<String>,
+    /// Limits the claims in flight, so that they do not delay the client's other calls.
+    claim_slots: Arc<Semaphore>,
     members: Members,
     events: Arc<EventQueue<PartitionEvent>>,
     owned: Arc<OwnedItems>,
@@ -261,7 +303,7 @@ impl PartitionLoop {
     async fn run(
         mut self,
         mut membership: Membership,
-        mut released: mpsc::UnboundedReceiver<()>,
+        mut released: mpsc::UnboundedReceiver<String>,
         mut stopped: watch::Receiver<bool>,
     ) -> Result<(), Error> {
         let outcome = loop {
@@ -289,18 +331,19 @@ impl PartitionLoop {
     async fn maintain_share(
         &mut self,
         membership: &Membership,
-        released: &mut mpsc::UnboundedReceiver<()>,
+        released: &mut mpsc::UnboundedReceiver<String>,
     ) -> Error {
         let member_path = membership.path();
+        self.rebalance(member_path);
         loop {
-            self.rebalance(member_path);
             tokio::select! {
                 biased;
                 reason = membership.lost() => return claim_lost(member_path, reason),
                 Some((item, token, reason)) = self.losses.next() => {
                     self.handle_lost(&item, token, reason);
+                    self.start_claim(item, member_path);
                 }
-                Some(_) = released.recv() => {}
+                Some(item) = released.recv() => self.start_claim(item, member_path),
                 Some((item, claimed)) = self.claiming.next() => match claimed {
                     Some(Ok(hold)) => self.handle_claimed(item, hold),
                     Some(Err(error)) => return error,
@@ -311,6 +354,7 @@ impl PartitionLoop {
                         return claim_lost(member_path, "the client is closed");
                     }
                     while let Some(Some(_)) = self.members.next().now_or_never() {}
+                    self.rebalance(member_path);
                 }
             }
         }
@@ -324,6 +368,8 @@ impl PartitionLoop {
     /// deletion as a deliberate removal from the group. Also returns any error from joining the
     /// group.
     async fn rejoin(&mut self, previous: Membership, lost: Error) -> Result<Membership, Error> {
+        // Otherwise the guard could delete the member's znode, which would look like a removal.
+        previous.stop_guard();
         let (mut backoff, mut previous) = (Backoff::new(), Some(previous));
         loop {
             let joined = async {
@@ -338,10 +384,13 @@ impl PartitionLoop {
                     previous.leave().await?;
                 }
                 let joined = self.group.join(&self.id, Bytes::new(), self.capacity).await?;
-                Ok(Some(joined))
+                Ok::<_, Error>(Some(joined))
             };
             match joined.await {
                 Ok(joined) => return joined.ok_or(lost),
+                Err(error) if error.is(QuotaExceeded) => {
+                    backoff.wait_for_room("rejoin a partitioner's group", &error).await;
+                }
                 Err(error) => {
                     if backoff.retry_across_sessions(&mut self.client, error).await? {
                         // The old member znode was deleted when its session ended.
@@ -357,37 +406,47 @@ impl PartitionLoop {
         let members = self.members.now();
         if !members.iter().any(|member| member.id == self.id) {
             // The member znode was deleted. The membership guard will report the loss.
+            self.share.clear();
             return;
         }
-        let mut entries = self.owned.entries();
-        for item in &self.items {
+        let is_own = |item: &&String| {
             let weights = members.iter().map(|member| (member.id.as_str(), member.capacity));
-            let is_own = owner_of(item, weights) == Some(self.id.as_str());
-            let entry = entries.get_mut(item);
-            if !is_own {
-                self.pending_claims.remove(item);
-                if let Some(entry) = entry.filter(|entry| !entry.revoked) {
-                    entry.revoked = true;
-                    self.events.push(PartitionEvent::Revoked { item: item.clone() });
-                }
-            } else if entry.is_none() && !self.pending_claims.contains_key(item) {
-                let (cancel, cancelled) = oneshot::channel::<()>();
-                self.pending_claims.insert(item.clone(), cancel);
-                let (client, owner) = (self.client.clone(), format!("{}\n", self.id));
-                let (path, member_path) =
-                    (format!("{}/{item}", self.claims), member_path.to_owned());
-                let item = item.clone();
-                self.claiming.push(Box::pin(async move {
-                    tokio::select! {
-                        biased;
-                        _ = cancelled => (item, None),
-                        claimed = claim(&client, &path, &member_path, &owner) => {
-                            (item, Some(claimed))
-                        }
-                    }
-                }));
+            owner_of(item, weights) == Some(self.id.as_str())
+        };
+        self.share = self.items.iter().filter(is_own).cloned().collect();
+        self.pending_claims.retain(|item, _| self.share.contains(item));
+        for (item, entry) in self.owned.entries().iter_mut() {
+            if !self.share.contains(item) && !std::mem::replace(&mut entry.revoked, true) {
+                self.events.push(PartitionEvent::Revoked { item: item.clone() });
             }
         }
+        for item in self.share.clone() {
+            self.start_claim(item, member_path);
+        }
+    }
+
+    /// Starts claiming `item` if it is in this member's share, and is neither owned nor being
+    /// claimed.
+    fn start_claim(&mut self, item: String, member_path: &str) {
+        if !self.share.contains(&item)
+            || self.pending_claims.contains_key(&item)
+            || self.owned.entries().contains_key(&item)
+        {
+            return;
+        }
+        let (cancel, cancelled) = oneshot::channel::<()>();
+        self.pending_claims.insert(item.clone(), cancel);
+        let (client, slots) = (self.client.clone(), Arc::clone(&self.claim_slots));
+        let (path, owner) = (format!("{}/{item}", self.claims), format!("{}\n", self.id));
+        let member_path = member_path.to_owned();
+        self.claiming.push(Box::pin(async move {
+            let claiming = claim(&client, &slots, &path, &member_path, &owner);
+            tokio::select! {
+                biased;
+                _ = cancelled => (item, None),
+                claimed = claiming => (item, Some(claimed)),
+            }
+        }));
     }
 
     fn handle_claimed(&mut self, item: String, hold: Hold) {
@@ -403,13 +462,9 @@ impl PartitionLoop {
     }
 
     fn handle_lost(&self, item: &str, token: i64, reason: String) {
-        let mut entries = self.owned.entries();
-        // Ignore the loss if the item has since been released or claimed again.
-        if entries.get(item).is_none_or(|entry| entry.hold.token() != token) {
-            return;
+        if self.owned.remove_lost(item, token) {
+            self.events.push(PartitionEvent::Lost { item: item.to_owned(), reason });
         }
-        entries.remove(item);
-        self.events.push(PartitionEvent::Lost { item: item.to_owned(), reason });
     }
 
     /// Reports every item as lost. We try to release the claims in the background. If that fails,
@@ -417,8 +472,10 @@ impl PartitionLoop {
     fn report_all_lost(&mut self, error: &Error) {
         self.pending_claims.clear();
         self.claiming.clear();
-        for item in std::mem::take(&mut *self.owned.entries()).into_keys() {
-            self.events.push(PartitionEvent::Lost { item, reason: error.to_string() });
+        let claim = |(item, entry): (&String, &OwnedItem)| (item.clone(), entry.hold.token());
+        let claims: Vec<_> = self.owned.entries().iter().map(claim).collect();
+        for (item, token) in claims {
+            self.handle_lost(&item, token, error.to_string());
         }
     }
 
@@ -427,8 +484,9 @@ impl PartitionLoop {
         self.pending_claims.clear();
         self.claiming.clear();
         let entries = std::mem::take(&mut *self.owned.entries()).into_values();
-        let mut releases: FuturesUnordered<_> =
-            entries.map(|entry| entry.hold.release_shared_claim()).collect();
+        let releases: Vec<_> = entries.map(|entry| entry.hold.release_shared_claim()).collect();
+        let concurrency = window(&self.client, MAX_CLAIMS_IN_FLIGHT);
+        let mut releases = stream::iter(releases).buffer_unordered(concurrency);
         while let Some(released) = releases.next().await {
             released?;
         }
@@ -440,10 +498,19 @@ impl PartitionLoop {
 ///
 /// If the server rejects the claim, this function retries indefinitely instead of failing. This
 /// way, one bad item cannot cause the member to lose its other items.
-async fn claim(client: &Client, path: &str, member: &str, owner: &str) -> Result<Hold, Error> {
+async fn claim(
+    client: &Client,
+    slots: &Semaphore,
+    path: &str,
+    member: &str,
+    owner: &str,
+) -> Result<Hold, Error> {
     let mut backoff = Backoff::new();
     loop {
-        let next = match EphemeralClaim::try_acquire(client, path, member, owner).await {
+        let slot = slots.acquire().await;
+        let attempt = EphemeralClaim::try_acquire(client, path, member, owner).await;
+        drop(slot);
+        let next = match attempt {
             Ok(Attempt::Acquired(claim)) => return Ok(Hold::from_claim(claim)),
             Ok(Attempt::Missing) => {
                 return Err(claim_lost(member, "the member's znode was removed"));

@@ -15,7 +15,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
+use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists, QuotaExceeded};
 use pinfold_client::{Client, CreateMode, Error};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
@@ -152,6 +152,7 @@ impl PersistentNode {
             mode,
             data,
             may_exist: false,
+            was_kept: false,
             events: Arc::clone(&events),
             current: current_tx,
             inbox,
@@ -242,6 +243,8 @@ struct NodeLoop {
     /// Whether the server may have applied one of our create requests in this session. If so, we
     /// treat an existing znode at the path as our own, provided that this session owns it.
     may_exist: bool,
+    /// Whether the znode has been created or adopted at least once.
+    was_kept: bool,
     events: Arc<EventQueue<NodeEvent>>,
     current: watch::Sender<Option<CurrentNode>>,
     inbox: mpsc::UnboundedReceiver<Update>,
@@ -278,6 +281,7 @@ impl NodeLoop {
     async fn maintain(&mut self) -> Result<std::convert::Infallible, Error> {
         loop {
             let node = self.create_or_adopt().await?;
+            self.was_kept = true;
             let kept = NodeEvent::Kept { path: node.path.clone(), token: node.czxid };
             self.current.send_replace(Some((node.clone(), self.client.clone())));
             self.events.push(kept);
@@ -300,7 +304,7 @@ impl NodeLoop {
 
     /// Creates the znode, or finds it if an earlier create succeeded.
     async fn create_or_adopt(&mut self) -> Result<NodeId, Error> {
-        let mut reported_czxid = None;
+        let (mut reported_czxid, mut backoff) = (None, Backoff::new());
         loop {
             // Set `may_exist` before sending the create request. The server can apply the request
             // even if this future is dropped.
@@ -311,6 +315,11 @@ impl NodeLoop {
                     if let Some(node) = self.adopt_or_wait(&mut reported_czxid).await? {
                         return Ok(node);
                     }
+                }
+                // Only the first create has a caller to whom it can report a full quota.
+                Err(error) if error.is(QuotaExceeded) && self.was_kept => {
+                    self.may_exist = may_exist;
+                    backoff.wait_for_room("recreate a persistent node", &error).await;
                 }
                 created => return created,
             }

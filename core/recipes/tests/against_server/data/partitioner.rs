@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use pinfold_client::{Acl, Client, CreateMode, MultiOp, Perms};
+use pinfold_client::{Acl, Client, CreateMode, MultiOp, Options, Perms};
 use pinfold_recipes::{Group, PartitionEvent, Partitioner};
 
 use crate::fixture::{Fixture, children, connect_with_short_session, wait_for_expiry};
@@ -212,4 +212,40 @@ async fn release_deletes_the_claim_although_a_write_is_in_flight() {
         Some(result) => result.unwrap(),
         None => write.await.unwrap(),
     };
+}
+
+#[tokio::test]
+async fn late_release_keeps_an_item_that_was_gained_again() {
+    let fixture = Fixture::start();
+    let (path, client) = (fixture.root("partition"), fixture.client().await);
+    let member = Partitioner::start(&client, &path, "a", ["item".to_owned()], 1).await.unwrap();
+    assert!(matches!(member.next().await, Some(PartitionEvent::Gained { .. })));
+    let group = Group::new(client.clone(), &format!("{path}/members"));
+    let rival = group.join("b", Bytes::new(), u32::MAX).await.unwrap();
+    assert!(matches!(member.next().await, Some(PartitionEvent::Revoked { .. })));
+    client.delete(&format!("{path}/claims/item"), -1).await.unwrap();
+    assert!(matches!(member.next().await, Some(PartitionEvent::Lost { .. })));
+    rival.leave().await.unwrap();
+    let Some(PartitionEvent::Gained { token, .. }) = member.next().await else { panic!("no item") };
+    member.release("item").await.unwrap();
+    assert_eq!(member.held(), [("item".to_owned(), token)]);
+    // Only one release was outstanding.
+    member.release("item").await.unwrap();
+    assert!(member.held().iter().all(|(_, held)| *held > token));
+}
+
+#[tokio::test]
+async fn many_items_are_claimed_within_a_small_limit_on_requests() {
+    const COUNT: usize = 3_000;
+    let fixture = Fixture::start();
+    let path = fixture.root("partition");
+    let options = Options { in_flight_limit: 1_024, ..Options::new(&fixture.hosts) };
+    let client = Client::connect(options).await.unwrap();
+    let items = (0..COUNT).map(|index| format!("item-{index}"));
+    let member = Partitioner::start(&client, &path, "a", items, 1).await.unwrap();
+    for _ in 0..COUNT {
+        assert!(matches!(member.next().await, Some(PartitionEvent::Gained { .. })));
+        // The partitioner leaves room for the application's own calls.
+        client.exists(&path).await.unwrap();
+    }
 }

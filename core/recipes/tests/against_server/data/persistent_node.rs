@@ -1,8 +1,9 @@
 //! Persistent node tests against a real server.
 
 use bytes::Bytes;
-use pinfold_client::{Acl, CreateMode};
-use pinfold_recipes::{NodeEvent, NodeMode, PersistentNode};
+use pinfold_client::{Acl, Client, CreateMode, Options};
+use pinfold_recipes::{NodeEvent, NodeMode, PersistentNode, ensure_path};
+use pinfold_server::embedded::Server;
 
 use crate::fixture::{
     CREATES, Fixture, children, connect, connect_with_short_session, wait_for_expiry,
@@ -169,4 +170,25 @@ async fn znode_is_found_when_the_create_reply_is_lost() {
         node.close().await.unwrap();
         assert!(children(&direct, &root).await.is_empty());
     }
+}
+
+#[tokio::test]
+async fn node_is_recreated_once_a_full_quota_has_room() {
+    let server = Server::builder().property("enforceQuota", "true").unwrap().start().unwrap();
+    let client = Client::connect(Options::new(server.address())).await.unwrap();
+    let node = PersistentNode::start(&client, "/team/node", "", NodeMode::Ephemeral).unwrap();
+    assert!(matches!(node.next().await, Some(NodeEvent::Kept { .. })));
+    let limits = "/zookeeper/quota/team/zookeeper_limits";
+    ensure_path(&client, limits).await.unwrap();
+    client.set(limits, "count=-1,bytes=-1=;countHardLimit=1", -1).await.unwrap();
+    ensure_path(&client, "/zookeeper/quota/team/zookeeper_stats").await.unwrap();
+    client.delete("/team/node", -1).await.unwrap();
+    assert!(matches!(node.next().await, Some(NodeEvent::Gone { .. })));
+    // The node shares this session, so its create is rejected during these round trips.
+    for _ in 0..10 {
+        client.sync("/").await.unwrap();
+    }
+    assert_eq!(node.now(), None);
+    client.set(limits, "count=-1,bytes=-1", -1).await.unwrap();
+    assert!(matches!(node.next().await, Some(NodeEvent::Kept { .. })));
 }
