@@ -4834,7 +4834,8 @@ pinfold_status_t pinfold_locking_queue_put_many_async(pinfold_client_t *client,
  * - `listener`: Receives the events of the returned handle. May be NULL.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. Read the result with `pinfold_reply_recipe`,
- *   `pinfold_reply_token`, `pinfold_reply_path`, `pinfold_reply_data` and `pinfold_reply_number`.
+ *   `pinfold_reply_token`, `pinfold_reply_path`, `pinfold_reply_data`, `pinfold_reply_number` and
+ *   `pinfold_reply_text` ("check_path").
  *
  * Errors: `PINFOLD_ERR_CLOSED`, `PINFOLD_ERR_CANCELLED`.
  */
@@ -4848,9 +4849,9 @@ pinfold_status_t pinfold_locking_queue_consume(pinfold_client_t *client,
 /**
  * Asynchronous form of `pinfold_locking_queue_consume`. Returns immediately and passes the reply
  * to `callback`. Read the result with `pinfold_reply_recipe`, `pinfold_reply_token`,
- * `pinfold_reply_path`, `pinfold_reply_data` and `pinfold_reply_number`. If this function returns
- * a status other than `PINFOLD_OK`, nothing was submitted and `callback` is not called. Use
- * `pinfold_client_cancel` to cancel the operation.
+ * `pinfold_reply_path`, `pinfold_reply_data`, `pinfold_reply_number` and `pinfold_reply_text`
+ * ("check_path"). If this function returns a status other than `PINFOLD_OK`, nothing was
+ * submitted and `callback` is not called. Use `pinfold_client_cancel` to cancel the operation.
  */
 pinfold_status_t pinfold_locking_queue_consume_async(pinfold_client_t *client,
                                                      const char *path,

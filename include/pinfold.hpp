@@ -750,6 +750,9 @@ struct ConsumptionFields {
     std::string data{};
     /// The priority of the item. Lower values are delivered first.
     std::uint32_t priority{};
+    /// The znode to check in a multi to make its writes conditional on the hold. Do not check
+    /// `path`, because the next consumer of the item reuses it.
+    std::string check_path{};
 };
 
 /// A task that this client has claimed.
@@ -1131,6 +1134,7 @@ inline void read(Source source, ConsumptionFields& value) {
     value.path = text(pinfold_reply_path(source.reply));
     value.data = data_or_null(source.reply).value_or("");
     value.priority = static_cast<std::uint32_t>(pinfold_reply_number(source.reply));
+    value.check_path = text(pinfold_reply_text(source.reply, "check_path"));
 }
 inline bool is_present(Source source, const ConsumptionFields*) { return pinfold_reply_path(source.reply) != nullptr; }
 

@@ -68,3 +68,14 @@ test("locking queue: an item stays until it is done", async (t) => {
   await assert.rejects(again.complete(), failing("CLAIM_LOST"));
   assert.equal(await ours.length(), 1);
 });
+
+test("locking queue: check fails once another consumer has the item", async (t) => {
+  const client = await connect(t);
+  const queue = new LockingQueue(client, await room(client));
+  await queue.put("work");
+  const first = await queue.consume();
+  await first.release();
+  const second = await queue.consume();
+  await client.multi([second.check()]);
+  await assert.rejects(client.multi([first.check()]), failing("NO_NODE"));
+});

@@ -73,6 +73,17 @@ async def test_an_item_stays_until_it_is_done(flavour: Flavour, hosts: str) -> N
         assert await settle(ours.length()) == 1
 
 
+async def test_check_fails_once_another_consumer_has_the_item(flavour: Flavour, hosts: str) -> None:
+    async with flavour.open(hosts) as client:
+        queue = flavour.module.LockingQueue(client, "/queue")
+        await settle(queue.put(b"work"))
+        first = await settle(queue.consume())
+        await settle(first.release())
+        second = await settle(queue.consume())
+        await settle(client.multi([second.check()]))
+        await refused(lambda: client.multi([first.check()]), pinfold.NoNodeError)
+
+
 async def test_an_item_whose_completion_is_misused_is_still_held(
     flavour: Flavour, hosts: str
 ) -> None:

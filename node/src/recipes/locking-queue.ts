@@ -87,12 +87,22 @@ export class Consumption extends Hold {
   readonly data: Buffer;
   /** 0 comes first. */
   readonly priority: number;
+  readonly #checkPath: string;
 
   /** @internal */
   constructor(inbox: Inbox, value: NativeValue) {
     super(inbox, value);
     this.data = value[4] as Buffer;
     this.priority = value[5] as number;
+    this.#checkPath = value[6] as string;
+  }
+
+  /**
+   * Returns an operation that makes a `multi` fail once this item is lost. The operation does not
+   * check `path`, which the next consumer of the item reuses.
+   */
+  override check(): MultiOp {
+    return { op: "check", path: this.#checkPath, version: -1 };
   }
 
   /**

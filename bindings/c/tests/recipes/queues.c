@@ -87,9 +87,18 @@ static void test_locking_queue(pinfold_client_t *client, pinfold_client_t *other
     EXPECT_STATUS(PINFOLD_ERR_CLAIM_LOST,
                   pinfold_locking_queue_complete(client, item, NULL, SOON, NULL));
 
-    item = consume(other, NULL, NULL);
+    /* A check of check_path fails once another consumer has the item. */
+    EXPECT_OK(pinfold_locking_queue_consume(other, "/c-locking", -1, NULL, SOON, &reply));
+    item = pinfold_reply_recipe(reply);
+    pinfold_multi_t *check = pinfold_multi_new();
+    const char *check_path = pinfold_reply_text(reply, "check_path");
+    EXPECT_OK(pinfold_multi_check(check, check_path, PINFOLD_ANY_VERSION));
+    EXPECT_OK(pinfold_reply_free(reply));
+    EXPECT_OK(pinfold_client_multi(other, check, SOON, NULL));
     EXPECT_OK(pinfold_hold_release(other, item, SOON, NULL));
     item = consume(client, NULL, NULL);
+    EXPECT_STATUS(PINFOLD_ERR_NO_NODE, pinfold_client_multi(other, check, SOON, NULL));
+    EXPECT_OK(pinfold_multi_free(check));
     pinfold_multi_t *ops = pinfold_multi_new();
     EXPECT_OK(pinfold_multi_create(ops, "/c-result", "done", 4, 0, NULL, 0));
     EXPECT_OK(pinfold_locking_queue_complete(client, item, ops, SOON, NULL));

@@ -260,6 +260,12 @@ pub(super) static RECORDS: &[RecordType] = &[
                 Kind::U32,
                 "The priority of the item. Lower values are delivered first.",
             ),
+            field(
+                "check_path",
+                Kind::Path,
+                "The znode to check in a multi to make its writes conditional on the hold. Do not \
+                 check `path`, because the next consumer of the item reuses it.",
+            ),
         ],
     },
     RecordType {

@@ -57,6 +57,9 @@ impl Held {
             let item = consumption.item();
             fields.push(("data", Field::Bytes(item.data.clone())));
             fields.push(("priority", Field::Int(item.priority.into())));
+            if let core::MultiOp::Check { path, .. } = consumption.check() {
+                fields.push(("check_path", Field::Text(path)));
+            }
         }
         Value::Record(Record::new(fields))
     }

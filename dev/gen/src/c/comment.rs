@@ -192,7 +192,7 @@ pub(super) fn accessor(field: &FieldType) -> &'static str {
         ("worker" | "id", _) => "worker",
         ("place", _) => "state",
         ("capacity" | "priority", _) => "number",
-        ("cron" | "zone" | "missed" | "waits_for", _) => "text",
+        ("cron" | "zone" | "missed" | "waits_for" | "check_path", _) => "text",
         (name, Kind::Text | Kind::Path | Kind::Stat) => name,
         (name @ ("attempt" | "token" | "recipe" | "holds"), _) => name,
         _ => "figure",

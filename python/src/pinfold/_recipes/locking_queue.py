@@ -70,13 +70,28 @@ class Consumption(Hold):
     _given_by = "LockingQueue(client, path).consume()"
 
     def __init__(
-        self, client: Any, recipe: int, token: int, path: str, data: bytes, priority: int
+        self,
+        client: Any,
+        recipe: int,
+        token: int,
+        path: str,
+        data: bytes,
+        priority: int,
+        check_path: str | None = None,
     ) -> None:
         super().__init__(client, recipe, token, path)
         self.data = data
         """What was put."""
         self.priority = priority
         """0 comes first."""
+        self._check_path = check_path or path
+
+    def check(self) -> MultiOp:
+        """Returns an operation that makes a multi fail if this item has been lost.
+
+        The operation does not check :attr:`path`, which the next consumer of the item reuses.
+        """
+        return MultiOp.check(self._check_path)
 
     def complete(self, ops: Sequence[MultiOp] = ()) -> Any:
         """The item is done: deletes it and applies ``ops``, all in one multi. Raises

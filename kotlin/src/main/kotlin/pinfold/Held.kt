@@ -143,6 +143,7 @@ public open class Hold internal constructor(
     session: Session,
     fields: HoldFields,
     loss: LossListener,
+    private val checkPath: String = fields.path,
 ) : Held(session, fields.recipe, loss) {
     /**
      * The fencing token, which increases with each new holder. Send the token with every write to
@@ -158,7 +159,7 @@ public open class Hold internal constructor(
      * has been lost. The server performs the check, so it detects a loss that this process has not
      * noticed yet.
      */
-    public fun check(): MultiOp = MultiOp.Check(path)
+    public fun check(): MultiOp = MultiOp.Check(checkPath)
 
     /**
      * Applies [ops] atomically, but only if this client is still the holder.

@@ -135,7 +135,7 @@ public class Consumption internal constructor(
     session: Session,
     fields: ConsumptionFields,
     loss: LossListener,
-) : Hold(session, HoldFields(fields.recipe, fields.token, fields.path), loss) {
+) : Hold(session, HoldFields(fields.recipe, fields.token, fields.path), loss, fields.checkPath) {
     /** The data of the item. */
     public val data: ByteArray = fields.data
 

@@ -1179,6 +1179,11 @@ internal data class ConsumptionFields(
     internal val data: ByteArray,
     /** The priority of the item. Lower values are delivered first. */
     internal val priority: Int,
+    /**
+     * The znode to check in a multi to make its writes conditional on the hold. Do not check
+     * `path`, because the next consumer of the item reuses it.
+     */
+    internal val checkPath: String,
 )
 
 internal fun consumptionOf(value: Value): ConsumptionFields {
@@ -1189,6 +1194,7 @@ internal fun consumptionOf(value: Value): ConsumptionFields {
         fields[2].text,
         fields[3].bytes,
         fields[4].int,
+        fields[5].text,
     )
 }
 

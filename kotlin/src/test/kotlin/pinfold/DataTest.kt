@@ -94,8 +94,10 @@ class DataTest(
             Client.connect(hosts).use { client ->
                 val queue = LockingQueue(client, "/queue")
                 queue.put(bytes("1"))
-                queue.consume().release()
+                val released = queue.consume().also { it.release() }
                 val item = queue.consume()
+                client.multi(listOf(item.check()))
+                assertFailsWith<NoNodeException> { client.multi(listOf(released.check())) }
                 assertEquals("1", item.data.text)
                 assertNull(queue.tryConsume())
                 assertEquals(1, queue.size())
