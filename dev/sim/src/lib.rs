@@ -54,8 +54,13 @@
 //! - `counter`: Each addition is applied once and returns the correct sum.
 //! - `barriers`: A closed barrier blocks its callers. A double barrier cannot be entered until all
 //!   parties have arrived, or left until all of them have left.
-//! - `recipes.rs`: A guarded write is rejected if its claim no longer exists. After all recipes are
-//!   closed, every queue is empty and no ephemeral znodes, watches or blocked callers remain.
+//! - `caches`: Once the faults have ended, every cache and every view of a group is current, and a
+//!   cache keeps up with a znode that never stops changing.
+//! - `recipes.rs`: A guarded write is rejected if its claim no longer exists. Once the faults have
+//!   ended, every waiter acquires, and every partition and election has a holder. After all recipes
+//!   are closed, every queue is empty and no ephemeral znodes, watches or blocked callers remain.
+//!
+//! Some of these clients set `renew_session` or `read_only`, and one is far from the servers.
 //!
 //! In [`Scenario::Lifecycle`], the servers start one at a time, and then either one of them loses
 //! its disk or their configuration files are edited. At the end of the run, the membership must

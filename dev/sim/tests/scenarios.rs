@@ -111,6 +111,17 @@ fn planted_recipe_bugs_are_caught() {
 }
 
 #[test]
+fn planted_bugs_that_block_or_mislead_a_client_are_caught() {
+    assert_caught(RECIPES, 200, "move-bound-calls", "");
+    assert_caught(RECIPES, 200, "guard-by-reused-name", "was accepted after claim");
+    assert_caught(RECIPES, 200, "assume-absent", "");
+    assert_caught(RECIPES, 200, "unpaced-reads", "lost its lock while loading");
+    assert_caught(RECIPES, 200, "abandon-dropped", "");
+    assert_caught(RECIPES, 200, "give-up-on-read-only", "");
+    assert_caught(RECIPES, 200, "discard-overtaken-reads", "writes behind");
+}
+
+#[test]
 fn healthy_tasks_survive_misbehaving_workers() {
     let report = assert_passes(WORKERS, 2);
     assert!(report.tasks > 30, "{report:?}");

@@ -14,6 +14,18 @@ pub(crate) enum Failpoint {
     ResumeOnNewSession,
     /// Commits guarded writes and task results without checking the claim.
     CommitWithoutCheck,
+    /// Guards a write for an item by the name of its claim, which the next owner reuses.
+    GuardByReusedName,
+    /// Concludes from a lost reply that a contender's znode was not created.
+    AssumeAbsent,
+    /// Sends bulk reads without a limit on their bytes.
+    UnpacedReads,
+    /// Leaves the znode of a contender behind if it is dropped.
+    AbandonDropped,
+    /// Treats the rejection by a read-only server as final.
+    GiveUpOnReadOnly,
+    /// Lets a cache discard a reply if the znode has changed again.
+    DiscardOvertakenReads,
     /// Updates a schedule without checking its version.
     ScheduleWithoutVersion,
     /// Submits a scheduled task without checking that the master is still the leader.
@@ -55,6 +67,12 @@ pub(crate) fn is_planted(client: &Client, failpoint: Failpoint) -> bool {
         Failpoint::SkipOwnerCheck => "skip-owner-check",
         Failpoint::ResumeOnNewSession => "resume-on-new-session",
         Failpoint::CommitWithoutCheck => "commit-without-check",
+        Failpoint::GuardByReusedName => "guard-by-reused-name",
+        Failpoint::AssumeAbsent => "assume-absent",
+        Failpoint::UnpacedReads => "unpaced-reads",
+        Failpoint::AbandonDropped => "abandon-dropped",
+        Failpoint::GiveUpOnReadOnly => "give-up-on-read-only",
+        Failpoint::DiscardOvertakenReads => "discard-overtaken-reads",
         Failpoint::ScheduleWithoutVersion => "schedule-without-version",
         Failpoint::ScheduleWithoutLead => "schedule-without-lead",
         Failpoint::RetryTogether => "retry-together",

@@ -14,9 +14,10 @@
 
 use std::time::Duration;
 
-use pinfold_client::ErrorCode::{NodeExists, QuotaExceeded, SessionExpired};
+use pinfold_client::ErrorCode::{NodeExists, NotReadOnly, QuotaExceeded, SessionExpired};
 use pinfold_client::{Client, Error, ErrorKind, SessionState};
 
+use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::session::{
     ErrorClass, classify, next_session, wait_for_connection, wait_for_connection_forever,
     wait_for_end,
@@ -97,6 +98,9 @@ impl Backoff {
         error: Error,
     ) -> Result<(), Error> {
         if classify(&error) != ErrorClass::Connection || error.kind() == ErrorKind::NotConnected {
+            return Err(error);
+        }
+        if error.is(NotReadOnly) && is_planted(client, Failpoint::GiveUpOnReadOnly) {
             return Err(error);
         }
         self.wait_connected(client).await

@@ -17,6 +17,7 @@ use pinfold_client::ErrorCode::NoNode;
 use pinfold_client::{Client, Error, Stat, Watch};
 use tokio::runtime::Handle;
 
+use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::retry::{create_once, retry_on_disconnect};
 use crate::base::session::{
     ErrorClass, claim_lost, classify, has_ended, is_own_session, unique_id, wait_for_watch,
@@ -199,6 +200,9 @@ impl Contender {
     /// the original request reaches the server afterwards.
     async fn find(&self) -> Result<Vec<String>, Error> {
         let (client, parent) = (&self.client, &self.parent.path);
+        if is_planted(client, Failpoint::AssumeAbsent) {
+            return Ok(Vec::new());
+        }
         let names = retry_on_disconnect(client, || async {
             let (synced, names) = (client.sync(parent), client.get_children(parent));
             synced.await?;
@@ -371,7 +375,8 @@ impl Contender {
 
 impl Drop for Contender {
     fn drop(&mut self) {
-        if self.withdrawn || has_ended(self.client.state()) {
+        let is_abandoned = is_planted(&self.client, Failpoint::AbandonDropped);
+        if self.withdrawn || has_ended(self.client.state()) || is_abandoned {
             return;
         }
         let mut detached = Contender {

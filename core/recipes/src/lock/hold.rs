@@ -65,6 +65,7 @@ impl Hold {
     /// this client has noticed the deletion. Pinfold's consumers wait for that, but kazoo's do not.
     pub fn check(&self) -> MultiOp {
         let path = match &self.kind {
+            _ if is_planted(&self.client, Failpoint::GuardByReusedName) => &self.path,
             Kind::Contender(_) => &self.path,
             Kind::Ephemeral(claim) => &claim.fence,
         };

@@ -5,6 +5,7 @@
 //! accepted while its claim exists, and that nothing is leaked once all recipes are closed.
 
 pub(crate) mod barriers;
+pub(crate) mod caches;
 pub(crate) mod counter;
 mod exactly_once;
 pub(crate) mod exclusion;
@@ -38,6 +39,9 @@ pub(crate) const GUARDED: &str = "/guarded";
 pub(crate) const PARTITIONS: [&str; 5] = ["a", "b", "c", "d", "e"];
 /// The root znode of the partitioner.
 pub(crate) const PARTITIONED: &str = "/shards";
+
+/// The election whose candidates campaign for one term after another.
+pub(crate) const TERMS: &str = "/terms";
 
 /// Returns the path of the znode that claims the partition `name`.
 pub(crate) fn claim_path(name: &str) -> String {
@@ -137,8 +141,8 @@ impl RecipeChecks {
         if let Some((awaited, count)) = self.waiting.iter().find(|(_, count)| **count > 0) {
             return Err(format!("{count} callers are still waiting for {awaited}"));
         }
-        let mut partitions = PARTITIONS.iter().map(|name| claim_path(name));
-        if let Some(path) = partitions.find(|path| !self.exclusion.is_held(path, closing_ms)) {
+        let mut resources = PARTITIONS.into_iter().map(claim_path).chain([TERMS.to_owned()]);
+        if let Some(path) = resources.find(|path| !self.exclusion.is_held(path, closing_ms)) {
             return Err(format!("{path} had no holder at {closing_ms} ms, after faults had ended"));
         }
         match self.claims.first_key_value() {

@@ -73,6 +73,8 @@ struct ClientConnection {
     is_open: bool,
     /// Whether the server is in read-only mode, in which its replies promise nothing about time.
     is_read_only: bool,
+    /// The highest zxid that the client had seen, according to its handshake.
+    seen_zxid: i64,
     requests: VecDeque<Request>,
     watches: Watches,
 }
@@ -152,10 +154,11 @@ impl Recorder {
         while let Ok(Some(frame)) = FRAMES.decode(&mut connection.sent) {
             if connection.handshake_sent_ms.is_none() {
                 connection.handshake_sent_ms = Some(now_ms);
-                if let Ok(ConnectRequest { session_id, .. }) = ConnectRequest::decode(&frame)
+                if let Ok(ConnectRequest { session_id, last_zxid_seen, .. }) =
+                    ConnectRequest::decode(&frame)
                     && session_id != 0
                 {
-                    connection.session = Some(session_id);
+                    (connection.session, connection.seen_zxid) = (Some(session_id), last_zxid_seen);
                     sessions.insert(number, (session_id, false));
                     checks.sessions.set_connection(session_id, None);
                 }
@@ -267,6 +270,9 @@ impl History {
         }
         *last = header.zxid;
         connection.watches.check_delivered(header.zxid, &self.checks.model)?;
+        if connection.is_read_only && header.err == ErrorCode::NotReadOnly.code() {
+            return Ok(());
+        }
         self.checks.check_reply(session, &mut connection.watches, &request, header, body)
     }
 
@@ -290,6 +296,8 @@ impl History {
         connection.is_read_only = response.read_only == Some(true);
         self.last_zxids.entry(session).or_insert(0);
         if connection.is_read_only {
+            // The server may be behind a zxid that the client has ignored, such as that of a ping.
+            self.last_zxids.insert(session, connection.seen_zxid);
             return Ok(());
         }
         self.sessions.insert(number, (session, true));

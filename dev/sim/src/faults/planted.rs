@@ -27,7 +27,7 @@ enum Planted {
 
 impl Bug {
     /// All available bugs, each with its command-line name and a description.
-    pub const ALL: [(&'static str, Bug, &'static str); 43] = [
+    pub const ALL: [(&'static str, Bug, &'static str); 50] = [
         (
             "ack-before-fsync",
             server(Fault::AckBeforeFsync),
@@ -162,6 +162,41 @@ impl Bug {
             "commit-without-check",
             recipes("commit-without-check"),
             "guarded writes and results are committed without checking the claim",
+        ),
+        (
+            "move-bound-calls",
+            recipes("move-bound-calls"),
+            "renew_session moves the unsent calls of a recipe into the next session",
+        ),
+        (
+            "guard-by-reused-name",
+            recipes("guard-by-reused-name"),
+            "the check of a queue item names the claim that the next consumer reuses",
+        ),
+        (
+            "assume-absent",
+            recipes("assume-absent"),
+            "a contender concludes from a lost reply that its znode was not created",
+        ),
+        (
+            "unpaced-reads",
+            recipes("unpaced-reads"),
+            "a cache sends its reads without a limit on their bytes",
+        ),
+        (
+            "abandon-dropped",
+            recipes("abandon-dropped"),
+            "a cancelled acquisition or a dropped hold leaves its znode behind",
+        ),
+        (
+            "give-up-on-read-only",
+            recipes("give-up-on-read-only"),
+            "a recipe does not retry a write that a read-only server has rejected",
+        ),
+        (
+            "discard-overtaken-reads",
+            recipes("discard-overtaken-reads"),
+            "a cache discards a reply if the znode has changed again",
         ),
         (
             "schedule-without-version",

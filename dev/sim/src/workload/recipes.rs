@@ -3,6 +3,7 @@
 //! The process runs many tasks, called users, which share one session until that session ends.
 
 mod barriers;
+mod caches;
 pub(crate) mod capacity;
 mod counter;
 pub(crate) mod limits;
@@ -39,6 +40,9 @@ const CLAIMS: &str = "/claims";
 /// The path of the heartbeat znode. Clients write to this znode until the run ends, to show that
 /// writes still make progress.
 const HEARTBEAT: &str = "/pulse";
+
+/// The session timeout of the client that is far from the servers.
+const DISTANT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A guard that marks a caller as blocked. Dropping the guard removes the mark.
 struct Waiting(Recorder, &'static str);
@@ -80,7 +84,12 @@ pub(crate) async fn run(
     bug: Option<Bug>,
 ) {
     let mut random = Random::new(seed);
-    let first = User::connect(servers, host, (seed, number), phase, bug, &mut random).await;
+    let options = Options {
+        renew_session: random.one_in(2),
+        read_only: random.one_in(2),
+        ..options(servers, ClientWorld::new(host.clone(), seed, bug), &mut random)
+    };
+    let first = User::connect_with(options.clone(), host.clone(), number, phase.clone()).await;
     let mut users = 0;
     let mut user = || {
         users += 1;
@@ -119,8 +128,32 @@ pub(crate) async fn run(
     } else {
         tokio::spawn(schedules::change(user()));
     }
+    tokio::spawn(locks::lead(user()));
+    tokio::spawn(caches::follow(user()));
+    if number == 2 {
+        tokio::spawn(caches::change(user()));
+    }
+    if number == 3 {
+        let world = Some(Arc::new(ClientWorld::new(host.clone(), !seed, bug).distant()) as _);
+        let options = Options { session_timeout: DISTANT_TIMEOUT, world, ..options };
+        let (nearby, random) = user();
+        tokio::spawn(async move {
+            let distant = User::connect_with(options, host, number, phase).await;
+            tokio::spawn(caches::follow((distant.clone(), random)));
+            caches::work_from_afar(distant, nearby).await;
+        });
+    }
     let (user, _) = user();
     user.write_heartbeats().await;
+}
+
+/// Returns the options of a client in `world`, with a random session timeout.
+fn options(servers: String, world: ClientWorld, random: &mut Random) -> Options {
+    Options {
+        session_timeout: Duration::from_millis(1500 + random.below(3000)),
+        world: Some(Arc::new(world)),
+        ..Options::new(servers)
+    }
 }
 
 impl User {
@@ -133,12 +166,11 @@ impl User {
         bug: Option<Bug>,
         random: &mut Random,
     ) -> User {
-        let world = ClientWorld::new(host.clone(), seed, bug);
-        let options = Options {
-            session_timeout: Duration::from_millis(1500 + random.below(3000)),
-            world: Some(Arc::new(world)),
-            ..Options::new(servers)
-        };
+        let options = options(servers, ClientWorld::new(host.clone(), seed, bug), random);
+        User::connect_with(options, host, number, phase).await
+    }
+
+    async fn connect_with(options: Options, host: Host, number: u64, phase: CurrentPhase) -> User {
         let client = loop {
             match Client::connect(options.clone()).await {
                 Ok(client) => break client,
@@ -222,6 +254,20 @@ impl User {
         }
     }
 
+    /// Deletes a claim under `parent` together with its fence, if another session owns them.
+    async fn revoke_item(&self, parent: &str) {
+        let client = self.client.living();
+        let Ok((names, _)) = client.get_children(parent).await else { return };
+        let Some(fence) = names.iter().filter(|name| name.contains('~')).min() else { return };
+        let fence = format!("{parent}/{fence}");
+        let Ok(Some(stat)) = client.exists(&fence).await else { return };
+        if client.session().is_some_and(|own| own.id != stat.ephemeral_owner) {
+            let claim = fence.split('~').next().unwrap_or_default();
+            let delete = |path: &str| MultiOp::Delete { path: path.to_owned(), version: -1 };
+            let _ = client.multi(vec![delete(&fence), delete(claim)]).await;
+        }
+    }
+
     /// Handles an error that a recipe returned during `action`.
     ///
     /// If the session has ended, this method opens a new session. If the connection was lost, this
@@ -237,7 +283,7 @@ impl User {
         sleep(Duration::from_millis(50)).await;
     }
 
-    /// Opens a new session if the current one has ended.
+    /// Opens a new session if the current one has ended. With `renew_session`, it never has.
     async fn renew(&mut self) {
         while self.client.state().is_final() {
             match self.client.renew().await {

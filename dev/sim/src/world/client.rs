@@ -1,5 +1,7 @@
 //! Connects the real client from `core/client` to the simulated environment.
 
+mod distant;
+
 use std::sync::{Mutex, PoisonError};
 
 use pinfold_client::simulation::{Connecting, Socket, World};
@@ -7,6 +9,7 @@ use pinfold_client::simulation::{Connecting, Socket, World};
 use crate::world::EPOCH_MS;
 use crate::world::network::Host;
 use crate::{Bug, Random};
+use distant::DistantSocket;
 
 /// The network, clock and random number generator of one client.
 #[derive(Debug)]
@@ -14,11 +17,17 @@ pub(crate) struct ClientWorld {
     host: Host,
     random: Mutex<Random>,
     bug: Option<Bug>,
+    is_distant: bool,
 }
 
 impl ClientWorld {
     pub(crate) fn new(host: Host, seed: u64, bug: Option<Bug>) -> ClientWorld {
-        ClientWorld { host, random: Mutex::new(Random::new(seed ^ 0x0475)), bug }
+        ClientWorld { host, random: Mutex::new(Random::new(seed ^ 0x0475)), bug, is_distant: false }
+    }
+
+    /// Puts the client at the end of a long and narrow link, which no fault creates or repairs.
+    pub(crate) fn distant(self) -> ClientWorld {
+        ClientWorld { is_distant: true, ..self }
     }
 }
 
@@ -26,7 +35,8 @@ impl World for ClientWorld {
     fn connect<'a>(&'a self, address: &'a str) -> Connecting<'a> {
         Box::pin(async move {
             let socket = self.host.connect(address).await?;
-            Ok(Box::new(socket) as Box<dyn Socket>)
+            let socket: Box<dyn Socket> = Box::new(socket);
+            Ok(if self.is_distant { Box::new(DistantSocket::new(socket)) } else { socket })
         })
     }
 

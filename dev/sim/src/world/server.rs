@@ -208,6 +208,9 @@ impl Server {
             let timeout_ms = config.min_session_ms();
             zoo_cfg += &format!("minSessionTimeout={timeout_ms}\nmaxSessionTimeout={timeout_ms}\n");
         }
+        if config.scenario == Scenario::Recipes {
+            zoo_cfg += "readonlymode.enabled=true\n";
+        }
         if config.scenario == Scenario::Capacity {
             zoo_cfg += Shortage::of(seed).setting();
         }

@@ -14,6 +14,7 @@ use pinfold_client::{Client, Error, Stat};
 use tokio::time::Instant;
 
 use super::{MAX_READS_IN_FLIGHT, window};
+use crate::base::failpoint::{Failpoint, is_planted};
 
 const MIN_WINDOW_BYTES: usize = 8 << 10;
 const INITIAL_WINDOW_BYTES: usize = 32 << 10;
@@ -107,7 +108,10 @@ impl<F: Future<Output: ReplySize>> Reads<F> {
             replies: FuturesOrdered::new(),
             sent: VecDeque::new(),
             max_len: window(client, MAX_READS_IN_FLIGHT),
-            window_bytes: INITIAL_WINDOW_BYTES,
+            window_bytes: match is_planted(client, Failpoint::UnpacedReads) {
+                true => MAX_WINDOW_BYTES,
+                false => INITIAL_WINDOW_BYTES,
+            },
             known_bytes: 0,
             unknown_len: 0,
             estimate_bytes: F::Output::EXPECTED_BYTES,

@@ -14,6 +14,7 @@ use tokio::sync::watch;
 
 use super::{CachedNode, PRUNE_SLACK, Shared};
 use crate::base::bulk::{Reads, ReplySize};
+use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{log_stopped, session_ended_error, wait_for_connection};
 use crate::base::znode::none_if_missing;
@@ -198,8 +199,11 @@ impl Updater {
     ) -> Result<(), Error> {
         let found = self.skip_unreadable(&path, outcome)?;
         let update = self.outdated.remove(&path);
+        let is_discarded = update == Some(Update::Deleted)
+            || (update == Some(Update::Changed)
+                && is_planted(&self.client, Failpoint::DiscardOvertakenReads));
         // If the znode no longer exists, its delete event has arrived or will follow.
-        if let Some((data, stat)) = found.filter(|_| update != Some(Update::Deleted)) {
+        if let Some((data, stat)) = found.filter(|_| !is_discarded) {
             self.shared.put(&path, CachedNode { data, stat });
         }
         if update != Some(Update::Sent) {

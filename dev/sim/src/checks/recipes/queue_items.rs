@@ -22,7 +22,8 @@ enum Kind {
 
 fn classify(path: &str) -> Option<Kind> {
     let (parent, name) = path.rsplit_once('/')?;
-    name.strip_prefix("entry-")?;
+    // A name with a tilde belongs to the fence of a claim.
+    name.strip_prefix("entry-").filter(|rest| !rest.contains('~'))?;
     let queue = parent.strip_suffix("/taken");
     Some(queue.map_or(Kind::Item, |queue| Kind::Claim(format!("{queue}/entries/{name}"))))
 }

@@ -12,9 +12,11 @@ use pinfold_recipes::{
 };
 use tokio::time::{sleep, timeout};
 
-use super::User;
+use super::{User, Waiting};
 use crate::Random;
+use crate::checks::recipes::TERMS;
 use crate::checks::recipes::exclusion::Share;
+use crate::world::phase::Phase;
 
 /// The capacity used to model the read-write lock. It exceeds the number of readers in any run.
 const READERS: u32 = 100;
@@ -144,10 +146,48 @@ pub(super) async fn contend((mut user, mut random): (User, Random)) {
             let resource = *random.pick(&resources);
             match resource {
                 Resource::Name(_) | Resource::Node(_) => user.revoke(&resource.path()).await,
-                _ => user.revoke_first(&resource.path()).await,
+                _ => {
+                    user.revoke_first(&resource.path()).await;
+                    // If the parent is empty, the next contender has to create it again.
+                    let _ = user.client.delete(&resource.path(), -1).await;
+                }
             }
         }
         sleep(Duration::from_millis(random.below(400))).await;
+    }
+    // Without faults, nothing may keep a waiter from its turn.
+    let _waiting = Waiting::begin(&user.recorder, "a lock, a permit or leadership");
+    for resource in [Resource::Lock, Resource::Writing, Resource::Permit, Resource::Leadership] {
+        loop {
+            match user.acquiring(resource, &mut random).await {
+                Ok(Some(held)) => break user.hold(resource, held, &mut random).await,
+                Ok(None) | Err(_) => sleep(Duration::from_millis(100)).await,
+            }
+        }
+    }
+}
+
+/// Campaigns for one term after another. After `Phase::Finishing` begins, a leader stays in office
+/// until `Phase::Closing`.
+pub(super) async fn lead((user, mut random): (User, Random)) {
+    let mut terms = LeaderElection::new(user.client.clone(), TERMS).terms("sim");
+    while !user.phase.is_closing() {
+        let term = tokio::select! {
+            biased;
+            () = user.phase.reached(Phase::Closing) => return,
+            term = terms.next() => match term {
+                Ok(term) => term,
+                Err(error) => return user.report(format!("the terms have ended: {error}")),
+            },
+        };
+        let until_ms = user.now_ms() + random.below(8000);
+        while term.is_held() {
+            user.check_held(TERMS, Share::EXCLUSIVE, term.token());
+            if user.phase.is_closing() || (user.phase.is_busy() && user.now_ms() >= until_ms) {
+                break;
+            }
+            sleep(Duration::from_millis(100)).await;
+        }
     }
 }
 

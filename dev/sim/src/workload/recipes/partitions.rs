@@ -57,6 +57,9 @@ impl User {
             if let Some((name, token)) = held.first().filter(|_| random.one_in(10)) {
                 self.write(&claim_path(name), *token, |ops| partitioner.write(name, ops)).await;
             }
+            if self.phase.is_busy() && random.one_in(200) {
+                self.revoke_item(&format!("{PARTITIONED}/claims")).await;
+            }
             let event = tokio::select! {
                 event = partitioner.next() => event,
                 () = sleep(Duration::from_millis(20 + random.below(150))) => continue,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use pinfold_client::{Client, Error};
+use pinfold_client::{Client, Error, MultiOp};
 use pinfold_recipes::{
     Consumption, DEFAULT_PRIORITY, LockingQueue, PriorityQueue, Queue, QueueItem,
 };
@@ -77,7 +77,7 @@ pub(super) async fn put((mut user, mut random): (User, Random)) {
 /// Consumes items until `Phase::Closing`, creating new queue handles every few operations. The
 /// consumer stays on one queue until a `take` times out.
 pub(super) async fn take((mut user, mut random): (User, Random)) {
-    let mut queue = random.below(3);
+    let (mut queue, mut previous) = (random.below(3), None);
     while !user.phase.is_closing() {
         let queues = Queues::new(&user.client);
         for _ in 0..1 + random.below(12) {
@@ -95,7 +95,12 @@ pub(super) async fn take((mut user, mut random): (User, Random)) {
                 Ok(Taken::Item { item, has_priority }) => {
                     user.keep_or_put_back(&queues, item, has_priority, &mut random).await
                 }
-                Ok(Taken::Locked(item)) => user.consume(*item, &mut random).await,
+                Ok(Taken::Locked(item)) => {
+                    if let Some((check, token)) = previous.replace((item.check(), item.token())) {
+                        user.write_after_the_end(check, token).await;
+                    }
+                    user.consume(*item, &mut random).await
+                }
                 Err(error) => Err(error),
             };
             if let Err(error) = done {
@@ -143,6 +148,13 @@ impl User {
         }
     }
 
+    /// Sends a write that is guarded by the `check` of a claim that has ended. The claim that this
+    /// user has now may have the same name.
+    async fn write_after_the_end(&mut self, check: MultiOp, token: i64) {
+        let client = self.client.clone();
+        self.write(LOCKING, token, |ops| client.multi([vec![check], ops].concat())).await;
+    }
+
     /// Processes an item of the locking queue, and then completes, releases or drops it.
     async fn consume(&mut self, item: Consumption, random: &mut Random) -> Result<(), Error> {
         let (path, token) = (item.item().path.clone(), item.token());
@@ -154,6 +166,9 @@ impl User {
                 self.write(LOCKING, token, |ops| item.write(ops)).await;
             }
             sleep(Duration::from_millis(random.below(100))).await;
+        }
+        if self.phase.is_busy() && random.one_in(8) {
+            self.revoke_item(&format!("{LOCKING}/taken")).await;
         }
         match random.below(8) {
             0 => return item.release().await,
