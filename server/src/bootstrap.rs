@@ -187,7 +187,7 @@ async fn discover(shared: &Shared, services: &Services) -> ClusterInfo {
 /// Verifies the files of `directory`, and restores the state from its newest snapshot.
 fn load(shared: &Shared, directory: &DataDir) -> Result<Loaded, ServerError> {
     let (id, config, environment) = (shared.id, &shared.config, &shared.environment);
-    let _ = environment.fs.remove(&config.data_dir.join(INITIALIZE));
+    config.directories().for_each(|dir| _ = environment.fs.remove(&dir.join(INITIALIZE)));
     let cluster_info = ClusterInfo::read(directory)?;
     check_server_id(id, &cluster_info, &config.data_dir)?;
     let (syncs, kept) = (shared.statistics.syncs.clone(), config.storage.retained_snapshots());

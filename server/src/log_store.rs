@@ -53,6 +53,9 @@ pub struct DiskLog {
     scrubber: Scrubber,
     suspects: Suspects,
     saved: Saved,
+    // The value in the register. It lags behind `saved` if startup took the members from a
+    // snapshot.
+    stored: Bytes,
     // The log position up to which we treat the log as compacted. Records before this position may
     // still be on disk.
     compacted: SnapshotId,
@@ -115,13 +118,15 @@ impl DiskLog {
 
     fn save(&mut self, saved: Saved) -> Result<(), StoreError> {
         if saved != self.saved {
+            self.upkeep.verify_not_overwritten(&self.stored).map_err(StoreError::new)?;
             // Set `has_seen_election` before saving the vote. Otherwise, a peer could see our vote
             // while we still report to new servers that no election has taken place.
             self.has_seen_election.store(saved.has_seen_election(), Ordering::SeqCst);
             let HardState { term, vote, .. } = saved.hard_state;
             self.mark.save_vote(term, vote).map_err(StoreError::new)?;
-            self.register.write(&saved.encode()).map_err(StoreError::new)?;
-            self.saved = saved;
+            let stored = saved.encode();
+            self.register.write(&stored).map_err(StoreError::new)?;
+            (self.saved, self.stored) = (saved, stored);
         }
         Ok(())
     }

@@ -155,6 +155,7 @@ impl Pipeline {
             }
             self.drain_inbox()?;
             self.run_timers()?;
+            self.maintain_files().await?;
             self.advance_handover();
             self.run_batch()?;
             self.advance_handover();

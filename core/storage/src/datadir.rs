@@ -6,9 +6,11 @@
 //! that the directory is fully initialized.
 
 mod log_location;
+mod obstacle;
 mod purpose;
 mod quarantine;
 mod repair;
+mod volume;
 
 use std::fmt;
 use std::io;
@@ -18,8 +20,11 @@ use std::sync::Arc;
 use crate::error::{Context, Error, Result};
 use crate::filesystem::{FileSystem, Lock};
 use crate::mark::{MARK_FILE, Marked, SyncMark};
-use crate::{Log, LogOptions, Register, SnapshotStore};
+use crate::segment::Segment;
+use crate::{Log, LogOptions, Register, SnapshotId, SnapshotStore};
 pub(crate) use log_location::LOG_SUBDIR;
+pub use obstacle::Directories;
+pub(crate) use obstacle::overwritten;
 pub(crate) use purpose::Purpose;
 pub use quarantine::Quarantine;
 pub use repair::Upkeep;
@@ -37,6 +42,7 @@ const INTERNAL_LOG_VERSION: u32 = 1;
 const IDENTITY_FILE: &str = "pinfold.id";
 pub(crate) const IDENTITY_TEMP_FILE: &str = "pinfold.tmp";
 const LOCK_FILE: &str = "pinfold.lock";
+const MYID_FILE: &str = "myid";
 /// The file that marks an unfinished restore. It is renamed to the identity file, so a directory is
 /// either marked or complete.
 const RESTORING_FILE: &str = "pinfold.restoring";
@@ -344,6 +350,13 @@ impl Claim {
     }
 }
 
+/// Returns `true` if a file with this name holds a part of a server's data.
+fn is_data_file(name: &str) -> bool {
+    [IDENTITY_FILE, purpose::VOTE_REGISTER, MARK_FILE].contains(&name)
+        || Segment::parse_number(name).is_some()
+        || SnapshotId::parse(name).is_some()
+}
+
 /// Returns `true` if a file with this name is commonly kept in a server's data directory.
 fn is_expected_file(name: &str) -> bool {
     // An interrupted initialization can leave these files and directories behind without an
@@ -351,7 +364,7 @@ fn is_expected_file(name: &str) -> bool {
     let leftovers = [LOCK_FILE, LOG_SUBDIR, SNAPSHOTS_SUBDIR, IDENTITY_TEMP_FILE, MARK_FILE];
     // Operators often keep configuration files (`zoo.cfg`, `zoo.cfg.dynamic.100000000`), TLS key
     // stores and the output of start scripts next to the data.
-    let known_names = ["lost+found", "myid", "initialize"];
+    let known_names = ["lost+found", MYID_FILE, "initialize"];
     let suffixes =
         [".cfg", ".conf", ".properties", ".xml", ".pem", ".p12", ".jks", ".pid", ".log", ".out"];
     leftovers.contains(&name)

@@ -15,7 +15,7 @@ use std::time::Duration;
 use rustix::fs::{FallocateFlags, FlockOperation};
 use rustix::io::{Errno, retry_on_intr};
 
-use crate::filesystem::{File, FileSystem, Lock};
+use crate::filesystem::{File, FileStatus, FileSystem, Lock};
 use crate::syncer::{Syncer, sync};
 
 /// The number of bytes to free in one step when a file is deleted.
@@ -68,6 +68,19 @@ impl FileSystem for OsFileSystem {
             let _ = thread::Builder::new().spawn(move || reclaim_space(&file, size));
         }
         Ok(())
+    }
+
+    fn discard(&self, path: &Path) -> io::Result<()> {
+        match fs::symlink_metadata(path)?.is_dir() {
+            true => fs::remove_dir(path),
+            false => fs::remove_file(path),
+        }
+    }
+
+    fn status(&self, path: &Path) -> io::Result<FileStatus> {
+        let metadata = fs::metadata(path)?;
+        let (device, inode, size) = (metadata.dev(), metadata.ino(), metadata.len());
+        Ok(FileStatus { device, inode, size, modified: metadata.modified().ok() })
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {

@@ -221,7 +221,7 @@ impl Error {
 fn io_remedy(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-            "; free space on that disk without deleting log or snapshot files, then start again"
+            "; free space on that disk without deleting log or snapshot files"
         }
         _ => "",
     }

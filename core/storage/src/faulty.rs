@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::filesystem::{File, FileSystem, Lock};
+use crate::filesystem::{File, FileStatus, FileSystem, Lock};
 
 /// A [`FileSystem`] wrapper that injects the faults named in a control file.
 ///
@@ -90,6 +90,14 @@ impl FileSystem for FaultyFileSystem {
 
     fn remove(&self, path: &Path) -> io::Result<()> {
         self.inner.remove(path)
+    }
+
+    fn discard(&self, path: &Path) -> io::Result<()> {
+        self.inner.discard(path)
+    }
+
+    fn status(&self, path: &Path) -> io::Result<FileStatus> {
+        self.inner.status(path)
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {

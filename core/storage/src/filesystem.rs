@@ -3,7 +3,7 @@
 use std::fmt;
 use std::io;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 /// A real or simulated file system that can be shared between threads.
 ///
@@ -55,6 +55,27 @@ pub trait FileSystem: fmt::Debug + Send + Sync + 'static {
     /// Returns an error if the file does not exist or cannot be removed.
     fn remove(&self, path: &Path) -> io::Result<()>;
 
+    /// Removes a file or an empty directory, and frees its space before returning.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if `path` does not exist or cannot be removed.
+    #[doc(hidden)]
+    fn discard(&self, path: &Path) -> io::Result<()> {
+        self.remove(path)
+    }
+
+    /// Returns the status of a file or directory, following symbolic links.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if `path` does not exist. By default, returns
+    /// [`io::ErrorKind::Unsupported`].
+    #[doc(hidden)]
+    fn status(&self, _path: &Path) -> io::Result<FileStatus> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// Syncs a directory, so that changes to its entries are durable.
     ///
     /// # Errors
@@ -77,6 +98,19 @@ pub trait FileSystem: fmt::Debug + Send + Sync + 'static {
     ///
     /// Returns [`io::ErrorKind::WouldBlock`] if the file is already locked.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>>;
+}
+
+/// The identity of a file or directory, and the signs of a change to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FileStatus {
+    /// The ID of the file system that holds the file.
+    pub device: u64,
+    /// The number of the file within its file system.
+    pub inode: u64,
+    /// The length of the file, in bytes.
+    pub size: u64,
+    /// The time of the last write, or `None` if the file system does not record it.
+    pub modified: Option<SystemTime>,
 }
 
 /// A guard that releases a file lock when it is dropped.

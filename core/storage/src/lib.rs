@@ -35,10 +35,12 @@ mod syncer;
 pub use backup::{Backup, BackupOutcome, BackupReport, back_up};
 pub use datadir::{Claim, DataDir, FORMAT_VERSION, Identity};
 #[doc(hidden)] // Only exported for the server.
-pub use datadir::{Quarantine, Upkeep};
+pub use datadir::{Directories, Quarantine, Upkeep};
 pub use disk::OsFileSystem;
 pub use error::{Error, Result};
 pub use faulty::FaultyFileSystem;
+#[doc(hidden)] // Only exported for the server and the simulation.
+pub use filesystem::FileStatus;
 pub use filesystem::{File, FileSystem, Lock};
 pub use inspection::{
     Inspection, LogEnd, Records, Rest, RestorableRange, SegmentContents, StoredRecord,

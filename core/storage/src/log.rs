@@ -75,6 +75,8 @@ pub struct Log {
     // The segments, oldest first. There is always at least one, and records are appended to the
     // last.
     segments: Vec<Segment>,
+    // The number of the segment that was created last. It is known even if `set_aside` has failed.
+    last_number: u64,
     spares: Vec<Spare>,
     // One `(first index, term)` pair for each sequence of consecutive records that share a term.
     terms: Vec<(u64, u64)>,
@@ -121,6 +123,7 @@ impl Log {
             dir: dir.to_owned(),
             cluster,
             options,
+            last_number: recovered.segments.last().map_or(0, |segment| segment.number),
             segments: recovered.segments,
             spares: Vec::new(),
             terms: recovered.terms,
@@ -448,6 +451,7 @@ impl Log {
         };
         let segment = Segment::create(fs, dir, self.cluster, number, first, spare)?;
         self.segments.push(segment);
+        self.last_number = number;
         self.durable = HEADER;
         Ok(())
     }

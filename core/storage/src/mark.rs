@@ -17,6 +17,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::{Buf, BufMut};
 
+use crate::datadir::overwritten;
 use crate::error::{Context, Error, Result};
 use crate::filesystem::{File, FileSystem};
 
@@ -153,12 +154,18 @@ impl SyncMark {
     ///
     /// # Errors
     ///
-    /// Returns the same errors as [`Marked::read`], also if only one slot is damaged.
+    /// Returns the same errors as [`Marked::read`], also if only one slot is damaged. Returns
+    /// [`Error::Unsuitable`] if the file is intact but holds another value.
     pub fn verify(&self) -> Result<()> {
         let durable = lock(&self.durable);
         let slots = read_slots(&*self.fs, &self.dir)?;
-        let is_intact = durable.is_none() || slots == [*durable; 2];
-        if is_intact { Ok(()) } else { Err(unreadable(&self.dir)) }
+        match slots {
+            _ if durable.is_none() || slots == [*durable; 2] => Ok(()),
+            [Some(first), Some(second)] if first == second => {
+                Err(overwritten(&self.dir.join(MARK_FILE)))
+            }
+            _ => Err(unreadable(&self.dir)),
+        }
     }
 
     /// Writes the file again after [`verify`](Self::verify) has failed.

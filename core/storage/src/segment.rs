@@ -130,6 +130,14 @@ impl Segment {
         read_header(&path, &bytes, cluster, number)
     }
 
+    /// Returns the cluster of the segment `number` at `path`, if its header is intact.
+    pub(crate) fn read_cluster(fs: &dyn FileSystem, path: &Path, number: u64) -> Option<u64> {
+        let mut bytes = [0; HEADER as usize];
+        fs.open_to_read(path).and_then(|file| file.read_at(&mut bytes, 0)).ok()?;
+        let cluster = u64::from_le_bytes(*bytes[MAGIC.len()..].first_chunk()?);
+        read_header(path, &bytes, cluster, number).ok().map(|_| cluster)
+    }
+
     /// Validates the header of a segment that [`Segment::inspect`] returned, and sets `first`.
     pub(crate) fn check_header((mut segment, bytes): (Self, Bytes)) -> Result<(Self, Bytes)> {
         segment.first = read_header(&segment.path, &bytes, segment.cluster, segment.number)?;

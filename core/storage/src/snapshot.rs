@@ -252,6 +252,17 @@ impl SnapshotStore {
         self.pins().iter().min().copied()
     }
 
+    /// Creates the directory again if it has been deleted.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Error::Io`] if it cannot be created.
+    pub fn recreate_directory(&self) -> Result<()> {
+        self.fs.create_dir_all(&self.dir).context("create", &self.dir)?;
+        crate::datadir::sync_parents(&*self.fs, &self.dir);
+        Ok(())
+    }
+
     /// Moves the snapshot `id` into `quarantine` if it exists, and recreates the directory if that
     /// is missing.
     ///
@@ -259,8 +270,7 @@ impl SnapshotStore {
     ///
     /// Returns [`Error::Io`] if a file operation fails.
     pub fn set_aside(&self, id: SnapshotId, quarantine: &mut Quarantine) -> Result<()> {
-        self.fs.create_dir_all(&self.dir).context("create", &self.dir)?;
-        crate::datadir::sync_parents(&*self.fs, &self.dir);
+        self.recreate_directory()?;
         quarantine.take(&self.dir, |name| name == id.name())
     }
 

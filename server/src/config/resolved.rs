@@ -15,6 +15,9 @@ pub(crate) struct Settings {
     /// Whether the server repairs damaged files instead of stopping (`pinfold.autoRepair`).
     /// Defaults to `true`.
     pub(crate) auto_repair: bool,
+    /// Whether a directory without data must contain the file `initialize`
+    /// (`pinfold.requireInitialize`). Defaults to `false`.
+    pub(crate) requires_initialize: bool,
     /// The limit on the memory of the data, in bytes (`pinfold.dataBytes`). 0 means unlimited, and
     /// the default of `None` derives the limit from the memory that the process may use.
     pub(crate) data_bytes: Option<usize>,
@@ -46,6 +49,7 @@ impl Settings {
     pub(super) fn defaults(config: &Config) -> Settings {
         Settings {
             auto_repair: true,
+            requires_initialize: false,
             data_bytes: None,
             election_timeout: Duration::from_millis(500),
             watch_bytes: None,
@@ -70,6 +74,7 @@ impl Settings {
     pub(super) fn set(&mut self, setting: &Setting) -> Result<bool, ServerError> {
         match setting.name() {
             "pinfold.autoRepair" => self.auto_repair = setting.strict_bool()?,
+            "pinfold.requireInitialize" => self.requires_initialize = setting.strict_bool()?,
             "pinfold.dataBytes" => self.data_bytes = Some(setting.bytes(usize::MAX)?),
             "pinfold.electionTimeoutMs" => match setting.number()? {
                 ms @ 200..=60_000 => self.election_timeout = Duration::from_millis(ms),

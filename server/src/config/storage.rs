@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use pinfold_storage::{Claim, DataDir, Error, FileSystem, KEPT_SNAPSHOTS};
 
-use crate::config::Config;
 use crate::config::setting::Setting;
+use crate::config::{Config, Settings};
 use crate::error::ServerError;
 
 /// The name of a marker file. The file confirms that the data directory is empty on purpose. The
@@ -61,8 +61,7 @@ impl Storage {
     /// With `db.autocreate=false` this requires the `initialize` file, because an empty directory
     /// could also mean that the disk was lost.
     pub(crate) fn may_bootstrap(&self, fs: &dyn FileSystem, directory: &Path) -> bool {
-        let has_marker = |names: Vec<String>| names.iter().any(|name| name == INITIALIZE);
-        self.trusts_empty_data || fs.list(directory).is_ok_and(has_marker)
+        self.trusts_empty_data || has_marker(fs, directory)
     }
 
     /// Applies a storage setting. Returns `false` if the setting is not recognized.
@@ -94,13 +93,18 @@ impl Storage {
     }
 }
 
+fn has_marker(fs: &dyn FileSystem, directory: &Path) -> bool {
+    fs.list(directory).is_ok_and(|names| names.iter().any(|name| name == INITIALIZE))
+}
+
 impl Config {
     /// Locks the data directory and locates its log. Also returns the damage, if the identity file
     /// or the `log` directory is unusable.
     ///
     /// # Errors
     ///
-    /// See [`DataDir::claim_to_repair`].
+    /// Returns [`ServerError::Setting`] if a setting forbids a missing or an empty directory. See
+    /// also [`DataDir::claim_to_repair`].
     pub(crate) fn claim(
         &mut self,
         fs: &Arc<dyn FileSystem>,
@@ -108,10 +112,26 @@ impl Config {
         if !self.storage.creates_directories {
             self.check_directories()?;
         }
+        if Settings::from(&*self).requires_initialize
+            && DataDir::is_blank(&**fs, &self.data_dir)
+            && let Some(directory) = self.directories().find(|it| !has_marker(&**fs, it))
+        {
+            let reason = format!(
+                "this server has no data, and {} has no file named {INITIALIZE}; mount the \
+                 server's volume, or create that file if the server is meant to start empty",
+                directory.display()
+            );
+            return Err(self.invalid("pinfold.requireInitialize", "true", reason));
+        }
         let log_dir = self.storage.log_dir.as_deref();
         let (claim, damage) = DataDir::claim_to_repair(fs.clone(), &self.data_dir, log_dir)?;
         self.storage.log_dir = claim.log_dir().map(Path::to_owned);
         Ok((claim, damage))
+    }
+
+    /// Returns the data directory, and `dataLogDir` if it is set.
+    pub(crate) fn directories(&self) -> impl Iterator<Item = &Path> {
+        [self.data_dir.as_path()].into_iter().chain(self.storage.log_dir.as_deref())
     }
 
     /// Returns the directory that contains the log segments.

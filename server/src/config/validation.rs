@@ -1,7 +1,5 @@
 //! Checks on the configuration as a whole. They reject the same configurations as ZooKeeper does.
 
-use std::path::Path;
-
 use crate::config::{Config, ListenSource};
 use crate::error::ServerError;
 
@@ -75,8 +73,7 @@ impl Config {
     }
 
     pub(super) fn check_directories(&self) -> Result<(), ServerError> {
-        let directories = [Some(&self.data_dir), self.storage.log_dir.as_ref()];
-        match directories.into_iter().flatten().find(|directory| !Path::is_dir(directory)) {
+        match self.directories().find(|directory| !directory.is_dir()) {
             None => Ok(()),
             Some(missing) => {
                 let missing = missing.display();
@@ -86,7 +83,7 @@ impl Config {
         }
     }
 
-    fn invalid(&self, key: &str, value: &str, reason: String) -> ServerError {
+    pub(super) fn invalid(&self, key: &str, value: &str, reason: String) -> ServerError {
         let place = self.origins.place(key).unwrap_or("settings").to_owned();
         ServerError::Setting { place, key: key.to_owned(), value: value.to_owned(), reason }
     }

@@ -30,6 +30,8 @@ pub enum Fault {
     VoteOfDamaged,
     /// A damaged server sets its files aside without waiting for a leader.
     DiscardWithoutLeader,
+    /// A server exits if it cannot write the files of a repair.
+    ExitDuringRepair,
     /// A repeated read index request has the same context on the leader as the first one.
     RepeatedReadContext,
     /// A server restarts with the saved commit index, however many membership changes follow it.

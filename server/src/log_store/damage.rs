@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use pinfold_replication::{ConfirmedLeader, StoreError};
-use pinfold_storage::{Claim, DataDir, Error, FileSystem, Marked, Quarantine};
+use pinfold_storage::{Claim, Error, Marked, Quarantine};
 
 use super::{ClusterInfo, Saved};
 
@@ -37,27 +37,27 @@ pub(crate) fn refusal(damage: &StoreError, has_peers: bool) -> StoreError {
     StoreError::message(format!("{damage}; {kept}; {remedy} in the runbook"))
 }
 
-/// Sets all files of the damaged directory at `path` aside, so that the server can catch up from
+/// Moves all files of a damaged directory into `old`, so that the server can catch up from
 /// `leader` like an empty one. The server keeps its last vote if either copy of it is readable.
 ///
 /// # Errors
 ///
 /// Returns an error if a file operation fails.
 pub(crate) fn start_over(
-    claim: Claim,
-    (fs, path): (&dyn FileSystem, &Path),
+    claim: &mut Claim,
     cluster_info: ClusterInfo,
     leader: ConfirmedLeader,
-) -> Result<(DataDir, Quarantine), Error> {
+    old: &mut Quarantine,
+) -> Result<(), Error> {
     let cluster_info = ClusterInfo { joined_late: true, ..cluster_info };
     let cluster = cluster_info.cluster;
     let register = claim.vote_register().read().ok().flatten();
     let saved = register.and_then(|bytes| Saved::decode(&bytes)).map(|saved| saved.hard_state);
-    let marked = Marked::read(fs, path).ok().filter(|marked| marked.cluster == cluster);
+    let marked = claim.marked().ok().filter(|marked| marked.cluster == cluster);
     let votes = [saved.map(|it| (it.term, it.vote)), marked.map(|it| (it.term, it.vote))];
     let (term, vote) = votes.into_iter().flatten().max().unwrap_or_default();
     let hard_state = leader.hard_state(term, vote);
     let saved = Saved { hard_state, ..Saved::new(&cluster_info) };
     let mark = Marked { cluster, term: hard_state.term, vote: hard_state.vote, synced: 0 };
-    claim.start_over(cluster_info.identity(), &saved.encode(), mark)
+    claim.start_over(cluster_info.identity(), &saved.encode(), mark, old)
 }

@@ -20,10 +20,18 @@ pub(crate) enum SmallFile {
 }
 
 impl DiskLog {
-    /// Returns an error if the data directory itself is gone. Its disk may have been unmounted, so
-    /// the server must not recreate it.
-    pub(crate) fn verify_directory(&self) -> Result<(), StoreError> {
-        self.upkeep.verify_directory().map_err(StoreError::new)
+    /// Returns an error if a directory is absent, replaced or unreadable.
+    pub(crate) fn verify_access(&self) -> Result<(), Error> {
+        self.upkeep.directories().verify_access()
+    }
+
+    /// Returns an error if the directories hold an intact file that this server has not written.
+    pub(crate) fn verify_ownership(&self) -> Result<(), Error> {
+        self.upkeep.verify_not_overwritten(&self.stored)?;
+        match self.mark.verify() {
+            Err(error @ Error::Unsuitable { .. }) => Err(error),
+            _ => self.upkeep.verify_cluster(),
+        }
     }
 
     /// Repeats the check of the log that starts at index `from`.
@@ -48,6 +56,15 @@ impl DiskLog {
             || self.snapshots.list().map_or_else(|it| it.is_unreadable(), |ids| ids.contains(&id))
     }
 
+    /// Returns `true` if the log continues a snapshot or starts at the first record, so that a
+    /// restart would recover the state.
+    pub(crate) fn has_base(&self) -> bool {
+        let first = self.log.first_index();
+        let is_base =
+            |id: SnapshotId| id.index + 1 >= first && self.snapshots.open_unchecked(id).is_ok();
+        first == 1 || self.snapshots.list().into_iter().flatten().any(is_base)
+    }
+
     /// Returns the destination for the files of a new repair.
     pub(crate) fn quarantine(&self) -> Quarantine {
         self.upkeep.quarantine()
@@ -57,7 +74,7 @@ impl DiskLog {
     pub(crate) fn rewrite(&self, file: SmallFile, old: &mut Quarantine) -> Result<(), Error> {
         match file {
             SmallFile::Mark => self.mark.rewrite(),
-            SmallFile::Register => self.upkeep.rewrite_register(old, &self.saved.encode()),
+            SmallFile::Register => self.upkeep.rewrite_register(old, &self.stored),
             SmallFile::Identity => self.upkeep.rewrite_identity(old),
         }
     }
@@ -73,7 +90,8 @@ impl DiskLog {
     }
 
     /// Sets the log aside, and starts a new one with the `entries` after the durable snapshot
-    /// `meta`. The new log ends at the same entry as the old one.
+    /// `meta`. The new log ends at the same entry as the old one. After an error, the call can be
+    /// repeated.
     pub(crate) fn replace_log(
         &mut self,
         meta: &SnapshotMeta,

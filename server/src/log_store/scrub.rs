@@ -10,6 +10,7 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, TryLockError};
 use std::time::Duration;
 
+use bytes::Bytes;
 use pinfold_replication::StoreError;
 use pinfold_storage::{
     Error, LogCheck, SnapshotId, SnapshotReader, SnapshotStore, SyncMark, Upkeep,
@@ -36,6 +37,8 @@ pub(crate) enum Suspect {
     Snapshot(SnapshotId, StoreError),
     /// The identity file, the vote register or the sync mark.
     SmallFile,
+    /// A directory is absent, replaced or unreadable.
+    Directory,
 }
 
 /// The suspects that await the pipeline. Clones share the list.
@@ -105,6 +108,8 @@ pub(crate) struct Step {
     cursor: Arc<Mutex<SnapshotCursor>>,
     store: SnapshotStore,
     upkeep: Upkeep,
+    /// The value that the vote register should hold.
+    register: Bytes,
     mark: Arc<SyncMark>,
     suspects: Suspects,
 }
@@ -153,6 +158,7 @@ impl DiskLog {
             cursor: scrubber.snapshots.clone(),
             store: self.snapshots.clone(),
             upkeep: self.upkeep.clone(),
+            register: self.stored.clone(),
             mark: self.mark.clone(),
             suspects: self.suspects.clone(),
         })
@@ -162,9 +168,18 @@ impl DiskLog {
 impl Step {
     pub(crate) fn run(self) {
         let mut cursor = lock(&self.cursor);
-        let is_damaged = |result: Result<(), Error>| result.is_err_and(|it| it.is_unreadable());
-        let small =
-            [self.upkeep.verify_identity(), self.upkeep.verify_register(), self.mark.verify()];
+        if self.upkeep.directories().verify_access().is_err() {
+            return self.suspects.report(Suspect::Directory);
+        }
+        let is_damaged = |result: Result<(), Error>| {
+            result.is_err_and(|it| it.is_unreadable() || matches!(it, Error::Unsuitable { .. }))
+        };
+        let small = [
+            self.upkeep.verify_identity(),
+            self.upkeep.verify_register(),
+            self.upkeep.verify_not_overwritten(&self.register),
+            self.mark.verify(),
+        ];
         if small.into_iter().any(is_damaged) {
             self.suspects.report(Suspect::SmallFile);
         }

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use bytes::Bytes;
 use pinfold_replication::{HardState, Membership, SnapshotMeta, StoreError};
 use pinfold_storage::{
     DataDir, Error, Log, LogOptions, Marked, SnapshotId, SnapshotReader, SnapshotStore,
@@ -21,8 +22,8 @@ use crate::statistics::Quantiles;
 /// What the files beside the log say about it.
 struct Evidence {
     saved: Saved,
-    /// `true` if the directory has no register yet.
-    is_new: bool,
+    /// The value in the register, or `None` if the directory has no register yet.
+    stored: Option<Bytes>,
     /// The index of the last record that the log must contain, or 0 if there is none.
     must_reach: u64,
 }
@@ -45,17 +46,20 @@ impl DiskLog {
         kept: usize,
         restore: impl FnOnce(SnapshotReader) -> S,
     ) -> Result<Opened<S>, StoreError> {
+        let upkeep = dir.upkeep();
+        upkeep.verify_cluster().map_err(StoreError::new)?;
         let snapshots = dir.snapshots().map_err(classify)?;
         let (reader, rejected) = snapshots.latest_valid().map_err(classify)?;
         let newest = reader.as_ref().map(snapshot_meta).transpose()?;
         let base = newest.as_ref().map_or(SnapshotId::ORIGIN, snapshot_id);
-        let Evidence { mut saved, is_new, must_reach } =
+        let Evidence { mut saved, stored, must_reach } =
             Evidence::read(dir, cluster_info, environment, newest.as_ref())
                 .map_err(|error| with_rejected(error, &rejected))?;
         let options = LogOptions { must_reach, ..environment.log };
         let both = environment.join(|| dir.log(options), || reader.map(restore));
         let (log, snapshot) = both.map_err(StoreError::new)?;
         let mut log = log.map_err(classify)?;
+        let is_new = stored.is_none();
         if is_new && log.last_index() > 0 {
             return Err(missing_register(dir));
         }
@@ -70,8 +74,9 @@ impl DiskLog {
         snapshots.purge(kept).map_err(classify)?;
         drop(pin);
         let mut register = dir.register(REGISTER);
+        let stored = stored.unwrap_or_else(|| saved.encode());
         if is_new {
-            register.write(&saved.encode()).map_err(StoreError::new)?;
+            register.write(&stored).map_err(StoreError::new)?;
         }
         // The server may have crashed after it stored a snapshot from the leader but before it
         // reset the log. In that case, reset the log here.
@@ -94,10 +99,11 @@ impl DiskLog {
             snapshots: snapshots.clone(),
             register,
             mark,
-            upkeep: dir.upkeep(),
+            upkeep,
             scrubber: Scrubber::new(),
             suspects,
             saved,
+            stored,
             newest,
             applied: base.index,
             syncs,
@@ -121,7 +127,7 @@ impl Evidence {
             if newest.is_some() || marked.is_some_and(|marked| marked.term > 0) {
                 return Err(missing_register(dir));
             }
-            return Ok(Evidence { saved: Saved::new(cluster_info), is_new: true, must_reach: 0 });
+            return Ok(Evidence { saved: Saved::new(cluster_info), stored: None, must_reach: 0 });
         };
         let mut saved = Saved::decode(&bytes).ok_or_else(|| {
             let path = dir.path().join(REGISTER);
@@ -144,7 +150,7 @@ impl Evidence {
         if let Some(meta) = newest.filter(|meta| meta.index > saved.membership_index) {
             (saved.membership, saved.membership_index) = (meta.membership.clone(), meta.index);
         }
-        Ok(Evidence { saved, is_new: false, must_reach })
+        Ok(Evidence { saved, stored: Some(bytes), must_reach })
     }
 }
 

@@ -24,6 +24,8 @@ const SMALL_BYTES: u64 = 32 << 20;
 /// Replaying a byte of the log takes several times as long as loading a byte of a snapshot. The
 /// value balances the two parts of a restart, and bounds what snapshots write per logged byte.
 const STATE_BYTES_PER_LOG_BYTE: u64 = 4;
+/// The time between two attempts to replace a damaged snapshot in the background.
+const REPLACEMENT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Decides when a snapshot is due, and writes one at a time without blocking the pipeline.
 #[derive(Debug)]
@@ -40,6 +42,8 @@ pub(crate) struct Snapshots {
     writer: Option<(Instant, Background)>,
     /// The last zxid in the most recently started snapshot.
     zxid: i64,
+    /// The time of the next attempt to replace a damaged snapshot, or `None` if none is damaged.
+    replace_at: Option<Instant>,
 }
 
 impl Snapshots {
@@ -47,8 +51,18 @@ impl Snapshots {
     pub(crate) fn new(store: SnapshotStore, environment: Environment, every: u64) -> Snapshots {
         let every = every.max(2);
         let (since, since_bytes, covered) = (0, 0, 0);
-        let writer = None;
-        Snapshots { store, environment, every, since, since_bytes, covered, writer, zxid: 0 }
+        let (writer, zxid, replace_at) = (None, 0, None);
+        Snapshots {
+            store,
+            environment,
+            every,
+            since,
+            since_bytes,
+            covered,
+            writer,
+            zxid,
+            replace_at,
+        }
     }
 
     /// Adds applied entries to the count that triggers the next snapshot. A large entry, such as a
@@ -102,6 +116,7 @@ impl Snapshots {
     /// Records that the snapshot was written, and returns how long it took.
     fn written(&mut self) -> Duration {
         self.since_bytes -= std::mem::take(&mut self.covered);
+        self.replace_at = None;
         let started = self.writer.as_ref().map(|(started, _)| *started);
         self.wait_for_writer();
         started.map_or(Duration::ZERO, |started| started.elapsed())
@@ -153,6 +168,7 @@ impl Pipeline {
     pub(super) fn write_snapshot_and_wait(&self) -> Result<SnapshotMeta, StoreError> {
         let (meta, image) = (self.log.last().clone(), self.shared.state().snapshot());
         if meta.index > 0 {
+            self.snapshots.store.recreate_directory().map_err(StoreError::new)?;
             write_snapshot_keeping(&self.snapshots.store, &meta, image.blocks(), usize::MAX)?;
         }
         Ok(meta)
@@ -165,9 +181,20 @@ impl Pipeline {
         }
     }
 
-    /// Starts a snapshot if a new server needs one. A server can only install a snapshot if the
-    /// server is listed in the snapshot's membership.
+    /// Starts a snapshot to replace a damaged one, and repeats that until one is written.
+    pub(super) fn replace_snapshot_in_background(&mut self) {
+        self.snapshots.replace_at = (self.log.index() > 0).then(Instant::now);
+        self.provide_snapshot();
+    }
+
+    /// Starts a snapshot if a damaged one must be replaced, or if a new server needs one. A server
+    /// can only install a snapshot if the server is listed in the snapshot's membership.
     pub(super) fn provide_snapshot(&mut self) {
+        let now = Instant::now();
+        if !self.snapshots.is_writing() && self.snapshots.replace_at.is_some_and(|at| now >= at) {
+            self.snapshots.replace_at = Some(now + REPLACEMENT_INTERVAL);
+            self.write_snapshot();
+        }
         if !self.snapshots.is_writing() && self.consensus.lacks_snapshot() {
             tracing::info!(index = self.log.index(), "taking a snapshot for a new server");
             self.write_snapshot();

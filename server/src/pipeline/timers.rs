@@ -96,7 +96,6 @@ impl Pipeline {
             self.check_lease();
             self.change_members(now)?;
             self.review_members(now)?;
-            self.maintain_files(now)?;
             self.provide_snapshot();
             self.review_followers(now);
             self.publish_quorum();

@@ -4,3 +4,4 @@ mod recovery;
 mod repair;
 mod snapshots;
 mod stalls;
+mod volumes;

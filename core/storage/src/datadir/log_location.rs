@@ -5,9 +5,10 @@
 //! initialized. If the setting changes or the log's disk is not mounted, we never create a new,
 //! empty log. Doing so would lose acknowledged writes.
 
+use std::io;
 use std::path::{Path, PathBuf, absolute};
 
-use crate::error::{Error, Result};
+use crate::error::{Context, Error, Result};
 use crate::filesystem::FileSystem;
 use crate::segment::Segment;
 
@@ -48,6 +49,28 @@ fn has_log_of(fs: &dyn FileSystem, dir: &Path, cluster: u64) -> bool {
     numbers.any(|number| Segment::first_index(fs, &log, cluster, number).is_ok())
 }
 
+/// Checks that `dir`, which should hold the log of `data_dir`, has a `log` subdirectory.
+///
+/// # Errors
+///
+/// Returns [`Error::LogPlace`] if it has none, and [`Error::Io`] if it cannot be listed.
+pub(super) fn verify_present(fs: &dyn FileSystem, data_dir: &Path, dir: &Path) -> Result<()> {
+    let names = match fs.list(dir) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+        listed => listed.context("list", dir)?,
+    };
+    if names.iter().any(|name| name == LOG_SUBDIR) {
+        return Ok(());
+    }
+    let reason = format!(
+        "is expected in {}, but is missing; mount that disk; if the log is lost and the rest of \
+         the ensemble is running, delete this server's data except myid and let it catch up; \
+         otherwise use `pinfold restore`",
+        dir.display()
+    );
+    Err(Error::LogPlace { path: data_dir.to_owned(), reason })
+}
+
 /// Decides which log directory to use, given the `recorded` and the `configured` location. `None`
 /// stands for the data directory itself.
 ///
@@ -76,13 +99,7 @@ pub(super) fn resolve(
         );
         return Ok(configured);
     }
-    if !fs.list(&old).is_ok_and(|names| names.iter().any(|name| name == LOG_SUBDIR)) {
-        return reject(
-            "but is missing; mount that disk; if the log is lost and the rest of the ensemble is \
-             running, delete this server's data except myid and let it catch up; otherwise use \
-             `pinfold restore`",
-        );
-    }
+    verify_present(fs, data_dir, &old)?;
     let data_dir = absolute(data_dir).unwrap_or_else(|_| data_dir.to_owned());
     // This data directory may be a copy. A copy still records the location of the original
     // directory's log, but must not write to that log.

@@ -4,10 +4,11 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use super::purpose::{self, Purpose, VOTE_REGISTER};
+use super::volume::Volume;
 use super::{
-    Claim, DataDir, IDENTITY_FILE, Identity, LOCK_FILE, LOG_SUBDIR, Quarantine, RESTORING_FILE,
-    SNAPSHOTS_SUBDIR, create_subdirs, has_valid_checksum, lock, log_location, read_identity,
-    read_text, write_identity,
+    Claim, DataDir, Directories, IDENTITY_FILE, Identity, LOCK_FILE, LOG_SUBDIR, MYID_FILE,
+    Quarantine, RESTORING_FILE, SNAPSHOTS_SUBDIR, create_subdirs, has_valid_checksum, lock,
+    log_location, overwritten, read_identity, read_text, write_identity,
 };
 use crate::error::{Context, Error, Result};
 use crate::filesystem::{FileSystem, Lock};
@@ -16,18 +17,43 @@ use crate::register::Register;
 use crate::segment::Segment;
 use crate::snapshot::SnapshotId;
 
-const MYID_FILE: &str = "myid";
-
 impl DataDir {
     /// Locks the directory like [`DataDir::claim_with_log`], even if its identity file or its `log`
     /// directory is damaged or missing. In that case the error is returned next to the claim, and
     /// the claim can only be used for [`Claim::start_over`].
+    ///
+    /// The claim is tied to the directories that the paths lead to now. If a volume is mounted or
+    /// detached there later, every operation on a path fails.
     ///
     /// # Errors
     ///
     /// Returns all other errors of [`DataDir::claim_with_log`].
     #[doc(hidden)]
     pub fn claim_to_repair(
+        fs: Arc<dyn FileSystem>,
+        path: &Path,
+        log_dir: Option<&Path>,
+    ) -> Result<(Claim, Option<Error>)> {
+        // The guard needs the directory to exist. If this fails, claiming it reports the error.
+        let _ = fs.create_dir_all(path);
+        let (mut claim, damage) = DataDir::claim_damaged(Volume::guard(fs, path), path, log_dir)?;
+        if let Some(dir) = &claim.log_dir {
+            claim.fs = Volume::guard(claim.fs, dir);
+        }
+        claim.directories().verify_access()?;
+        Ok((claim, damage))
+    }
+
+    /// Returns `true` if `path` is missing, or holds neither a server's data nor a part of it.
+    #[doc(hidden)]
+    pub fn is_blank(fs: &dyn FileSystem, path: &Path) -> bool {
+        match fs.list(path) {
+            Ok(names) => !names.iter().any(|name| name == IDENTITY_FILE) && !has_data(fs, path),
+            Err(error) => error.kind() == std::io::ErrorKind::NotFound,
+        }
+    }
+
+    fn claim_damaged(
         fs: Arc<dyn FileSystem>,
         path: &Path,
         log_dir: Option<&Path>,
@@ -41,10 +67,8 @@ impl DataDir {
                 Err(error) => error,
             };
             match (read_identity(&*fs, path), &error) {
-                // If the setting has changed, the log may be intact in another place.
-                (Ok((identity, recorded)), Error::LogPlace { .. })
-                    if recorded == configured && fs.list(log_dir.unwrap_or(path)).is_ok() =>
-                {
+                // A log that belongs in another directory may be intact, but not mounted.
+                (Ok((identity, None)), Error::LogPlace { .. }) if configured.is_none() => {
                     (Some(identity), error)
                 }
                 (Err(_), Error::Format { path: file, .. })
@@ -56,6 +80,9 @@ impl DataDir {
                 _ => return Err(error),
             }
         };
+        if let Some(dir) = configured.as_ref().filter(|_| !log_location::has_log(&*fs, path)) {
+            log_location::verify_present(&*fs, path, dir)?;
+        }
         let locks = vec![lock(&*fs, path)?];
         let claim = Claim { fs, path: path.to_owned(), identity, log_dir: configured, locks };
         Ok((claim, Some(damage)))
@@ -87,6 +114,25 @@ impl Claim {
         self.identity.as_ref()
     }
 
+    /// Returns the directories of this claim.
+    pub fn directories(&self) -> Directories<'_> {
+        Directories { fs: &*self.fs, data_dir: &self.path, log_dir: self.log_dir.as_deref() }
+    }
+
+    /// Returns the destination for the files of a new repair.
+    pub fn quarantine(&self) -> Quarantine {
+        Quarantine::new(self.fs.clone(), &self.path, self.log_dir.as_deref())
+    }
+
+    /// Reads the sync mark.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as [`Marked::read`].
+    pub fn marked(&self) -> Result<Marked> {
+        Marked::read(&*self.fs, &self.path)
+    }
+
     /// Returns the vote register.
     pub fn vote_register(&self) -> Register {
         Register::new(self.fs.clone(), &self.path, VOTE_REGISTER)
@@ -99,37 +145,38 @@ impl Claim {
     pub fn forget_unused_identity(&mut self) {
         let fs = &*self.fs;
         let has_log = self.log_dir.as_ref().is_some_and(|dir| log_location::has_log(fs, dir));
-        let has_voted = Marked::read(fs, &self.path).is_ok_and(|marked| marked.term > 0);
+        let has_voted = self.marked().is_ok_and(|marked| marked.term > 0);
         if !has_log && !has_voted && !has_data(fs, &self.path) {
             self.identity = None;
         }
     }
 
-    /// Moves all data into a quarantine, and initializes the directory with `identity`, the vote
+    /// Moves all data into `quarantine`, and initializes the directory with `identity`, the vote
     /// `register` and the sync `mark`.
     ///
     /// The identity file is moved first and written last, and the register is replaced atomically.
     /// After a crash, every release therefore finds a damaged directory that still has its vote.
+    /// After an error, the call can be repeated.
     ///
     /// # Errors
     ///
     /// Returns [`Error::Locked`] if another process uses the log, and [`Error::Unwritable`] or
     /// [`Error::Io`] if a file operation fails.
     pub fn start_over(
-        self,
+        &mut self,
         identity: Identity,
         register: &[u8],
         mark: Marked,
-    ) -> Result<(DataDir, Quarantine)> {
-        let Claim { fs, path, log_dir, mut locks, .. } = self;
-        let external_log = log_dir.as_ref().map(|dir| dir.join(LOG_SUBDIR));
-        if let Some(log) = external_log.as_ref().filter(|_| locks.len() == 1) {
-            fs.create_dir_all(log).context("create", log)?;
-            locks.push(lock(&*fs, log)?);
+        quarantine: &mut Quarantine,
+    ) -> Result<()> {
+        let external_log = self.log_dir.as_ref().map(|dir| dir.join(LOG_SUBDIR));
+        if let Some(log) = external_log.as_ref().filter(|_| self.locks.len() == 1) {
+            self.fs.create_dir_all(log).context("create", log)?;
+            self.locks.push(lock(&*self.fs, log)?);
         }
-        let directory = DataDir { fs, path, identity, log_dir, fresh: false, _locks: locks };
+        let (fs, path, log_dir) = (self.fs.clone(), self.path.clone(), self.log_dir.clone());
+        let directory = DataDir { fs, path, identity, log_dir, fresh: false, _locks: Vec::new() };
         let DataDir { fs, path, identity, log_dir, .. } = &directory;
-        let mut quarantine = directory.upkeep().quarantine();
         // The copy needs space, so on a full disk it fails before anything has been moved.
         quarantine.copy(VOTE_REGISTER)?;
         quarantine.take(path, |name| name == IDENTITY_FILE)?;
@@ -143,7 +190,8 @@ impl Claim {
         // A directory that has a register must also have a log.
         directory.log(crate::LogOptions::default())?;
         write_identity(&**fs, path, identity, log_dir.as_deref())?;
-        Ok((directory, quarantine))
+        self.identity = Some(directory.identity);
+        Ok(())
     }
 }
 
@@ -168,13 +216,44 @@ impl Upkeep {
         Quarantine::new(self.fs.clone(), &self.path, self.log_dir.as_deref())
     }
 
-    /// Checks that the data directory itself still exists.
+    /// Returns the directories of the server.
+    pub fn directories(&self) -> Directories<'_> {
+        Directories { fs: &*self.fs, data_dir: &self.path, log_dir: self.log_dir.as_deref() }
+    }
+
+    /// Checks that neither the identity file nor the vote register has been overwritten with
+    /// another intact file. `register` is the value that the server has stored.
     ///
     /// # Errors
     ///
-    /// Returns [`Error::Io`] if it cannot be listed.
-    pub fn verify_directory(&self) -> Result<()> {
-        self.fs.list(&self.path).map(drop).context("list", &self.path)
+    /// Returns [`Error::Unsuitable`], which names the file.
+    pub fn verify_not_overwritten(&self, register: &[u8]) -> Result<()> {
+        let path = self.path.join(IDENTITY_FILE);
+        let is_other = match read_identity(&*self.fs, &self.path) {
+            Ok((identity, _)) => identity != self.identity,
+            Err(Error::Format { .. }) => {
+                read_text(&*self.fs, &path).is_ok_and(|text| has_valid_checksum(&text))
+            }
+            Err(_) => false,
+        };
+        if is_other {
+            return Err(overwritten(&path));
+        }
+        match Register::new(self.fs.clone(), &self.path, VOTE_REGISTER).read() {
+            Ok(Some(value)) if value != register => {
+                Err(overwritten(&self.path.join(VOTE_REGISTER)))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks that no intact file belongs to another cluster.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as [`Directories::verify_cluster`].
+    pub fn verify_cluster(&self) -> Result<()> {
+        self.directories().verify_cluster(self.identity.cluster)
     }
 
     /// Returns those of `myid` and the lock file that have been deleted since startup.

@@ -85,15 +85,15 @@ impl Log {
     }
 
     /// Restarts the log at index `next` like [`reset`](Self::reset), but moves the segments that
-    /// still exist into `quarantine`.
+    /// still exist into `quarantine`. The new log relies on no earlier write, so this also revives
+    /// a poisoned log.
     ///
     /// # Errors
     ///
     /// Returns [`Error::Io`] and poisons the log if a file operation fails.
     pub fn set_aside(&mut self, quarantine: &mut Quarantine, next: u64) -> Result<()> {
-        self.check_not_poisoned()?;
         self.poison_on_error(|log| {
-            let number = log.last_segment().number;
+            log.buffer.clear();
             // The spare files may have been deleted too. Startup removes those that remain.
             log.spares.clear();
             log.segments.clear();
@@ -101,7 +101,7 @@ impl Log {
             quarantine.take(&log.dir, |name| Segment::parse_number(name).is_some())?;
             log.fs.create_dir_all(&log.dir).context("create", &log.dir)?;
             sync_parents(&*log.fs, &log.dir);
-            log.add_segment(number + 1, next)
+            log.add_segment(log.last_number + 1, next)
         })
     }
 }

@@ -16,9 +16,9 @@ use pinfold_testkit::ensemble::Ensemble;
 use pinfold_testkit::{RawClient, ask};
 
 const ALL_WORDS: &str = "4lw.commands.whitelist=*\n";
-const SEGMENT: &str = "log/0000000000000001.log";
+pub(super) const SEGMENT: &str = "log/0000000000000001.log";
 
-fn wait_until(what: &str, mut is_done: impl FnMut() -> bool) {
+pub(super) fn wait_until(what: &str, mut is_done: impl FnMut() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(120);
     while !is_done() {
         assert!(Instant::now() < deadline, "timed out waiting until {what}");
@@ -26,18 +26,18 @@ fn wait_until(what: &str, mut is_done: impl FnMut() -> bool) {
     }
 }
 
-fn flip(path: &Path, offset: u64) {
+pub(super) fn flip(path: &Path, offset: u64) {
     let (file, mut byte) = (fs::File::options().read(true).write(true).open(path).unwrap(), [0]);
     file.read_exact_at(&mut byte, offset).unwrap();
     file.write_all_at(&[byte[0] ^ 2], offset).unwrap();
 }
 
-fn truncate(path: &Path, size: u64) {
+pub(super) fn truncate(path: &Path, size: u64) {
     fs::File::options().write(true).open(path).unwrap().set_len(size).unwrap();
 }
 
 /// Returns the contents of all files under `dir`, except for the lock file.
-fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+pub(super) fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let paths = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     let read = |path: PathBuf| match path.is_dir() {
         true => contents(&path),
@@ -46,10 +46,14 @@ fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     paths.filter(|path| !path.ends_with("pinfold.lock")).flat_map(read).collect()
 }
 
-fn repairs(address: &str) -> u64 {
+pub(super) fn repairs(address: &str) -> u64 {
     let metrics = ask(address, "mntr");
     let count = metrics.lines().find_map(|line| line.strip_prefix("zk_repair_count\t"));
     count.map_or(0, |count| count.parse().unwrap())
+}
+
+pub(super) fn is_serving(address: &str) -> bool {
+    ask(address, "srvr").contains("Mode")
 }
 
 fn votes(dir: &Path) -> bool {
@@ -59,7 +63,7 @@ fn votes(dir: &Path) -> bool {
 
 /// Starts three voters with one znode, and returns them with the indexes of the leader and of the
 /// two followers.
-fn ensemble(settings: &str) -> (Ensemble, [usize; 3]) {
+pub(super) fn ensemble(settings: &str) -> (Ensemble, [usize; 3]) {
     let ensemble = Ensemble::with(3, &format!("{ALL_WORDS}{settings}"));
     let leader = ensemble.leader();
     ensemble.connect(leader).create("/kept", &"v".repeat(1000));
@@ -70,7 +74,7 @@ fn ensemble(settings: &str) -> (Ensemble, [usize; 3]) {
     (ensemble, [0, 1, 2].map(|offset| (leader + offset) % 3))
 }
 
-fn standalone(dir: &Path, properties: &[(&str, &str)]) -> Server {
+pub(super) fn standalone(dir: &Path, properties: &[(&str, &str)]) -> Server {
     let builder = Server::builder().data_dir(dir);
     let set = |builder: pinfold_server::Builder, (name, value): &(&str, &str)| {
         builder.property(name, value).unwrap()
@@ -103,6 +107,8 @@ fn member_repairs_each_kind_of_file_at_startup() {
         assert_eq!(repairs(&ensemble.address(follower)), 1, "{number}");
         assert!(fs::read(dir.join(format!("damaged-{number}/{SEGMENT}"))).ok() == log, "{number}");
     }
+    let kept = (1..=8).filter(|number| dir.join(format!("damaged-{number}")).exists());
+    assert_eq!(kept.collect::<Vec<_>>(), [4, 5, 6, 7, 8]);
 }
 
 #[test]
@@ -176,6 +182,49 @@ fn running_server_rewrites_deleted_files_from_memory() {
     server.restart().unwrap();
     let mut client = RawClient::connect(&server.address());
     ["/before", "/during", "/after"].iter().for_each(|path| _ = client.stat(path));
+}
+
+#[test]
+fn server_keeps_the_last_copy_in_memory_until_the_disk_has_room() {
+    let [dir, control] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let faults = control.path().join("faults");
+    let mut server = standalone(dir.path(), &[("pinfold.diskFaults", faults.to_str().unwrap())]);
+    RawClient::connect(&server.address()).create("/kept", "");
+    fs::write(&faults, "full").unwrap();
+    truncate(&dir.path().join(SEGMENT), 70);
+    wait_until("the server rejects clients", || !is_serving(&server.address()));
+    assert_eq!(ask(&server.address(), "ruok"), "imok");
+
+    fs::remove_file(&faults).unwrap();
+    wait_until("the server serves again", || is_serving(&server.address()));
+    RawClient::connect(&server.address()).create("/after", "");
+    server.crash();
+    server.restart().unwrap();
+    let mut client = RawClient::connect(&server.address());
+    ["/kept", "/after"].iter().for_each(|path| _ = client.stat(path));
+}
+
+#[test]
+fn repair_at_startup_tries_again_on_a_full_disk() {
+    let (mut ensemble, [_, follower, _]) = ensemble("");
+    let (dir, control) =
+        (ensemble.folders[follower].path().to_owned(), tempfile::tempdir().unwrap());
+    let faults = control.path().join("faults");
+    ensemble.stop(follower);
+    ensemble.texts[follower].push_str(&format!("pinfold.diskFaults={}\n", faults.display()));
+    truncate(&dir.join(SEGMENT), 700);
+    fs::write(&faults, "full").unwrap();
+    let starting = ensemble.begin(follower);
+    // The repair gives up the files of an earlier one before it fails.
+    let earlier = dir.join("snapshots/damaged-0");
+    wait_until("the repair has begun", || dir.join("damaged-1").exists());
+    for _ in 0..2 {
+        fs::create_dir_all(&earlier).and_then(|()| fs::write(earlier.join("myid"), "")).unwrap();
+        wait_until("the repair tries again", || !earlier.join("myid").exists());
+    }
+    fs::remove_file(&faults).unwrap();
+    ensemble.servers[follower] = Some(starting.join().unwrap());
+    ensemble.connect(follower).stat("/kept");
 }
 
 #[test]
