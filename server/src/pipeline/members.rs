@@ -12,6 +12,8 @@
 //! The progress of a change is stored in the replicated state, so a new leader can resume the
 //! change.
 
+mod addresses;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
@@ -23,13 +25,12 @@ use pinfold_replication::{
 use pinfold_state::{Body, Entry, Outcome};
 use tokio::time::Instant;
 
-use crate::config::{Ensemble, dynamic};
+use crate::config::dynamic;
 use crate::connection::reply::ReplyForm;
 use crate::error::ServerError;
 use crate::lock::lock;
 use crate::message::{Frame, Submission};
 use crate::pipeline::Pipeline;
-use crate::pipeline::formation::RecordedMembers;
 use crate::pipeline::queue::Owner;
 use crate::pipeline::static_members::{Mismatch, REVIEW_INTERVAL};
 use crate::shared::CONSENSUS_TICK;
@@ -53,6 +54,9 @@ pub(super) struct Members {
     have_changed: bool,
     /// The newest membership reported by a peer, which may be ahead of this server's state.
     reported: Configuration,
+    /// `true` once the running server has found its recorded members at known addresses. It then
+    /// follows them to any address.
+    is_at_recorded_place: bool,
     /// The members that each peer has in its configuration file.
     lists: BTreeMap<NodeId, Configuration>,
     /// The members currently in this server's configuration file, which may have been edited since
@@ -80,6 +84,7 @@ impl Members {
             is_file_rewritten: false,
             have_changed: true,
             reported: Configuration::default(),
+            is_at_recorded_place: false,
             lists: BTreeMap::new(),
             edited: Configuration::default(),
             disconnected: BTreeMap::new(),
@@ -270,10 +275,10 @@ impl Pipeline {
             // A standalone server does not listen for peers, so it has no use for links.
             return Ok(());
         }
-        let RecordedMembers { current, pending, is_reconfigured, is_outdated, .. } = recorded;
-        let own = self.consensus.id();
-        let is_named = current.members.contains_key(&own);
-        let current = if is_outdated { Configuration::default() } else { current };
+        self.review_place(&recorded.current);
+        let (own, is_reconfigured) = (self.consensus.id(), recorded.is_reconfigured);
+        let is_named = recorded.current.members.contains_key(&own);
+        let (current, pending) = self.members_to_contact(recorded);
         if std::mem::replace(&mut self.members.is_named, is_named) && !is_named {
             tracing::warn!(
                 "removed from the ensemble; serving clients until this server is stopped"
@@ -334,13 +339,7 @@ impl Pipeline {
     /// The local file is reread as well, because the peer may have been added to it or moved after
     /// this server started.
     pub(super) fn handle_member_list(&mut self, from: NodeId, list: Configuration) {
-        let config = &self.shared.config;
-        let file = config.file.as_ref().filter(|_| !config.reconfig_enabled);
-        let edited = file.and_then(|file| Ensemble::read_members(file)).unwrap_or_default();
-        if edited != self.members.edited {
-            self.members.edited = edited;
-            self.members.have_changed = true;
-        }
+        self.reread_members();
         self.warn_on_id_conflict(from, &list);
         self.members.record_list(from, list);
     }
@@ -374,8 +373,7 @@ impl Pipeline {
     /// Sends the current and pending members to a peer. The peer's own configuration may not list
     /// all of these servers, and the peer needs their addresses in order to respond to them.
     pub(super) fn send_members(&mut self, peer: NodeId) {
-        let RecordedMembers { current, pending, is_outdated, .. } = self.recorded_members();
-        let mut known = if is_outdated { Configuration::default() } else { current };
+        let (mut known, pending) = self.members_to_contact(self.recorded_members());
         if let Some(pending) = pending {
             known.version = pending.version;
             known.members.extend(pending.members);
@@ -424,6 +422,12 @@ impl Pipeline {
         let (current, is_changing) = (&recorded.current, recorded.pending.is_some());
         self.review_formation(&recorded)?;
         self.members.forget(current, now, self.shared.config.init_timeout());
+        self.review_place(current);
+        let (own, reachable) = (self.consensus.id(), lock(&self.shared.reachable).clone());
+        if current.members.keys().any(|id| *id != own && !reachable.contains(id)) {
+            // If all addresses are changing, a peer that has restarted cannot reach this server.
+            self.reread_members();
+        }
         self.warn_on_mismatch(current, now);
         if self.shared.mode().is_none() || self.shared.is_read_only() {
             self.start_serving_if_ready(current);

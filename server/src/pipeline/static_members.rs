@@ -2,9 +2,10 @@
 //!
 //! When `reconfigEnabled` is `false`, which is the default, the `server.N` lines define the
 //! membership. Operators change it by editing the files and restarting the servers one at a time.
-//! A single voter also grows into its configured ensemble this way, whatever that setting is.
+//! A single voter also grows into its configured ensemble this way, whatever that setting is, and
+//! an ensemble whose files name none of its recorded addresses takes the new ones from them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use pinfold_proto::{Configuration, Id, Member};
@@ -43,7 +44,8 @@ impl Pipeline {
         &mut self,
         recorded: &RecordedMembers,
     ) -> Result<(), ServerError> {
-        if self.shared.config.reconfig_enabled && recorded.founder.is_none() {
+        let is_dynamic = self.shared.config.reconfig_enabled && recorded.founder.is_none();
+        if is_dynamic && !self.is_relocated(&recorded.current) {
             return Ok(());
         }
         let own = self.shared.config.ensemble.configuration();
@@ -54,12 +56,14 @@ impl Pipeline {
             let voter = line.map(|line| (line.id, Member { is_observer: false, ..line }));
             current.members = voter.into_iter().collect();
         }
-        let lists = {
+        let mut lists: BTreeMap<_, _> = {
             let reachable = lock(&self.shared.reachable);
             let others = self.members.lists();
             let present = others.filter(|(id, _)| reachable.contains(id));
             present.chain([(self.consensus.id(), &own)]).collect()
         };
+        // After a `reconfig`, the list that a server has started with is merely out of date.
+        lists.retain(|_, list| !is_dynamic || !shares_address(list, &current));
         let stays_alone = recorded.is_stale && own.members == current.members;
         let next = agreed_membership(&current, &lists).or_else(|| stays_alone.then(|| own.clone()));
         let Some(next) = next else { return Ok(()) };
@@ -138,6 +142,16 @@ fn describe_mismatch(config: &Config, current: &Configuration) -> String {
     texts.join("; ")
 }
 
+/// Returns `true` if two lists have the same peer address for any server. Wildcards do not count.
+pub(super) fn shares_address(one: &Configuration, other: &Configuration) -> bool {
+    let addresses = |member: &Member| {
+        let places = member.places().into_iter().filter(|place| !place.is_wildcard());
+        places.map(|place| place.peer_address().to_ascii_lowercase()).collect::<BTreeSet<_>>()
+    };
+    let mut pairs = one.members.iter().filter_map(|(id, it)| Some((it, other.members.get(id)?)));
+    pairs.any(|(one, other)| !addresses(one).is_disjoint(&addresses(other)))
+}
+
 /// Returns the new membership that the servers' configuration files agree on. Agreement requires a
 /// majority of the current voters and a majority of the new voters.
 ///
@@ -159,8 +173,10 @@ fn agreed_membership(
         if !has_majority_of(current) || !has_majority_of(list) {
             return None;
         }
-        let members =
-            list.members.keys().map(|id| (*id, choose_line(*id, current, &agreeing, list)));
+        // If all servers have moved, no old line may remain: it could name a copy's original.
+        let stays = agreeing.values().any(|other| shares_address(other, current));
+        let known = if stays { current } else { &Configuration::default() };
+        let members = list.members.keys().map(|id| (*id, choose_line(*id, known, &agreeing, list)));
         let next = Configuration { members: members.collect(), version: 0 };
         (next.members != current.members).then_some(next)
     })
@@ -221,6 +237,14 @@ mod tests {
         let single = list(&LINES[..1]);
         assert_eq!(next(&single, &[(1, &three)]), None);
         assert_eq!(next(&single, &[(1, &three), (3, &three)]), Some(vec![1, 2, 3]));
+    }
+
+    #[test]
+    fn no_old_address_remains_when_a_majority_has_moved() {
+        let known = list(&LINES[..3]);
+        let moved = list(&["server.1=x:1:1", "server.2=y:1:1", "server.3=z:1:1"]);
+        let next = agreed_membership(&known, &[(1, &moved), (2, &moved)].into()).unwrap();
+        assert_eq!(next.members, moved.members);
     }
 
     #[test]

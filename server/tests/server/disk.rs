@@ -1,5 +1,6 @@
 //! Tests of what a server stores, and of disks that fail.
 
+mod copies;
 mod recovery;
 mod repair;
 mod snapshots;
