@@ -72,7 +72,9 @@
 //!
 //! In [`Scenario::Damage`], the files of a minority of the servers are flipped, zeroed, truncated
 //! and deleted. A damaged server must keep its files while it has no leader, and at the end of the
-//! run every server must have intact files and vote.
+//! run every server must have intact files and vote. Volumes are also detached, swapped, made
+//! inaccessible and filled during a repair. A server must not change a volume that is not its own,
+//! and must not exit for lack of room for a repair.
 //!
 //! In [`Scenario::Workers`], workers crash on certain tasks, hang, fail everything or start late.
 //! `checks/recipes/workers` checks that every healthy task completes, that no handler starts more

@@ -4,6 +4,7 @@
 pub(crate) mod actor;
 pub(crate) mod client;
 pub(crate) mod disk;
+pub(crate) mod mount;
 pub(crate) mod network;
 pub(crate) mod phase;
 pub(crate) mod server;

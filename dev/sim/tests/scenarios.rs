@@ -214,6 +214,8 @@ fn ensemble_repairs_damaged_files() {
 fn planted_repair_bugs_are_caught() {
     assert_caught(DAMAGE, 40, "vote-of-damaged", "applied a different entry");
     assert_caught(DAMAGE, 40, "discard-without-leader", "without a leader");
+    assert_caught(DAMAGE, 40, "exit-during-repair", "stopped unexpectedly");
+    assert_caught(DAMAGE, 40, "unnoticed-mount", "on a volume that is not its own");
 }
 
 #[test]

@@ -27,7 +27,7 @@ enum Planted {
 
 impl Bug {
     /// All available bugs, each with its command-line name and a description.
-    pub const ALL: [(&'static str, Bug, &'static str); 50] = [
+    pub const ALL: [(&'static str, Bug, &'static str); 52] = [
         (
             "ack-before-fsync",
             server(Fault::AckBeforeFsync),
@@ -127,6 +127,16 @@ impl Bug {
             "discard-without-leader",
             server(Fault::DiscardWithoutLeader),
             "a damaged server sets its files aside without waiting for a leader",
+        ),
+        (
+            "exit-during-repair",
+            server(Fault::ExitDuringRepair),
+            "a server whose repair lacks disk space exits instead of trying again",
+        ),
+        (
+            "unnoticed-mount",
+            disk(Defect::HidesMounts),
+            "a server takes any volume that is mounted on its data directory for its own",
         ),
         (
             "disk-loses-syncs",
@@ -292,7 +302,10 @@ impl Bug {
                 Fault::FoundBesideData | Fault::MembersByList | Fault::VoteOfEmptied,
             ) => Scenario::Lifecycle,
             Planted::Server(Fault::CommitOfOldCopy | Fault::LoneFounder) => Scenario::Recovery,
-            Planted::Server(Fault::VoteOfDamaged | Fault::DiscardWithoutLeader) => Scenario::Damage,
+            Planted::Server(
+                Fault::VoteOfDamaged | Fault::DiscardWithoutLeader | Fault::ExitDuringRepair,
+            )
+            | Planted::Disk(Defect::HidesMounts) => Scenario::Damage,
             Planted::Server(_) => Scenario::Requests,
             Planted::Disk(_) => Scenario::Storage,
             Planted::Recipes(_) => Scenario::Recipes,

@@ -70,6 +70,11 @@ pub(crate) enum Fault {
     DamageAtFailover,
     /// Restarts a damaged server that cannot reach any other server.
     DamageAlone,
+    /// Deletes the end of the log of a running server whose disk has no room for the repair.
+    DamageOnFullDisk,
+    /// Detaches the volume of a server, mounts another server's volume over it, or denies access
+    /// to it. With `restarts`, the server starts before the fault has ended.
+    Volume { server: u64, restarts: bool, duration_ms: u64 },
     /// Takes a backup of the committed state.
     BackUp,
     /// Destroys all disks and restores the last backup on `server`. The other servers start empty
@@ -178,6 +183,7 @@ pub(crate) fn plan(config: &RunConfig) -> Vec<ScheduledFault> {
             // A staged fault needs a healthy ensemble, which is rare later in a run.
             Scenario::Damage if plan.is_empty() && seed.is_multiple_of(8) => Fault::DamageAlone,
             Scenario::Damage if plan.is_empty() && seed % 4 == 1 => Fault::DamageAtFailover,
+            Scenario::Damage if plan.is_empty() && seed % 8 == 2 => Fault::DamageOnFullDisk,
             Scenario::Damage => damage_fault(&mut random, servers),
         };
         plan.push(ScheduledFault { at_ms, fault });
@@ -288,13 +294,18 @@ fn recovery_fault(random: &mut Random, servers: u64) -> Fault {
     }
 }
 
-/// Returns damage to a file, or a general fault that leaves the members alone.
+/// Returns damage to a file, a fault of a volume, or a general fault that leaves the members alone.
 fn damage_fault(random: &mut Random, servers: u64) -> Fault {
-    match random.below(32) {
+    match random.below(38) {
         0 => Fault::DamageAtFailover,
         1 => Fault::DamageAlone,
         2..=10 => Fault::Damage { crash: None },
         11..=19 => Fault::Damage { crash: Some((crash_kind(random), 100 + random.below(1500))) },
+        20..=25 => Fault::Volume {
+            server: 1 + random.below(servers),
+            restarts: random.one_in(3),
+            duration_ms: 200 + random.below(3000),
+        },
         _ => match general_fault(random, servers) {
             Fault::Join { .. } | Fault::Leave { .. } => Fault::Damage { crash: None },
             fault => fault,

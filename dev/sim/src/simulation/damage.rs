@@ -3,6 +3,9 @@
 //! Each seed has a fixed minority of servers with bad disks, whose files are damaged at any time.
 //! The only exception is the documented window: a log record is at least [`AGE_MS`] old when it is
 //! hit, and the sync mark is not lost together with a part of the log.
+//!
+//! A repair may find the disk full. Any server may also lose sight of its volume,
+//! which is not damage.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -17,6 +20,8 @@ use crate::simulation::injection::FollowUp;
 use crate::simulation::recovery::RecoveryStep;
 use crate::world::actor::STEP_MS;
 use crate::world::disk::Harm;
+use crate::world::mount::MountFault;
+use crate::world::server;
 use crate::{CrashKind, SimDisk};
 
 /// How long a server has run since it wrote a record that is damaged.
@@ -25,6 +30,10 @@ const AGE_MS: u64 = 1000;
 const LAG_MS: u64 = 1200;
 /// How long a damaged server stays without a leader.
 const ALONE_MS: u64 = 2500;
+/// The longest time for which a repair lacks room.
+const FULL_MS: u64 = 3000;
+/// The number of repairs whose files a server keeps, plus two that crashes have interrupted.
+const MAX_SET_ASIDE: usize = 7;
 const DATA: &str = "/data";
 const MARK: &str = "/data/pinfold.synced";
 /// The number of bytes that identify a log record, which include its checksum and its index.
@@ -53,6 +62,8 @@ pub(super) enum DamageStep {
     CutLog { server: u64, others: Vec<u64> },
     /// Restarts this server with a damaged register and without a network.
     Isolate(u64),
+    /// Fills the disk of this server, and deletes its last segment.
+    Fill(u64),
     /// Checks that the isolated `server` still has `files`.
     Compare { server: u64, files: Files },
 }
@@ -153,6 +164,28 @@ impl Simulation {
             }
             crashes.into_iter().for_each(|(id, kind, down_ms)| self.crash(id, kind, down_ms));
             self.damage(server, &path, harm, offset % bytes.len().max(1));
+            if self.random.one_in(4) {
+                let until_ms = self.now_ms + self.random.below(FULL_MS);
+                self.server(server).mount.obstruct(MountFault::Full, until_ms);
+            }
+        }
+    }
+
+    /// Keeps a server from its volume for `duration_ms`.
+    pub(super) fn obstruct_volume(&mut self, id: u64, restarts: bool, duration_ms: u64) {
+        let obstacle = match self.random.below(3) {
+            // A start script may write `myid` to the bare mount point.
+            0 => MountFault::Detached(server::disk(id, 0, None).expect("a new disk has no faults")),
+            1 => {
+                MountFault::Swapped(self.server(1 + id % self.config.initial_servers()).disk.copy())
+            }
+            _ => MountFault::Denied,
+        };
+        tracing::info!(server = id, ?obstacle, now_ms = self.now_ms, "obstructing a volume");
+        let until_ms = self.now_ms + duration_ms;
+        self.server(id).mount.obstruct(obstacle, until_ms);
+        if restarts {
+            self.crash(id, CrashKind::Process, 100);
         }
     }
 
@@ -201,6 +234,13 @@ impl Simulation {
                 let next = DamageStep::Compare { server, files: files(&self.server(server).disk) };
                 return self.schedule_after(ALONE_MS, FollowUp::Damage(next));
             }
+            DamageStep::Fill(server) => {
+                let (disk, until_ms) = (self.server(server).disk.clone(), self.now_ms + FULL_MS);
+                if let Some((path, ..)) = self.choose_record(&disk, true) {
+                    self.server(server).mount.obstruct(MountFault::Full, until_ms);
+                    self.damage(server, &path, Harm::Delete, 0);
+                }
+            }
             DamageStep::Compare { server, files: before } => {
                 let after = files(&self.server(server).disk);
                 let changed = before.iter().find(|(path, bytes)| after.get(*path) != Some(bytes));
@@ -218,7 +258,8 @@ impl Simulation {
     /// Checks that every member votes, and has intact files that lead to its state.
     pub(super) fn check_repaired(&self) -> Result<(), String> {
         self.configured.iter().try_for_each(|id| {
-            let whole = check_whole(&self.servers[*id as usize - 1].disk);
+            let disk = &self.servers[*id as usize - 1].disk;
+            let whole = check_whole(disk).and_then(|()| check_set_aside(disk));
             whole.map_err(|reason| format!("server {id} has not been repaired: {reason}"))
         })
     }
@@ -245,6 +286,12 @@ fn check_voter(disk: &SimDisk) -> Result<(), String> {
     let register = inspect(disk)?.register(REGISTER).map_err(|it| it.without_remedy())?;
     let state = register.and_then(|bytes| decode_register(&bytes));
     verify!(state.is_some_and(|it| it.term > 0 && !it.abstains), "its register is {state:?}")
+}
+
+fn check_set_aside(disk: &SimDisk) -> Result<(), String> {
+    let names = disk.list(Path::new(DATA)).unwrap_or_default();
+    let count = names.iter().filter(|name| name.starts_with("damaged-")).count();
+    verify!(count <= MAX_SET_ASIDE, "it keeps the files of {count} repairs")
 }
 
 fn check_whole(disk: &SimDisk) -> Result<(), String> {

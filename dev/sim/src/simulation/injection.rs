@@ -119,6 +119,10 @@ impl Simulation {
             Fault::Damage { crash } => self.plan_damage(crash),
             Fault::DamageAtFailover => self.stage_damage(DamageStep::Lag),
             Fault::DamageAlone => self.stage_damage(DamageStep::Isolate),
+            Fault::DamageOnFullDisk => self.stage_damage(DamageStep::Fill),
+            Fault::Volume { server, restarts, duration_ms } => {
+                self.obstruct_volume(server, restarts, duration_ms);
+            }
             Fault::BackUp => self.back_up(),
             Fault::Restore { server, delay_ms } => self.restore(server, delay_ms),
             Fault::Leave { server } => self.reconfigure(Reconfiguration::Leave { server }),
@@ -381,6 +385,7 @@ impl Simulation {
         }
         for server in &mut self.servers {
             server.disk.end_faults();
+            server.mount.end_faults();
             server.cancel_planned_crashes();
         }
     }

@@ -8,16 +8,18 @@
 //! journal these operations in order, so a power loss only loses the most recent ones. Directories
 //! themselves are always durable.
 
+mod file;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
-use pinfold_storage::{File, FileSystem, Lock};
+use pinfold_storage::{File, FileStatus, FileSystem, Lock};
 
 use crate::Random;
+use file::SimFile;
 
 const SECTOR: usize = 512;
 
@@ -43,6 +45,8 @@ pub(crate) enum Defect {
     TearsTails,
     /// Each restart flips one bit in a random file.
     FlipsBits,
+    /// All volumes have the same device number, so a server cannot tell that its own is gone.
+    HidesMounts,
 }
 
 /// A way in which a file is damaged at an offset.
@@ -137,6 +141,12 @@ impl SimDisk {
     pub(crate) fn contents(&self, path: &Path) -> Option<Vec<u8>> {
         let inner = self.inner();
         Some(inner.inodes[inner.lookup(path).ok()?].current.clone())
+    }
+
+    /// Returns the contents of all files.
+    pub(crate) fn files(&self) -> BTreeMap<PathBuf, Vec<u8>> {
+        let Inner { names, inodes, .. } = &*self.inner();
+        names.iter().map(|(path, inode)| (path.clone(), inodes[*inode].current.clone())).collect()
     }
 
     /// Damages the file at `path`, both in the cache and on the medium.
@@ -434,6 +444,29 @@ impl FileSystem for SimDisk {
         Ok(())
     }
 
+    fn discard(&self, path: &Path) -> io::Result<()> {
+        if !self.inner().dirs.contains(path) {
+            return self.remove(path);
+        }
+        if !self.list(path)?.is_empty() {
+            return Err(io::ErrorKind::DirectoryNotEmpty.into());
+        }
+        self.inner().dirs.remove(path);
+        Ok(())
+    }
+
+    fn status(&self, path: &Path) -> io::Result<FileStatus> {
+        let inner = self.inner();
+        inner.check_mounted(inner.mount)?;
+        let status = FileStatus { device: 0, inode: 0, size: 0, modified: None };
+        if inner.dirs.contains(path) {
+            return Ok(status);
+        }
+        let inode = inner.lookup(path)?;
+        let size = inner.inodes[inode].current.len() as u64;
+        Ok(FileStatus { inode: inode as u64 + 1, size, ..status })
+    }
+
     fn sync_dir(&self, _dir: &Path) -> io::Result<()> {
         let mut inner = self.lock_for_change()?;
         if inner.sync_fails() {
@@ -485,89 +518,5 @@ impl Drop for SimLock {
         if inner.mount == self.mount {
             inner.locks.remove(&self.path);
         }
-    }
-}
-
-#[derive(Debug)]
-struct SimFile {
-    disk: SimDisk,
-    inode: usize,
-    mount: u64,
-}
-
-impl SimFile {
-    fn change(&self, change: Change) -> io::Result<()> {
-        let mut inner = self.disk.inner();
-        let size = inner.inodes[self.inode].current.len();
-        let grows = match &change {
-            Change::Write(offset, bytes) => offset + bytes.len() > size,
-            Change::Size(wanted) => *wanted > size,
-        };
-        if grows {
-            inner.check_space()?;
-        }
-        let result = inner.begin_change(self.mount);
-        let inode = &mut inner.inodes[self.inode];
-        match (result, change) {
-            (Ok(()), change) => {
-                inode.change(change);
-                Ok(())
-            }
-            (Err(error), Change::Write(offset, mut bytes)) => {
-                if inner.mount == self.mount {
-                    let part = inner.random.below(bytes.len() as u64 + 1) as usize;
-                    bytes.truncate(part);
-                    inner.inodes[self.inode].change(Change::Write(offset, bytes));
-                }
-                Err(error)
-            }
-            (Err(error), Change::Size(_)) => Err(error),
-        }
-    }
-}
-
-impl File for SimFile {
-    fn size(&self) -> io::Result<u64> {
-        let inner = self.disk.inner();
-        inner.check_mounted(self.mount)?;
-        Ok(inner.inodes[self.inode].current.len() as u64)
-    }
-
-    fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        let inner = self.disk.inner();
-        inner.check_mounted(self.mount)?;
-        let current = &inner.inodes[self.inode].current;
-        let from = usize::try_from(offset).unwrap_or(usize::MAX);
-        let found = from.checked_add(buffer.len()).and_then(|end| current.get(from..end));
-        buffer.copy_from_slice(found.ok_or(io::ErrorKind::UnexpectedEof)?);
-        Ok(())
-    }
-
-    fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        self.change(Change::Write(offset as usize, bytes.to_vec()))
-    }
-
-    fn allocate(&self, size: u64) -> io::Result<()> {
-        if self.size()? >= size { Ok(()) } else { self.change(Change::Size(size as usize)) }
-    }
-
-    fn truncate(&self, size: u64) -> io::Result<()> {
-        self.change(Change::Size(size as usize))
-    }
-
-    fn sync(&self) -> io::Result<Duration> {
-        let mut inner = self.disk.inner();
-        inner.begin_change(self.mount)?;
-        if inner.sync_fails() {
-            // A failed sync can persist part of the data. The operating system marks the remaining
-            // data as clean, so a later sync does not write that data either.
-            let mut random = inner.random.clone();
-            inner.inodes[self.inode].tear(&mut random);
-            inner.random = random;
-            return Err(io::Error::other("simulated failure of a sync"));
-        }
-        let defect = inner.defect;
-        inner.inodes[self.inode].sync(defect);
-        Ok(Duration::ZERO)
     }
 }

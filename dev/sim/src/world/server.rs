@@ -22,6 +22,8 @@ use crate::workload::operator::SUPER_DIGEST;
 use crate::workload::recipes::capacity::Shortage;
 use crate::world::EPOCH_MS;
 use crate::world::actor::Actor;
+use crate::world::disk::Defect;
+use crate::world::mount::Mount;
 use crate::world::network::Host;
 use crate::{Bug, CrashKind, Random, SimDisk};
 
@@ -130,7 +132,7 @@ impl environment::World for ServerWorld {
 }
 
 /// Creates the disk of a new server, which contains only the `myid` file.
-fn disk(id: u64, seed: u64, bug: Option<Bug>) -> io::Result<SimDisk> {
+pub(crate) fn disk(id: u64, seed: u64, bug: Option<Bug>) -> io::Result<SimDisk> {
     let disk = SimDisk::new(seed ^ (id << 32) ^ 0xd15c);
     let dir = Path::new("/data");
     disk.create_dir_all(dir)?;
@@ -158,6 +160,7 @@ fn configuration(id: u64, reconfig_enabled: bool, servers: &[u64]) -> String {
 pub(crate) struct Server {
     pub(crate) id: u64,
     pub(crate) disk: SimDisk,
+    pub(crate) mount: Mount,
     pub(crate) actor: Option<Actor>,
     task: Option<JoinHandle<Result<(), ServerError>>>,
     stop: Option<oneshot::Sender<()>>,
@@ -214,9 +217,17 @@ impl Server {
         if config.scenario == Scenario::Capacity {
             zoo_cfg += Shortage::of(seed).setting();
         }
+        let disk = disk(id, seed, bug).expect("a new disk has no faults");
+        if config.scenario == Scenario::Damage {
+            // Otherwise a server that starts without its volume would take the place of a lost one.
+            zoo_cfg += "pinfold.requireInitialize=true\n";
+            let marker = disk.create(Path::new("/data/initialize"));
+            marker.and_then(|_| disk.sync_dir(Path::new("/data"))).expect("the disk has no faults");
+        }
         Server {
             id,
-            disk: disk(id, seed, bug).expect("a new disk has no faults"),
+            disk,
+            mount: Mount::default(),
             actor: None,
             task: None,
             stop: None,
@@ -272,12 +283,14 @@ impl Server {
             crashes_at_membership: self.crashes_at_membership.clone(),
             bug: self.bug,
         };
-        Environment::of(Arc::new(world), Arc::new(self.disk.clone()), LOG)
+        let hides_mounts = self.bug.and_then(Bug::disk_defect) == Some(Defect::HidesMounts);
+        Environment::of(Arc::new(world), self.mount.view(self.disk.clone(), hides_mounts), LOG)
     }
 
     /// Starts the server process. `kind` describes how the previous process ended.
     pub(crate) fn start(&mut self, kind: CrashKind) -> Result<(), String> {
         self.disk.restart(kind);
+        self.mount.restart().map_err(|fault| format!("server {} {fault}", self.id))?;
         self.host.network.power_restored(self.host.id);
         self.planned_crash = self.crash_at_membership.take();
         self.crashes_at_membership.store(self.planned_crash.is_some(), Ordering::Relaxed);
@@ -304,9 +317,10 @@ impl Server {
     }
 
     /// Runs the server for one step. Fails if the server panics. Also fails if the server exits
-    /// with an error, unless a disk failure or damage explains the error.
+    /// with an error, unless a disk failure, an obstacle or damage explains the error.
     pub(crate) fn step(&mut self, now_ms: u64) -> Result<(), String> {
         self.wall_ms.store(EPOCH_MS + now_ms as i64 + self.clock_skew_ms, Ordering::Relaxed);
+        self.mount.step(now_ms).map_err(|fault| format!("server {} {fault}", self.id))?;
         let Some(actor) = &mut self.actor else { return Ok(()) };
         let (may_run, stalled_until_ms) = &mut self.pipeline;
         let is_running = now_ms >= *stalled_until_ms;
@@ -325,11 +339,12 @@ impl Server {
             return Ok(());
         }
         let Some(task) = self.task.take() else { return Ok(()) };
-        let result = actor.finish(task);
+        let (result, was_stopped) = (actor.finish(task), self.stop.is_none());
         self.crash(kind);
         match result {
             Ok(Ok(())) => Ok(()),
-            Ok(Err(_)) if has_failed => Ok(()),
+            Ok(Err(_)) if has_failed || self.mount.has_obstructed() => Ok(()),
+            Ok(Err(error)) if was_stopped && error.to_string().contains("unfinished") => Ok(()),
             // `pinfold serve` starts the server again after such an error.
             Ok(Err(error)) if error.is_damage() && self.has_bad_disk => Ok(()),
             Ok(Err(error)) => Err(format!("server {} stopped unexpectedly: {error}", self.id)),
