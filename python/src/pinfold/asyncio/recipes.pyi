@@ -283,7 +283,14 @@ class PriorityQueue(_recipes.PriorityQueue):
 
 class Consumption(_ContextManager, _recipes.Consumption):
     def __init__(
-        self, client: Client, recipe: int, token: int, path: str, data: bytes, priority: int
+        self,
+        client: Client,
+        recipe: int,
+        token: int,
+        path: str,
+        data: bytes,
+        priority: int,
+        check_path: str | None = None,
     ) -> None: ...
     def complete(self, ops: Sequence[MultiOp] = ()) -> Answer[None]: ...
     def release(self, timeout: float | None = None) -> Answer[None]: ...
