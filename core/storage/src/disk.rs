@@ -146,6 +146,10 @@ impl File for OsFile {
         self.file.metadata().is_ok_and(|metadata| metadata.nlink() > 1)
     }
 
+    fn is_deleted(&self) -> bool {
+        self.file.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
+    }
+
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         self.file.read_exact_at(buffer, offset)
     }

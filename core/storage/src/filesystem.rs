@@ -131,6 +131,13 @@ pub trait File: fmt::Debug + Send + Sync {
         false
     }
 
+    /// Returns `true` if the file or directory has been deleted since it was opened, as opposed to
+    /// moved, hidden or detached.
+    #[doc(hidden)]
+    fn is_deleted(&self) -> bool {
+        false
+    }
+
     /// Reads exactly enough bytes to fill `buffer`, starting at `offset`.
     ///
     /// # Errors

@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::{Buf, BufMut};
 
-use crate::datadir::overwritten;
+use crate::datadir::{overwritten, sync_parents};
 use crate::error::{Context, Error, Result};
 use crate::filesystem::{File, FileSystem};
 
@@ -168,12 +168,15 @@ impl SyncMark {
         }
     }
 
-    /// Writes the file again after [`verify`](Self::verify) has failed.
+    /// Writes the file again after [`verify`](Self::verify) has failed. Also recreates the data
+    /// directory if it has been deleted.
     ///
     /// # Errors
     ///
     /// Returns [`Error::Io`] if the file cannot be created or written.
     pub fn rewrite(&self) -> Result<()> {
+        self.fs.create_dir_all(&self.dir).context("create", &self.dir)?;
+        sync_parents(&*self.fs, &self.dir);
         let mut durable = lock(&self.durable);
         *lock(&self.file) = open_or_create(&*self.fs, &self.dir)?;
         *durable = None;

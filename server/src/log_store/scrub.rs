@@ -37,7 +37,7 @@ pub(crate) enum Suspect {
     Snapshot(SnapshotId, StoreError),
     /// The identity file, the vote register or the sync mark.
     SmallFile,
-    /// A directory is absent, replaced or unreadable.
+    /// A directory is detached, replaced or unreadable.
     Directory,
 }
 

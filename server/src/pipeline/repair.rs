@@ -166,7 +166,7 @@ impl Pipeline {
     fn try_repair(&mut self, repair: &mut Repair) -> Result<(), Failure> {
         let store = self.consensus.store();
         match store.verify_access() {
-            // The files are intact, wherever they are now.
+            // A deleted directory is no obstacle, so the files still exist somewhere.
             Err(obstacle) if !repair.has_suspect_file => return Err(fatal(obstacle)),
             verified => verified?,
         }

@@ -2,10 +2,13 @@
 //!
 //! A path leads to other files once a volume is mounted on it or detached from it. Those files are
 //! not the server's, so it must neither repair nor overwrite them.
+//!
+//! A directory that has been deleted is different. Its files exist nowhere, so the server must
+//! write them again from memory.
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use super::{LOG_SUBDIR, SNAPSHOTS_SUBDIR, quarantine};
@@ -27,35 +30,68 @@ pub(super) struct Displaced {
 ///
 /// - Every operation on a path fails with [`Displaced`] while the directory is absent or is another
 ///   one. Open files stay usable, because they are still on the original volume.
+/// - If the directory is deleted, the next directory at its path becomes the original one.
 /// - An operation that lacks disk space deletes files that repairs have set aside, and tries again.
 #[derive(Clone, Debug)]
-pub(super) struct Volume(Arc<Original>);
+pub(super) struct Volume(Arc<Guard>);
+
+#[derive(Debug)]
+struct Guard {
+    fs: Arc<dyn FileSystem>,
+    path: PathBuf,
+    original: Mutex<Arc<Original>>,
+}
 
 #[derive(Debug)]
 struct Original {
-    fs: Arc<dyn FileSystem>,
-    path: PathBuf,
+    root: Directory,
+    /// A repair may recreate a subdirectory, so only its device must stay the same.
+    subdirs: [(PathBuf, Directory); 2],
+}
+
+#[derive(Debug)]
+struct Directory {
     status: FileStatus,
-    /// The subdirectories and their devices. A repair may recreate a subdirectory, so its inode can
-    /// change.
-    subdirs: [(PathBuf, u64); 2],
+    /// The open directory, or `None` if it could not be opened.
+    handle: Option<Box<dyn File>>,
+}
+
+impl Original {
+    fn open(fs: &dyn FileSystem, path: &Path) -> io::Result<Arc<Original>> {
+        let root = Directory::open(fs, path)?;
+        let subdirs = [LOG_SUBDIR, SNAPSHOTS_SUBDIR].map(|name| {
+            let (path, absent) = (path.join(name), Directory { status: root.status, handle: None });
+            let dir = Directory::open(fs, &path).unwrap_or(absent);
+            (path, dir)
+        });
+        Ok(Arc::new(Original { root, subdirs }))
+    }
+}
+
+impl Directory {
+    fn open(fs: &dyn FileSystem, path: &Path) -> io::Result<Directory> {
+        Ok(Directory { status: fs.status(path)?, handle: fs.open_to_read(path).ok() })
+    }
+
+    fn is_deleted(&self) -> bool {
+        self.handle.as_ref().is_some_and(|handle| handle.is_deleted())
+    }
 }
 
 impl Volume {
     /// Returns a file system that guards the directory that is now at `path`. Returns `fs` itself
     /// if it cannot identify that directory.
     pub(super) fn guard(fs: Arc<dyn FileSystem>, path: &Path) -> Arc<dyn FileSystem> {
-        let Ok(status) = fs.status(path) else { return fs };
-        let subdirs = [LOG_SUBDIR, SNAPSHOTS_SUBDIR].map(|name| {
-            let dir = path.join(name);
-            let device = fs.status(&dir).unwrap_or(status).device;
-            (dir, device)
-        });
-        Arc::new(Volume(Arc::new(Original { fs, path: path.to_owned(), status, subdirs })))
+        let Ok(original) = Original::open(&*fs, path).map(Mutex::new) else { return fs };
+        Arc::new(Volume(Arc::new(Guard { fs, path: path.to_owned(), original })))
     }
 
     fn verify(&self) -> io::Result<()> {
-        let Original { fs, path, status, subdirs } = &*self.0;
+        let Guard { fs, path, original } = &*self.0;
+        let original = || original.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = Arc::clone(&original());
+        let Original { root, subdirs } = &*known;
+        let status = root.status;
         let displaced = |path: &Path, change| {
             Err(io::Error::other(Displaced { path: path.to_owned(), change }))
         };
@@ -64,15 +100,23 @@ impl Volume {
         };
         match fs.status(path) {
             Ok(now) if (now.device, now.inode) == (status.device, status.inode) => {}
+            _ if root.is_deleted() => {
+                if let Ok(successor) = Original::open(&**fs, path) {
+                    *original() = successor;
+                }
+                return Ok(());
+            }
             Ok(_) => return displaced(path, "been replaced"),
             Err(error) if is_absent(&error) => return displaced(path, "disappeared"),
             Err(error) => return Err(error),
         }
-        for (dir, device) in subdirs {
+        for (dir, subdir) in subdirs {
+            let device = subdir.status.device;
             match fs.status(dir) {
-                Ok(now) if now.device != *device => return displaced(dir, "been replaced"),
+                Ok(now) if now.device != device => return displaced(dir, "been replaced"),
+                Err(_) if subdir.is_deleted() => {}
                 // The subdirectory is a link to another disk, so it cannot be recreated.
-                Err(error) if is_absent(&error) && *device != status.device => {
+                Err(error) if is_absent(&error) && device != status.device => {
                     return displaced(dir, "disappeared");
                 }
                 _ => {}
@@ -107,7 +151,7 @@ impl Volume {
     }
 
     fn make_room(&self, path: &Path) -> bool {
-        let Original { fs, path: root, .. } = &*self.0;
+        let Guard { fs, path: root, .. } = &*self.0;
         let existing = path.ancestors().find_map(|path| fs.status(path).ok());
         self.verify().is_ok()
             && existing.is_some_and(|it| quarantine::delete_oldest_files(&**fs, root, it.device))

@@ -55,6 +55,33 @@ fn running_server_stops_and_changes_nothing_if_a_directory_is_replaced() {
 }
 
 #[test]
+fn running_server_rewrites_a_deleted_directory_from_memory() {
+    for (name, is_recreated) in [("logs", false), ("logs", true), ("data", false), ("data", true)] {
+        let root = tempfile::tempdir().unwrap();
+        let [data, logs, path] = ["data", "logs", name].map(|it| root.path().join(it));
+        let server = builder(&data, &logs).start().unwrap();
+        RawClient::connect(&server.address()).create("/kept", "");
+
+        // The deletion fails if a repair adds a file meanwhile.
+        wait_until("the directory is deleted", || fs::remove_dir_all(&path).is_ok());
+        if is_recreated {
+            fs::create_dir_all(&path).unwrap();
+        }
+        let files = [data.join("pinfold.id"), data.join("snapshots")];
+        let has_segment = || {
+            let mut files = fs::read_dir(logs.join("log")).into_iter().flatten().flatten();
+            files.any(|file| file.path().extension().is_some_and(|it| it == "log"))
+        };
+        wait_until("the files are back", || files.iter().all(|it| it.exists()) && has_segment());
+        write(server, "/later");
+        let server = builder(&data, &logs).start().unwrap();
+        let mut client = RawClient::connect(&server.address());
+        client.stat("/kept");
+        client.stat("/later");
+    }
+}
+
+#[test]
 fn running_server_leaves_copied_files_alone_and_keeps_its_state() {
     for is_own_copy in [false, true] {
         let [dir, other] = [(); 2].map(|()| tempfile::tempdir().unwrap());
