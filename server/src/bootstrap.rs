@@ -19,7 +19,7 @@ use tokio::task::JoinHandle;
 use crate::admin::http::{HttpPort, HttpService};
 use crate::admin::prometheus::{Certificates, Exporter};
 use crate::audit::AuditLog;
-use crate::config::{Config, INITIALIZE, MYID, Member, Settings};
+use crate::config::{Config, MARKERS, MYID, Member, Settings};
 use crate::connection::{Port, PortKind};
 use crate::environment::{Environment, Fault, Listener, listen_error};
 use crate::error::ServerError;
@@ -187,7 +187,9 @@ async fn discover(shared: &Shared, services: &Services) -> ClusterInfo {
 /// Verifies the files of `directory`, and restores the state from its newest snapshot.
 fn load(shared: &Shared, directory: &DataDir) -> Result<Loaded, ServerError> {
     let (id, config, environment) = (shared.id, &shared.config, &shared.environment);
-    config.directories().for_each(|dir| _ = environment.fs.remove(&dir.join(INITIALIZE)));
+    for marker in config.directories().flat_map(|dir| MARKERS.map(|name| dir.join(name))) {
+        let _ = environment.fs.remove(&marker);
+    }
     let cluster_info = ClusterInfo::read(directory)?;
     check_server_id(id, &cluster_info, &config.data_dir)?;
     let (syncs, kept) = (shared.statistics.syncs.clone(), config.storage.retained_snapshots());

@@ -44,7 +44,7 @@ pub use origins::Origins;
 pub(crate) use resolved::Settings;
 pub(crate) use sasl::DEFAULT_SECTION;
 pub use sasl::Sasl;
-pub(crate) use storage::INITIALIZE;
+pub(crate) use storage::MARKERS;
 pub use storage::Storage;
 pub use tls::{ClientAuth, PeerTls, StoreFile, Tls};
 pub use words::Words;

@@ -364,7 +364,7 @@ fn is_expected_file(name: &str) -> bool {
     let leftovers = [LOCK_FILE, LOG_SUBDIR, SNAPSHOTS_SUBDIR, IDENTITY_TEMP_FILE, MARK_FILE];
     // Operators often keep configuration files (`zoo.cfg`, `zoo.cfg.dynamic.100000000`), TLS key
     // stores and the output of start scripts next to the data.
-    let known_names = ["lost+found", MYID_FILE, "initialize"];
+    let known_names = ["lost+found", MYID_FILE, "initialize", "join"];
     let suffixes =
         [".cfg", ".conf", ".properties", ".xml", ".pem", ".p12", ".jks", ".pid", ".log", ".out"];
     leftovers.contains(&name)

@@ -15,7 +15,7 @@ pub(crate) struct Settings {
     /// Whether the server repairs damaged files instead of stopping (`pinfold.autoRepair`).
     /// Defaults to `true`.
     pub(crate) auto_repair: bool,
-    /// Whether a directory without data must contain the file `initialize`
+    /// Whether a directory without data must contain the file `initialize` or `join`
     /// (`pinfold.requireInitialize`). Defaults to `false`.
     pub(crate) requires_initialize: bool,
     /// The limit on the memory of the data, in bytes (`pinfold.dataBytes`). 0 means unlimited, and

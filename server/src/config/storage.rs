@@ -9,9 +9,13 @@ use crate::config::setting::Setting;
 use crate::config::{Config, Settings};
 use crate::error::ServerError;
 
-/// The name of a marker file. The file confirms that the data directory is empty on purpose. The
-/// server deletes the file after the first start.
-pub(crate) const INITIALIZE: &str = "initialize";
+/// The marker file that lets an empty server start, and help bootstrap an ensemble.
+const INITIALIZE: &str = "initialize";
+/// The marker file that lets an empty server start, but only to join an existing ensemble.
+const JOIN: &str = "join";
+/// The files that confirm that a directory is empty on purpose. The server deletes them once it has
+/// data.
+pub(crate) const MARKERS: [&str; 2] = [INITIALIZE, JOIN];
 
 /// Settings that control where the server stores its data and how many snapshots it keeps.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,10 +62,11 @@ impl Storage {
 
     /// Returns `true` if a server with a new data directory may help bootstrap an ensemble.
     ///
-    /// With `db.autocreate=false` this requires the `initialize` file, because an empty directory
-    /// could also mean that the disk was lost.
+    /// With `db.autocreate=false` or a `join` file, this requires the `initialize` file, because an
+    /// empty directory could also mean that the disk was lost.
     pub(crate) fn may_bootstrap(&self, fs: &dyn FileSystem, directory: &Path) -> bool {
-        self.trusts_empty_data || has_marker(fs, directory)
+        has_file(fs, directory, INITIALIZE)
+            || self.trusts_empty_data && !has_file(fs, directory, JOIN)
     }
 
     /// Applies a storage setting. Returns `false` if the setting is not recognized.
@@ -93,8 +98,8 @@ impl Storage {
     }
 }
 
-fn has_marker(fs: &dyn FileSystem, directory: &Path) -> bool {
-    fs.list(directory).is_ok_and(|names| names.iter().any(|name| name == INITIALIZE))
+fn has_file(fs: &dyn FileSystem, directory: &Path, name: &str) -> bool {
+    fs.list(directory).is_ok_and(|names| names.iter().any(|it| it == name))
 }
 
 impl Config {
@@ -112,14 +117,19 @@ impl Config {
         if !self.storage.creates_directories {
             self.check_directories()?;
         }
+        // A server without peers has no ensemble to join.
+        let markers: &[&str] = if self.ensemble.has_peers() { &MARKERS } else { &[INITIALIZE] };
+        let has_marker = |dir: &Path| markers.iter().any(|name| has_file(&**fs, dir, name));
         if Settings::from(&*self).requires_initialize
             && DataDir::is_blank(&**fs, &self.data_dir)
-            && let Some(directory) = self.directories().find(|it| !has_marker(&**fs, it))
+            && let Some(directory) = self.directories().find(|it| !has_marker(it))
         {
             let reason = format!(
-                "this server has no data, and {} has no file named {INITIALIZE}; mount the \
-                 server's volume, or create that file if the server is meant to start empty",
-                directory.display()
+                "this server has no data, and {} has no file named {}; mount the server's volume; \
+                 if the server is meant to start empty, create {JOIN} to copy the data of its \
+                 peers, or {INITIALIZE} to start a new, empty service",
+                directory.display(),
+                markers.join(" or ")
             );
             return Err(self.invalid("pinfold.requireInitialize", "true", reason));
         }
@@ -153,6 +163,8 @@ mod tests {
         assert!(may_bootstrap(&Storage::default()));
         let strict = Storage { trusts_empty_data: false, ..Storage::default() };
         assert!(!may_bootstrap(&strict));
+        std::fs::write(dir.path().join("join"), "").unwrap();
+        assert!(!may_bootstrap(&strict) && !may_bootstrap(&Storage::default()));
         std::fs::write(dir.path().join("initialize"), "").unwrap();
         assert!(may_bootstrap(&strict));
     }

@@ -193,8 +193,9 @@ impl Discovery<'_> {
             "a peer has data, but it is still loading it or awaiting its first election".to_owned()
         } else if !self.acceptor.cluster_status.may_bootstrap() {
             "this server is empty and reaches no server with data; start such a server, or restore \
-             one with `pinfold restore`; db.autocreate is false, so to bootstrap an empty \
-             ensemble, create the file `initialize` in each dataDir and restart the servers"
+             one with `pinfold restore`; db.autocreate is false or dataDir has a file `join`, so \
+             to bootstrap an empty ensemble, create the file `initialize` in each dataDir and \
+             restart the servers"
                 .to_owned()
         } else if self.needs_all_voters {
             format!(

@@ -121,6 +121,16 @@ fn initialize_file_allows_bootstrapping_without_autocreate() {
     ensemble.servers = started.into_iter().map(|s| Some(s.join().unwrap())).collect();
     ensemble.connect(2).create("/n", "");
     assert!((0..2).all(|index| !file(&ensemble, index).exists()), "markers should be deleted");
+
+    ensemble.stop(2);
+    ensemble.texts[2].push_str("pinfold.requireInitialize=true\n");
+    let dir = ensemble.folders[2].path().to_owned();
+    std::fs::remove_dir_all(&dir).and_then(|()| std::fs::create_dir(&dir)).unwrap();
+    std::fs::write(dir.join("myid"), "3").unwrap();
+    std::fs::write(dir.join("join"), "").unwrap();
+    ensemble.start(2);
+    ensemble.connect(2).stat("/n");
+    assert!(!dir.join("join").exists());
 }
 
 #[test]

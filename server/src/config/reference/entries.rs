@@ -77,8 +77,9 @@ const STORAGE: &[SettingDoc] = settings! {
     /// error. A mount point exists even without its disk, so use `pinfold.requireInitialize` there.
     "datadir.autocreate" = "true";
     /// Whether a server without data refuses to start unless `dataDir` and `dataLogDir` each
-    /// contain a file named `initialize`. With `true`, a disk that is not mounted is not mistaken
-    /// for an empty one. The server deletes the files once it has data.
+    /// contain a file named `initialize`, or `join` if the server must only join an existing
+    /// ensemble. With `true`, a disk that is not mounted is not mistaken for an empty one. The
+    /// server deletes the files once it has data.
     "pinfold.requireInitialize" = "false";
     /// Whether a server with an empty data directory may help bootstrap a new ensemble. With
     /// `false`, the directory must contain a file named `initialize`, so a lost disk is not

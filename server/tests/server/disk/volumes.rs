@@ -170,6 +170,8 @@ fn empty_directories_need_the_initialize_file_if_that_is_required() {
         let error = start().unwrap_err().to_string();
         assert!(error.contains(&format!("{} has no file named", dir.display())), "{error}");
         assert_eq!(fs::read_dir(dir).unwrap().count(), 0);
+        fs::write(dir.join("join"), "").unwrap();
+        assert!(start().is_err(), "a standalone server has no ensemble to join");
         fs::write(dir.join("initialize"), "").unwrap();
     }
     write(start().unwrap(), "/kept");
