@@ -4,11 +4,12 @@
 //! not listen on its peer port, so the new ones would take it for a voter that has yet to start.
 
 use std::sync::mpsc;
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{fs, thread};
 
 use pinfold_server::Config;
 use pinfold_server::config::Member;
+use pinfold_storage::{DataDir, OsFileSystem};
 
 use super::liveness::{client_address, server_status};
 
@@ -17,9 +18,8 @@ const SEARCH_TIME: Duration = Duration::from_secs(2);
 
 /// Sets `pinfold.bootstrapNeedsAllVoters` if this server is new and a listed one runs standalone.
 pub(super) fn wait_for_standalone_peer(config: &mut Config) {
-    let log = config.storage.log_dir.as_ref().unwrap_or(&config.data_dir).join("log");
-    let has_log = fs::read_dir(log).is_ok_and(|mut files| files.next().is_some());
-    if has_log || !config.ensemble.has_peers() || config.storage.bootstrap_needs_all_voters {
+    let is_new = DataDir::is_blank(&OsFileSystem, &config.data_dir);
+    if !is_new || !config.ensemble.has_peers() || config.storage.bootstrap_needs_all_voters {
         return;
     }
     let (found_tx, found) = mpsc::channel();
@@ -50,4 +50,31 @@ pub(super) fn wait_for_standalone_peer(config: &mut Config) {
 fn client_port(member: &Member, config: &Config) -> Option<u16> {
     let address = member.client.as_deref().unwrap_or_else(|| client_address(config));
     address.rsplit_once(':')?.1.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use pinfold_server::Server;
+
+    use super::*;
+
+    #[test]
+    fn server_whose_log_directory_has_no_segment_is_new() {
+        let (standalone, dir) = (Server::start().unwrap(), tempfile::tempdir().unwrap());
+        fs::create_dir_all(dir.path().join("log/lost+found")).unwrap();
+        fs::write(dir.path().join("log/pinfold.lock"), "").unwrap();
+        let (data, address) = (dir.path().display(), standalone.address());
+        let own = pinfold_testkit::free_port();
+        let text = format!(
+            "dataDir={data}\nserver.1=127.0.0.1:1:2;{address}\nserver.2=127.0.0.1:3:4;{own}\n"
+        );
+        let mut config = Config::parse(&text, "test").unwrap();
+        // A search can time out on a busy machine.
+        assert!((0..30).any(|_| {
+            wait_for_standalone_peer(&mut config);
+            config.storage.bootstrap_needs_all_voters
+        }));
+    }
 }
