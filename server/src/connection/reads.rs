@@ -112,10 +112,16 @@ impl ReadContext<'_> {
                 self.ok(|out| jute::write(out, &GetEphemeralsResponse { ephemerals }));
             }
             Read::WhoAmI => self.who_am_i(),
-            Read::SetWatches(request) => self.set_watches(&request)?,
+            Read::SetWatches(request) => {
+                // Clients ignore this error, so close the connection to make them try another
+                // server. A newer zxid would make that server skip the events that they missed.
+                if let Err(error) = self.set_watches(&request) {
+                    self.connection.reject(self.xid, request.relative_zxid, error);
+                }
+            }
             Read::AddWatch { path, mode, with_data } => {
                 let child = (mode == AddWatchMode::Persistent).then_some(path.as_str());
-                self.check_watch_limit([path.as_str()].into_iter(), child.into_iter())?;
+                self.check_watch_limit(false, [path.as_str()].into_iter(), child.into_iter())?;
                 self.watches(|table| table.add(&path, self.connection.id, mode));
                 self.request_data(with_data, &path);
                 self.ok(|out| jute::write(out, &ErrorResponse { err: 0 }));
@@ -163,7 +169,7 @@ impl ReadContext<'_> {
                 OneShot::Data => (Some(path), None),
                 OneShot::Child => (None, Some(path)),
             };
-            self.check_watch_limit(data.into_iter(), child.into_iter())?;
+            self.check_watch_limit(false, data.into_iter(), child.into_iter())?;
             self.watches(|table| table.arm(kind, path, self.connection.id));
         }
         Ok(())
@@ -178,15 +184,15 @@ impl ReadContext<'_> {
     /// Returns `QuotaExceeded` if adding these watches would exceed a limit.
     fn check_watch_limit<'p>(
         &self,
+        is_restored: bool,
         data: impl Iterator<Item = &'p str>,
         child: impl Iterator<Item = &'p str>,
     ) -> Result<(), ErrorCode> {
         let limit = self.reads.limits.watches_per_connection;
         let watcher = self.connection.id;
-        let Some(setting) = self.watches(|table| table.exceeded_limit(watcher, limit, data, child))
-        else {
-            return Ok(());
-        };
+        let exceeded =
+            self.watches(|table| table.exceeded_limit(watcher, limit, is_restored, data, child));
+        let Some(setting) = exceeded else { return Ok(()) };
         self.reads.statistics.watches_rejected.add(1);
         if self.reads.statistics.watches_log.allows(self.reads.clock.now_ms()) {
             tracing::warn!(
@@ -275,6 +281,7 @@ impl ReadContext<'_> {
         let SetWatches2 { data, exist, child, persistent, persistent_recursive, .. } = request;
         let both = || persistent.iter();
         self.check_watch_limit(
+            true,
             data.iter().chain(exist).chain(both()).chain(persistent_recursive).map(String::as_str),
             child.iter().chain(both()).map(String::as_str),
         )?;

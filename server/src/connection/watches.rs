@@ -113,11 +113,13 @@ impl WatchTable {
     /// Returns the name of the setting whose limit the connection would exceed with these watches.
     ///
     /// `limit` is the maximum number of slots of a connection, and 0 means unlimited. Paths that
-    /// the connection already watches are free.
+    /// the connection already watches are free. Watches that a client restores after a reconnect
+    /// (`is_restored`) may use the reserve.
     pub(crate) fn exceeded_limit<'a>(
         &self,
         watcher: Watcher,
         limit: usize,
+        is_restored: bool,
         data: impl Iterator<Item = &'a str>,
         child: impl Iterator<Item = &'a str>,
     ) -> Option<&'static str> {
@@ -128,16 +130,18 @@ impl WatchTable {
         if limit != 0 && own.slots > limit {
             return Some("pinfold.watchesPerConnection");
         }
-        (!self.has_memory(own.bytes, self.bytes() + new.bytes)).then_some("pinfold.watchBytes")
+        let total = self.bytes() + new.bytes;
+        (!self.has_memory(own.bytes, total, is_restored)).then_some("pinfold.watchBytes")
     }
 
     /// Returns `true` if one connection may have `own` bytes of watches, and all of them `total`.
     ///
     /// The last quarter is reserved for connections with few watches, so that locks and elections
-    /// keep working when a client with several connections has used up the rest.
-    fn has_memory(&self, own: usize, total: usize) -> bool {
+    /// keep working when a client with several connections has used up the rest. It also
+    /// takes the watches of clients that move here from a failed server.
+    fn has_memory(&self, own: usize, total: usize, is_restored: bool) -> bool {
         let limit = self.memory_limit;
-        let ceiling = if own <= limit / 1024 { limit } else { limit / 4 * 3 };
+        let ceiling = if is_restored || own <= limit / 1024 { limit } else { limit / 4 * 3 };
         limit == 0 || own <= limit / 2 && total <= ceiling
     }
 

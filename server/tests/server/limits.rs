@@ -131,6 +131,18 @@ fn watch_memory_is_limited_for_each_connection_and_in_total() {
     for (index, client) in modest.iter_mut().enumerate() {
         assert_eq!(client.exists(&format!("/lock{index}"), true), ErrorCode::NoNode);
     }
+
+    // Restored watches may use the reserve. Beyond it, the client must learn that they are not set.
+    let restore = |name: &str| {
+        let exist = vec![format!("/{}", name.repeat(150_000))];
+        let request = SetWatches2 { relative_zxid: 1, exist, ..SetWatches2::default() };
+        let mut client = RawClient::connect(&server.address());
+        (client.call(OpCode::SetWatches2, &request), client)
+    };
+    let ((accepted, _moved), (refused, mut closed)) = (restore("d"), restore("e"));
+    assert_eq!(accepted.code(), Some(ErrorCode::Ok));
+    assert_eq!((refused.code(), refused.zxid), (Some(ErrorCode::QuotaExceeded), 1));
+    assert!(closed.reply().is_none());
 }
 
 #[test]
@@ -152,7 +164,9 @@ fn watches_are_limited_per_connection() {
     assert_eq!(greedy.code(OpCode::AddWatch, &watch), ErrorCode::QuotaExceeded);
     let restore = ["/a", "/b", "/c", "/d"].map(str::to_owned).to_vec();
     let restore = SetWatches2 { relative_zxid: i64::MAX, data: restore, ..SetWatches2::default() };
-    assert_eq!(greedy.code(OpCode::SetWatches2, &restore), ErrorCode::QuotaExceeded);
+    let mut moved = RawClient::connect(&server.address());
+    assert_eq!(moved.code(OpCode::SetWatches2, &restore), ErrorCode::QuotaExceeded);
+    assert!(moved.reply().is_none());
     assert_eq!(metric(&server, "watches_rejected"), Some(4));
     assert_eq!(metric(&server, "watch_count"), Some(3), "rejected watches should not be set");
     // Setting an existing watch again does not count toward the limit. A watch also stops counting
