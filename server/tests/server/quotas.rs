@@ -105,9 +105,13 @@ fn long_paths_and_acls_are_bounded_by_a_hard_byte_quota() {
     // Pipelined writes count before they are applied, and can count twice just afterwards.
     assert!((9..=19).contains(&accepted((0..60).map(|n| long_name("/names", n)).collect())));
     assert_eq!(accepted((200..260).map(|n| long_acl(n, 0)).collect()), 60, "they share an ACL");
-    assert_eq!((0..60).map(|n| accepted(vec![long_acl(n, n)])).sum::<usize>(), 19);
+    assert_eq!((0..60).map(|n| accepted(vec![long_acl(n, n)])).sum::<usize>(), 21);
     assert_eq!(accepted(vec![long_acl(100, 0)]), 1, "an ACL that is in use is free");
-    let ordinary = |n| with_reader(format!("{n:0>400}"), format!("user-{n}"));
+    let ordinary = |n| {
+        let reader = |user| with_reader(String::new(), format!("user-{n}-{user}")).acl;
+        let acl = (0..20).flat_map(reader).collect();
+        CreateRequest { acl, ..create(&format!("/acls/{n:0>400}"), "", 0) }
+    };
     assert_eq!(accepted((0..200).map(ordinary).collect()), 200);
     assert_eq!(accepted((0..30).map(|n| long_name("", n)).collect()), 30, "/ has no quota");
     client.delete("/acls/1");

@@ -18,8 +18,8 @@ use crate::machine::StateMachine;
 
 /// The length of the longest path that is free, in bytes.
 const ORDINARY_PATH_BYTES: usize = 512;
-/// The memory of the largest ACL that is free, in bytes. This is enough for about four entries.
-const ORDINARY_ACL_BYTES: usize = 1024;
+/// The memory of each ACL that is free, in bytes. This is enough for about 20 `digest` entries.
+const ORDINARY_ACL_BYTES: usize = 4096;
 /// The length of the longest sequence number.
 const SEQUENCE_BYTES: usize = 19;
 /// The allowance under a small quota, in bytes. It fits an ACL with 1,000 `digest` entries.
@@ -81,6 +81,11 @@ fn if_above(bytes: usize, ordinary: usize) -> i64 {
     if bytes > ordinary { bytes as i64 } else { 0 }
 }
 
+/// Returns the bytes that are charged for an ACL that needs `memory` bytes.
+fn acl_excess(memory: usize) -> i64 {
+    memory.saturating_sub(ORDINARY_ACL_BYTES) as i64
+}
+
 impl Quotas {
     /// Counts the path of a znode that was created (`sign` is 1) or deleted (`sign` is -1).
     pub(crate) fn count_path(&mut self, path: &str, sign: i64) {
@@ -91,7 +96,7 @@ impl Quotas {
 
     /// Counts that the znode at `path` has started to use `list`.
     pub(crate) fn add_acl(&mut self, path: &str, list: &Arc<AclList>) {
-        let bytes = if_above(acl::memory(list), ORDINARY_ACL_BYTES);
+        let bytes = acl_excess(acl::memory(list));
         if bytes == 0 {
             return;
         }
@@ -175,7 +180,7 @@ impl StateMachine {
             if let Op::Create { acl: list, .. } | Op::SetAcl { acl: list, .. } = op
                 && seen.insert(list)
             {
-                bytes += if_above(self.acl_growth(list, ids) as usize, ORDINARY_ACL_BYTES);
+                bytes += acl_excess(self.acl_growth(list, ids) as usize);
                 acl::resolve(list, ids).ok().hash(&mut tally.acls);
             }
             tally.first_op = tally.first_op.or((bytes > 0).then_some(index));
@@ -226,9 +231,9 @@ mod tests {
         };
         let open = |path: &str| create(path, Acl::open_unsafe());
         let delete = |path: &str| Op::Delete { path: path.to_owned(), version: -1 };
-        let reader = Acl { perms: Perms::READ, id: Id::new("digest", format!("{:2000}:h", "")) };
+        let reader = Acl { perms: Perms::READ, id: Id::new("digest", format!("{:6000}:h", "")) };
         let list = [Acl::open_unsafe(), vec![reader]].concat();
-        let (long, acl_bytes) = (format!("/a/b/{:n<995}", ""), acl::memory(&list) as i64);
+        let (long, acl_bytes) = (format!("/a/b/{:n<995}", ""), acl::memory(&list) as i64 - 4096);
         let [outer, inner] = ["/a", "/a/b"].map(|it| format!("/zookeeper/quota{it}{LIMITS}"));
 
         apply(["/a", "/a/b", &long, "/zookeeper/quota/a", "/zookeeper/quota/a/b"].map(open).into());
