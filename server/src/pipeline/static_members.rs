@@ -62,8 +62,8 @@ impl Pipeline {
             let present = others.filter(|(id, _)| reachable.contains(id));
             present.chain([(self.consensus.id(), &own)]).collect()
         };
-        // After a `reconfig`, the list that a server has started with is merely out of date.
-        lists.retain(|_, list| !is_dynamic || !shares_address(list, &current));
+        // After a `reconfig`, the list that a server has started with may be merely out of date.
+        lists.retain(|_, list| !is_dynamic || is_move(&current, list));
         let stays_alone = recorded.is_stale && own.members == current.members;
         let next = agreed_membership(&current, &lists).or_else(|| stays_alone.then(|| own.clone()));
         let Some(next) = next else { return Ok(()) };
@@ -99,7 +99,8 @@ impl Pipeline {
     pub(super) fn warn_on_mismatch(&mut self, current: &Configuration, now: Instant) {
         let config = &self.shared.config;
         let is_forming = current.members.is_empty() || self.formation.is_waiting();
-        let text = match config.reconfig_enabled || is_forming {
+        let ignores_lists = config.reconfig_enabled && !self.is_relocated(current);
+        let text = match ignores_lists || is_forming {
             true => String::new(),
             false => describe_mismatch(config, current),
         };
@@ -152,6 +153,16 @@ pub(super) fn shares_address(one: &Configuration, other: &Configuration) -> bool
     pairs.any(|(one, other)| !addresses(one).is_disjoint(&addresses(other)))
 }
 
+/// Returns `true` if `list` has the members of `current` in the same roles, all at new addresses.
+fn is_move(current: &Configuration, list: &Configuration) -> bool {
+    roles(list) == roles(current) && !shares_address(list, current)
+}
+
+/// Returns the ID of each member, and whether it is an observer.
+fn roles(list: &Configuration) -> Vec<(NodeId, bool)> {
+    list.members.values().map(|member| (member.id, member.is_observer)).collect()
+}
+
 /// Returns the new membership that the servers' configuration files agree on. Agreement requires a
 /// majority of the current voters and a majority of the new voters.
 ///
@@ -160,9 +171,6 @@ fn agreed_membership(
     current: &Configuration,
     lists: &BTreeMap<NodeId, &Configuration>,
 ) -> Option<Configuration> {
-    let roles = |list: &Configuration| -> Vec<(NodeId, bool)> {
-        list.members.values().map(|member| (member.id, member.is_observer)).collect()
-    };
     lists.values().find_map(|list| {
         let mut agreeing = lists.clone();
         agreeing.retain(|_, other| roles(other) == roles(list));
@@ -245,6 +253,17 @@ mod tests {
         let moved = list(&["server.1=x:1:1", "server.2=y:1:1", "server.3=z:1:1"]);
         let next = agreed_membership(&known, &[(1, &moved), (2, &moved)].into()).unwrap();
         assert_eq!(next.members, moved.members);
+    }
+
+    #[test]
+    fn move_changes_every_address_and_no_member() {
+        let moved = ["server.1=x:1:1", "server.2=y:1:1", "server.3=z:1:1"];
+        let three = list(&LINES[..3]);
+        assert!(is_move(&three, &list(&moved)));
+        assert!(!is_move(&list(&LINES), &list(&moved)));
+        assert!(!is_move(&list(&LINES[..2]), &list(&moved)));
+        assert!(!is_move(&three, &list(&[moved[0], moved[1], "server.3=z:1:1:observer"])));
+        assert!(!is_move(&three, &list(&[moved[0], moved[1], LINES[2]])));
     }
 
     #[test]
