@@ -98,7 +98,6 @@ impl Directories<'_> {
 /// Returns the error for the intact file at `path`, which a running server has not written.
 pub(crate) fn overwritten(path: &Path) -> Error {
     let reason = "has been overwritten with a copy or with another server's file; no file was \
-                  changed; to keep the data in this server's memory, move the copied files away; \
-                  to use the copy instead, restart the server";
+                  changed; to keep the data in this server's memory, move the copied files away";
     Error::unsuitable(path, reason)
 }

@@ -18,7 +18,7 @@ use crate::filesystem::{File, FileStatus, FileSystem, Lock};
 #[derive(Debug, thiserror::Error)]
 #[error(
     "{} has {change} since this server started, as happens when a volume is mounted or detached; \
-     no file was changed; mount this server's volume there and restart the server",
+     no file was changed; put the volume that this server has started on back in place",
     path.display()
 )]
 pub(super) struct Displaced {

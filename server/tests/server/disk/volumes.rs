@@ -46,6 +46,8 @@ fn running_server_stops_and_changes_nothing_if_a_directory_is_replaced() {
             fs::rename(&path, &hidden).and_then(|()| fs::rename(&source, &path)).unwrap();
             let error = failure(server);
             assert!(error.contains(&format!("{} has ", path.display())), "{error}");
+            // A repair that cannot proceed logs the same text, and then a restart loses data.
+            assert!(!error.contains("restart"), "{error}");
             assert!(contents(&path).into_values().eq(before), "{name} {replacement}");
 
             fs::rename(&path, &source).and_then(|()| fs::rename(&hidden, &path)).unwrap();
