@@ -162,13 +162,14 @@ impl Items {
         (item, czxid): (&str, i64),
         ops: Vec<MultiOp>,
     ) -> Result<(), Error> {
-        let mut writer = self.writer.lock().await;
+        // Item names are reused if the parent is deleted and created again. The read is sent at
+        // once, so that it overlaps with the wait for the earlier writes.
+        let reading = retry_on_disconnect(&self.client, || self.client.exists(item));
+        let (mut writer, found) = tokio::join!(self.writer.lock(), reading);
         if !claim.is_held() {
             return Err(claim_lost(claim.path(), "the claim on the item is no longer held"));
         }
-        // Item names are reused if the parent is deleted and created again.
-        let found = retry_on_disconnect(&self.client, || self.client.exists(item)).await?;
-        if found.is_none_or(|stat| stat.czxid != czxid) {
+        if found?.is_none_or(|stat| stat.czxid != czxid) {
             return Err(claim_lost(claim.path(), "the item was removed"));
         }
         writer.commit(&[ops]).await
