@@ -169,12 +169,17 @@ class Dispatcher:
                 # Nothing more will come: an interruption has dropped the last item.
                 self.router.route([_native.CLOSED, 0, None])
 
-    @staticmethod
-    def call_now(callback: Callable[..., object], *arguments: Any) -> None:
-        """Runs a callback on the calling thread, and logs its exception."""
+    def call_now(self, callback: Callable[..., object], *arguments: Any) -> None:
+        """Runs a callback on the calling thread, and logs its exception.
+
+        On an application's thread, ``SystemExit`` and ``KeyboardInterrupt`` propagate, because a
+        signal handler may have raised them.
+        """
         try:
             callback(*arguments)
-        except BaseException:
+        except BaseException as error:
+            if not (isinstance(error, Exception) or self._is_in_callback()):
+                raise
             # The thread serves other callbacks too, so even SystemExit ends only this one.
             logger.exception("callback %r raised", callback)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
+import signal
 import threading
 import time
 from typing import Any
@@ -210,3 +211,26 @@ async def test_a_cancelled_leader_does_not_lead_again(hosts: str, moment: str) -
         with pytest.raises(asyncio.CancelledError):
             await asyncio.create_task(lead())
         await terms.aclose()
+
+
+@pytest.mark.parametrize("moment", ["next term", "end of the loop", "late registration"])
+def test_terms_does_not_swallow_a_signal_during_on_lost(hosts: str, moment: str) -> None:
+    def stop_work(_: str) -> None:
+        signal.raise_signal(signal.SIGINT)
+
+    previous = signal.signal(signal.SIGINT, signal.default_int_handler)
+    try:
+        with pinfold.Client(hosts) as client:
+            election = pinfold.LeaderElection(client, "/election")
+            terms: Any = election.terms()
+            term = next(terms)
+            if moment == "late registration":
+                client.delete(term.path)
+                assert term.wait_lost(30)
+            with pytest.raises(KeyboardInterrupt):
+                term.on_lost(stop_work)
+                terms.close() if moment == "end of the loop" else next(terms)
+            terms.close()
+            assert election.campaign(timeout=30).held
+    finally:
+        signal.signal(signal.SIGINT, previous)
