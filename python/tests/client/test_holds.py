@@ -7,6 +7,7 @@ import contextvars
 import signal
 import threading
 import time
+from contextlib import suppress
 from typing import Any
 
 import pytest
@@ -234,3 +235,68 @@ def test_terms_does_not_swallow_a_signal_during_on_lost(hosts: str, moment: str)
             assert election.campaign(timeout=30).held
     finally:
         signal.signal(signal.SIGINT, previous)
+
+
+@pytest.mark.parametrize("cause", ["close", "inner first", "outer first"])
+async def test_nested_losses_do_not_interrupt_the_clean_up(hosts: str, cause: str) -> None:
+    cleaned = asyncio.Event()
+    async with pinfold.asyncio.Client(hosts) as client:
+        outer = await pinfold.asyncio.Lock(client, "/outer").acquire()
+        inner = await pinfold.asyncio.Lock(client, "/inner").acquire()
+        first, second = (inner, outer) if cause == "inner first" else (outer, inner)
+        with pytest.raises(pinfold.ClaimLostError):
+            async with outer, inner:
+                try:
+                    client.close() if cause == "close" else client.delete(first.path)
+                    await asyncio.Event().wait()
+                finally:
+                    if cause != "close":
+                        await client.delete(second.path)
+                    await second.wait_lost(30)
+                    # Several times the interval at which a dropped cancellation is repeated.
+                    await asyncio.sleep(0.1)
+                    cleaned.set()
+    assert cleaned.is_set()
+
+
+@pytest.mark.parametrize("reaction", ["propagate", "swallow", "replace"])
+async def test_a_lost_outer_block_ends_whatever_the_inner_one_does(
+    hosts: str, reaction: str
+) -> None:
+    async def work() -> None:
+        async with inner:
+            try:
+                client.delete(inner.path)
+                await asyncio.Event().wait()
+            except asyncio.CancelledError:
+                await client.delete(outer.path)
+                await outer.wait_lost(30)
+                if reaction == "propagate":
+                    raise
+                if reaction == "replace":
+                    raise LookupError from None
+
+    async with pinfold.asyncio.Client(hosts) as client:
+        outer = await pinfold.asyncio.Lock(client, "/outer").acquire()
+        inner = await pinfold.asyncio.Lock(client, "/inner").acquire()
+        with pytest.raises(pinfold.ClaimLostError, match="/outer"):
+            async with outer:
+                with suppress(pinfold.ClaimLostError, LookupError):
+                    await work()
+                await asyncio.sleep(10)
+                pytest.fail("the block has survived the loss")
+
+
+async def test_a_block_inside_the_clean_up_gets_its_own_cancellation(hosts: str) -> None:
+    async with pinfold.asyncio.Client(hosts) as client:
+        with pytest.raises(pinfold.ClaimLostError, match="/outer"):
+            async with pinfold.asyncio.Lock(client, "/outer").hold() as outer:
+                try:
+                    client.delete(outer.path)
+                    await asyncio.Event().wait()
+                finally:
+                    with pytest.raises(pinfold.ClaimLostError, match="/inner"):
+                        async with pinfold.asyncio.Lock(client, "/inner").hold() as inner:
+                            client.delete(inner.path)
+                            await asyncio.sleep(10)
+                            pytest.fail("the block has survived the loss")

@@ -1,7 +1,8 @@
 """Cancels the ``async with`` block of a lost resource, on every supported Python version.
 
-Older versions need two workarounds. They use private attributes of ``Task``, which is safe because
-those versions no longer change.
+Nested blocks share one cancellation, because a second one would interrupt their clean-up. Asyncio
+has no public way to tell whether a task still handles a cancellation, so this module uses private
+attributes of ``Task``. Older versions need two more workarounds:
 
 - Before 3.12, ``asyncio.wait_for`` drops a cancellation that coincides with its result.
 - Before 3.11, a task does not count its cancellations, so ours looks like the application's.
@@ -10,6 +11,7 @@ those versions no longer change.
 from __future__ import annotations
 
 import asyncio
+import itertools
 import sys
 import weakref
 from typing import Any
@@ -19,6 +21,9 @@ _CHECK_SECONDS = 0.02
 
 _MAY_DROP = sys.version_info < (3, 12)
 _IS_COUNTED = sys.version_info >= (3, 11)
+
+_sequence = itertools.count()
+"""Orders the entries of blocks and the starts of cancellations."""
 
 
 class _Notice(str):
@@ -45,64 +50,67 @@ def cancelling(task: Any) -> int:
     return task.cancelling() if _IS_COUNTED and task is not None else 0
 
 
-class Block:
-    """The part of the current task that runs inside one ``async with`` statement."""
+class _Cancellation:
+    """One request to cancel a task, on behalf of all lost blocks that the task was inside."""
 
-    def __init__(self) -> None:
-        self._task: Any = asyncio.current_task()
-        self._baseline = cancelling(self._task)
-        self._is_cancelled = False
+    def __init__(self, task: Any, reason: str) -> None:
+        self._task, self._reason = task, reason
+        self.started = next(_sequence)
+        self.block_count = 1
+        """The number of lost blocks that have not exited yet."""
         self._timer: asyncio.TimerHandle | None = None
+        if not _IS_COUNTED and not isinstance(task.cancel, _CountingCancel):
+            task.cancel = _CountingCancel(task)
+        self._foreign_count = 0 if _IS_COUNTED else task.cancel.count
+        self._send()
 
-    def cancel(self, reason: str) -> None:
-        """Cancels the block. Its clean-up is not interrupted, however long it takes."""
-        if self._task is None or self._task.done():
-            return
-        self._is_cancelled = True
-        if not _IS_COUNTED:
-            if not isinstance(self._task.cancel, _CountingCancel):
-                self._task.cancel = _CountingCancel(self._task)
-            self._baseline = self._task.cancel.count
-        self._send(reason)
+    def join(self) -> None:
+        """Adds a lost block. Cancels the task again only once it stops handling the notice."""
+        self.block_count += 1
+        self._stop_timer()
+        self._check()
 
-    def _send(self, reason: str) -> None:
-        task, notice = self._task, _Notice(reason)
+    def leave(self, baseline: int, error: BaseException | None) -> bool:
+        """Removes a block. Returns ``True`` if it was the last, and only we cancelled the task."""
+        self.block_count -= 1
+        if self.block_count > 0:
+            return False
+        self._stop_timer()
+        if _IS_COUNTED:
+            # Withdraw our request even if the block has turned it into another exception.
+            return bool(self._task.uncancel() <= baseline)
+        return self._task.cancel.count == self._foreign_count and self._began_with_notice(error)
+
+    def _send(self) -> None:
+        task, notice = self._task, _Notice(self._reason)
         notice.task_id = id(task)
+        self._notice = weakref.ref(notice)
         # On Python 3.10, we must not replace the message of a cancellation that is on its way.
         if _IS_COUNTED or not task._must_cancel:
             type(task).cancel(task, notice)
         if _MAY_DROP:
-            self._check_later(reason, weakref.ref(notice))
+            self._check_later()
 
-    def _check_later(self, reason: str, notice: weakref.ref[_Notice]) -> None:
-        self._timer = self._task.get_loop().call_later(_CHECK_SECONDS, self._check, reason, notice)
+    def _check_later(self) -> None:
+        self._timer = self._task.get_loop().call_later(_CHECK_SECONDS, self._check)
 
-    def _check(self, reason: str, notice: weakref.ref[_Notice]) -> None:
+    def _stop_timer(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+
+    def _check(self) -> None:
         task = self._task
         if task.done():
             return
         # A task keeps the message of a cancellation that it has already delivered.
-        if task._cancel_message is notice() and not task._must_cancel:
+        if task._cancel_message is self._notice() and not task._must_cancel:
             task._cancel_message = None
-        if notice() is not None:
-            self._check_later(reason, notice)
+        if self._notice() is not None:
+            self._check_later()
             return
         if _IS_COUNTED:
             task.uncancel()
-        self._send(reason)
-
-    def exit(self, error: BaseException | None) -> bool:
-        """Ends the block. Returns ``True`` if ``error`` is our cancellation and no one else's."""
-        if self._timer is not None:
-            self._timer.cancel()
-        if not self._is_cancelled:
-            return False
-        if _IS_COUNTED:
-            # Withdraw our request even if the block has turned it into another exception.
-            is_ours: bool = self._task.uncancel() <= self._baseline
-        else:
-            is_ours = self._task.cancel.count == self._baseline and self._began_with_notice(error)
-        return is_ours and isinstance(error, asyncio.CancelledError)
+        self._send()
 
     def _began_with_notice(self, error: BaseException | None) -> bool:
         """Returns ``True`` unless the task was already being cancelled when we cancelled it."""
@@ -112,3 +120,43 @@ class Block:
                 message = next(iter(error.args), None)
             error = error.__context__
         return isinstance(message, _Notice) and message.task_id == id(self._task)
+
+
+_cancellations: weakref.WeakKeyDictionary[Any, weakref.WeakSet[_Cancellation]] = (
+    weakref.WeakKeyDictionary()
+)
+"""The cancellations of each task. Their blocks keep them alive."""
+
+
+class Block:
+    """The part of the current task that runs inside one ``async with`` statement."""
+
+    def __init__(self) -> None:
+        self._task: Any = asyncio.current_task()
+        self._baseline = cancelling(self._task)
+        self._entered = next(_sequence)
+        self._cancellation: _Cancellation | None = None
+
+    def cancel(self, reason: str) -> None:
+        """Cancels the block. Its clean-up is not interrupted, however long it takes."""
+        if self._task is None or self._task.done():
+            return
+        others = _cancellations.setdefault(self._task, weakref.WeakSet())
+        for other in others:
+            # A cancellation does not reach a block that is entered during its clean-up.
+            if other.block_count > 0 and other.started > self._entered:
+                self._cancellation = other
+                other.join()
+                return
+        self._cancellation = _Cancellation(self._task, reason)
+        others.add(self._cancellation)
+
+    def exit(self, error: BaseException | None) -> bool:
+        """Ends the block. Returns ``True`` if ``error`` is our cancellation and no one else's.
+
+        If an enclosing block is lost too, returns ``False`` so that the cancellation reaches it.
+        """
+        if self._cancellation is None:
+            return False
+        is_ours = self._cancellation.leave(self._baseline, error)
+        return is_ours and isinstance(error, asyncio.CancelledError)
