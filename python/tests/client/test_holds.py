@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
+import queue
 import signal
 import threading
 import time
@@ -300,3 +301,38 @@ async def test_a_block_inside_the_clean_up_gets_its_own_cancellation(hosts: str)
                             client.delete(inner.path)
                             await asyncio.sleep(10)
                             pytest.fail("the block has survived the loss")
+
+
+async def test_close_does_not_replace_the_cancellation_of_a_block(hosts: str) -> None:
+    entered = asyncio.Event()
+
+    async def work() -> None:
+        async with pinfold.asyncio.Lock(client, "/lock").hold():
+            entered.set()
+            await asyncio.Event().wait()
+
+    async with pinfold.asyncio.Client(hosts) as client:
+        task = asyncio.create_task(work())
+        await entered.wait()
+        task.cancel()
+    with pytest.raises(asyncio.CancelledError):
+        await task
+
+
+def test_close_does_not_replace_the_exception_of_a_block(hosts: str) -> None:
+    def close_and_raise(_: object) -> None:
+        # The loss is not delivered during a callback, so the block's exit attempts a release.
+        try:
+            with hold:
+                client.close()
+                raise LookupError
+        except Exception as error:
+            raised.put(error)
+
+    raised: queue.SimpleQueue[Exception] = queue.SimpleQueue()
+    with pinfold.Client(hosts) as client:
+        hold = pinfold.Lock(client, "/lock").acquire()
+        client.exists("/a", watch=close_and_raise)
+        with pinfold.Client(hosts) as other:
+            other.create("/a")
+        assert isinstance(raised.get(timeout=30), LookupError)

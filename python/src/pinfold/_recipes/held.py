@@ -125,6 +125,10 @@ class Held(RecipeHandle):
             if not (has_failed or self._ends_quietly):
                 message = f"the {self._called} was lost: {error}"
                 raise ClaimLostError(message, outcome=error.outcome) from error
+        except Error:
+            # Closing the client releases the resource, so the block's exception matters more.
+            if not has_failed or self._client._native.is_open():
+                raise
 
     def _on_event(self, event: RecipeEvent) -> None:
         self._lose(event.reason or "the client is closed")
