@@ -117,6 +117,11 @@ async fn open(input: &mut Input<'_, impl AsyncRead + Unpin>, request: ConnectReq
         return open_read_only(shared, &input.connection, &request);
     }
     let (min, max) = shared.config.session_timeouts_ms();
+    let known = shared.state().sessions().get(request.session_id).cloned();
+    let (attachment, current_ms) = known.map_or((0, 0), |it| (it.attachment, it.timeout_ms));
+    // Only the client may shorten the timeout of its session. If lower limits did so and the reply
+    // were lost, the client would hold its locks after the session has expired.
+    let timeout_ms = request.timeout_ms.clamp(min, max.max(current_ms));
     let (done, opened) = oneshot::channel();
     let mut password = [0; 16];
     let presented = request.password.as_deref().unwrap_or_default();
@@ -128,8 +133,8 @@ async fn open(input: &mut Input<'_, impl AsyncRead + Unpin>, request: ConnectReq
         connection: input.connection.clone(),
         session: (request.session_id != 0)
             .then_some((request.session_id, has_valid_length.then_some(password))),
-        attachment: shared.state().sessions().get(request.session_id).map_or(0, |it| it.attachment),
-        timeout_ms: request.timeout_ms.clamp(min, max),
+        attachment,
+        timeout_ms,
         echo_read_only: request.read_only.is_some(),
         received: Instant::now(),
         done,

@@ -113,16 +113,9 @@ impl Sessions {
 impl Pipeline {
     /// Proposes the entry for a handshake, which either creates a session or moves one to a new
     /// connection.
-    pub(super) fn open(&mut self, mut handshake: PendingHandshake) -> Result<(), ServerError> {
+    pub(super) fn open(&mut self, handshake: PendingHandshake) -> Result<(), ServerError> {
         if handshake.done.is_closed() {
             return Ok(());
-        }
-        // Never shorten the timeout of a session. If the reply were lost, the client would rely on
-        // the old timeout, and hold its locks after the session has expired.
-        if let Some((id, _)) = handshake.session
-            && let Some(known) = self.shared.state().sessions().get(id)
-        {
-            handshake.timeout_ms = handshake.timeout_ms.max(known.timeout_ms);
         }
         let timeout_ms = handshake.timeout_ms;
         let (id, password, body) = match handshake.session {

@@ -88,7 +88,9 @@ impl Session {
         let mut stream = Stream::connect(address, &shared.config, limit, &mut self.history).await?;
         let mut input = BytesMut::new();
         let token = shared.identity.token().filter(|_| !self.provisional);
-        let requested_ms = shared.config.options.session_timeout.as_millis();
+        // Never ask for less than the timeout that the holders of locks already rely on.
+        let granted = token.map(|_| shared.clock.timeout()).unwrap_or_default();
+        let requested_ms = shared.config.options.session_timeout.max(granted).as_millis();
         // A server that has lost data does not answer a client that has seen a later zxid. An
         // overdue session therefore first asks without its zxid, and does not use that connection.
         let is_overdue = self.presumed_expiry().is_some_and(|at| at <= Instant::now());
