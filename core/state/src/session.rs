@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::fingerprint;
 
 /// The replicated state of an open session. This does not include the time when the session was
-/// last active, because only the leader tracks that time.
+/// last active, because the servers do not replicate that time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Session {
     /// The password that a client must present to resume the session.
