@@ -210,6 +210,8 @@ fn mixed_fault(random: &mut Random, kind: usize, config: &RunConfig) -> Fault {
             kind: crash_kind(random),
             down_ms: 500 + random.below(3000),
         },
+        // The other kinds lose no unsynced data on a majority of the servers.
+        Some(1) => Fault::PowerCut { kind: crash_kind(random), down_ms: 25 + random.below(1250) },
         Some(_) => general_fault(random, config.initial_servers()),
     }
 }

@@ -73,11 +73,17 @@ impl Mix {
 pub(super) fn delay(random: &mut Random, kind: usize, session_ms: u64) -> Delay {
     let (server, duration_ms) = (target(random), 200 + random.below(3 * session_ms));
     match kind {
+        // A follower accepts handshakes that it cannot pass on.
+        0 if random.one_in(2) => {
+            let server = Target::Follower(random.below(4));
+            let links = Links { server, peer: None, is_outbound: true, is_inbound: false };
+            Delay::HoldLinks { links, obstacle: Obstacle::Stuck, resets_clients: true, duration_ms }
+        }
         0 => {
             let obstacle =
                 *random.pick(&[Obstacle::Stuck, Obstacle::Stuck, Obstacle::LargePackets]);
-            let (links, resets_clients) = (links(random, server), random.one_in(2));
-            Delay::HoldLinks { links, obstacle, resets_clients, duration_ms }
+            let links = links(random, server);
+            Delay::HoldLinks { links, obstacle, resets_clients: false, duration_ms }
         }
         1 => Delay::HoldClient { client: random.below(CLIENTS) as usize, duration_ms },
         2 => {
