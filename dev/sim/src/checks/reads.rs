@@ -2,8 +2,8 @@
 
 use std::fmt::Debug;
 
-use pinfold_proto::jute;
 use pinfold_proto::records::{ChildRange, GetChildren2Response, GetDataResponse, StatResponse};
+use pinfold_proto::{Stat, jute};
 use serde::de::DeserializeOwned;
 
 use crate::checks::reference_model::{CONFIG, ReferenceModel};
@@ -39,16 +39,18 @@ impl ReadReply<'_> {
         )
     }
 
+    /// Returns `true` if the read found the config znode before its initial contents were written.
+    /// Bootstrapping consumes no zxid, so such a read has the same zxid as one that follows it.
+    fn precedes_bootstrap(&self, actual: &Stat, expected: &Stat) -> bool {
+        self.path == CONFIG && actual.data_length == 0 && expected.mzxid == 0
+    }
+
     pub(crate) fn check_data(&self, model: &ReferenceModel) -> Result<(), String> {
         let actual: Option<GetDataResponse> = self.decode()?;
         let expected = model.node(self.path, self.zxid);
         let is_correct = match (&actual, expected) {
             (None, None) => true,
-            // Bootstrapping writes the config znode without consuming a zxid. An early read is
-            // therefore allowed to find the znode empty.
-            (Some(actual), Some(node)) if self.path == CONFIG && actual.stat.data_length == 0 => {
-                node.stat.mzxid == 0
-            }
+            (Some(actual), Some(node)) if self.precedes_bootstrap(&actual.stat, &node.stat) => true,
             (Some(actual), Some(node)) => {
                 actual.data.as_deref() == node.data.as_deref() && actual.stat == node.stat
             }
@@ -60,7 +62,11 @@ impl ReadReply<'_> {
     pub(crate) fn check_exists(&self, model: &ReferenceModel) -> Result<(), String> {
         let actual = self.decode::<StatResponse>()?.map(|response| response.stat);
         let expected = model.node(self.path, self.zxid).map(|node| node.stat);
-        self.expect(actual == expected, &actual, &expected)
+        let is_correct = match (&actual, &expected) {
+            (Some(actual), Some(expected)) if self.precedes_bootstrap(actual, expected) => true,
+            _ => actual == expected,
+        };
+        self.expect(is_correct, &actual, &expected)
     }
 
     pub(crate) fn check_children(
