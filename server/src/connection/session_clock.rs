@@ -127,7 +127,7 @@ impl SessionClock {
     /// Records another server's report of the sessions that it may answer under its next lease.
     ///
     /// A server of an earlier release only reports the sessions that were active, so its reports
-    /// are not `is_complete`. It may go on to answer a session for a whole timeout without
+    /// have `is_complete` unset. Such a server can serve a session for a whole timeout without
     /// reporting it.
     pub(crate) fn record_report(&self, sessions: &[i64], is_complete: bool, now_ms: i64) {
         for Tracked { activity, .. } in sessions.iter().filter_map(|id| self.sessions.get(id)) {

@@ -58,7 +58,7 @@ struct WatchedPaths {
     usage: Usage,
 }
 
-/// What the watches of one connection count against its limits.
+/// The usage that counts against the watch limits of one connection.
 #[derive(Clone, Copy, Debug, Default)]
 struct Usage {
     /// The number of watches, in which one on a long path counts several times.

@@ -17,7 +17,7 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(4);
 /// The time for which a rival keeps the lock, and for which a contender waits after an error.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// What the contenders have observed.
+/// The results recorded by the clients that contend for the lock.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Record {
     pub(super) acquisitions: u64,

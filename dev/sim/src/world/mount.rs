@@ -12,7 +12,7 @@ use pinfold_storage::{File, FileStatus, FileSystem, Lock};
 
 use crate::SimDisk;
 
-/// What stands between a server and its disk.
+/// The simulated layer through which a server accesses its disk.
 #[derive(Debug)]
 pub(crate) enum MountFault {
     /// The disk is detached, and this bare mount point is visible instead.

@@ -33,7 +33,7 @@ enum Update {
     Deleted,
 }
 
-/// What a reload has read of a znode.
+/// The result of reading one znode during a reload.
 enum Loaded {
     /// The stat, and the names of the children that the cache covers.
     Outline(Vec<String>, Stat),
