@@ -10,19 +10,24 @@ use crate::Random;
 use crate::checks::recipes::barriers::{BARRIER, DOUBLE_BARRIER, PARTIES};
 use crate::world::phase::Phase;
 
-/// Repeatedly closes and reopens the barrier. The barrier is open when this returns.
+/// Repeatedly opens and closes the barrier. The barrier is open when this returns.
 pub(super) async fn close_and_open((mut user, mut random): (User, Random)) {
-    while user.phase.is_busy() {
-        let mut barrier = Barrier::new(user.client.clone(), BARRIER);
-        if let Err(error) = barrier.set().await {
-            user.recover("closing the barrier", error).await;
-        }
-        sleep(Duration::from_millis(random.below(2000))).await;
+    let mut barrier = Barrier::new(user.client.clone(), BARRIER);
+    loop {
+        // Open first, because this process may replace one that was killed with the barrier closed.
         while let Err(error) = barrier.remove().await {
             user.recover("opening the barrier", error).await;
             barrier = Barrier::new(user.client.clone(), BARRIER);
         }
         sleep(Duration::from_millis(random.below(1000))).await;
+        if !user.phase.is_busy() {
+            return;
+        }
+        barrier = Barrier::new(user.client.clone(), BARRIER);
+        if let Err(error) = barrier.set().await {
+            user.recover("closing the barrier", error).await;
+        }
+        sleep(Duration::from_millis(random.below(2000))).await;
     }
 }
 
