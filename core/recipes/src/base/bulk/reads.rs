@@ -125,6 +125,10 @@ impl<F: Future<Output: ReplySize>> Reads<F> {
         self.sent.len() < self.max_len && self.bytes_in_flight() < self.window_bytes
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.sent.is_empty()
+    }
+
     fn bytes_in_flight(&self) -> usize {
         self.known_bytes + self.unknown_len * self.estimate_bytes + self.sent.len() * OVERHEAD_BYTES
     }

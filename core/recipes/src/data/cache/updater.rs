@@ -22,23 +22,26 @@ use crate::base::znode::none_if_missing;
 /// The progress of updating a znode after a watch event.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Update {
-    /// The read has not been sent.
+    /// The read has not begun.
     Unsent,
-    /// The read is in flight.
+    /// The read has begun. It takes two requests if the stat is read first.
     Sent,
-    /// The read is in flight, and the znode has changed since it was sent.
+    /// The read has begun, and the znode has changed since then.
     Changed,
-    /// The read is in flight, and the znode has been deleted since it was sent. It may have been
-    /// created again.
+    /// The read has begun, and the znode has been deleted since then. It may have been created
+    /// again.
     Deleted,
 }
 
-/// The result of reading one znode during a reload.
+/// The reply to one request for a znode.
 enum Loaded {
     /// The stat, and the names of the children that the cache covers.
     Outline(Vec<String>, Stat),
     Node(CachedNode),
 }
+
+/// A request that has been sent. Its result is `None` if the znode does not exist.
+type Read = BoxFuture<'static, Result<Option<Loaded>, Error>>;
 
 impl ReplySize for Loaded {
     fn bytes(&self) -> usize {
@@ -124,14 +127,23 @@ impl Updater {
         self.outdated.clear();
         self.unsent_reads.clear();
         let mut reads = Reads::new(&self.client);
+        // The znodes whose stat has been read, each with the size of its data.
+        let mut measured = VecDeque::<(String, usize)>::new();
         loop {
-            while reads.has_room()
-                && let Some(path) = self.unsent_reads.pop_front()
-            {
-                if let Some(update @ Update::Unsent) = self.outdated.get_mut(&path) {
-                    *update = Update::Sent;
-                    reads.push(self.client.get(&path).map(|read| (path, none_if_missing(read))));
-                }
+            while reads.has_room() {
+                let (read, path, bytes) = if let Some((path, bytes)) = measured.pop_front() {
+                    (self.read_node(&path), path, Some(bytes))
+                } else if let Some(path) = self.begin_next_read() {
+                    // Any of the znodes may have become large. While another read is in flight, the
+                    // stat is therefore read first.
+                    match reads.is_empty() {
+                        true => (self.read_node(&path), path, None),
+                        false => (self.read_stat(&path), path, Some(0)),
+                    }
+                } else {
+                    break;
+                };
+                reads.push_sized(read.map(|read| (path, read)), bytes);
             }
             let mut read = None;
             tokio::select! {
@@ -154,8 +166,22 @@ impl Updater {
             while let Some(event) = watch.try_next() {
                 self.handle_event(&event);
             }
-            if let Some((path, outcome)) = read {
-                self.apply_read(path, outcome)?;
+            let Some((path, outcome)) = read else { continue };
+            match self.skip_unreadable(&path, outcome)? {
+                Some(Loaded::Outline(_, stat)) => measured.push_back((path, data_bytes(&stat))),
+                Some(Loaded::Node(node)) => self.finish_read(&path, Some(node)),
+                None => self.finish_read(&path, None),
+            }
+        }
+    }
+
+    /// Returns the next outdated path whose read has not begun, and marks the read as begun.
+    fn begin_next_read(&mut self) -> Option<String> {
+        loop {
+            let path = self.unsent_reads.pop_front()?;
+            if let Some(update @ Update::Unsent) = self.outdated.get_mut(&path) {
+                *update = Update::Sent;
+                return Some(path);
             }
         }
     }
@@ -192,24 +218,18 @@ impl Updater {
         self.unsent_reads.push_back(path.to_owned());
     }
 
-    fn apply_read(
-        &mut self,
-        path: String,
-        outcome: Result<Option<(Bytes, Stat)>, Error>,
-    ) -> Result<(), Error> {
-        let found = self.skip_unreadable(&path, outcome)?;
-        let update = self.outdated.remove(&path);
+    fn finish_read(&mut self, path: &str, found: Option<CachedNode>) {
+        let update = self.outdated.remove(path);
         let is_discarded = update == Some(Update::Deleted)
             || (update == Some(Update::Changed)
                 && is_planted(&self.client, Failpoint::DiscardOvertakenReads));
         // If the znode no longer exists, its delete event has arrived or will follow.
-        if let Some((data, stat)) = found.filter(|_| !is_discarded) {
-            self.shared.put(&path, CachedNode { data, stat });
+        if let Some(node) = found.filter(|_| !is_discarded) {
+            self.shared.put(path, node);
         }
         if update != Some(Update::Sent) {
-            self.queue_read(&path);
+            self.queue_read(path);
         }
-        Ok(())
     }
 
     /// Returns `true` if `path` is in the cached subtree and within the depth limit.
@@ -237,10 +257,14 @@ impl Updater {
         let mut reads = Reads::new(&self.client);
         loop {
             while reads.has_room()
-                && let Some((path, data_bytes)) = todo.pop_front()
+                && let Some((path, bytes)) = todo.pop_front()
             {
-                let read = self.load(&path, data_bytes.is_some());
-                reads.push_sized(read.map(|read| (path, read)), data_bytes);
+                let read = match bytes {
+                    Some(_) => self.read_node(&path),
+                    None if self.covers_children_of(&path) => self.read_children(&path),
+                    None => self.read_stat(&path),
+                };
+                reads.push_sized(read.map(|read| (path, read)), bytes);
             }
             let Some((path, loaded)) = reads.next().await else { break };
             let node = match self.skip_unreadable(&path, loaded)? {
@@ -249,7 +273,7 @@ impl Updater {
                 Some(Loaded::Outline(names, stat)) => {
                     let data = self.known_data(&path, &stat);
                     if data.is_none() {
-                        todo.push_back((path.clone(), Some(stat.data_length.max(0) as usize)));
+                        todo.push_back((path.clone(), Some(data_bytes(&stat))));
                     }
                     let parent = if path == "/" { "" } else { &path };
                     todo.extend(names.iter().map(|name| (format!("{parent}/{name}"), None)));
@@ -265,26 +289,19 @@ impl Updater {
         Ok(())
     }
 
-    /// Sends the request for the data of a znode if `wants_data` is set, and otherwise for its
-    /// outline. The result is `None` if the znode does not exist.
-    fn load(
-        &self,
-        path: &str,
-        wants_data: bool,
-    ) -> BoxFuture<'static, Result<Option<Loaded>, Error>> {
-        if wants_data {
-            let node = |(data, stat)| Loaded::Node(CachedNode { data, stat });
-            self.client.get(path).map(move |read| none_if_missing(read.map(node))).boxed()
-        } else if self.covers_children_of(path) {
-            let outline = |(names, stat)| Loaded::Outline(names, stat);
-            self.client
-                .get_children(path)
-                .map(move |read| none_if_missing(read.map(outline)))
-                .boxed()
-        } else {
-            let outline = |stat| Loaded::Outline(Vec::new(), stat);
-            self.client.exists(path).map(move |read| Ok(read?.map(outline))).boxed()
-        }
+    fn read_node(&self, path: &str) -> Read {
+        let node = |(data, stat)| Loaded::Node(CachedNode { data, stat });
+        self.client.get(path).map(move |read| none_if_missing(read.map(node))).boxed()
+    }
+
+    fn read_children(&self, path: &str) -> Read {
+        let outline = |(names, stat)| Loaded::Outline(names, stat);
+        self.client.get_children(path).map(move |read| none_if_missing(read.map(outline))).boxed()
+    }
+
+    fn read_stat(&self, path: &str) -> Read {
+        let outline = |stat| Loaded::Outline(Vec::new(), stat);
+        self.client.exists(path).map(move |read| Ok(read?.map(outline))).boxed()
     }
 
     /// Returns the data of the znode that has `stat`, unless it has to be read.
@@ -317,6 +334,10 @@ impl Updater {
             outcome => outcome,
         }
     }
+}
+
+fn data_bytes(stat: &Stat) -> usize {
+    usize::try_from(stat.data_length).unwrap_or(0)
 }
 
 /// Returns the error for a client that has been dropped, which closes its session.

@@ -203,3 +203,33 @@ async fn loading_over_a_slow_link_costs_no_lock_and_is_not_repeated() {
     assert_eq!(next_event(&cache, &root).await, "-/0");
     assert!(proxy.replied_bytes() - replied < ZNODE_BYTES);
 }
+
+#[tokio::test]
+async fn burst_of_large_updates_over_a_slow_link_costs_no_lock() {
+    const ZNODES: usize = 20;
+    let fixture = Fixture::start();
+    let (root, direct, proxy) = (fixture.root("cache"), fixture.client().await, fixture.proxy());
+    create(&direct, &root, "").await;
+    let session_timeout = Duration::from_millis(2_500);
+    let options = Options { session_timeout, ..Options::new(proxy.address()) };
+    let client = Client::connect(options).await.unwrap();
+    let hold = Lock::new(client.clone(), &format!("{root}-lock")).acquire("".into()).await.unwrap();
+    let cache = TreeCache::start(client, &root, None).unwrap();
+    while cache.next().await != Some(CacheEvent::Initialized) {}
+    // Small replies make the cache expect more of them.
+    for index in 0..ZNODES {
+        create(&direct, &format!("{root}/{index}"), "x").await;
+        assert_eq!(next_event(&cache, &root).await, format!("+/{index}=x"));
+    }
+    // The cache receives all events at once, and the reads take longer than the session timeout.
+    proxy.silence();
+    proxy.set_rate(Some(2_000_000));
+    for index in 0..ZNODES {
+        direct.set(&format!("{root}/{index}"), "x".repeat(256 << 10), -1).await.unwrap();
+    }
+    proxy.open();
+    for index in 0..ZNODES {
+        assert!(next_event(&cache, &root).await.starts_with(&format!("~/{index}=xx")));
+    }
+    assert!(hold.is_held());
+}
