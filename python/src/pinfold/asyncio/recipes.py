@@ -110,7 +110,12 @@ class _ContextManager(_recipes.Held):
             self._block.cancel(str(self._lost_error()))
 
     async def __aenter__(self) -> Any:
-        self._check_entry()
+        if self._ends_quietly and self.reason is not None:
+            # A term can be lost just before its block, which must not end the loop over `terms()`.
+            # The block is cancelled at its first `await` instead.
+            asyncio.get_running_loop().call_soon(self._lost)
+        else:
+            self._check_entry()
         self._block = Block()
         return self
 
