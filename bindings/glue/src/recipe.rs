@@ -34,7 +34,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, Either, join_all, ready, select};
 use futures::stream::{FuturesUnordered, StreamExt};
 use pinfold_client as core;
-use pinfold_recipes::{Counter, LockingQueue, PriorityQueue, TaskQueue};
+use pinfold_recipes::{Counter, LockingQueue, PriorityQueue, TaskQueue, wait_for_safety_margin};
 use rustc_hash::FxHashMap;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -117,6 +117,8 @@ struct Submission {
     ticket: u64,
     work: BoxFuture<'static, Result<Value, Error>>,
     cancelled: oneshot::Receiver<()>,
+    /// How long the operation may continue once the client is closing.
+    grace: Duration,
 }
 
 /// Emits a recipe's `Ended` event on drop, so that the event is sent even if the shutdown is
@@ -182,6 +184,9 @@ impl Recipes {
     /// order, so their first requests are also sent in that order.
     pub(crate) fn submit(self: &Arc<Self>, ticket: u64, call: RecipeCall) -> Result<(), Error> {
         let is_progress = matches!(call.operation().name, "worker_progress" | "claim_progress");
+        // An item whose completion is aborted would be processed again.
+        let is_completion = call.operation().name == "locking_queue_complete";
+        let grace = if is_completion { SHUTDOWN_TIMEOUT } else { Duration::ZERO };
         let mut work = self.clone().run_catching_panics(ticket, call).boxed();
         // A handler may report progress in a tight loop. Most of those reports only replace a value
         // in memory, which is far cheaper on this thread than a round trip to the I/O thread.
@@ -197,7 +202,7 @@ impl Recipes {
         let (cancel, cancelled) = oneshot::channel();
         lock(&self.pending).insert(ticket, Pending { cancel: Some(cancel), is_abandoned: false });
         let ops = lock(&self.ops);
-        let submission = Submission { ticket, work, cancelled };
+        let submission = Submission { ticket, work, cancelled, grace };
         if ops.as_ref().is_some_and(|ops| ops.send(submission).is_ok()) {
             return Ok(());
         }
@@ -237,8 +242,14 @@ impl Recipes {
     }
 
     async fn execute(self: &Arc<Self>, submission: Submission) {
-        let Submission { ticket, work, cancelled } = submission;
-        let result = run_until_interrupted(work, self.closing.subscribe(), cancelled).await;
+        let Submission { ticket, work, cancelled, grace } = submission;
+        let closed = async {
+            drop(self.closing.subscribe().wait_for(|closing| *closing).await);
+            if !grace.is_zero() {
+                tokio::time::sleep(grace).await;
+            }
+        };
+        let result = run_until_interrupted(work, closed, cancelled).await;
         self.deliver(ticket, result);
         let pending = lock(&self.pending).remove(&ticket);
         if pending.is_some_and(|pending| pending.is_abandoned) {
@@ -311,8 +322,9 @@ impl Recipes {
             // Report the recipe as ended even after a failure or timeout. Closing the session
             // cleans up whatever is left.
             let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, running.abandon()).await;
-            if !is_hold {
-                self.emit_ended(recipe, String::new());
+            match is_hold {
+                true => self.services.mark_ended(recipe),
+                false => self.emit_ended(recipe, String::new()),
             }
         });
         // An aborted `claim` operation may also have taken a task that only this session can return
@@ -472,6 +484,7 @@ impl Recipes {
     ///
     /// If the recipe ended because it lost a resource such as a lock, `loss` describes that loss.
     fn finish(self: Arc<Self>, recipe: u64, loss: Option<String>) {
+        let is_lost = loss.is_some();
         if let Some(reason) = loss {
             let mut lost = lock(&self.lost);
             lost.truncate(MAX_LOST_RECIPES - 1);
@@ -482,6 +495,10 @@ impl Recipes {
         // The recipe's event task calls this method, and `Running::take` aborts that task. We run
         // the cleanup in a new task, so that the cleanup does not abort itself.
         runtime.spawn(async move {
+            if is_lost {
+                // The session may have survived, in which case ending the recipe admits a rival.
+                wait_for_safety_margin(&self.session.living()).await;
+            }
             let ended = running.end().await;
             let reason = ended.err().map(|error| error.to_string()).unwrap_or_default();
             self.emit_ended(recipe, reason);
@@ -502,7 +519,7 @@ fn not_implemented(call: &RecipeCall) -> Error {
 /// yields before it polls any branch if the task has used up its cooperative budget.
 async fn run_until_interrupted(
     work: BoxFuture<'static, Result<Value, Error>>,
-    mut closing: watch::Receiver<bool>,
+    closed: impl Future<Output = ()>,
     cancelled: oneshot::Receiver<()>,
 ) -> Result<Value, Error> {
     let interruption = pin!(async {
@@ -510,9 +527,7 @@ async fn run_until_interrupted(
             biased;
             // The server might still apply this operation. The operation has already submitted its
             // first requests, and the session waits for submitted requests before it closes.
-            _ = closing.wait_for(|closing| *closing) => {
-                Error { outcome: Outcome::MaybeApplied, ..Error::closed() }
-            }
+            () = closed => Error { outcome: Outcome::MaybeApplied, ..Error::closed() },
             Ok(()) = cancelled => Error::cancelled(),
         }
     });
@@ -529,9 +544,9 @@ mod tests {
 
     #[tokio::test]
     async fn operation_starts_although_the_cooperative_budget_is_used_up() {
-        let ((_close, closing), (_cancel, cancelled)) = (watch::channel(false), oneshot::channel());
+        let (closed, (_cancel, cancelled)) = (std::future::pending(), oneshot::channel());
         while tokio::task::coop::consume_budget().now_or_never().is_some() {}
-        let operation = run_until_interrupted(ready(Ok(Value::Null)).boxed(), closing, cancelled);
+        let operation = run_until_interrupted(ready(Ok(Value::Null)).boxed(), closed, cancelled);
         assert!(operation.now_or_never().is_some());
     }
 }

@@ -71,6 +71,8 @@ mod lock;
 mod queue;
 mod tasks;
 
+#[doc(hidden)]
+pub use base::guard::wait_for_safety_margin;
 pub use base::payload::{MAX_PAYLOAD, from_json, max_payload, to_json};
 pub use data::cache::{CacheEvent, CachedNode, NodeCache, TreeCache};
 pub use data::counter::Counter;

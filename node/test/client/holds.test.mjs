@@ -1,4 +1,4 @@
-// Tests that a holder is told first, and that an aborted acquisition leaves nothing behind.
+// Tests that a hold's signal aborts before its release, and that an abort leaves nothing behind.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LeaderElection, Lock, LockingQueue } from "../../index.mjs";

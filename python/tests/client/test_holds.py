@@ -1,4 +1,4 @@
-"""Tests that a holder is told first, and that a block never runs without its resource."""
+"""Tests that a holder is notified before a release, and that no block runs without its hold."""
 
 from __future__ import annotations
 
@@ -78,6 +78,21 @@ async def test_an_ended_hold_cannot_be_entered(flavour: Flavour, hosts: str) -> 
         await settle(client.delete(lost.path))
         assert await settle(lost.wait_lost(30))
         assert "removed" in str(await refused(lambda: enter(lost), pinfold.ClaimLostError))
+
+
+async def test_a_term_that_is_lost_before_its_block_does_not_end_the_loop(hosts: str) -> None:
+    steps = []
+    async with pinfold.asyncio.Client(hosts) as client:
+        terms = pinfold.asyncio.LeaderElection(client, "/election").terms()
+        term = await anext(terms)
+        await client.delete(term.path)
+        assert await term.wait_lost(30)
+        async with term:
+            await asyncio.sleep(30)
+            steps.append("worked")
+        assert (await anext(terms)).held
+        await terms.aclose()
+    assert steps == []
 
 
 async def test_a_second_release_does_nothing(flavour: Flavour, hosts: str) -> None:

@@ -1,4 +1,4 @@
-/* Tests that a holder is told first, and that a timeout at any step leaves no lock behind. */
+/* Tests that a loss is reported before a release, and that a timeout leaves no lock behind. */
 
 #include "../expect.h"
 

@@ -66,6 +66,7 @@ struct Pipeline {
 
 impl Recipe for HostedWorker {
     const DESCRIPTION: &'static str = "a worker";
+    const IS_HOLD: bool = true;
 
     async fn next(&self) -> Option<RecipeEvent> {
         let pipeline = &mut *self.pipeline.lock().await;

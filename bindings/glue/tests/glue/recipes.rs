@@ -1,6 +1,7 @@
 //! Tests recipe handles, events, timeouts and cancellation through the API that the bindings use.
 
-use std::time::Duration;
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use pinfold_glue::api::API;
@@ -290,6 +291,51 @@ fn closing_the_client_stops_recipes_and_releases_resources() {
             .call(Request::GetChildren { path: path.to_owned(), watch: false }.into(), TIMEOUT);
         assert!(matches!(listed, Ok(Value::Children { names, .. }) if names.is_empty()), "{path}");
     }
+}
+
+#[test]
+fn closing_the_client_ends_a_worker_before_it_unregisters() {
+    let server = Server::start(ServerOptions::default()).unwrap();
+    let (client, other) = (open(&server), open(&server));
+    let worker = call(&client, "worker_start", vec!["/app".into(), "w".into()]).unwrap();
+    client.drain(usize::MAX);
+    client.close();
+    let mut losses = VecDeque::new();
+    assert!(client.wait(TIMEOUT));
+    client.prepend_losses(&mut losses, 1);
+    let Some(Item::Recipe { recipe, event }) = losses.pop_front() else { panic!("no loss") };
+    assert_eq!((Some(recipe), event.kind), (worker.handle(), RecipeEventKind::Ended));
+    let registered = Request::GetData { path: "/app/workers/w".to_owned(), watch: false };
+    other.call(registered.into(), TIMEOUT).unwrap();
+}
+
+#[test]
+fn closing_the_client_lets_a_pending_completion_finish() {
+    let server = Server::start(ServerOptions::default()).unwrap();
+    let (client, other) = (open(&server), open(&server));
+    call(&other, "locking_queue_put", vec!["/queue".into(), Bytes::new().into()]).unwrap();
+    let item = call(&client, "locking_queue_consume", vec!["/queue".into()]).unwrap();
+    let complete = Op::recipe("locking_queue_complete", vec![item.handle().unwrap().into()]);
+    let complete = client.begin(client.reserve(), complete.unwrap()).unwrap();
+    client.close();
+    complete.wait(TIMEOUT).unwrap().unwrap();
+    let length = call(&other, "locking_queue_length", vec!["/queue".into()]);
+    assert_eq!(length.unwrap(), Value::Number(0));
+}
+
+#[test]
+fn lapsed_lock_is_kept_for_the_safety_margin_if_the_session_survives() {
+    let server = Server::start(ServerOptions::default()).unwrap();
+    let mut options = Options::new(server.address());
+    options.set("session_timeout_ms", 4_000_u32).unwrap();
+    let (client, rival) = (Client::open(options).unwrap(), open(&server));
+    let acquired_at = Instant::now();
+    let hold = acquire(&client, -1).handle().unwrap();
+    server.call("pause_link", vec![client.session_id().into()]).unwrap();
+    assert_eq!(event(&client, hold).kind, RecipeEventKind::Lost);
+    server.call("restore_link", vec![]).unwrap();
+    acquire(&rival, -1);
+    assert!(acquired_at.elapsed() >= Duration::from_secs(4));
 }
 
 #[test]

@@ -156,6 +156,16 @@ pub(crate) async fn wait_for_session_lapse(client: &Client) -> String {
     }
 }
 
+/// If the session has lapsed but not ended, waits until the servers could have expired it.
+///
+/// Code that releases a lost hold on behalf of its holder calls this first. The holder then has as
+/// much time to stop as if the session had expired.
+pub async fn wait_for_safety_margin(client: &Client) {
+    if !has_ended(client.state()) && Instant::now() >= deadline(client) {
+        tokio::time::sleep_until(last_contact(client) + client.session_timeout()).await;
+    }
+}
+
 /// Waits until the znode created with `czxid` is deleted or replaced. Never completes if the
 /// session ends first.
 pub(crate) async fn wait_for_removal(client: &Client, path: &str, czxid: i64) {

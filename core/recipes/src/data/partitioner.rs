@@ -28,6 +28,7 @@ use tokio::task::JoinHandle;
 
 use crate::base::bulk::window;
 use crate::base::events::EventQueue;
+use crate::base::guard::wait_for_safety_margin;
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{
     ErrorClass, claim_lost, classify, invalid_argument, wait_for_connection, wait_for_stop,
@@ -135,16 +136,14 @@ impl OwnedItems {
         if is_late { None } else { entries.remove(item) }
     }
 
-    /// Removes a lost item. Returns `false` if it has since been released or claimed again.
-    fn remove_lost(&self, item: &str, token: i64) -> bool {
+    /// Removes a lost item. Returns `None` if it has since been released or claimed again.
+    fn take_lost(&self, item: &str, token: i64) -> Option<OwnedItem> {
         let mut entries = self.entries();
-        if entries.get(item).is_none_or(|entry| entry.hold.token() != token) {
-            return false;
-        }
-        if entries.remove(item).is_some_and(|entry| entry.revoked) {
+        let entry = entries.get(item).filter(|entry| entry.hold.token() == token)?;
+        if entry.revoked {
             self.unreleased().insert(item.to_owned());
         }
-        true
+        entries.remove(item)
     }
 }
 
@@ -462,9 +461,13 @@ impl PartitionLoop {
     }
 
     fn handle_lost(&self, item: &str, token: i64, reason: String) {
-        if self.owned.remove_lost(item, token) {
-            self.events.push(PartitionEvent::Lost { item: item.to_owned(), reason });
-        }
+        let Some(entry) = self.owned.take_lost(item, token) else { return };
+        self.events.push(PartitionEvent::Lost { item: item.to_owned(), reason });
+        let client = self.client.clone();
+        tokio::spawn(async move {
+            wait_for_safety_margin(&client).await;
+            drop(entry);
+        });
     }
 
     /// Reports every item as lost. We try to release the claims in the background. If that fails,

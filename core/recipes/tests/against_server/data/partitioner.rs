@@ -1,6 +1,7 @@
 //! Partitioner tests against a real server.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Acl, Client, CreateMode, MultiOp, Options, Perms};
@@ -194,6 +195,25 @@ async fn isolated_member_loses_its_items_before_they_are_reassigned() {
     let regained = process_events(&isolated, |count| count > 0);
     tokio::join!(regained, process_events(&next, |count| count < ITEMS));
     isolated.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn lapsed_items_are_kept_for_the_safety_margin_if_the_session_survives() {
+    let fixture = Fixture::start();
+    let path = fixture.root("partition");
+    let (direct, proxy) = (fixture.client().await, fixture.proxy());
+    let session_timeout = Duration::from_secs(4);
+    let options = Options { session_timeout, ..Options::new(proxy.address()) };
+    let client = Client::connect(options).await.unwrap();
+    let member = join(&client, &path, "a", 1).await;
+    process_events(&member, |count| count == ITEMS).await;
+    let (_, mut claim) = direct.exists_watch(&format!("{path}/claims/item-00")).await.unwrap();
+    proxy.silence();
+    while !matches!(member.next().await.unwrap(), PartitionEvent::Lost { .. }) {}
+    let last_contact = client.last_contact();
+    proxy.open();
+    claim.next().await.unwrap();
+    assert!(last_contact.elapsed() >= session_timeout);
 }
 
 #[tokio::test]
