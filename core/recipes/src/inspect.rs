@@ -34,8 +34,8 @@ pub use workers::WorkerView;
 
 use crate::base::session::invalid_argument;
 use crate::tasks::layout::Layout;
+use crate::tasks::operations::status::TaskState;
 use crate::tasks::record::TaskId;
-use crate::tasks::status::TaskState;
 
 /// The maximum number of children that one call to [`TreeReader::children`] returns.
 const BATCH: usize = 256;

@@ -93,49 +93,51 @@ pub use queue::items::{DEFAULT_PRIORITY, LAST_PRIORITY, QueueItem};
 pub use queue::locking_queue::{Consumption, LockingQueue};
 pub use queue::queue::{PriorityQueue, Queue};
 pub use tasks::claim::claim::Claim;
-pub use tasks::dead_letter::DeadLetter;
-pub use tasks::key_limit::KeyLimit;
+pub use tasks::handles::progress::{Progress, TaskProgress};
+pub use tasks::handles::queue::backlog::QueueReport;
+pub use tasks::handles::queue::purge::PurgeOptions;
+pub use tasks::handles::queue::{TaskQueue, submit};
+pub use tasks::handles::results::{Results, TaskResult};
+pub use tasks::handles::schedules::Schedules;
+pub use tasks::handles::schedules::declared::DeclaredSchedule;
 pub use tasks::master::assignment_request::{FreeWorker, Question};
 pub use tasks::master::event::MasterEvent;
 pub use tasks::master::master::{Master, MasterBuilder, MasterOptions};
 pub use tasks::master::strategy::{LeastLoaded, RoundRobin, Strategy, WaitingTask, WorkerLoad};
-pub use tasks::metrics::{Latency, QueueCounts, QueueMetrics};
-pub use tasks::options::submit_options::SubmitOptions;
-pub use tasks::options::{MAX_KEY, TaskOptions};
-pub use tasks::progress::{Progress, TaskProgress};
-pub use tasks::queue::backlog::QueueReport;
-pub use tasks::queue::purge::PurgeOptions;
-pub use tasks::queue::{TaskQueue, submit};
+pub use tasks::model::offers::OFFER_TIMEOUT;
+pub use tasks::model::options::TaskOptions;
+pub use tasks::model::options::key_policy::KeyUntil;
+pub use tasks::model::options::submit_options::SubmitOptions;
+pub use tasks::model::schedule::definition::Overlap;
+pub use tasks::model::schedule::definition::{MAX_SCHEDULED_PAYLOAD, Schedule, ScheduleDefinition};
+pub use tasks::model::schedule::due::{MAX_CATCH_UP, MIN_EVERY_MS, MissedTimes, Timing};
+pub use tasks::model::schedule::record::ScheduleStatus;
+pub use tasks::operations::dead_letter::DeadLetter;
+#[doc(hidden)]
+pub use tasks::operations::identity::default_id;
+pub use tasks::operations::metrics::{Latency, QueueCounts, QueueMetrics};
+#[doc(hidden)]
+pub use tasks::operations::settlement::FAILED_ATTEMPT;
+pub use tasks::operations::settlement::Failure;
+#[doc(hidden)]
+pub use tasks::operations::status::TaskState as TaskPlace;
+pub use tasks::operations::status::{TaskState, TaskStatus};
+pub use tasks::record::MAX_KEY;
+pub use tasks::record::key_limit::KeyLimit;
 pub use tasks::record::links::MAX_INPUTS;
 pub use tasks::record::metadata::MAX_METADATA;
 pub use tasks::record::{
     Cause, DEFAULT_MAX_ATTEMPTS, DEFAULT_START_TO_CLOSE_MS, MAX_PROGRESS, TaskId,
 };
-pub use tasks::results::{Results, TaskResult};
-pub use tasks::schedule::declared::DeclaredSchedule;
-pub use tasks::schedule::definition::{MAX_SCHEDULED_PAYLOAD, Schedule, ScheduleDefinition};
-pub use tasks::schedule::due::{MAX_CATCH_UP, MIN_EVERY_MS, MissedTimes, Timing};
-pub use tasks::schedule::overlap::Overlap;
-pub use tasks::schedule::record::ScheduleStatus;
-pub use tasks::schedule::schedules::Schedules;
-#[doc(hidden)]
-pub use tasks::settlement::FAILED_ATTEMPT;
-#[doc(hidden)]
-pub use tasks::status::TaskState as TaskPlace;
-pub use tasks::status::{TaskState, TaskStatus};
-pub use tasks::submission::KeyUntil;
 #[doc(hidden)]
 pub use tasks::worker::assignment::InHand;
 pub use tasks::worker::assignment::{
-    Assignment, FailedAttempt, Failure, TaskRef, WorkerEvent, WorkerOptions,
+    Assignment, FailedAttempt, TaskRef, WorkerEvent, WorkerOptions,
 };
 pub use tasks::worker::functions::Functions;
 pub use tasks::worker::handler::Handler;
 #[doc(hidden)]
-pub use tasks::worker::identity::default_id;
-#[doc(hidden)]
 pub use tasks::worker::outcome::HandlerOutcome;
-pub use tasks::worker::slots::OFFER_TIMEOUT;
 pub use tasks::worker::worker::Worker;
 pub use tasks::worker::worker::details::AttemptDetails;
 pub use tasks::worker::worker::supervision::AttemptTerms;

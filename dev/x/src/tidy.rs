@@ -1,11 +1,10 @@
-//! `cargo x check tidy`: enforces the repository's conventions for layout, imports and file size,
-//! and checks the links of the Markdown files.
+//! `cargo x check tidy`: enforces the repository's conventions for layout and imports, and checks
+//! the links of the Markdown files.
 
 mod directories;
 mod imports;
 mod layers;
 mod sources;
-mod types;
 
 use crate::build::docs;
 use crate::step;
@@ -17,7 +16,6 @@ pub(crate) fn check() -> Result<()> {
         imports::violations()?,
         layers::violations()?,
         directories::violations()?,
-        types::violations()?,
         sources::violations()?,
     ];
     let violations = violations.concat();

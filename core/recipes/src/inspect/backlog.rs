@@ -6,7 +6,7 @@ use pinfold_client::{Error, Stat};
 
 use super::{BATCH, Inspector, StoredZnode, child_count};
 use crate::base::payload::decode;
-use crate::tasks::clock::delays::DueTime;
+use crate::tasks::model::delays::DueTime;
 use crate::tasks::record::TaskHead;
 
 /// A pass over the records of the waiting tasks. Its size does not depend on their number.

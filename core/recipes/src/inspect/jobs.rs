@@ -13,17 +13,17 @@ use crate::base::bulk::{read_each, window};
 use crate::base::retry::retry_on_disconnect;
 use crate::base::session::invalid_argument;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
-use crate::tasks::clock::now;
+use crate::tasks::handles::queue::TaskQueue;
 use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::Listing;
-use crate::tasks::locate::{Location, locate};
-use crate::tasks::metrics::counts;
-use crate::tasks::queue::TaskQueue;
+use crate::tasks::operations::clock::now;
+use crate::tasks::operations::inputs::without_result;
+use crate::tasks::operations::locate::{Location, locate};
+use crate::tasks::operations::metrics::counts;
+use crate::tasks::operations::status::{TaskState, wait_reason};
 use crate::tasks::record::metadata::Metadata;
 use crate::tasks::record::starts::StartRecord;
 use crate::tasks::record::{Cause, TaskId};
-use crate::tasks::status::{TaskState, wait_reason};
-use crate::tasks::workflow::inputs::without_result;
 
 /// The maximum number of jobs on a page.
 const MAX_PAGE: u16 = 1_000;

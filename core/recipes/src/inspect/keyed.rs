@@ -5,9 +5,9 @@ use pinfold_client::Error;
 use serde::Serialize;
 
 use super::task::FoundTask;
-use crate::tasks::queue::TaskQueue;
+use crate::tasks::handles::queue::TaskQueue;
+use crate::tasks::operations::status::TaskState;
 use crate::tasks::record::metadata::Metadata;
-use crate::tasks::status::TaskState;
 
 /// A task in any state. Times are in milliseconds since the Unix epoch, or 0 if unknown.
 #[derive(Debug, Serialize)]

@@ -6,8 +6,8 @@ use serde::Serialize;
 use super::excerpt::PREVIEW;
 use super::task::{FoundTask, TaskRow};
 use super::{BATCH, Inspector, ListedChild};
+use crate::tasks::operations::status::TaskState;
 use crate::tasks::record::TaskId;
-use crate::tasks::status::TaskState;
 
 /// The maximum number of tasks that one call examines. A filter that matches few tasks can
 /// therefore return a short page that is not the last one.

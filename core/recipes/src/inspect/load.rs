@@ -3,7 +3,7 @@
 use pinfold_client::Error;
 
 use super::{Inspector, child_count};
-use crate::tasks::master::requests::worker_head;
+use crate::tasks::record::worker_head;
 
 /// The counts of a queue that need no task's record.
 #[derive(Debug, Default)]

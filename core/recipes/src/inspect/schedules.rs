@@ -5,9 +5,9 @@ use serde::Serialize;
 
 use super::Inspector;
 use super::excerpt::{Excerpt, PREVIEW, label};
-use crate::tasks::schedule::due::{MissedTimes, Timing};
-use crate::tasks::schedule::overlap::Overlap;
-use crate::tasks::schedule::record::ScheduleRecord;
+use crate::tasks::model::schedule::definition::Overlap;
+use crate::tasks::model::schedule::due::{MissedTimes, Timing};
+use crate::tasks::model::schedule::record::ScheduleRecord;
 
 /// A schedule, or the reason why its record is invalid.
 #[derive(Debug, Serialize)]

@@ -6,8 +6,8 @@ use pinfold_client::Error;
 
 use super::{BATCH, Inspector, StoredZnode};
 use crate::base::payload::decode;
+use crate::tasks::model::schedule::record::ScheduleRecord;
 use crate::tasks::record::{Cause, DeadHead};
-use crate::tasks::schedule::record::ScheduleRecord;
 
 /// A pass over the schedules and the dead letters. Its size does not depend on their number.
 #[derive(Clone, Debug, Default)]

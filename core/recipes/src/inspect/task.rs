@@ -11,16 +11,16 @@ use super::excerpt::{Excerpt, FULL, label, labels, shorten};
 use super::waiting::WaitContext;
 use super::{Inspector, StoredZnode};
 use crate::base::payload::decode;
-use crate::tasks::clock::delays::DueTime;
-use crate::tasks::key_limit::KeyLimit;
 use crate::tasks::layout::Layout;
-use crate::tasks::locate::Location;
+use crate::tasks::model::delays::DueTime;
+use crate::tasks::operations::locate::Location;
+use crate::tasks::operations::status::{TaskState, WaitReason};
+use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::metadata::{MAX_METADATA, Metadata};
+use crate::tasks::record::needs::{function_ability, function_name, split_functions};
 use crate::tasks::record::{
     Cause, DeadHead, LastFailure, Limits, ProgressHead, ResultHead, TaskHead, TaskId,
 };
-use crate::tasks::status::{TaskState, WaitReason};
-use crate::tasks::worker::needs::{function_ability, function_name, split_functions};
 
 /// How often the locations of a task are searched. A search can miss a task that is moving.
 const SEARCHES: usize = 3;

@@ -1,4 +1,4 @@
-//! Reads the facts from which `tasks::status` explains why a task is waiting.
+//! Reads the facts from which `tasks::operations::status` explains why a task is waiting.
 
 use std::cell::OnceCell;
 use std::collections::HashMap;
@@ -9,17 +9,16 @@ use super::Inspector;
 use super::excerpt::shorten;
 use super::task::FoundTask;
 use crate::base::payload::decode;
-use crate::tasks::key_limit::KeyLimit;
-use crate::tasks::master::requests::worker_head;
-use crate::tasks::record::TaskHead;
-use crate::tasks::record::starts::StartRecord;
-use crate::tasks::record::window::WindowRecord;
-use crate::tasks::status::limit::{LimitUsage, MAX_ASSIGNMENTS_READ};
-use crate::tasks::status::{
+use crate::tasks::operations::status::limit::{LimitUsage, MAX_ASSIGNMENTS_READ};
+use crate::tasks::operations::status::{
     MAX_WORKERS_READ, NOT_DUE, NOT_STARTED, QUEUE_PAUSED, TaskState, WaitReason, Workforce,
     awaited_reason,
 };
-use crate::tasks::worker::needs::can_run;
+use crate::tasks::record::key_limit::KeyLimit;
+use crate::tasks::record::needs::can_run;
+use crate::tasks::record::starts::StartRecord;
+use crate::tasks::record::window::WindowRecord;
+use crate::tasks::record::{TaskHead, worker_head};
 
 /// The maximum length of a reason in bytes. A reason can quote the task's needs.
 const MAX_REASON: usize = 512;

@@ -5,8 +5,8 @@ use serde::Serialize;
 
 use super::excerpt::labels;
 use super::{Inspector, child_count};
-use crate::tasks::master::requests::worker_head;
-use crate::tasks::worker::needs::split_functions;
+use crate::tasks::record::needs::split_functions;
+use crate::tasks::record::worker_head;
 
 /// A registered worker.
 #[derive(Debug, Serialize)]

@@ -247,6 +247,29 @@ fn append_key(mut path: String, key: &str) -> String {
     path
 }
 
+/// The kind of record that a finished task has: a result or a dead letter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RecordKind {
+    Done,
+    Dead,
+}
+
+impl RecordKind {
+    pub(crate) fn parent_path(self, layout: &Layout) -> String {
+        match self {
+            RecordKind::Done => layout.results(),
+            RecordKind::Dead => layout.dead(),
+        }
+    }
+
+    pub(crate) fn path(self, layout: &Layout, task: &TaskId) -> String {
+        match self {
+            RecordKind::Done => layout.result(task),
+            RecordKind::Dead => layout.dead_letter(task),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -6,15 +6,16 @@
 
 pub(crate) mod assignment_request;
 pub(crate) mod backlog;
-pub(crate) mod compact;
-pub(crate) mod deadlines;
 pub(crate) mod event;
-pub(crate) mod isolation;
+pub(crate) mod expiry;
+pub(crate) mod graph;
 pub(crate) mod leader_loop;
 pub(crate) mod limiter;
 pub(crate) mod master;
-pub(crate) mod reclaim;
+pub(crate) mod pins;
 pub(crate) mod requests;
 pub(crate) mod scheduler;
+pub(crate) mod schedules;
+pub(crate) mod step;
 pub(crate) mod strategy;
 pub(crate) mod workers;

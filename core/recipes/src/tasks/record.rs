@@ -8,28 +8,35 @@
 //! (`backoff`, `limits` and `last`) are frozen and must not gain fields.
 
 pub(crate) mod arguments;
+pub(crate) mod compact;
 mod id;
+pub(crate) mod key_limit;
 pub(crate) mod links;
 pub(crate) mod metadata;
+pub(crate) mod needs;
+pub(crate) mod pointers;
 pub(crate) mod starts;
 pub(crate) mod window;
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 
-use pinfold_client::{Client, CreateMode, MultiOp};
+use bytes::Bytes;
+use pinfold_client::{CreateMode, MultiOp};
 use serde::{Deserialize, Serialize};
 
 pub use self::id::TaskId;
 use self::links::Links;
 use self::metadata::Metadata;
-use crate::base::payload::encode;
+use crate::base::payload::{decode, encode};
 use crate::base::znode::create_at_version_ops;
-use crate::tasks::clock::now;
-use crate::tasks::master::compact::CompactId;
+use crate::tasks::record::compact::CompactId;
 
 /// The default maximum number of attempts for a task.
 pub const DEFAULT_MAX_ATTEMPTS: u32 = 3;
+
+/// The maximum length of an idempotence key or a limit key, in bytes.
+pub const MAX_KEY: usize = 255;
 
 /// The maximum size of a progress report, in bytes.
 pub const MAX_PROGRESS: usize = 16_384;
@@ -196,10 +203,10 @@ fn assignment_version(turn: u32) -> i32 {
     }
 }
 
-/// Returns the header to store in a new assignment of the task.
-pub(crate) fn assigned_head(client: &Client, head: &TaskHead) -> TaskHead {
+/// Returns the header to store in an assignment of the task that is made at time `started`.
+pub(crate) fn assigned_head(head: &TaskHead, started: i64) -> TaskHead {
     let turn = head.turn.wrapping_add(1);
-    let (started, from) = (now(client), String::new());
+    let from = String::new();
     let assigned_attempt = if head.last.is_some() { head.attempt } else { 0 };
     let due = head.due.max(head.not_before.min(started));
     let head = TaskHead { turn, started, due, from, assigned_attempt, ..head.clone() };
@@ -436,6 +443,11 @@ pub(crate) struct WorkerHead {
     pub(crate) lingering: Vec<String>,
 }
 
+/// Decodes a worker's registration. Returns `None` if the data is not a valid record.
+pub(crate) fn worker_head(data: &Bytes) -> Option<WorkerHead> {
+    decode::<WorkerHead>(data).ok().map(|(head, _)| head)
+}
+
 /// Truncates `reason` to at most `MAX_REASON` bytes, at a character boundary.
 pub(crate) fn truncate_reason(reason: &str) -> &str {
     let mut end = reason.len().min(MAX_REASON);
@@ -475,10 +487,7 @@ fn json_prefix_len(chars: impl Iterator<Item = char>, mut room: usize) -> usize 
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
-
     use super::*;
-    use crate::base::payload::decode;
     use crate::base::registration::validate_id;
 
     #[test]

@@ -4,8 +4,6 @@ pub(crate) mod assignment;
 pub(crate) mod functions;
 pub(crate) mod handler;
 pub(crate) mod held_tasks;
-pub(crate) mod identity;
-pub(crate) mod needs;
 pub(crate) mod outcome;
 pub(crate) mod pause_marker;
 pub(crate) mod prefetch;

@@ -3,15 +3,19 @@
 //! Unit tests are exempt, just as dev-dependencies are exempt from the rules between crates.
 
 use crate::build::workspace;
-use anyhow::Result;
+use anyhow::{Context, Result};
 use fs_err as fs;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// The source directory of each layered crate, with its top-level modules from lowest to highest. A
-/// module may import only from itself and from lower layers. Unlisted modules are not checked.
+/// Each layered directory, with its modules from lowest to highest. A module may import only from
+/// itself and from lower layers. Unlisted modules are not checked.
 const LAYERS: &[(&str, &[&str])] = &[
     ("core/recipes/src", &["base", "lock", "data", "queue", "tasks", "inspect"]),
+    (
+        "core/recipes/src/tasks",
+        &["record", "layout", "model", "operations", "master", "worker", "claim", "handles"],
+    ),
     (
         "server/src",
         &[
@@ -40,12 +44,16 @@ const LAYERS: &[(&str, &[&str])] = &[
 pub(super) fn violations() -> Result<Vec<String>> {
     let (root, files) = (workspace::root(), workspace::files()?);
     let mut violations = Vec::new();
-    for (sources, layers) in LAYERS {
+    for (directory, layers) in LAYERS {
+        let sources = Path::new(directory).ancestors().find(|path| path.ends_with("src"));
+        let sources = sources.with_context(|| format!("{directory} is not in a crate"))?;
+        let parent = module(Path::new(directory).strip_prefix(sources)?);
         let exports = exports(&fs::read_to_string(root.join(sources).join("lib.rs"))?);
+        let rule = Rule { parent: &parent, layers, exports: &exports };
         for file in files.iter().filter(|file| file.extension().is_some_and(|end| end == "rs")) {
             let Ok(relative) = file.strip_prefix(sources) else { continue };
             let text = fs::read_to_string(root.join(file))?;
-            for (line, message) in upward_imports(&text, &module(relative), layers, &exports) {
+            for (line, message) in rule.upward_imports(&text, &module(relative)) {
                 violations.push(format!("{}:{line}: {message}", file.display()));
             }
         }
@@ -60,44 +68,54 @@ fn module(relative: &Path) -> Vec<String> {
     names.filter(|name| !["lib", "mod"].contains(&name.as_str())).collect()
 }
 
-/// Maps each name that `lib.rs` re-exports to the top-level module that defines it.
-fn exports(text: &str) -> BTreeMap<String, String> {
+/// Maps each name that `lib.rs` re-exports to its full path.
+fn exports(text: &str) -> BTreeMap<String, Vec<String>> {
     let tokens = tokens(text);
     let mut paths = Vec::new();
     for (at, _) in tokens.iter().enumerate().filter(|(_, (_, token))| *token == "use") {
         expand(&tokens, at + 1, &[], &mut paths);
     }
     let to_entry = |path: &Vec<&str>| match path[..] {
-        [module, .., name] => Some((name.to_owned(), module.to_owned())),
+        [_, .., name] => Some((name.to_owned(), path.iter().map(|it| (*it).to_owned()).collect())),
         _ => None,
     };
     paths.iter().filter_map(to_entry).collect()
 }
 
-/// Finds the imports in `text` that come from a higher layer than `module`. Returns a line number
-/// and a message for each of them.
-fn upward_imports(
-    text: &str,
-    module: &[String],
-    layers: &[&str],
-    exports: &BTreeMap<String, String>,
-) -> Vec<(usize, String)> {
-    let layer = |name: &str| layers.iter().position(|layer| *layer == name);
-    let Some(own) = module.first().and_then(|name| layer(name)) else { return Vec::new() };
-    let mut found = Vec::new();
-    for (line, name) in imports(text, module.len()) {
-        let from = exports.get(&name).unwrap_or(&name);
-        if layer(from).is_some_and(|layer| layer > own) {
-            found.push((line, format!("{} must not import from {from}", layers[own])));
-        }
-    }
-    found
+/// The order of the modules that are directly below `parent`.
+struct Rule<'a> {
+    parent: &'a [String],
+    layers: &'a [&'a str],
+    exports: &'a BTreeMap<String, Vec<String>>,
 }
 
-/// Returns the top-level names that a source file refers to, each with its line number. Only paths
-/// that start with `crate::` or `super::` are considered. `depth` is the number of segments in the
-/// file's module path.
-fn imports(text: &str, depth: usize) -> Vec<(usize, String)> {
+impl Rule<'_> {
+    /// Returns the position of the layer that contains the item at `path`.
+    fn layer(&self, path: &[String]) -> Option<usize> {
+        let name = path.strip_prefix(self.parent)?.first()?;
+        self.layers.iter().position(|layer| layer == name)
+    }
+
+    /// Finds the imports in `text` that come from a higher layer than `module`. Returns a line
+    /// number and a message for each of them.
+    fn upward_imports(&self, text: &str, module: &[String]) -> Vec<(usize, String)> {
+        let Some(own) = self.layer(module) else { return Vec::new() };
+        let upward = |(line, path): (usize, Vec<String>)| {
+            let export = path.first().and_then(|name| self.exports.get(name));
+            let layer = self.layer(&path).or_else(|| self.layer(export?))?;
+            let (own_name, name) = (self.layers[own], self.layers[layer]);
+            (layer > own).then(|| (line, format!("{own_name} must not import from {name}")))
+        };
+        let mut found: Vec<_> = imports(text, module).into_iter().filter_map(upward).collect();
+        // A single `use` may import several items from the same module.
+        found.dedup();
+        found
+    }
+}
+
+/// Returns the paths that the source of `module` refers to, relative to the crate's root, each with
+/// its line number. Only paths that start with `crate::` or `super::` are considered.
+fn imports(text: &str, module: &[String]) -> Vec<(usize, Vec<String>)> {
     let tokens = tokens(text.split("#[cfg(test)]\nmod ").next().unwrap_or_default());
     let mut found = Vec::new();
     for (at, (line, token)) in tokens.iter().enumerate() {
@@ -107,15 +125,15 @@ fn imports(text: &str, depth: usize) -> Vec<(usize, String)> {
         }
         let mut paths = Vec::new();
         expand(&tokens, at, &[], &mut paths);
-        for path in paths {
-            let supers = path.iter().take_while(|name| **name == "super").count();
-            let name = if path[0] == "crate" { path.get(1) } else { path.get(supers) };
-            let is_top_level = path[0] == "crate" || supers == depth;
-            found.extend(name.filter(|_| is_top_level).map(|name| (*line, (*name).to_owned())));
+        for path in paths.into_iter().filter(|path| path.len() > 1) {
+            let (base, rest) = match path.iter().take_while(|name| **name == "super").count() {
+                0 => (&[][..], &path[1..]),
+                supers => (&module[..module.len().saturating_sub(supers)], &path[supers..]),
+            };
+            let rest = rest.iter().map(|name| (*name).to_owned());
+            found.push((*line, base.iter().cloned().chain(rest).collect()));
         }
     }
-    // A single `use` may import several items from the same module.
-    found.dedup();
     found
 }
 
@@ -173,33 +191,33 @@ fn expand<'a>(
 
 #[cfg(test)]
 mod tests {
-    use super::{exports, imports, module, upward_imports};
+    use super::{Rule, exports, imports, module};
     use std::path::Path;
 
-    fn names(text: &str, depth: usize) -> Vec<String> {
-        imports(text, depth).into_iter().map(|(_, name)| name).collect()
+    fn paths(text: &str) -> Vec<String> {
+        let own = module(Path::new("lock/hold.rs"));
+        imports(text, &own).into_iter().map(|(_, path)| path.join("::")).collect()
     }
 
     #[test]
     fn finds_grouped_inline_and_relative_imports() {
-        let text = "use crate::{\n    base::session::Session,\n    lock::{Hold, Lock},\n};";
-        assert_eq!(names(text, 2), ["base", "lock"]);
-        assert_eq!(names("let x = crate::data::read(); // crate::tasks::no", 2), ["data"]);
-        assert_eq!(names("use super::super::tasks::Task;\nuse super::hold::Hold;", 2), ["tasks"]);
-        assert_eq!(
-            names("pub(crate) fn f() {}\n#[cfg(test)]\nmod t { use crate::x; }", 1),
-            [""; 0]
-        );
+        let text = "use crate::{\n    base::Session,\n    lock::{Hold, Lock},\n};";
+        assert_eq!(paths(text), ["base::Session", "lock::Hold", "lock::Lock"]);
+        assert_eq!(paths("let x = crate::data::read(); // crate::tasks::no"), ["data::read"]);
+        assert_eq!(paths("use super::super::Task;\nuse super::Lock;"), ["Task", "lock::Lock"]);
+        assert_eq!(paths("pub(crate) fn f() {}\n#[cfg(test)]\nmod t { use crate::x; }"), [""; 0]);
     }
 
     #[test]
     fn reports_imports_from_higher_layers() {
-        let (layers, own) = (["base", "lock", "tasks"], module(Path::new("lock/hold.rs")));
-        let exports = exports("pub use lock::{Lock, hold::Hold};\npub use tasks::Task as Work;");
-        let found = |text| upward_imports(text, &own, &layers, &exports);
-        assert!(found("use crate::base::Session;\nuse crate::{Hold, Lock};").is_empty());
-        let expected = (2, "lock must not import from tasks".to_owned());
-        assert_eq!(found("\nuse crate::tasks::Task;"), std::slice::from_ref(&expected));
-        assert_eq!(found("\nuse crate::Task;"), [expected], "re-exports must be resolved");
+        let exports = exports("pub use tasks::record::{Cause, id::Id};\npub use tasks::worker::A;");
+        let (parent, layers) = (["tasks".to_owned()], ["record", "model", "worker"]);
+        let rule = Rule { parent: &parent, layers: &layers, exports: &exports };
+        let found = |text| rule.upward_imports(text, &module(Path::new("tasks/model/state.rs")));
+        assert!(found("use crate::tasks::record::Head;\nuse crate::{Cause, Id};").is_empty());
+        let expected = [(2, "model must not import from worker".to_owned())];
+        assert_eq!(found("\nuse crate::tasks::worker::{A, B};"), expected);
+        assert_eq!(found("\nuse super::super::worker::A;"), expected);
+        assert_eq!(found("\nuse crate::A;"), expected, "re-exports must be resolved");
     }
 }

@@ -6,10 +6,10 @@ use serde::Serialize;
 use super::FoundTask;
 use crate::inspect::excerpt::label;
 use crate::inspect::{BATCH, Inspector};
-use crate::tasks::master::compact::CompactId;
+use crate::tasks::operations::status::TaskState;
 use crate::tasks::record::TaskId;
+use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::links::PREFIX as LINKS_PREFIX;
-use crate::tasks::status::TaskState;
 
 /// The maximum number of inputs, and of dependents, that are shown.
 const MAX_SHOWN: usize = 50;

@@ -15,10 +15,11 @@ use crate::tasks::claim::claim::Claim;
 use crate::tasks::claim::policy::ClaimTicket;
 use crate::tasks::layout::Layout;
 use crate::tasks::master::backlog::Ready;
+use crate::tasks::operations::clock::now;
+use crate::tasks::operations::inputs::Unresolved;
+use crate::tasks::operations::settlement::batcher::Batcher;
+use crate::tasks::operations::settlement::{HeldTask, Settlement};
 use crate::tasks::record::{TaskId, assigned_head, create_assignment_ops};
-use crate::tasks::settlement::batcher::Batcher;
-use crate::tasks::settlement::{HeldTask, Settlement};
-use crate::tasks::workflow::inputs::Unresolved;
 
 /// The arguments for claiming one task for one worker.
 pub(super) struct ClaimAttempt {
@@ -56,7 +57,8 @@ impl ClaimAttempt {
         ready: &Ready,
     ) -> impl Future<Output = Result<ClaimOutcome, Error>> + Send + use<> {
         let path = self.layout.assignment(&self.worker, &self.task);
-        let (head, payload) = (assigned_head(&self.client, &ready.head), ready.payload.clone());
+        let (head, payload) =
+            (assigned_head(&ready.head, now(&self.client)), ready.payload.clone());
         let mut ops = vec![
             MultiOp::Check { path: self.layout.worker(&self.worker), version: -1 },
             MultiOp::Delete { path: self.layout.task(&self.task), version: ready.version },

@@ -18,14 +18,13 @@ use crate::base::payload::{check_payload, check_size_limit};
 use crate::base::registration::Registration;
 use crate::base::session::{ErrorClass, classify, has_ended};
 use crate::tasks::claim::policy::ClaimTicket;
-use crate::tasks::locate::revocation_reason;
-use crate::tasks::master::deadlines::{Deadlines, Overdue};
-use crate::tasks::master::reclaim::{log_missed_deadline, vanished_failure};
+use crate::tasks::model::deadlines::{Deadlines, Overdue};
+use crate::tasks::model::offers::delivery_timeout;
+use crate::tasks::operations::locate::revocation_reason;
+use crate::tasks::operations::reclaim::{log_missed_deadline, vanished_failure};
+use crate::tasks::operations::settlement::{AttemptFailure, Failure, HeldTask, Settlement};
+use crate::tasks::record::needs::function_name;
 use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, MAX_PROGRESS, TaskId};
-use crate::tasks::settlement::{AttemptFailure, HeldTask, Settlement};
-use crate::tasks::worker::assignment::Failure;
-use crate::tasks::worker::needs::function_name;
-use crate::tasks::worker::slots::delivery_timeout;
 use crate::tasks::worker::worker::details::AttemptDetails;
 
 /// A task that a worker has claimed.

@@ -10,7 +10,7 @@ use pinfold_client::{Client, Error, MultiOp};
 use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::{create_persistent_op, none_if_unreadable};
 use crate::tasks::layout::Layout;
-use crate::tasks::master::reclaim::{Keep, Reclaim, vanished_failure};
+use crate::tasks::operations::reclaim::{Keep, Reclaim, vanished_failure};
 use crate::tasks::record::{DEFAULT_MAX_ATTEMPTS, TaskId};
 
 /// Returns the orphaned tasks of `worker` to the queue.

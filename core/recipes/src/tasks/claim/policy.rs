@@ -1,4 +1,4 @@
-//! Applies the rules of `placement` and `master::isolation` to claims. This module performs no I/O.
+//! Applies the rules of `placement` and `isolation` to claims. This module performs no I/O.
 //!
 //! A dispatcher cannot give a task to another worker. It can only leave the task in the queue, and
 //! it cannot know whether a registered worker is asking for tasks. It therefore leaves a retry to
@@ -12,11 +12,11 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use crate::tasks::master::backlog::{Backlog, Ready};
-use crate::tasks::master::isolation::{ISOLATION_PATIENCE, Suspects, Suspicion, TaskKind};
-use crate::tasks::placement::{Health, RECONSIDER_INTERVAL, Throttle, acceptable};
+use crate::tasks::model::isolation::{ISOLATION_PATIENCE, Suspects, Suspicion, TaskKind};
+use crate::tasks::model::placement::{Health, RECONSIDER_INTERVAL, Throttle, acceptable};
+use crate::tasks::operations::settlement::Settlement;
+use crate::tasks::record::needs::can_run;
 use crate::tasks::record::{TaskHead, TaskId, WorkerHead};
-use crate::tasks::settlement::Settlement;
-use crate::tasks::worker::needs::can_run;
 
 /// The longest time for which a worker leaves the retry of a task that it has failed to others.
 const RETRY_PATIENCE: Duration = Duration::from_secs(5);

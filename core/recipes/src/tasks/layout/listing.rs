@@ -10,8 +10,8 @@ use pinfold_client::{Client, Error, Stat};
 
 use crate::base::retry::Backoff;
 use crate::base::znode::none_if_missing;
-use crate::tasks::master::compact::CompactId;
 use crate::tasks::record::TaskId;
+use crate::tasks::record::compact::CompactId;
 
 /// The page length for a caller that needs every task.
 pub(crate) const FULL_PAGE: u16 = 4_096;

@@ -36,13 +36,12 @@ pub(crate) use self::ready::{Ready, decode_ready};
 use self::slot::{Metadata, Profiles, Slot, Source};
 use crate::base::packed_map::PackedMap;
 use crate::base::payload::MAX_PAYLOAD;
-use crate::tasks::clock::delays::Delays;
-use crate::tasks::clock::poller::ClockReading;
 use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::{FULL_PAGE, Listing};
-use crate::tasks::master::compact::{CompactId, Moment};
-use crate::tasks::master::deadlines::EXPIRY_RETRY_DELAY;
+use crate::tasks::model::deadlines::EXPIRY_RETRY_DELAY;
+use crate::tasks::model::delays::{ClockReading, Delays};
 use crate::tasks::record::TaskId;
+use crate::tasks::record::compact::{CompactId, Moment};
 
 /// The number of assignments between two promotions. To prevent starvation, a promotion moves the
 /// longest-waiting task to the front regardless of its priority.

@@ -23,21 +23,21 @@ use crate::base::retry::Backoff;
 use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::parent;
 use crate::lock::election::Leadership;
-use crate::tasks::clock::poller::ClockPoller;
-use crate::tasks::clock::refresh_server_time;
-use crate::tasks::layout::{Layout, QueueNode};
+use crate::tasks::layout::{Layout, QueueNode, RecordKind};
 use crate::tasks::master::assignment_request::Answer;
 use crate::tasks::master::event::MasterEvent;
+use crate::tasks::master::expiry::{Expiry, Policy};
 use crate::tasks::master::limiter::WindowWrite;
-use crate::tasks::master::reclaim::Reclaimed;
+use crate::tasks::master::pins::Pins;
 use crate::tasks::master::requests::{InFlight, Reply, Requests, is_deposed};
 use crate::tasks::master::scheduler::{Action, AssignFailure, Scheduler};
+use crate::tasks::master::schedules::Submitter;
 use crate::tasks::master::strategy::Strategy;
+use crate::tasks::operations::clock::poller::ClockPoller;
+use crate::tasks::operations::clock::refresh_server_time;
+use crate::tasks::operations::reclaim::Reclaimed;
+use crate::tasks::operations::retention::RetentionSweep;
 use crate::tasks::record::{DeadHead, TaskId};
-use crate::tasks::retention::expiry::{Expiry, Policy};
-use crate::tasks::retention::{RecordKind, RetentionSweep};
-use crate::tasks::schedule::submitter::Submitter;
-use crate::tasks::workflow::pins::Pins;
 
 /// The number of replies and actions after which the loop yields. Its thread may also have to send
 /// the heartbeats of every session in the process.

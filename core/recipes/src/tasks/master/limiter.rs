@@ -16,8 +16,8 @@ use tokio::time::Instant;
 
 use self::windows::Windows;
 pub(crate) use self::windows::{WindowWrite, WriteKind};
-use crate::tasks::key_limit::KeyLimit;
 use crate::tasks::record::TaskId;
+use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::window::WindowRecord;
 
 /// The time that a worker has to report that the handler of a revoked task is still running. A

@@ -23,15 +23,15 @@ use crate::base::session::{
     wait_for_end, wait_for_stop,
 };
 use crate::lock::election::{LeaderElection, Leadership};
-use crate::tasks::clock::poller::ClockPoller;
 use crate::tasks::layout::Layout;
 use crate::tasks::master::assignment_request::Answer;
 use crate::tasks::master::event::MasterEvent;
+use crate::tasks::master::expiry::Policy;
 use crate::tasks::master::leader_loop::{LeaderLoop, TermEnd};
 use crate::tasks::master::strategy::{LeastLoaded, Strategy};
+use crate::tasks::operations::clock::poller::ClockPoller;
+use crate::tasks::operations::identity::resolve_id;
 use crate::tasks::record::{DEFAULT_MAX_ATTEMPTS, TaskId};
-use crate::tasks::retention::expiry::Policy;
-use crate::tasks::worker::identity::resolve_id;
 
 /// The configuration of a [`Master`].
 #[derive(Clone, Debug)]

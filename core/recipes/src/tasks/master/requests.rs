@@ -19,25 +19,27 @@ use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::{decode, encode};
 use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::{create_persistent_op, none_if_missing};
-use crate::tasks::dead_letter::unreadable_letter_op;
-use crate::tasks::key_limit::KeyLimit;
 use crate::tasks::layout::Layout;
 use crate::tasks::master::backlog::{Expired, Ready, decode_ready};
-use crate::tasks::master::compact::CompactId;
-use crate::tasks::master::deadlines::{FoundStarts, Overdue};
 use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::limiter::{WindowWrite, WriteKind};
-use crate::tasks::master::reclaim::{Keep, Reclaim, Reclaimed, vanished_failure};
 use crate::tasks::master::scheduler::Action;
+use crate::tasks::master::step::{Finding, Step, StepRunner};
 use crate::tasks::master::workers::AssignmentTerms;
+use crate::tasks::model::deadlines::{FoundStarts, Overdue};
+use crate::tasks::operations::clock::now;
+use crate::tasks::operations::dead_letter::unreadable_letter_op;
+use crate::tasks::operations::reclaim::{Keep, Reclaim, Reclaimed, vanished_failure};
+use crate::tasks::operations::settlement::{
+    AttemptFailure, commit_settlement, expire_waiting_task, is_conflict_at,
+};
+use crate::tasks::record::compact::CompactId;
+use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::starts::StartRecord;
 use crate::tasks::record::{
     Cause, DeadHead, TaskHead, TaskId, WorkerHead, assigned_head, create_assignment_ops,
+    worker_head,
 };
-use crate::tasks::settlement::{
-    AttemptFailure, commit_settlement, expire_waiting_task, is_conflict_at,
-};
-use crate::tasks::workflow::step::{Finding, Step, StepRunner};
 
 /// The minimum delay before reassigning a task that a worker declined or failed. Without this
 /// delay, a queue with a single worker could reassign the same task to that worker in a tight loop.
@@ -185,7 +187,7 @@ impl<'a> Requests<'a> {
 
     fn assign(&self, worker: String, ready: Ready, window: Option<WindowWrite>) -> Request {
         let mut head =
-            TaskHead { offer: ready.head.offer, ..assigned_head(self.client, &ready.head) };
+            TaskHead { offer: ready.head.offer, ..assigned_head(&ready.head, now(self.client)) };
         if let Some(limit) = &ready.limit {
             limit.add_to(&mut head.needs);
         }
@@ -449,11 +451,6 @@ pub(crate) async fn decode_task(
 /// always the first operation.
 pub(crate) fn is_deposed(error: &Error) -> bool {
     is_conflict_at(error, 0)
-}
-
-/// Decodes a worker's registration. Returns `None` if the data is not a valid record.
-pub(crate) fn worker_head(data: &Bytes) -> Option<WorkerHead> {
-    decode::<WorkerHead>(data).ok().map(|(head, _)| head)
 }
 
 /// Decodes the terms of an assignment. Returns `None` if the data is not a valid record.

@@ -21,17 +21,17 @@ use tokio::time::Instant;
 pub(crate) use self::action::{Action, AssignFailure};
 use self::owners::Owners;
 pub(crate) use self::scan::{FoundAssignment, Scan};
-use crate::tasks::clock::poller::ClockReading;
 use crate::tasks::layout::QueueNode;
 use crate::tasks::master::assignment_request::AssignmentRequests;
 use crate::tasks::master::backlog::unknown::UnknownFunctions;
 use crate::tasks::master::backlog::{Backlog, ReadMarks, Ready};
-use crate::tasks::master::deadlines::{Deadlines, FoundStarts, Overdue};
 use crate::tasks::master::event::MasterEvent;
+use crate::tasks::master::graph::Graph;
 use crate::tasks::master::limiter::{Limiter, WindowWrite};
 use crate::tasks::master::workers::{AssignmentTerms, Workers};
+use crate::tasks::model::deadlines::{Deadlines, FoundStarts, Overdue};
+use crate::tasks::model::delays::ClockReading;
 use crate::tasks::record::{Cause, TaskId, WorkerHead};
-use crate::tasks::workflow::graph::Graph;
 
 /// The maximum number of waiting tasks that are read concurrently.
 const FETCH_WINDOW: usize = 256;

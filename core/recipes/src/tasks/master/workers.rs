@@ -7,15 +7,15 @@ use std::time::Duration;
 use rustc_hash::{FxHashMap, FxHashSet};
 use tokio::time::Instant;
 
-use crate::tasks::key_limit::KeyLimit;
 use crate::tasks::master::backlog::{AbilitySets, LaneId, Ready};
-use crate::tasks::master::isolation::{ISOLATION_PATIENCE, Suspects, Suspicion};
 use crate::tasks::master::strategy::{Strategy, WaitingTask, WorkerLoad};
-use crate::tasks::placement::{Objection, Throttle, acceptable, preferred};
+use crate::tasks::model::isolation::{ISOLATION_PATIENCE, Suspects, Suspicion};
+use crate::tasks::model::offers::MAX_PREFETCHED_PAYLOAD;
+use crate::tasks::model::placement::{Objection, Throttle, acceptable, preferred};
+use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::links::Links;
+use crate::tasks::record::needs::can_run;
 use crate::tasks::record::{Limits, TaskHead, TaskId, WorkerHead};
-use crate::tasks::worker::needs::can_run;
-use crate::tasks::worker::prefetch::MAX_PREFETCHED_PAYLOAD;
 
 /// The longest time for which a retry waits for a busy worker that has not failed the task.
 pub(crate) const RETRY_PATIENCE: Duration = Duration::from_secs(30);

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::TaskHead;
-use crate::tasks::master::compact::CompactId;
+use crate::tasks::record::compact::CompactId;
 
 pub(crate) const PREFIX: &str = "workflow:";
 

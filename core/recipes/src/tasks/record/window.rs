@@ -9,8 +9,8 @@ use std::time::Duration;
 use pinfold_client::Stat;
 use serde::{Deserialize, Serialize};
 
-use crate::tasks::key_limit::MAX_PERIOD_MS;
 use crate::tasks::record::is_default;
+use crate::tasks::record::key_limit::MAX_PERIOD_MS;
 
 /// The starts of one key that count against its limit for one period.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,10 +1,8 @@
-//! The options, events, assignments and failures that make up a worker's public interface.
+//! The options, events and assignments that make up a worker's public interface.
 
 use bytes::Bytes;
-use pinfold_client::{Error, ErrorKind};
 
-use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, TaskId, WorkerHead};
-use crate::tasks::settlement::{AttemptFailure, Settlement};
+use crate::tasks::record::{Cause, TaskId, WorkerHead};
 
 /// The configuration of a [`Worker`](crate::Worker).
 #[derive(Clone, Debug)]
@@ -106,44 +104,6 @@ impl TaskRef for (TaskId, i64) {
 
     fn token(&self) -> Option<i64> {
         Some(self.1)
-    }
-}
-
-/// The reason why an attempt failed. Converting a string produces a retryable failure.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Failure {
-    /// A human-readable description, which is truncated to 4,096 bytes when it is stored.
-    pub reason: String,
-    /// Whether the task may be retried. If this is `false`, the task becomes a dead letter
-    /// immediately.
-    pub retryable: bool,
-}
-
-impl Failure {
-    /// Creates a failure that is not retried.
-    pub fn fatal(reason: impl Into<String>) -> Failure {
-        Failure { retryable: false, ..Failure::from(reason) }
-    }
-
-    /// Converts the error for a rejected result into a failure. If the result was too large, the
-    /// failure is not retryable, because another attempt would exceed the limit again.
-    pub(crate) fn from_rejection(rejection: &Error) -> Failure {
-        let retryable = rejection.kind() != ErrorKind::InvalidArgument;
-        Failure { retryable, ..Failure::from(rejection.to_string()) }
-    }
-
-    /// Converts the failure into a settlement. `trace` is the stack trace for the log and the dead
-    /// letter, and may be empty.
-    pub(crate) fn into_settlement(self, trace: String) -> Settlement {
-        let Failure { reason, retryable } = self;
-        let failure = AttemptFailure::new(Cause::Failed, reason, DEFAULT_MAX_ATTEMPTS);
-        Settlement::Failed(AttemptFailure { retryable, trace, ..failure })
-    }
-}
-
-impl<T: Into<String>> From<T> for Failure {
-    fn from(reason: T) -> Failure {
-        Failure { reason: reason.into(), retryable: true }
     }
 }
 

@@ -8,9 +8,10 @@ use futures::future::BoxFuture;
 use pinfold_client::Error;
 
 use crate::base::session::invalid_argument;
-use crate::tasks::worker::assignment::{Assignment, Failure};
+use crate::tasks::operations::settlement::Failure;
+use crate::tasks::record::needs::function_ability;
+use crate::tasks::worker::assignment::Assignment;
 use crate::tasks::worker::handler::Handler;
-use crate::tasks::worker::needs::function_ability;
 
 type Function = Box<dyn Fn(Assignment) -> BoxFuture<'static, Result<Bytes, Failure>> + Send + Sync>;
 

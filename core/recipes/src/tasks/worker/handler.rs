@@ -8,7 +8,8 @@ use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
 use tokio::task::{AbortHandle, Id, JoinError, JoinSet};
 
-use crate::tasks::worker::assignment::{Assignment, Failure, WorkerEvent};
+use crate::tasks::operations::settlement::Failure;
+use crate::tasks::worker::assignment::{Assignment, WorkerEvent};
 use crate::tasks::worker::worker::Worker;
 
 /// An asynchronous function that runs tasks. It may be called for several tasks concurrently.

@@ -8,8 +8,8 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
 
 use crate::base::events::EventQueue;
+use crate::tasks::operations::settlement::{HeldTask, Settlement};
 use crate::tasks::record::{Cause, TaskHead};
-use crate::tasks::settlement::{HeldTask, Settlement};
 use crate::tasks::worker::assignment::{FailedAttempt, WorkerEvent};
 use crate::tasks::worker::prefetch::{Prefetch, TICK};
 use crate::tasks::worker::table::TaskTable;

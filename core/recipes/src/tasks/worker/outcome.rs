@@ -5,10 +5,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_client::Error;
 
-use crate::tasks::master::compact::CompactId;
+use crate::tasks::operations::settlement::{Failure, Settlement};
 use crate::tasks::record::TaskId;
-use crate::tasks::settlement::Settlement;
-use crate::tasks::worker::assignment::{Failure, TaskRef};
+use crate::tasks::record::compact::CompactId;
+use crate::tasks::worker::assignment::TaskRef;
 use crate::tasks::worker::worker::Worker;
 
 /// The way in which a handler ended.

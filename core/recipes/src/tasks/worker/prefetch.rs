@@ -20,9 +20,6 @@ const MIN_FINISHED: u32 = 32;
 const MAX_DEPTH: usize = 1_024;
 /// The number of consecutive failed attempts that ends prefetching.
 const MAX_FAILURES: u32 = 5;
-/// The size of the largest payload that is prefetched, in bytes. This bounds the memory of a worker
-/// whose small tasks are followed by large ones.
-pub(crate) const MAX_PREFETCHED_PAYLOAD: usize = 16 << 10;
 
 #[derive(Debug)]
 pub(crate) struct Prefetch {

@@ -11,8 +11,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::coop::unconstrained;
 
 use crate::base::session::{ErrorClass, classify, wait_for_stop};
-use crate::tasks::settlement::{HeldTask, Settlement};
-use crate::tasks::worker::assignment::Failure;
+use crate::tasks::operations::settlement::{Failure, HeldTask, Settlement};
 use crate::tasks::worker::held_tasks::HeldTasks;
 
 /// The action that a worker takes if the server permanently rejects a settlement.

@@ -9,25 +9,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::tasks::record::{Limits, TaskId};
-
-/// The time within which the application must start a task that was assigned to its worker.
-///
-/// After this time, the worker returns the task to the queue without using an attempt, and accepts
-/// no tasks until the application responds.
-pub const OFFER_TIMEOUT: Duration = Duration::from_secs(3);
+use crate::tasks::record::TaskId;
 
 /// The time that the handler of a revoked task has to return, before the worker logs a warning and
 /// advertises less capacity.
 const REVOCATION_GRACE: Duration = Duration::from_millis(500);
-
-/// Returns how long a started task with these limits may wait for its handler.
-///
-/// The limits run from the recorded start, so the handler must keep most of the shortest one.
-pub(crate) fn delivery_timeout(limits: Limits) -> Duration {
-    let limits = [limits.close, limits.beat].into_iter().filter(|limit_ms| *limit_ms > 0);
-    limits.map(|limit_ms| Duration::from_millis(limit_ms) / 4).fold(OFFER_TIMEOUT, Duration::min)
-}
 
 /// Identifies an assignment by its fencing token and its task. Keys sort in order of assignment.
 pub(crate) type AssignmentKey = (i64, TaskId);

@@ -22,13 +22,14 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::base::failpoint::{Failpoint, is_planted};
-use crate::tasks::key_limit::KeyLimit;
+use crate::tasks::model::offers::OFFER_TIMEOUT;
+use crate::tasks::operations::settlement::{HeldTask, Settlement};
 use crate::tasks::record::TaskId;
-use crate::tasks::settlement::{HeldTask, Settlement};
+use crate::tasks::record::key_limit::KeyLimit;
+use crate::tasks::record::needs::function_name;
 use crate::tasks::worker::assignment::Assignment;
-use crate::tasks::worker::needs::function_name;
 use crate::tasks::worker::prefetch::{Prefetch, TICK};
-use crate::tasks::worker::slots::{AssignmentKey, OFFER_TIMEOUT, Slots};
+use crate::tasks::worker::slots::{AssignmentKey, Slots};
 
 #[derive(Debug)]
 enum Stage {

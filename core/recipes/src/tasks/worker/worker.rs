@@ -21,17 +21,17 @@ use crate::base::guard::is_alive;
 use crate::base::payload::check_size_limit;
 use crate::base::session::{ErrorClass, claim_lost, classify};
 use crate::tasks::layout::Layout;
-use crate::tasks::master::reclaim::vanished_failure;
+use crate::tasks::model::offers::{OFFER_TIMEOUT, delivery_timeout};
+use crate::tasks::operations::identity::resolve_id;
+use crate::tasks::operations::reclaim::vanished_failure;
+use crate::tasks::operations::settlement::{AttemptFailure, Failure, HeldTask, Settlement};
 use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, MAX_PROGRESS, TaskId};
-use crate::tasks::settlement::{AttemptFailure, HeldTask, Settlement};
 use crate::tasks::worker::assignment::{
-    Assignment, FailedAttempt, Failure, TaskRef, WorkerEvent, WorkerOptions,
+    Assignment, FailedAttempt, TaskRef, WorkerEvent, WorkerOptions,
 };
 use crate::tasks::worker::held_tasks::HeldTasks;
-use crate::tasks::worker::identity::resolve_id;
 use crate::tasks::worker::prefetch::Prefetch;
 use crate::tasks::worker::settler::{OnRejection, Request, Settler};
-use crate::tasks::worker::slots::{OFFER_TIMEOUT, delivery_timeout};
 use crate::tasks::worker::table::TaskTable;
 use crate::tasks::worker::worker_loop::{Demand, Intake, WorkerLoop, register};
 

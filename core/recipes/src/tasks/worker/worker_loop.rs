@@ -33,8 +33,8 @@ use crate::base::session::{
 };
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::layout::Layout;
+use crate::tasks::operations::settlement::{HeldTask, Settlement};
 use crate::tasks::record::{Cause, TaskHead, TaskId};
-use crate::tasks::settlement::{HeldTask, Settlement};
 use crate::tasks::worker::assignment::{WorkerEvent, WorkerOptions};
 use crate::tasks::worker::held_tasks::HeldTasks;
 use crate::tasks::worker::pause_marker;

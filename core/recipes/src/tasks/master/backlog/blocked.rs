@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use tokio::time::Instant;
 
 use super::{Backlog, Ready, Slot, Source, size};
-use crate::tasks::master::compact::CompactId;
+use crate::tasks::record::compact::CompactId;
 
 /// The records of blocked tasks may take this fraction of the budget, in addition to it.
 const BUDGET_FRACTION: usize = 4;

@@ -7,8 +7,8 @@
 use std::collections::btree_map::Entry;
 
 use super::{Backlog, Metadata, Ready};
-use crate::tasks::master::compact::CompactId;
 use crate::tasks::record::TaskId;
+use crate::tasks::record::compact::CompactId;
 
 impl Backlog {
     /// Adds a task whose record has been read to its lane.

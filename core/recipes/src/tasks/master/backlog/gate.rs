@@ -13,8 +13,8 @@ use super::{
     Backlog, LaneId, MIN_WAIT_FOR_PROMOTION, Metadata, PROMOTION_INTERVAL, Rank, Ready, Slot, size,
 };
 use crate::base::packed_map::PackedMap;
-use crate::tasks::key_limit::KeyLimit;
-use crate::tasks::master::compact::{CompactId, Moment};
+use crate::tasks::record::compact::{CompactId, Moment};
+use crate::tasks::record::key_limit::KeyLimit;
 
 /// The maximum number of one queue's tasks that are in the lanes at once. This bounds the work when
 /// the key's room changes.

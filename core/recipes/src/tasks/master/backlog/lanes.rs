@@ -9,10 +9,10 @@ use std::sync::Arc;
 
 use super::{Ready, size};
 use crate::base::packed_map::PackedMap;
-use crate::tasks::master::compact::{CompactId, Moment};
-use crate::tasks::master::isolation::TaskKind;
+use crate::tasks::model::isolation::TaskKind;
 use crate::tasks::record::TaskHead;
-use crate::tasks::worker::needs::can_run;
+use crate::tasks::record::compact::{CompactId, Moment};
+use crate::tasks::record::needs::can_run;
 
 /// The sort key of a due task. The task with the smallest rank is assigned first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

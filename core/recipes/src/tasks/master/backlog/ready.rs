@@ -7,9 +7,9 @@ use bytes::Bytes;
 use pinfold_client::{Client, Stat};
 
 use crate::base::payload::decode;
-use crate::tasks::clock::delays::DueTime;
-use crate::tasks::clock::now;
-use crate::tasks::key_limit::KeyLimit;
+use crate::tasks::model::delays::DueTime;
+use crate::tasks::operations::clock::now;
+use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::{TaskHead, TaskId};
 
 /// The estimated memory of a cached record without its payload, in bytes.

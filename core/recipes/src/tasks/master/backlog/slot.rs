@@ -12,8 +12,8 @@ use tokio::time::Instant;
 
 use super::lanes::{Class, LaneId, LaneKey, Rank};
 use super::{MIN_WAIT_FOR_PROMOTION, Ready, size};
-use crate::tasks::key_limit::KeyLimit;
-use crate::tasks::master::compact::{CompactId, Moment};
+use crate::tasks::record::compact::{CompactId, Moment};
+use crate::tasks::record::key_limit::KeyLimit;
 
 /// The unit in which the size of a record is stored, in bytes.
 const SIZE_UNIT: usize = 256;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::Backlog;
-use crate::tasks::worker::needs::{function_ability, function_name};
+use crate::tasks::record::needs::{function_ability, function_name};
 
 /// The time between two checks. A function is reported if it is missing in two checks in a row,
 /// which gives its worker time to start.
@@ -58,7 +58,7 @@ mod tests {
 
     use super::*;
     use crate::tasks::master::backlog::lanes::LaneKey;
-    use crate::tasks::master::isolation::TaskKind;
+    use crate::tasks::model::isolation::TaskKind;
 
     #[test]
     fn function_is_reported_once_if_it_stays_unknown() {

@@ -12,12 +12,12 @@ use crate::base::bulk::window;
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::decode;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
-use crate::tasks::clock::now;
-use crate::tasks::master::requests::{assignment_terms, worker_head};
+use crate::tasks::master::requests::assignment_terms;
 use crate::tasks::master::scheduler::{FoundAssignment, Scan};
-use crate::tasks::record::TaskId;
+use crate::tasks::operations::clock::now;
 use crate::tasks::record::starts::StartRecord;
 use crate::tasks::record::window::WindowRecord;
+use crate::tasks::record::{TaskId, worker_head};
 
 /// The maximum number of concurrent reads during a scan. A queue can have more znodes than the
 /// client allows requests in flight.

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::tasks::key_limit::KeyLimit;
+use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::window::WindowRecord;
 
 /// The number of groups up to which each start keeps its exact time.

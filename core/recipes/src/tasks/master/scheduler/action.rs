@@ -1,11 +1,11 @@
 //! The scheduler's output, and the ways in which an assignment can fail.
 
 use crate::tasks::master::backlog::{Expired, Ready};
-use crate::tasks::master::deadlines::Overdue;
 use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::limiter::WindowWrite;
+use crate::tasks::master::step::Step;
+use crate::tasks::model::deadlines::Overdue;
 use crate::tasks::record::TaskId;
-use crate::tasks::workflow::step::Step;
 
 /// An action for the leader loop to execute.
 #[derive(Clone, Debug, PartialEq)]

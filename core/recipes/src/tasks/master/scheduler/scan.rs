@@ -8,10 +8,10 @@ use tokio::time::Instant;
 use super::{Action, FETCH_WINDOW, READY_BYTES, Scheduler};
 use crate::tasks::master::backlog::Backlog;
 use crate::tasks::master::event::MasterEvent;
+use crate::tasks::master::graph::Graph;
 use crate::tasks::master::workers::{AssignmentTerms, WorkerState};
 use crate::tasks::record::window::WindowRecord;
 use crate::tasks::record::{TaskId, WorkerHead};
-use crate::tasks::workflow::graph::Graph;
 
 /// The details of an assignment that a scan found.
 #[derive(Clone, Debug)]

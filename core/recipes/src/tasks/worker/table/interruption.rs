@@ -6,9 +6,9 @@ use pinfold_client::Client;
 use tokio::time::Instant;
 
 use super::{Stage, TaskTable};
-use crate::tasks::key_limit::KeyLimit;
+use crate::tasks::operations::settlement::{HeldTask, Settlement};
+use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::{TaskHead, TaskId};
-use crate::tasks::settlement::{HeldTask, Settlement};
 
 impl TaskTable {
     /// Refuses the tasks that are not running, and interrupts the running ones for which `settle`

@@ -9,23 +9,18 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use futures::future::join_all;
 use pinfold_client::ErrorCode::NoAuth;
-use pinfold_client::{Client, Error, MultiOp};
+use pinfold_client::{Client, Error};
 
 use super::Worker;
 use crate::base::bulk::window;
 use crate::base::payload::max_payload;
 use crate::base::retry::retry_on_disconnect;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
-use crate::tasks::key_limit::KeyLimit;
-use crate::tasks::master::requests::worker_head;
-use crate::tasks::record::{TaskHead, WorkerHead, create_task_ops};
-use crate::tasks::settlement::{HeldTask, Settlement};
-use crate::tasks::worker::assignment::{Failure, TaskRef};
-use crate::tasks::worker::needs::can_run;
-
-/// The delay of a task that returns to a worker that has declined it before. That happens while the
-/// other workers are paused, or under a master of an earlier release.
-const REPEAT_DELAY_MS: u64 = 1_000;
+use crate::tasks::operations::settlement::{Failure, HeldTask, Misfit, Settlement};
+use crate::tasks::record::key_limit::KeyLimit;
+use crate::tasks::record::needs::can_run;
+use crate::tasks::record::{WorkerHead, worker_head};
+use crate::tasks::worker::assignment::TaskRef;
 
 /// The maximum size of the list in a task's header, in bytes of JSON. The header must fit into a
 /// znode beside the largest payload, so no further worker is tried beyond this limit.
@@ -66,32 +61,6 @@ impl Worker {
         };
         let misfit = Misfit { declined_by, payload, is_delayed };
         self.settle(held, Settlement::Unfit(Box::new(misfit))).await.map(|()| true)
-    }
-}
-
-/// The changes to a task that returns to the queue because it does not fit a worker's function.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Misfit {
-    declined_by: BTreeMap<String, i64>,
-    /// The payload that replaces the task's own.
-    payload: Option<Bytes>,
-    is_delayed: bool,
-}
-
-impl Misfit {
-    /// Returns the operations that put `task`, whose header is `head`, back into the queue.
-    pub(crate) fn ops(&self, task: &HeldTask, head: &TaskHead, now_ms: i64) -> Vec<MultiOp> {
-        let (from, declined_by) = (task.worker.clone(), self.declined_by.clone());
-        let mut next = TaskHead { from, declined_by, unstarted: true, ..head.clone() };
-        if self.is_delayed {
-            next.delay = REPEAT_DELAY_MS;
-            next.not_before = now_ms.saturating_add_unsigned(REPEAT_DELAY_MS);
-        }
-        if self.payload.is_some() {
-            next.links = head.links.without_placeholders();
-        }
-        let payload = self.payload.as_ref().unwrap_or(&task.payload);
-        create_task_ops(task.layout.task(&task.task), &next, payload)
     }
 }
 

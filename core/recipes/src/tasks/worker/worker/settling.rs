@@ -7,8 +7,8 @@ use tokio::sync::oneshot;
 use super::Worker;
 use crate::base::payload::check_payload;
 use crate::base::session::claim_lost;
-use crate::tasks::settlement::Settlement;
-use crate::tasks::worker::assignment::{Failure, TaskRef};
+use crate::tasks::operations::settlement::{Failure, Settlement};
+use crate::tasks::worker::assignment::TaskRef;
 use crate::tasks::worker::settler::{OnRejection, Reply, Request, failure_for};
 
 impl Worker {

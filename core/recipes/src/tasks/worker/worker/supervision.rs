@@ -9,12 +9,12 @@ use tokio::time::Instant;
 use super::Worker;
 use crate::base::guard::{deadline, is_alive, safety_margin};
 use crate::base::session::has_ended;
-use crate::tasks::key_limit::KeyLimit;
+use crate::tasks::model::offers::{OFFER_TIMEOUT, delivery_timeout};
+use crate::tasks::operations::settlement::{AttemptFailure, Settlement};
+use crate::tasks::record::key_limit::KeyLimit;
+use crate::tasks::record::needs::function_ability;
 use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, TaskHead};
-use crate::tasks::settlement::{AttemptFailure, Settlement};
 use crate::tasks::worker::assignment::{TaskRef, WorkerOptions};
-use crate::tasks::worker::needs::function_ability;
-use crate::tasks::worker::slots::{OFFER_TIMEOUT, delivery_timeout};
 use crate::tasks::worker::worker_loop::outage::may_run_through_outage;
 
 /// The conditions under which one attempt of a task runs.

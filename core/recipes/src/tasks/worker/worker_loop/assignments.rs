@@ -21,18 +21,18 @@ use crate::base::payload::{MAX_PAYLOAD, decode};
 use crate::base::retry::Backoff;
 use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::{none_if_missing, none_if_unreadable};
-use crate::tasks::dead_letter::unreadable_letter_op;
 use crate::tasks::layout::QueueNode;
-use crate::tasks::locate::revocation_reason;
+use crate::tasks::operations::dead_letter::unreadable_letter_op;
+use crate::tasks::operations::inputs::Unresolved;
+use crate::tasks::operations::locate::revocation_reason;
+use crate::tasks::operations::settlement::batcher::Batcher;
+use crate::tasks::operations::settlement::{HeldTask, Settlement, commit_settlement};
+use crate::tasks::record::needs::has_function;
 use crate::tasks::record::starts::StartRecord;
 use crate::tasks::record::{Cause, TaskHead, TaskId};
-use crate::tasks::settlement::batcher::Batcher;
-use crate::tasks::settlement::{HeldTask, Settlement, commit_settlement};
 use crate::tasks::worker::assignment::WorkerEvent;
 use crate::tasks::worker::held_tasks::HeldTasks;
-use crate::tasks::worker::needs::has_function;
 use crate::tasks::worker::table::TaskTable;
-use crate::tasks::workflow::inputs::Unresolved;
 
 impl WorkerLoop {
     /// Follows the worker's assignments until the session ends or the server rejects a request.

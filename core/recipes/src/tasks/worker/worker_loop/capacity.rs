@@ -9,10 +9,9 @@ use super::{Intake, WorkerLoop};
 use crate::base::payload::encode;
 use crate::base::registration::Registration;
 use crate::base::retry::{retry_on_disconnect, retry_until_room};
-use crate::tasks::master::requests::worker_head;
-use crate::tasks::record::WorkerHead;
-use crate::tasks::settlement::Settlement;
-use crate::tasks::worker::identity::is_generated;
+use crate::tasks::operations::identity::is_generated;
+use crate::tasks::operations::settlement::Settlement;
+use crate::tasks::record::{WorkerHead, worker_head};
 use crate::tasks::worker::pause_marker;
 use crate::tasks::worker::table::TaskTable;
 

@@ -16,9 +16,9 @@ use tokio::time::sleep;
 use super::WorkerLoop;
 use crate::base::guard::{is_alive, wait_for_session_lapse};
 use crate::base::session::has_ended;
-use crate::tasks::key_limit::KeyLimit;
+use crate::tasks::operations::settlement::{AttemptFailure, Settlement};
+use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, TaskHead};
-use crate::tasks::settlement::{AttemptFailure, Settlement};
 use crate::tasks::worker::table::TaskTable;
 
 /// How often a worker checks whether an outage has ended. A late response changes no session state,

@@ -11,10 +11,10 @@ use tokio::time::sleep;
 use super::WorkerLoop;
 use crate::base::payload::encode;
 use crate::base::session::{ErrorClass, classify};
+use crate::tasks::operations::settlement::batcher::{Batcher, batch_limit};
+use crate::tasks::operations::settlement::is_conflict_at;
 use crate::tasks::record::TaskId;
 use crate::tasks::record::starts::StartRecord;
-use crate::tasks::settlement::batcher::{Batcher, batch_limit};
-use crate::tasks::settlement::is_conflict_at;
 use crate::tasks::worker::slots::AssignmentKey;
 
 /// The delay before a write is repeated that the server rejected, for example because of a quota.

@@ -1,11 +1,11 @@
 //! Tests of offers, suspects, retries and failing workers.
 
 use super::*;
-use crate::tasks::master::deadlines::WITHDRAWAL_DELAY;
-use crate::tasks::master::isolation::ISOLATION_PATIENCE;
 use crate::tasks::master::scheduler::planning::MAX_RANKING_DELAY;
 use crate::tasks::master::workers::RETRY_PATIENCE;
-use crate::tasks::placement::RECONSIDER_INTERVAL;
+use crate::tasks::model::deadlines::WITHDRAWAL_DELAY;
+use crate::tasks::model::isolation::ISOLATION_PATIENCE;
+use crate::tasks::model::placement::RECONSIDER_INTERVAL;
 
 const APART: Duration = Duration::from_secs(60);
 

@@ -1,7 +1,7 @@
 //! Tests of the records of tasks that wait for other tasks.
 
 use super::*;
-use crate::tasks::master::compact::CompactId;
+use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::links::Links;
 
 fn after_first(ready: &mut Ready) {

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::attempts::scheduler_with_offers;
 use super::*;
-use crate::tasks::key_limit::KeyLimit;
 use crate::tasks::master::limiter::{REPORT_DELAY, WriteKind};
+use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::window::WindowRecord;
 
 const SECOND: Duration = Duration::from_secs(1);

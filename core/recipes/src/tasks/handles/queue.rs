@@ -1,0 +1,485 @@
+//! The public interface for submitting, inspecting, managing and claiming tasks.
+
+pub(crate) mod backlog;
+mod cancellation;
+mod finished;
+mod pause;
+pub(crate) mod purge;
+
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use pinfold_client::{Client, Error};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep};
+
+use self::backlog::{Backlog, QueueReport};
+use self::cancellation::Cancellation;
+use crate::base::payload::max_payload;
+use crate::base::registration::validate_id;
+use crate::base::retry::{Backoff, retry_on_disconnect, retry_until_room};
+use crate::base::session::invalid_argument;
+use crate::tasks::claim::claim::Claim;
+use crate::tasks::claim::claimants::Claimants;
+use crate::tasks::handles::progress::{Progress, TaskProgress, read_progress};
+use crate::tasks::handles::results::{Results, TaskResult, parse_result, read_result};
+use crate::tasks::layout::{Layout, RecordKind};
+use crate::tasks::model::options::TaskOptions;
+use crate::tasks::model::options::key_policy::KeyPolicy;
+use crate::tasks::model::options::submit_options::SubmitOptions;
+use crate::tasks::operations::clock::{ensure_server_time, now, refresh_server_time};
+use crate::tasks::operations::identity::generate_id;
+use crate::tasks::operations::inputs::check_inputs;
+use crate::tasks::operations::locate::{Location, locate, wait_until_finished};
+use crate::tasks::operations::metrics::{QueueCounts, QueueMetrics, counts, dead_bytes, latencies};
+use crate::tasks::operations::status::{TaskStatus, WaitReason, wait_reason};
+use crate::tasks::operations::submission::{Sequencer, Submission, check_distinct_keys, task_of};
+use crate::tasks::record::{Cause, TaskHead, TaskId};
+
+/// How long to wait after submitting a task before checking that some worker can run it.
+const UNSERVED_CHECK_DELAY: Duration = Duration::from_secs(5);
+/// The minimum interval between checks for submitted tasks that no worker can run.
+const UNSERVED_CHECK_INTERVAL: Duration = Duration::from_secs(60);
+
+/// A handle to the task queue under one root znode.
+///
+/// Clones share their state. If the session expires, submissions and waits for results or progress
+/// continue in a new session. Any other call fails, and uses a new session when you repeat it.
+///
+/// To limit the duration of a call, wrap it in [`tokio::time::timeout`]. A call that writes may
+/// still take effect after its future is dropped.
+#[derive(Clone, Debug)]
+pub struct TaskQueue {
+    inner: Arc<Mutex<Arc<Inner>>>,
+}
+
+#[derive(Debug)]
+struct Inner {
+    client: Client,
+    layout: Layout,
+    /// The state of submissions, which outlives the session.
+    sequencer: Arc<Sequencer>,
+    claimants: OnceLock<Claimants>,
+    /// Allows one waiter at a time to check whether its task exists.
+    searches: Arc<Semaphore>,
+    /// The time at which `warn_if_unserved` last scheduled a check. This is used to limit the rate
+    /// of checks.
+    last_check: Mutex<Option<Instant>>,
+    /// The generated worker ID for claims that do not specify one.
+    generated_id: OnceLock<String>,
+}
+
+impl Inner {
+    fn new(client: Client, layout: Layout, sequencer: Arc<Sequencer>) -> Inner {
+        Inner {
+            client,
+            layout,
+            sequencer,
+            claimants: OnceLock::new(),
+            searches: Arc::new(Semaphore::new(1)),
+            last_check: Mutex::default(),
+            generated_id: OnceLock::new(),
+        }
+    }
+}
+
+impl TaskQueue {
+    /// Creates a handle to the queue under `root`. The first submission or claim creates the root
+    /// znode.
+    pub fn new(client: Client, root: &str) -> TaskQueue {
+        let inner = Inner::new(client.living(), Layout::new(root), Arc::default());
+        TaskQueue { inner: Arc::new(Mutex::new(Arc::new(inner))) }
+    }
+
+    /// Returns the state for the current session, and resets it if the session has been replaced.
+    fn inner(&self) -> Arc<Inner> {
+        let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
+        let client = inner.client.living();
+        if client != inner.client {
+            *inner = Arc::new(Inner::new(client, inner.layout.clone(), inner.sequencer.clone()));
+        }
+        inner.clone()
+    }
+
+    /// Returns the client of the current session and the queue's layout.
+    pub(crate) fn session(&self) -> (Client, Layout) {
+        let inner = self.inner();
+        (inner.client.clone(), inner.layout.clone())
+    }
+
+    /// Submits a task and returns its ID.
+    ///
+    /// If the reply is lost, the call finds its task again, in a new session if necessary. It never
+    /// creates a duplicate. With an idempotence key, the task is also created only once if it is
+    /// submitted repeatedly or by several clients.
+    ///
+    /// Concurrent calls on one handle and its clones create their tasks in the order in which the
+    /// futures are first polled, unless the connection is lost, the queue has been deleted or a
+    /// task has inputs.
+    ///
+    /// # Errors
+    /// Returns `INVALID_ARGUMENT` if the payload exceeds [`crate::MAX_PAYLOAD`] bytes, an option
+    /// is invalid or an input does not exist. Returns `QUEUE_FULL` if the queue has reached
+    /// [`TaskOptions::max_waiting`], and `QUOTA_EXCEEDED` if its quota or the servers are full.
+    /// Also fails if the server rejects a request, the client is closed or a new session cannot
+    /// connect.
+    ///
+    /// The error's outcome is `MaybeApplied` if the call cannot tell whether it created the task.
+    /// For example, the task may have finished and been deleted while the client was disconnected.
+    pub async fn submit_with(&self, payload: Bytes, options: TaskOptions) -> Result<TaskId, Error> {
+        self.submit_batch_with(vec![(payload, options)]).await.and_then(only_task)
+    }
+
+    /// Submits a task like [`TaskQueue::submit_with`], with the options as a struct.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::submit_with`].
+    pub async fn submit(&self, payload: Bytes, options: SubmitOptions) -> Result<TaskId, Error> {
+        self.submit_with(payload, options.into()).await
+    }
+
+    /// Submits several tasks in a pipeline and returns their IDs in the order of the payloads.
+    ///
+    /// Unless the connection is lost, the tasks are also numbered in that order.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::submit_with`]. The outcome is `MaybeApplied` if some
+    /// of the tasks may have been created.
+    pub async fn submit_many(&self, payloads: Vec<Bytes>) -> Result<Vec<TaskId>, Error> {
+        let plain = |payload| (payload, TaskOptions::new());
+        self.submit_batch_with(payloads.into_iter().map(plain).collect()).await
+    }
+
+    /// Submits several tasks like [`TaskQueue::submit_many`], but with separate options for each
+    /// task. If every task has its own key, the batch can safely be repeated after an error.
+    ///
+    /// # Errors
+    /// Returns `INVALID_ARGUMENT` if two different payloads have the same key, and otherwise the
+    /// same errors as [`TaskQueue::submit_many`].
+    pub async fn submit_batch_with(
+        &self,
+        batch: Vec<(Bytes, TaskOptions)>,
+    ) -> Result<Vec<TaskId>, Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        check_distinct_keys(&batch)?;
+        // The servers' time is only needed to compute when a delay ends.
+        if batch.iter().any(|(_, options)| options.delay_ms > 0) {
+            ensure_server_time(client, layout).await;
+        }
+        let limits = batch.iter().map(|(_, options)| options.max_waiting);
+        let max_waiting = limits.filter(|limit| *limit > 0).min().unwrap_or(0);
+        let policies = batch.iter().map(|(_, options)| options.key_policy());
+        let policies = policies.collect::<Result<_, Error>>()?;
+        let (now_ms, max_bytes) = (now(client), max_payload(client));
+        let records = batch
+            .into_iter()
+            .map(|(payload, options)| Ok((options.head(&payload, now_ms, max_bytes)?, payload)));
+        let records = records.collect::<Result<Vec<_>, Error>>()?;
+        check_inputs(client, layout, &records).await?;
+        self.submit_within(records, max_waiting.into(), policies).await
+    }
+
+    /// Submits several tasks like [`TaskQueue::submit_batch_with`], with the options as structs.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::submit_batch_with`].
+    pub async fn submit_batch(
+        &self,
+        batch: Vec<(Bytes, SubmitOptions)>,
+    ) -> Result<Vec<TaskId>, Error> {
+        let convert = |(payload, options)| (payload, TaskOptions::from(options));
+        self.submit_batch_with(batch.into_iter().map(convert).collect()).await
+    }
+
+    /// Submits a task for each header and payload.
+    pub(crate) async fn submit_records(
+        &self,
+        records: Vec<(TaskHead, Bytes)>,
+    ) -> Result<Vec<TaskId>, Error> {
+        self.submit_within(records, 0, Vec::new()).await
+    }
+
+    /// Submits `records` unless more than `max_waiting` tasks would be waiting. 0 is no limit.
+    async fn submit_within(
+        &self,
+        records: Vec<(TaskHead, Bytes)>,
+        max_waiting: u64,
+        policies: Vec<KeyPolicy>,
+    ) -> Result<Vec<TaskId>, Error> {
+        let Inner { client, layout, sequencer, .. } = &*self.inner();
+        let submission = Submission::new((client, layout), sequencer, records)?;
+        let tasks =
+            submission.with_max_waiting(max_waiting).with_key_policies(policies).run().await?;
+        tasks.last().into_iter().for_each(|task| self.warn_if_unserved(task));
+        Ok(tasks)
+    }
+
+    /// Schedules a delayed check of the task. The check logs a warning if the task is stuck because
+    /// the queue has no master or no suitable worker.
+    fn warn_if_unserved(&self, task: &TaskId) {
+        let (inner, now) = (self.inner(), Instant::now());
+        let mut last_check = inner.last_check.lock().unwrap_or_else(PoisonError::into_inner);
+        if last_check.is_some_and(|last| now.duration_since(last) < UNSERVED_CHECK_INTERVAL) {
+            return;
+        }
+        *last_check = Some(now);
+        let (inner, task) = (Arc::downgrade(&inner), task.clone());
+        tokio::spawn(async move {
+            sleep(UNSERVED_CHECK_DELAY).await;
+            let Some(inner) = inner.upgrade() else { return };
+            let (client, layout) = (&inner.client, &inner.layout);
+            let check = async {
+                match locate(client, layout, &task).await? {
+                    Some(found) => wait_reason(client, layout, &task, &found).await,
+                    None => Ok(WaitReason::default()),
+                }
+            };
+            if let Ok(WaitReason { reason, is_unserved: true }) = check.await {
+                let root = layout.root();
+                tracing::warn!(%task, root, "a submitted task is still waiting: {reason}");
+            }
+        });
+    }
+
+    /// Waits for a task to finish and returns its result.
+    ///
+    /// The call uses watches instead of polling, and continues in a new session if the session
+    /// expires. A dead letter is returned as a [`TaskResult`], not as an error.
+    ///
+    /// # Errors
+    /// Returns `NO_NODE` after a short delay if the task does not exist or is deleted before its
+    /// result has been read. Also fails if the server rejects a request, the client is closed or a
+    /// new session cannot connect.
+    pub async fn result(&self, task: &TaskId) -> Result<TaskResult, Error> {
+        Ok(self.result_with_cause(task).await?.0)
+    }
+
+    /// Waits for a task like [`TaskQueue::result`], and also returns the cause if the task failed.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::result`].
+    pub async fn result_with_cause(
+        &self,
+        task: &TaskId,
+    ) -> Result<(TaskResult, Option<Cause>), Error> {
+        let Inner { client, layout, searches, .. } = &*self.inner();
+        let (mut client, mut backoff) = (client.clone(), Backoff::new());
+        let mut expected = RecordKind::Done;
+        loop {
+            let waited = match read_result(&client, layout, task, expected).await {
+                Ok(Some(finished)) => return Ok(finished),
+                Ok(None) => wait_until_finished(&client, layout, task, searches).await,
+                Err(error) => Err(error),
+            };
+            match waited {
+                Ok((kind, Some(record))) => return Ok(parse_result(task.clone(), kind, &record)),
+                Ok((kind, None)) => expected = kind,
+                Err(error) => backoff.retry_in_any_session(&mut client, error).await?,
+            }
+        }
+    }
+
+    /// Returns the state of a task and its last failure, or `None` if the task does not exist or
+    /// has been forgotten.
+    ///
+    /// The call observes all writes that other sessions completed before it, and retries after a
+    /// disconnect.
+    ///
+    /// # Errors
+    /// Returns an error if the session ends or the server rejects a request.
+    pub async fn status(&self, task: &TaskId) -> Result<Option<TaskStatus>, Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        let found = retry_on_disconnect(client, || locate(client, layout, task)).await?;
+        let Some(found) = found else { return Ok(None) };
+        let wait =
+            retry_on_disconnect(client, || wait_reason(client, layout, task, &found)).await?;
+        Ok(Some(TaskStatus::new(task.clone(), found, wait.reason)))
+    }
+
+    /// Returns the name of a task's function, which is empty for an unnamed task. Returns `None` if
+    /// the task does not exist.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::status`].
+    #[doc(hidden)]
+    pub async fn name_of(&self, task: &TaskId) -> Result<Option<String>, Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        let found = retry_on_disconnect(client, || locate(client, layout, task)).await?;
+        Ok(found.map(|found| found.function_name().unwrap_or_default()))
+    }
+
+    /// Finds the task that has the idempotence key `key`.
+    pub(crate) async fn locate_by_key(
+        &self,
+        key: &str,
+    ) -> Result<Option<(TaskId, Location)>, Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        let path = layout.key(key);
+        let task = retry_on_disconnect(client, || task_of(client, layout, &path)).await?;
+        let Some(task) = task else { return Ok(None) };
+        let found = retry_on_disconnect(client, || locate(client, layout, &task)).await?;
+        Ok(found.map(|found| (task, found)))
+    }
+
+    /// Cancels a waiting or assigned task.
+    ///
+    /// The task becomes a dead letter with the given reason. If a worker holds the task, it loses
+    /// the task with [`crate::Cause::Cancelled`]. Returns `false` if the task had already finished
+    /// or does not exist.
+    ///
+    /// The call retries after a disconnect, and still returns `true` if only the reply was lost.
+    ///
+    /// # Errors
+    /// Returns an error if the session ends or the server rejects a request.
+    pub async fn cancel(&self, task: &TaskId, reason: &str) -> Result<bool, Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        Cancellation { client, layout, task, reason }.run().await
+    }
+
+    /// Returns a stream of all existing results and dead letters, followed by new ones as they are
+    /// created.
+    ///
+    /// The stream does not need a watch for each task. It continues on the next session if the
+    /// session expires, and yields `CLOSED` when the client is closed.
+    pub fn results(&self) -> Results {
+        let inner = self.inner();
+        Results::open(inner.client.clone(), inner.layout.clone())
+    }
+
+    /// Returns the task and worker counts without reading the tasks.
+    ///
+    /// # Errors
+    /// Returns an error if the connection is lost, the session ends or the client lacks read
+    /// permission.
+    pub async fn counts(&self) -> Result<QueueCounts, Error> {
+        let inner = self.inner();
+        counts(&inner.client, &inner.layout).await
+    }
+
+    /// Returns the queue's counts, the age of its oldest task, its latencies and its storage use.
+    ///
+    /// This reads up to 1,000 results and 10,000 waiting tasks, so avoid calling it as often as
+    /// every second. The call retries after a disconnect.
+    ///
+    /// # Errors
+    /// Returns an error if the session ends or the server rejects a request.
+    pub async fn metrics(&self) -> Result<QueueMetrics, Error> {
+        Ok(self.report().await?.metrics)
+    }
+
+    /// Returns the [metrics](TaskQueue::metrics) together with the number of delayed tasks.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::metrics`].
+    pub async fn report(&self) -> Result<QueueReport, Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        let counts = retry_on_disconnect(client, || self.counts()).await?;
+        refresh_server_time(client, layout).await;
+        let is_paused = self.is_paused().await?;
+        let Backlog { oldest_ms: oldest_waiting_ms, delayed } =
+            retry_on_disconnect(client, || Backlog::read(client, layout)).await?;
+        let (waited, worked, done_bytes) =
+            retry_on_disconnect(client, || latencies(client, layout)).await?;
+        let dead_bytes = retry_on_disconnect(client, || dead_bytes(client, layout)).await?;
+        let metrics = QueueMetrics {
+            counts,
+            is_paused,
+            oldest_waiting_ms,
+            waited,
+            worked,
+            done_bytes,
+            dead_bytes,
+        };
+        Ok(QueueReport { metrics, delayed })
+    }
+
+    /// Returns a stream of a task's progress reports, starting with the latest existing report.
+    ///
+    /// The stream ends when the task finishes, and is empty if the task has already finished. It
+    /// continues in a new session if the session expires, and yields the same errors as
+    /// [`TaskQueue::result`].
+    pub fn progress(&self, task: &TaskId) -> Progress {
+        let inner = self.inner();
+        let (client, layout) = (inner.client.clone(), inner.layout.clone());
+        Progress::open(client, layout, task.clone(), inner.searches.clone())
+    }
+
+    /// Returns the latest progress report of a task without waiting for one. Returns `None` if the
+    /// task has not reported progress, has finished or does not exist.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::status`].
+    pub async fn last_progress(&self, task: &TaskId) -> Result<Option<TaskProgress>, Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        retry_on_disconnect(client, || read_progress(client, layout, task)).await
+    }
+
+    /// Waits for a task and claims it for `worker`, without involving a master.
+    ///
+    /// Only tasks that are due and require no abilities are claimed. They are ordered by priority
+    /// and then by age, but priorities only apply among the oldest 1,024 tasks or the oldest 64 MiB
+    /// of tasks. When several workers compete, each picks at random among the oldest tasks of the
+    /// highest priority.
+    ///
+    /// The first claim registers the worker with an ephemeral znode. If `worker` is empty, a unique
+    /// ID is generated and reused for all claims on this handle. When a worker vanishes, the other
+    /// workers reclaim its tasks. If a quota or the servers are full, the call waits for room.
+    ///
+    /// This method is cancel safe. If the future is dropped just after claiming a task, the task is
+    /// returned in the background and the attempt is not counted. Wait for [`TaskQueue::settled`]
+    /// before closing the client, so that the return is not cut short.
+    ///
+    /// # Errors
+    /// Returns `INVALID_ARGUMENT` if the ID is not a valid znode name. Also fails if the session
+    /// ends or the server rejects a request.
+    pub async fn claim(&self, worker: &str) -> Result<Claim, Error> {
+        self.claim_able(worker, &[]).await
+    }
+
+    /// Claims a task like [`TaskQueue::claim`], but also accepts tasks whose needs are covered by
+    /// `abilities`.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::claim`].
+    pub async fn claim_able(&self, worker: &str, abilities: &[String]) -> Result<Claim, Error> {
+        let inner = self.inner();
+        let worker = match worker {
+            "" => inner.generated_id.get_or_init(|| generate_id(&inner.client)),
+            worker => worker,
+        };
+        validate_id(worker)?;
+        let start = || Claimants::start(inner.client.clone(), inner.layout.clone());
+        let claimants = inner.claimants.get_or_init(start);
+        retry_until_room("claim a task", || claimants.claim(worker, abilities)).await
+    }
+
+    /// Waits until every [`Claim`] of this handle and its clones has been dropped, and the tasks of
+    /// dropped claims and cancelled calls have been settled.
+    ///
+    /// If the client is closed earlier, such a task uses an attempt as if its worker had crashed.
+    pub async fn settled(&self) {
+        // `Self::inner` would open a new session if this one has expired.
+        let inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        if let Some(claimants) = inner.claimants.get() {
+            claimants.settled().await;
+        }
+    }
+}
+
+/// Returns the ID of the task in a batch of one.
+pub(crate) fn only_task(mut tasks: Vec<TaskId>) -> Result<TaskId, Error> {
+    tasks.pop().ok_or_else(|| invalid_argument("the submission returned no task ID"))
+}
+
+/// Submits one task with default options to the queue under `root`. See [`TaskQueue::submit_with`].
+///
+/// # Errors
+/// Returns the same errors as [`TaskQueue::submit_with`].
+pub async fn submit(
+    client: &Client,
+    root: &str,
+    payload: impl Into<Bytes>,
+) -> Result<TaskId, Error> {
+    TaskQueue::new(client.clone(), root).submit_with(payload.into(), TaskOptions::new()).await
+}

@@ -1,0 +1,134 @@
+//! Task cancellation.
+//!
+//! A single multi deletes the waiting or assigned task and creates its dead letter. The dead letter
+//! stores a unique cancellation ID. After a lost reply, the caller uses this ID to recognize its
+//! own write.
+//!
+//! If a worker holds the task, the worker sees that its assignment was deleted. The worker then
+//! reads the cause and the reason from the dead letter.
+
+use bytes::Bytes;
+use pinfold_client::ErrorCode::NoNode;
+use pinfold_client::{Client, Error, MultiOp, Stat};
+
+use crate::base::payload::{decode, encode};
+use crate::base::retry::Backoff;
+use crate::base::session::unique_id;
+use crate::base::znode::create_persistent_op;
+use crate::tasks::layout::Layout;
+use crate::tasks::operations::clock::now;
+use crate::tasks::operations::dead_letter::{NewDeadLetter, last_trace};
+use crate::tasks::operations::locate::{Location, locate};
+use crate::tasks::operations::settlement::{commit_settlement, is_conflict_at};
+use crate::tasks::record::{Cause, DeadHead, TaskHead, TaskId, truncate_reason};
+
+/// The log target for cancellations. Log filters, such as the default filter of the command line,
+/// select it by this name.
+const LOG_TARGET: &str = "pinfold_recipes::tasks::cancellation";
+
+/// The arguments of one call to `TaskQueue::cancel`.
+pub(crate) struct Cancellation<'a> {
+    pub(crate) client: &'a Client,
+    pub(crate) layout: &'a Layout,
+    pub(crate) task: &'a TaskId,
+    pub(crate) reason: &'a str,
+}
+
+impl Cancellation<'_> {
+    /// Cancels the task.
+    ///
+    /// Returns `true` if this call created the dead letter, and `false` if the task had already
+    /// finished or does not exist.
+    pub(crate) async fn run(&self) -> Result<bool, Error> {
+        let by = unique_id(self.client);
+        let mut backoff = Backoff::new();
+        loop {
+            match self.attempt(&by).await {
+                Ok(Some(false)) => return Ok(false),
+                Ok(Some(true)) => {
+                    let Cancellation { task, reason, layout, .. } = self;
+                    let root = layout.root();
+                    tracing::warn!(
+                        target: LOG_TARGET,
+                        %task,
+                        root,
+                        reason,
+                        "a cancelled task became a dead letter"
+                    );
+                    return Ok(true);
+                }
+                // The task moved after it was located, so locate it again.
+                Ok(None) => backoff.wait().await,
+                Err(error) => backoff.retry_on_disconnect(self.client, error).await?,
+            }
+        }
+    }
+
+    /// Tries once to cancel the task, using the cancellation ID `by`. Returns `None` if the caller
+    /// should retry.
+    async fn attempt(&self, by: &str) -> Result<Option<bool>, Error> {
+        let found = locate(self.client, self.layout, self.task).await?;
+        let (path, worker, data, stat) = match found {
+            None | Some(Location::Done(..)) => return Ok(Some(false)),
+            Some(Location::Dead(data, _)) => {
+                // We may have created this dead letter ourselves, in an earlier attempt whose reply
+                // was lost.
+                let ours = decode::<DeadHead>(&data).is_ok_and(|(head, _)| head.by == by);
+                return Ok(Some(ours));
+            }
+            Some(Location::Waiting(data, stat)) => {
+                (self.layout.task(self.task), String::new(), data, stat)
+            }
+            Some(Location::Assigned { worker, data, stat }) => {
+                (self.layout.assignment(&worker, self.task), worker, data, stat)
+            }
+        };
+        let ops = self.ops(path, &worker, (&data, &stat), by);
+        match commit_settlement(self.client, self.layout, self.task, ops).await {
+            Ok(_) => Ok(Some(true)),
+            Err(error) if is_conflict_at(&error, 0) => Ok(None),
+            // The parent znode of the dead letters was deleted manually. Recreate it and retry.
+            Err(error) if error.op_index() == Some(1) && error.is(NoNode) => {
+                self.layout.prepare(self.client).await?;
+                Ok(None)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    fn ops(&self, path: String, worker: &str, found: (&Bytes, &Stat), by: &str) -> Vec<MultiOp> {
+        let (data, stat) = found;
+        let (cause, now_ms) = (Cause::Cancelled, now(self.client));
+        let mut ops = vec![MultiOp::Delete { path, version: stat.version }];
+        match decode::<TaskHead>(data) {
+            Ok((head, payload)) => {
+                let letter = NewDeadLetter {
+                    task: self.task,
+                    head: &head,
+                    payload: &payload,
+                    worker,
+                    cause,
+                    reason: self.reason,
+                    trace: last_trace(&head),
+                    by: by.to_owned(),
+                    now_ms,
+                };
+                ops.extend(letter.ops(self.layout));
+            }
+            // The znode is not a task record, so the dead letter keeps its data unchanged.
+            Err(_) => {
+                let dead = DeadHead {
+                    worker: worker.to_owned(),
+                    reason: truncate_reason(self.reason).to_owned(),
+                    cause,
+                    by: by.to_owned(),
+                    ended: now_ms,
+                    ..DeadHead::default()
+                };
+                let path = self.layout.dead_letter(self.task);
+                ops.push(create_persistent_op(path, encode(&dead, data)));
+            }
+        }
+        ops
+    }
+}

@@ -1,0 +1,217 @@
+//! The methods of [`TaskQueue`] that list, replay and delete the records of finished tasks.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use futures::stream::{StreamExt, TryStreamExt};
+use pinfold_client::ErrorCode::NoNode;
+use pinfold_client::{Error, Outcome};
+
+use crate::base::session::after_partial_write;
+use crate::tasks::handles::queue::{Inner, TaskQueue};
+use crate::tasks::layout::RecordKind;
+use crate::tasks::layout::listing::Listing;
+use crate::tasks::operations::clock::refresh_server_time;
+use crate::tasks::operations::dead_letter::{DeadLetter, dead_letter, list_dead, read_letters};
+use crate::tasks::operations::replay::{Replay, replay_many};
+use crate::tasks::operations::retention::RetentionSweep;
+use crate::tasks::operations::retry::Retry;
+use crate::tasks::record::{Cause, TaskId};
+
+/// The maximum number of tasks that are forgotten concurrently.
+const MAX_IN_FLIGHT: usize = 64;
+/// The number of dead letters that are listed in one request.
+const PAGE_LEN: u16 = 1_024;
+
+impl TaskQueue {
+    /// Returns up to `limit` dead letters in order of their task numbers, starting after the task
+    /// `after`.
+    ///
+    /// The call retries after a disconnect. On Apache ZooKeeper, each call lists all dead letters.
+    /// To read many pages there, call [`TaskQueue::dead_tasks`] once and pass slices of its result
+    /// to [`TaskQueue::dead_letters_of`].
+    ///
+    /// # Errors
+    /// Returns an error if the session ends or the server rejects a request.
+    pub async fn dead_letters(
+        &self,
+        after: Option<&TaskId>,
+        limit: usize,
+    ) -> Result<Vec<DeadLetter>, Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        let floor = after.map_or(0, |task| task.sequence().saturating_add(1));
+        let mut listing = Listing::ascending(layout.dead(), PAGE_LEN).starting_at(floor);
+        let mut letters = Vec::new();
+        while letters.len() < limit
+            && let Some(tasks) = listing.next_ids(client).await?
+        {
+            // A dead letter can be deleted after we list it but before we read it. Such a deletion
+            // must not shorten the page, so we apply the limit after reading.
+            let read = read_letters(client, layout, tasks).take(limit - letters.len());
+            letters.extend(read.try_collect::<Vec<_>>().await?);
+        }
+        Ok(letters)
+    }
+
+    /// Returns the tasks whose dead letter has one of the given `causes`, in order of their
+    /// numbers. If `causes` is empty, every task with a dead letter is returned.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::dead_letters`].
+    pub async fn dead_tasks(&self, causes: &[Cause]) -> Result<Vec<TaskId>, Error> {
+        let inner = self.inner();
+        let tasks = list_dead(&inner.client, &inner.layout).await?;
+        if causes.is_empty() {
+            return Ok(tasks);
+        }
+        let (mut letters, mut selected) =
+            (read_letters(&inner.client, &inner.layout, tasks), Vec::new());
+        while let Some(letter) = letters.try_next().await? {
+            selected.extend(causes.contains(&letter.cause).then_some(letter.task));
+        }
+        Ok(selected)
+    }
+
+    /// Returns the dead letters of `tasks` in the same order, using pipelined reads. Tasks without
+    /// a dead letter are skipped.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::dead_letters`].
+    pub async fn dead_letters_of(&self, tasks: &[TaskId]) -> Result<Vec<DeadLetter>, Error> {
+        let inner = self.inner();
+        read_letters(&inner.client, &inner.layout, tasks.to_vec()).try_collect().await
+    }
+
+    /// Returns the dead letter of a task, or `None` if it has none.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::dead_letters`].
+    pub async fn dead_letter(&self, task: &TaskId) -> Result<Option<DeadLetter>, Error> {
+        let inner = self.inner();
+        dead_letter(&inner.client, &inner.layout, task).await
+    }
+
+    /// Runs a failed or cancelled task again under the same ID, starting at attempt 1. Returns
+    /// `false` if the task has no dead letter.
+    ///
+    /// All tasks that have failed because of this one, directly or through others, are waiting
+    /// again when the call returns. A task whose input still has a dead letter fails again. The
+    /// call retries after a disconnect.
+    ///
+    /// # Errors
+    /// Returns an error if the session ends or the server rejects a request. The outcome is
+    /// `MaybeApplied` if some tasks may have been revived. The others can be retried by their IDs.
+    pub async fn retry(&self, task: &TaskId) -> Result<bool, Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        Retry::run(client, layout, task).await
+    }
+
+    /// Resubmits a dead letter as a new task and returns the new task's ID.
+    ///
+    /// The new task has the same payload and options, takes over the idempotence key, and starts at
+    /// attempt 1. The dead letter is deleted in the same multi. The call retries after a
+    /// disconnect, and only one task is created even if several clients replay the dead letter
+    /// concurrently.
+    ///
+    /// Once any task of the queue has failed because of an input, every task keeps its ID. The call
+    /// then acts like [`TaskQueue::retry`].
+    ///
+    /// # Errors
+    /// Returns `NO_NODE` if the task has no dead letter. Also fails if the session ends or the
+    /// server rejects a request.
+    pub async fn replay(&self, task: &TaskId) -> Result<TaskId, Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        Replay { client, layout, task }.run().await
+    }
+
+    /// Replays several dead letters with pipelined requests, and returns the outcome of
+    /// [`TaskQueue::replay`] for each. Unless the connection is lost, the new tasks are numbered in
+    /// the order of `tasks`.
+    pub async fn replay_many(&self, tasks: &[TaskId]) -> Vec<Result<TaskId, Error>> {
+        let inner = self.inner();
+        replay_many(&inner.client, &inner.layout, tasks).await
+    }
+
+    /// Replays the dead letters that have one of the given `causes`, and returns the IDs of the new
+    /// tasks. If `causes` is empty, every dead letter is replayed, including cancelled tasks.
+    ///
+    /// Dead letters that are created during the call are not replayed.
+    ///
+    /// # Errors
+    /// Returns an error if the session ends or the server rejects a request. The outcome is
+    /// `MaybeApplied` if other dead letters were replayed.
+    pub async fn replay_dead(&self, causes: &[Cause]) -> Result<Vec<TaskId>, Error> {
+        let (mut replayed, mut errors) = (Vec::new(), Vec::new());
+        for outcome in self.replay_many(&self.dead_tasks(causes).await?).await {
+            match outcome {
+                Ok(task) => replayed.push(task),
+                // Another client deleted this dead letter after it was listed.
+                Err(error) if error.is(NoNode) && error.outcome() == Outcome::NotApplied => {}
+                Err(error) => errors.push(error),
+            }
+        }
+        let is_uncertain = errors.iter().any(|error| error.outcome() != Outcome::NotApplied);
+        match errors.into_iter().next() {
+            Some(error) => Err(after_partial_write(error, is_uncertain || !replayed.is_empty())),
+            None => Ok(replayed),
+        }
+    }
+
+    /// Deletes the result or dead letter of a task, together with its idempotence key.
+    ///
+    /// Returns `false` if the task has neither. A waiting or assigned task is not affected. The
+    /// call retries after a disconnect.
+    ///
+    /// # Errors
+    /// Returns an error if the session ends or the server rejects a request.
+    pub async fn forget(&self, task: &TaskId) -> Result<bool, Error> {
+        forget_either(&self.sweep(), task.clone()).await
+    }
+
+    /// Forgets several tasks with pipelined requests, and returns the outcome of
+    /// [`TaskQueue::forget`] for each.
+    pub async fn forget_many(&self, tasks: &[TaskId]) -> Vec<Result<bool, Error>> {
+        let sweep = &self.sweep();
+        let mut outcomes = Vec::with_capacity(tasks.len());
+        for tasks in tasks.chunks(MAX_IN_FLIGHT) {
+            let deletions = tasks.iter().map(|task| forget_either(sweep, task.clone()));
+            outcomes.extend(join_all(deletions).await);
+        }
+        outcomes
+    }
+
+    /// Deletes all results that are at least `age` old, and returns how many were deleted.
+    ///
+    /// A master does this automatically if [`crate::MasterOptions::retention`] is set.
+    ///
+    /// # Errors
+    /// Returns an error if the session ends. If the server rejects a deletion, the remaining
+    /// results are still tried, and the first rejection is returned.
+    pub async fn forget_results(&self, age: Duration) -> Result<u64, Error> {
+        let sweep = self.sweep();
+        refresh_server_time(&sweep.client, &sweep.layout).await;
+        sweep.sweep(RecordKind::Done, age).await
+    }
+
+    /// Deletes all dead letters that are at least `age` old, and returns how many were deleted.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::forget_results`].
+    pub async fn forget_dead(&self, age: Duration) -> Result<u64, Error> {
+        let sweep = self.sweep();
+        refresh_server_time(&sweep.client, &sweep.layout).await;
+        sweep.sweep(RecordKind::Dead, age).await
+    }
+
+    fn sweep(&self) -> RetentionSweep {
+        let inner = self.inner();
+        let (client, layout) = (inner.client.clone(), inner.layout.clone());
+        RetentionSweep { client, layout, check: None }
+    }
+}
+
+/// Deletes the result or the dead letter of a task. Returns `false` if it has neither.
+async fn forget_either(sweep: &RetentionSweep, task: TaskId) -> Result<bool, Error> {
+    Ok(sweep.forget(&task, RecordKind::Done).await?
+        || sweep.forget(&task, RecordKind::Dead).await?)
+}

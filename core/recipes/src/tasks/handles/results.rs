@@ -1,0 +1,278 @@
+//! A stream of all results and dead letters in a queue. The stream does not need a separate watch
+//! for each task.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::Stream;
+use futures::stream::{FuturesUnordered, StreamExt};
+use pinfold_client::{
+    AddWatchMode, Client, Error, ErrorCode, EventKind, SessionState, Stat, Watch, WatchEvent,
+};
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+
+use crate::base::bulk::window;
+use crate::base::payload::decode;
+use crate::base::retry::{Backoff, retry_on_disconnect};
+use crate::base::session::{session_ended_error, wait_for_connection};
+use crate::base::znode::{none_if_missing, none_if_unreadable};
+use crate::tasks::layout::listing::{FULL_PAGE, Listing};
+use crate::tasks::layout::{Layout, QueueNode, RecordKind};
+use crate::tasks::record::{Cause, DeadHead, ResultHead, TaskId};
+
+/// The maximum number of results that are being read, or are waiting for room in the channel.
+const MAX_IN_FLIGHT: usize = 64;
+/// The maximum number of results in the channel to the reader.
+const CHANNEL_CAPACITY: usize = 16;
+
+/// The outcome of a finished task.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TaskResult {
+    /// The ID of the task.
+    pub task: TaskId,
+    /// The number of the last attempt, starting at 1. It is 0 if the znode was not a valid task
+    /// record.
+    pub attempt: u32,
+    /// The ID of the worker that held the task when it finished. Empty if the task was not
+    /// assigned.
+    pub worker: String,
+    /// The result of the task, or the failure reason if it became a dead letter.
+    pub result: Result<Bytes, String>,
+}
+
+/// Reads the result or the dead letter of a task, and the cause if the task failed. Returns `None`
+/// if the task has no record of that kind.
+pub(crate) async fn read_result(
+    client: &Client,
+    layout: &Layout,
+    task: &TaskId,
+    kind: RecordKind,
+) -> Result<Option<(TaskResult, Option<Cause>)>, Error> {
+    let found = none_if_missing(client.get(&kind.path(layout, task)).await)?;
+    Ok(found.map(|(data, _)| parse_result(task.clone(), kind, &data)))
+}
+
+/// Decodes a result or a dead letter, and the cause if the task failed. An invalid record counts as
+/// a failure.
+pub(crate) fn parse_result(
+    task: TaskId,
+    kind: RecordKind,
+    data: &Bytes,
+) -> (TaskResult, Option<Cause>) {
+    let decoded = match kind {
+        RecordKind::Done => decode::<ResultHead>(data)
+            .map(|(head, body)| (head.attempt, head.worker, Ok(body), None)),
+        RecordKind::Dead => decode::<DeadHead>(data)
+            .map(|(head, _)| (head.attempt, head.worker, Err(head.reason), Some(head.cause))),
+    };
+    let (attempt, worker, result, cause) =
+        decoded.unwrap_or_else(|reason| (0, String::new(), Err(reason), Some(Cause::Unreadable)));
+    (TaskResult { task, attempt, worker, result }, cause)
+}
+
+/// A stream of a queue's results and dead letters, returned by [`crate::TaskQueue::results`]. Each
+/// task appears once.
+///
+/// The stream reads at most 80 results ahead of its reader. It misses a result that is deleted
+/// before then, and logs a warning the first time that this happens.
+#[derive(Debug)]
+pub struct Results {
+    results: mpsc::Receiver<Result<TaskResult, Error>>,
+    task: JoinHandle<()>,
+}
+
+impl Results {
+    pub(crate) fn open(client: Client, layout: Layout) -> Results {
+        let (sender, results) = mpsc::channel(CHANNEL_CAPACITY);
+        let task = tokio::spawn(async move {
+            let (seen, todo) = (BTreeSet::new(), BTreeMap::new());
+            let mut follower = Follower { client, layout, sender, seen, todo, has_warned: false };
+            if let Err(error) = follower.run().await {
+                // Sending only fails if the stream has been dropped.
+                drop(follower.sender.send(Err(error)).await);
+            }
+        });
+        Results { results, task }
+    }
+
+    /// Returns the next result. Results arrive in no particular order, and the stream ends after an
+    /// error.
+    ///
+    /// This method is cancel safe.
+    pub async fn next(&mut self) -> Option<Result<TaskResult, Error>> {
+        self.results.recv().await
+    }
+}
+
+impl Stream for Results {
+    type Item = Result<TaskResult, Error>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.results.poll_recv(cx)
+    }
+}
+
+impl Drop for Results {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+/// A finished task, and the kind of its record.
+type Found = (TaskId, RecordKind);
+type Read = (Found, Result<Option<(Bytes, Stat)>, Error>);
+type Reads = FuturesUnordered<Pin<Box<dyn Future<Output = Read> + Send>>>;
+
+struct Follower {
+    client: Client,
+    layout: Layout,
+    sender: mpsc::Sender<Result<TaskResult, Error>>,
+    /// The tasks that we have delivered or queued for delivery. We use this set to filter out
+    /// duplicates, because a task can appear in a watch event and in several listings.
+    seen: BTreeSet<TaskId>,
+    /// The tasks that have not been read yet, and the kind of their records.
+    todo: BTreeMap<TaskId, RecordKind>,
+    /// Whether we have logged that a result was deleted before it was read.
+    has_warned: bool,
+}
+
+impl Follower {
+    /// Forwards results until the receiver is dropped or the client is closed.
+    async fn run(&mut self) -> Result<(), Error> {
+        let mut backoff = Backoff::with_max_delay(Duration::from_millis(400));
+        while let Err(error) = self.watch().await {
+            backoff.retry_across_sessions(&mut self.client, error).await?;
+        }
+        Ok(())
+    }
+
+    async fn watch(&mut self) -> Result<(), Error> {
+        let mut states = self.client.states();
+        states.mark_unchanged();
+        retry_on_disconnect(&self.client, || self.layout.prepare(&self.client)).await?;
+        let mode = AddWatchMode::PersistentRecursive;
+        let mut done = self.client.add_watch(&self.layout.results(), mode).await?;
+        let mut dead = self.client.add_watch(&self.layout.dead(), mode).await?;
+        let mut reads = Reads::new();
+        self.list().await?;
+        let sender = self.sender.clone();
+        loop {
+            while reads.len() < window(&self.client, MAX_IN_FLIGHT)
+                && let Some(found) = self.todo.pop_first()
+            {
+                reads.push(self.read(found));
+            }
+            // Events are handled while the reader is slow. Otherwise they would pile up in the
+            // watches, even for results that have been deleted again.
+            let deliverable = async { Some((sender.reserve().await.ok()?, reads.next().await?)) };
+            tokio::select! {
+                Some((permit, ((task, kind), outcome))) = deliverable => match outcome {
+                    Ok(Some((data, _))) => permit.send(Ok(parse_result(task, kind, &data).0)),
+                    Ok(None) => self.skip(&task),
+                    Err(error) => {
+                        self.todo.insert(task, kind);
+                        self.requeue(reads).await;
+                        return Err(error);
+                    }
+                },
+                event = next_event(&mut done, &mut dead) => match event {
+                    Some(event) => self.handle_event(event),
+                    None => {
+                        // Return a retryable error, so that the caller adds the watches again.
+                        self.requeue(reads).await;
+                        return Err(Error::protocol(ErrorCode::ConnectionLoss));
+                    }
+                },
+                changed = states.changed() => {
+                    // A persistent watch misses changes while the client is disconnected, so list
+                    // the results again.
+                    if changed.is_err() {
+                        return Err(session_ended_error(SessionState::Closed));
+                    }
+                    let relisted = match wait_for_connection(&self.client).await {
+                        Ok(()) => self.list().await,
+                        error => error,
+                    };
+                    if let Err(error) = relisted {
+                        self.requeue(reads).await;
+                        return Err(error);
+                    }
+                }
+                () = sender.closed() => return Ok(()),
+            }
+        }
+    }
+
+    /// Requeues the reads in flight after an error, so that they are retried later.
+    async fn requeue(&mut self, mut reads: Reads) {
+        while let Some(((task, kind), _)) = reads.next().await {
+            self.todo.insert(task, kind);
+        }
+    }
+
+    async fn list(&mut self) -> Result<(), Error> {
+        let list = |parent| Listing::ascending(parent, FULL_PAGE).collect(&self.client);
+        let (done, dead) = (list(self.layout.results()).await?, list(self.layout.dead()).await?);
+        let lists = [(done, RecordKind::Done), (dead, RecordKind::Dead)]
+            .map(|(tasks, kind)| (BTreeSet::from_iter(tasks), kind));
+        // Remove deleted tasks from `seen`. If the queue's root was deleted, task numbering starts
+        // over. Stale entries would then make new tasks look like duplicates.
+        self.seen.retain(|task| lists.iter().any(|(tasks, _)| tasks.contains(task)));
+        for (tasks, kind) in lists {
+            tasks.into_iter().for_each(|task| self.enqueue(task, kind));
+        }
+        Ok(())
+    }
+
+    fn enqueue(&mut self, task: TaskId, kind: RecordKind) {
+        if self.seen.insert(task.clone()) {
+            self.todo.insert(task, kind);
+        }
+    }
+
+    fn handle_event(&mut self, event: WatchEvent) {
+        match (self.layout.parse_path(&event.path), event.kind) {
+            (Some(QueueNode::Result(task)), EventKind::Created) => {
+                self.enqueue(task, RecordKind::Done)
+            }
+            (Some(QueueNode::Dead(task)), EventKind::Created) => {
+                self.enqueue(task, RecordKind::Dead)
+            }
+            (Some(QueueNode::Result(task) | QueueNode::Dead(task)), EventKind::Deleted) => {
+                // A deleted task cannot appear in a later listing, so stop tracking it.
+                self.seen.remove(&task);
+                if self.todo.remove(&task).is_some() {
+                    self.skip(&task);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Stops tracking a task whose record cannot be read anymore.
+    fn skip(&mut self, task: &TaskId) {
+        self.seen.remove(task);
+        if !std::mem::replace(&mut self.has_warned, true) {
+            let root = self.layout.root();
+            let advice = "read faster, or keep results for longer";
+            tracing::warn!(%task, root, "the stream of results skips a missing record; {advice}");
+        }
+    }
+
+    fn read(&self, found: Found) -> Pin<Box<dyn Future<Output = Read> + Send>> {
+        let pending = self.client.get(&found.1.path(&self.layout, &found.0));
+        Box::pin(async move { (found, none_if_unreadable(pending.await)) })
+    }
+}
+
+/// Returns the next event of either watch, or `None` if one of them has ended.
+async fn next_event(done: &mut Watch, dead: &mut Watch) -> Option<WatchEvent> {
+    tokio::select! {
+        event = done.next() => event,
+        event = dead.next() => event,
+    }
+}

@@ -1,0 +1,285 @@
+//! The public interface for managing schedules.
+
+pub(crate) mod declared;
+
+use bytes::Bytes;
+use futures::stream::{self, StreamExt, TryStreamExt};
+use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
+use pinfold_client::ErrorKind::Protocol;
+use pinfold_client::{Client, CreateMode, Error, MultiOp, Outcome};
+
+use crate::base::retry::{Backoff, retry_on_disconnect};
+use crate::base::session::invalid_argument;
+use crate::base::znode::{create_at_version_ops, create_path, none_if_missing, none_if_unreadable};
+use crate::tasks::handles::queue::{TaskQueue, only_task};
+use crate::tasks::layout::Layout;
+use crate::tasks::model::schedule::definition::{Overlap, Schedule, ScheduleDefinition};
+use crate::tasks::model::schedule::record::{ScheduleRecord, ScheduleStatus};
+use crate::tasks::operations::clock::now;
+use crate::tasks::record::TaskId;
+
+/// The maximum number of concurrent schedule reads.
+pub(super) const MAX_IN_FLIGHT: usize = 64;
+
+/// A decoded schedule record, or a description of why the znode's data is invalid.
+pub(super) type Found = Result<ScheduleRecord, String>;
+
+/// A handle to the schedules of the task queue under one root.
+///
+/// The leading [`crate::Master`] submits one task for each due time, even across a change of
+/// leader. Workers receive these tasks like any others. If the queue has no master, the schedules
+/// are kept, and each schedule's [`crate::MissedTimes`] policy later decides how to handle the
+/// missed times. Pausing the queue does not stop schedules from submitting tasks.
+///
+/// The handle and its clones use a single session. All calls retry after a disconnect and observe
+/// the earlier writes of other sessions.
+#[derive(Clone, Debug)]
+pub struct Schedules {
+    pub(super) client: Client,
+    pub(super) layout: Layout,
+}
+
+impl Schedules {
+    /// Creates a handle to the schedules of the queue under `root`.
+    pub fn new(client: Client, root: &str) -> Schedules {
+        Schedules { client, layout: Layout::new(root) }
+    }
+
+    /// Adds a schedule, or replaces the schedule with the same name.
+    ///
+    /// Adding an identical schedule has no effect, so a program can do this every time it starts. A
+    /// replaced schedule stays paused if it was paused, and keeps its due times if the timing is
+    /// unchanged.
+    ///
+    /// # Errors
+    /// Returns `INVALID_ARGUMENT` if the name is not a valid znode name, the cron expression is
+    /// invalid or never due, the time zone is unknown, or an option is invalid. The message names
+    /// the field. Also fails if the session ends or the server rejects a request.
+    pub async fn add_definition(&self, definition: &ScheduleDefinition) -> Result<(), Error> {
+        let wanted = ScheduleRecord::new(definition, now(&self.client))?;
+        self.update(&definition.name, |before| {
+            let Some(Ok(before)) = before else { return Ok(Some(wanted.clone())) };
+            let next = wanted.clone().replacing(&before);
+            Ok((next != before).then_some(next))
+        })
+        .await
+    }
+
+    /// Adds a schedule like [`Schedules::add_definition`], given as a struct.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Schedules::add_definition`].
+    pub async fn add(&self, name: &str, schedule: &Schedule) -> Result<(), Error> {
+        self.add_with_overlap(name, schedule, Overlap::Allow).await
+    }
+
+    /// Adds a schedule like [`Schedules::add`], with a policy for runs that are due while the
+    /// schedule's previous task is unfinished.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Schedules::add`].
+    pub async fn add_with_overlap(
+        &self,
+        name: &str,
+        schedule: &Schedule,
+        overlap: Overlap,
+    ) -> Result<(), Error> {
+        let definition = ScheduleDefinition::from((name.to_owned(), schedule.clone()));
+        self.add_definition(&definition.overlap(overlap)).await
+    }
+
+    /// Returns all schedules, sorted by name.
+    ///
+    /// # Errors
+    /// Returns an error if the session ends or the server rejects a request.
+    pub async fn list(&self) -> Result<Vec<ScheduleStatus>, Error> {
+        Ok(self.list_with_overlap().await?.into_iter().map(|(status, _)| status).collect())
+    }
+
+    /// Returns all schedules like [`Schedules::list`], each with its overlap policy.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Schedules::list`].
+    pub async fn list_with_overlap(&self) -> Result<Vec<(ScheduleStatus, Overlap)>, Error> {
+        retry_on_disconnect(&self.client, || self.read_all()).await
+    }
+
+    /// Removes a schedule. Returns `false` if it does not exist. Tasks that it has already
+    /// submitted are not affected.
+    ///
+    /// # Errors
+    /// Returns `INVALID_ARGUMENT` if the name is not a valid znode name. Also fails if the session
+    /// ends or the server rejects a request.
+    pub async fn remove(&self, name: &str) -> Result<bool, Error> {
+        let path = self.path(name)?;
+        let (mut backoff, mut reply_lost) = (Backoff::new(), false);
+        loop {
+            match none_if_missing(self.client.delete(&path, -1).await) {
+                Ok(removed) => return Ok(removed.is_some() || reply_lost),
+                Err(error) => {
+                    reply_lost |= error.outcome() == Outcome::MaybeApplied;
+                    backoff.retry_on_disconnect(&self.client, error).await?;
+                }
+            }
+        }
+    }
+
+    /// Pauses a schedule. Once this call returns, the schedule submits no tasks until
+    /// [`Schedules::resume`] is called.
+    ///
+    /// # Errors
+    /// Returns `NO_NODE` if the schedule does not exist, and otherwise the same errors as
+    /// [`Schedules::remove`].
+    pub async fn pause(&self, name: &str) -> Result<(), Error> {
+        self.set_paused(name, true).await
+    }
+
+    /// Resumes a schedule. Due times that passed while it was paused are skipped.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Schedules::pause`].
+    pub async fn resume(&self, name: &str) -> Result<(), Error> {
+        self.set_paused(name, false).await
+    }
+
+    /// Submits the schedule's task immediately, even if the schedule is paused. The regular due
+    /// times are not affected, and [`Overlap::Skip`] ignores this task.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Schedules::pause`].
+    pub async fn run(&self, name: &str) -> Result<TaskId, Error> {
+        let path = self.path(name)?;
+        let found = retry_on_disconnect(&self.client, || self.read(&path)).await?;
+        let ScheduleRecord { head, payload } = existing(name, &path, found.unzip().0)?;
+        let queue = TaskQueue::new(self.client.clone(), self.layout.root());
+        queue.submit_records(vec![(head.task, payload)]).await.and_then(only_task)
+    }
+
+    async fn set_paused(&self, name: &str, paused: bool) -> Result<(), Error> {
+        let path = self.path(name)?;
+        self.update(name, |before| {
+            let mut record = existing(name, &path, before)?;
+            if record.head.paused == paused {
+                return Ok(None);
+            }
+            (record.head.paused, record.head.since) = (paused, 0);
+            Ok(Some(record))
+        })
+        .await
+    }
+
+    /// Reads a schedule, applies `modify` and writes the result. Nothing is written if `modify`
+    /// returns `None`.
+    ///
+    /// The update is repeated after a conflict with another writer or a lost reply.
+    pub(super) async fn update(
+        &self,
+        name: &str,
+        modify: impl Fn(Option<Found>) -> Result<Option<ScheduleRecord>, Error>,
+    ) -> Result<(), Error> {
+        let path = self.path(name)?;
+        let mut backoff = Backoff::new();
+        loop {
+            let found = retry_on_disconnect(&self.client, || self.read(&path)).await?;
+            let (record, version) = found.unzip();
+            let Some(record) = modify(record)? else { return Ok(()) };
+            let data = record.data();
+            let written = match version {
+                Some(version) => self.client.set(&path, data, version).await.map(drop),
+                None => self.create(&path, data).await,
+            };
+            match written {
+                Ok(()) => return Ok(()),
+                Err(error)
+                    if matches!(error.kind(), Protocol(BadVersion | NoNode | NodeExists)) =>
+                {
+                    backoff.wait().await;
+                }
+                Err(error) => backoff.retry_on_disconnect(&self.client, error).await?,
+            }
+        }
+    }
+
+    async fn create(&self, path: &str, data: Bytes) -> Result<(), Error> {
+        let created = self.client.multi(self.create_ops(path, data)).await;
+        if created.as_ref().is_err_and(|error| error.is(NoNode)) {
+            create_path(&self.client, &self.layout.schedules()).await?;
+        }
+        created.map(drop)
+    }
+
+    /// Returns the operations that create a schedule's znode with a random version from 0 to 7.
+    ///
+    /// The name may have belonged to a schedule that was deleted, and a master may still remember
+    /// that schedule's version. If the new znode had the same version, the master would mistake the
+    /// new schedule for the old one.
+    pub(super) fn create_ops(&self, path: &str, data: Bytes) -> Vec<MultiOp> {
+        let mut random = [0];
+        let version = if self.client.fill_random(&mut random) { random[0] % 8 } else { 0 };
+        create_at_version_ops(path.to_owned(), CreateMode::Persistent, data, version.into())
+    }
+
+    /// Syncs, then returns the schedule at `path` and the version of its znode.
+    pub(super) async fn read(&self, path: &str) -> Result<Option<(Found, i32)>, Error> {
+        let (synced, found) = (self.client.sync(path), self.client.get(path));
+        synced.await?;
+        let found = none_if_missing(found.await)?;
+        Ok(found.map(|(data, stat)| (ScheduleRecord::read(&data, &stat), stat.version)))
+    }
+
+    /// Syncs, then returns the names of all schedules in sorted order.
+    pub(super) async fn names(&self) -> Result<Vec<String>, Error> {
+        let parent = self.layout.schedules();
+        self.client.sync(&parent).await?;
+        let listed = none_if_missing(self.client.get_children(&parent).await)?;
+        let mut names = listed.unwrap_or_default().0;
+        names.sort_unstable();
+        Ok(names)
+    }
+
+    async fn read_all(&self) -> Result<Vec<(ScheduleStatus, Overlap)>, Error> {
+        let names = self.names().await?;
+        let now_ms = now(&self.client);
+        let read = async |name: String| {
+            let found = none_if_unreadable(self.client.get(&self.layout.schedule(&name)).await)?;
+            let record = found.map(|(data, stat)| ScheduleRecord::read(&data, &stat));
+            Ok::<_, Error>(match record {
+                Some(Ok(record)) => {
+                    let overlap = record.overlap();
+                    Some((record.status(name, now_ms), overlap))
+                }
+                Some(Err(reason)) => {
+                    tracing::warn!(name, reason, "omitting an invalid schedule from the list");
+                    None
+                }
+                None => None,
+            })
+        };
+        let records = stream::iter(names).map(read).buffered(MAX_IN_FLIGHT);
+        let found: Vec<_> = records.try_collect().await?;
+        Ok(found.into_iter().flatten().collect())
+    }
+
+    pub(super) fn path(&self, name: &str) -> Result<String, Error> {
+        let path = self.layout.schedule(name);
+        match pinfold_client::path::validate(&path) {
+            Ok(()) if !name.contains('/') => Ok(path),
+            Ok(()) => Err(invalid_argument(format!("name {name:?} must not contain a slash"))),
+            Err(error) => {
+                Err(invalid_argument(format!("name {name:?} is not a valid znode name: {error}")))
+            }
+        }
+    }
+}
+
+/// Returns the record of a schedule, or the error for a schedule that is missing or invalid.
+fn existing(name: &str, path: &str, found: Option<Found>) -> Result<ScheduleRecord, Error> {
+    let error = match found {
+        Some(Ok(record)) => return Ok(record),
+        Some(Err(reason)) => {
+            invalid_argument(format!("cannot read schedule {name:?}: {reason}; add it again"))
+        }
+        None => Error::new(NoNode, format!("schedule {name:?} does not exist")),
+    };
+    Err(error.with_path(path))
+}

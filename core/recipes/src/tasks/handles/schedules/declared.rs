@@ -1,0 +1,226 @@
+//! Schedules that an application declares in its code, and that its workers store when they start.
+//!
+//! A declared schedule carries a flag in its record. Every write checks the version that was read
+//! together with the flag, so concurrent workers need no lock and never overwrite a schedule that
+//! was added by hand.
+
+use std::collections::BTreeMap;
+
+use futures::stream::{self, StreamExt, TryStreamExt};
+use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists, QuotaExceeded};
+use pinfold_client::{Error, MultiOp};
+use serde::Deserialize;
+
+use crate::base::retry::{retry_on_disconnect, retry_until_room};
+use crate::base::session::invalid_argument;
+use crate::base::znode::{none_if_missing, none_if_unreadable};
+use crate::tasks::handles::schedules::{MAX_IN_FLIGHT, Schedules};
+use crate::tasks::model::schedule::definition::{Overlap, Schedule, ScheduleDefinition};
+use crate::tasks::model::schedule::record::ScheduleRecord;
+use crate::tasks::operations::clock::now;
+use crate::tasks::record::needs::function_name;
+
+/// A declared schedule as a struct, with the same JSON form as [`ScheduleDefinition`]. See
+/// [`Schedules::declare`].
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(from = "ScheduleDefinition")]
+#[non_exhaustive]
+pub struct DeclaredSchedule {
+    /// The name of the schedule, which is unique within the queue.
+    pub name: String,
+    /// The definition. Its `options.name` is the function that the schedule belongs to.
+    pub schedule: Schedule,
+    /// The policy for runs that are due while the previous task is unfinished.
+    pub overlap: Overlap,
+}
+
+impl DeclaredSchedule {
+    /// Declares a schedule whose runs may overlap.
+    pub fn new(name: impl Into<String>, schedule: Schedule) -> DeclaredSchedule {
+        DeclaredSchedule { name: name.into(), schedule, overlap: Overlap::Allow }
+    }
+}
+
+impl From<DeclaredSchedule> for ScheduleDefinition {
+    fn from(declared: DeclaredSchedule) -> ScheduleDefinition {
+        ScheduleDefinition::from((declared.name, declared.schedule)).overlap(declared.overlap)
+    }
+}
+
+/// Keeps the options that the struct can express.
+impl From<ScheduleDefinition> for DeclaredSchedule {
+    fn from(definition: ScheduleDefinition) -> DeclaredSchedule {
+        let ScheduleDefinition { name, timing, missed, overlap, payload, options, .. } = definition;
+        let schedule = Schedule { timing, missed, payload, options: options.into_submit_options() };
+        DeclaredSchedule { name, schedule, overlap }
+    }
+}
+
+impl Schedules {
+    /// Declares schedules like [`Schedules::declare_definitions`], given as structs.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Schedules::declare_definitions`].
+    pub async fn declare(
+        &self,
+        tasks: &[String],
+        schedules: &[DeclaredSchedule],
+    ) -> Result<(), Error> {
+        let definitions: Vec<_> = schedules.iter().cloned().map(ScheduleDefinition::from).collect();
+        self.declare_definitions(tasks, &definitions).await
+    }
+
+    /// Stores the schedules that a worker declares for the functions in `tasks`, and removes those
+    /// that were declared earlier for one of these functions and are missing from `schedules`.
+    ///
+    /// An unchanged schedule is not written, and a changed one is replaced as by
+    /// [`Schedules::add`]. A schedule that was created or replaced by [`Schedules::add`] is never
+    /// changed or removed. If it has the name of a declared schedule, a warning is logged.
+    ///
+    /// Many workers can call this method at once. If their declarations differ, as they can during
+    /// a deployment, the worker that starts last decides.
+    ///
+    /// If a quota or the servers are full, the call succeeds so that the worker can start. The
+    /// remaining schedules are then stored in the background, for as long as the session lasts.
+    ///
+    /// # Errors
+    /// Returns `INVALID_ARGUMENT` before anything is written if a schedule is invalid, shares its
+    /// name with another one, or is for a function that is not in `tasks`. Also fails if the
+    /// session ends or the server rejects a request.
+    pub async fn declare_definitions(
+        &self,
+        tasks: &[String],
+        schedules: &[ScheduleDefinition],
+    ) -> Result<(), Error> {
+        let mut wanted = BTreeMap::new();
+        for declared in schedules {
+            let name = declared.name.as_str();
+            let invalid = |reason: &str| invalid_argument(format!("schedule {name:?}: {reason}"));
+            let record =
+                self.declared_record(tasks, declared).map_err(|error| invalid(error.message()))?;
+            if wanted.insert(name, record).is_some() {
+                return Err(invalid("the name is declared twice"));
+            }
+        }
+        for ScheduleDefinition { name, former_names, .. } in schedules {
+            for former in former_names.iter().filter(|it| !wanted.contains_key(it.as_str())) {
+                self.rename(former, name, tasks).await?;
+            }
+        }
+        let stores: Vec<_> =
+            wanted.iter().map(|(name, record)| self.store_now_or_later(name, record)).collect();
+        stream::iter(stores).buffer_unordered(MAX_IN_FLIGHT).try_collect::<()>().await?;
+
+        let mut others = retry_on_disconnect(&self.client, || self.names()).await?;
+        others.retain(|name| !wanted.contains_key(name.as_str()));
+        let removals: Vec<_> = others.iter().map(|name| self.remove_stale(name, tasks)).collect();
+        stream::iter(removals).buffer_unordered(MAX_IN_FLIGHT).try_collect().await
+    }
+
+    /// Validates a declaration and returns its initial record.
+    fn declared_record(
+        &self,
+        tasks: &[String],
+        declared: &ScheduleDefinition,
+    ) -> Result<ScheduleRecord, Error> {
+        self.path(&declared.name)?;
+        let task = declared.options.name.clone().unwrap_or_default();
+        if !tasks.contains(&task) {
+            return Err(invalid_argument(format!("the worker has no task named {task:?}")));
+        }
+        let mut record = ScheduleRecord::new(declared, now(&self.client))?;
+        record.mark_declared();
+        Ok(record)
+    }
+
+    async fn store_now_or_later(&self, name: &str, wanted: &ScheduleRecord) -> Result<(), Error> {
+        match self.store(name, wanted).await {
+            Err(error) if error.is(QuotaExceeded) => {}
+            outcome => return outcome,
+        }
+        let (schedules, name, wanted) = (self.clone(), name.to_owned(), wanted.clone());
+        tokio::spawn(async move {
+            let store = || schedules.store(&name, &wanted);
+            if let Err(error) = retry_until_room("store a declared schedule", store).await {
+                tracing::warn!(%error, name, "a declared schedule was never stored");
+            }
+        });
+        Ok(())
+    }
+
+    async fn store(&self, name: &str, wanted: &ScheduleRecord) -> Result<(), Error> {
+        self.update(name, |before| match before {
+            None => Ok(Some(wanted.clone())),
+            Some(Ok(before)) if before.is_declared() => {
+                let next = wanted.clone().replacing(&before);
+                Ok((next != before).then_some(next))
+            }
+            Some(_) => {
+                tracing::warn!(
+                    name,
+                    "a declared schedule is ignored because a schedule with its name was added by \
+                     hand; remove that schedule or rename the declared one"
+                );
+                Ok(None)
+            }
+        })
+        .await
+    }
+
+    /// Moves a schedule that was declared for one of `tasks` to the name `to`, unless that name is
+    /// taken. The move is atomic and keeps the state, so no due time is lost or repeated.
+    async fn rename(&self, from: &str, to: &str, tasks: &[String]) -> Result<(), Error> {
+        // No schedule can have an invalid name.
+        let Ok(path) = self.path(from) else { return Ok(()) };
+        let rename = || async {
+            let Some((record, version)) = self.read_declared(&path, tasks).await? else {
+                return Ok(());
+            };
+            let mut ops = vec![MultiOp::Delete { path: path.clone(), version }];
+            ops.extend(self.create_ops(&self.layout.schedule(to), record.data()));
+            self.client.multi(ops).await.map(drop)
+        };
+        loop {
+            match retry_on_disconnect(&self.client, rename).await {
+                Err(error) if error.is(BadVersion) => {}
+                // Another worker has moved the schedule.
+                Err(error) if error.is(NoNode) || error.is(NodeExists) => return Ok(()),
+                outcome => return outcome,
+            }
+        }
+    }
+
+    /// Returns the schedule at `path` and its version, if it was declared for one of `tasks`.
+    async fn read_declared(
+        &self,
+        path: &str,
+        tasks: &[String],
+    ) -> Result<Option<(ScheduleRecord, i32)>, Error> {
+        let found = none_if_unreadable(self.read(path).await)?.flatten();
+        let Some((Ok(record), version)) = found else { return Ok(None) };
+        let task = function_name(&record.head.task.needs);
+        let is_own = record.is_declared() && tasks.iter().any(|own| own == task);
+        Ok(is_own.then_some((record, version)))
+    }
+
+    /// Removes a schedule if it was declared for one of `tasks`.
+    async fn remove_stale(&self, name: &str, tasks: &[String]) -> Result<(), Error> {
+        let path = self.layout.schedule(name);
+        let remove = || async {
+            if let Some((record, version)) = self.read_declared(&path, tasks).await?
+                && none_if_missing(self.client.delete(&path, version).await)?.is_some()
+            {
+                let task = function_name(&record.head.task.needs);
+                tracing::info!(name, task, "removed a schedule that the worker does not declare");
+            }
+            Ok(())
+        };
+        loop {
+            match retry_on_disconnect(&self.client, remove).await {
+                // The master has submitted a task, or a client has replaced the schedule.
+                Err(error) if error.is(BadVersion) => {}
+                outcome => return outcome,
+            }
+        }
+    }
+}

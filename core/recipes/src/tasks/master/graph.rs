@@ -1,0 +1,350 @@
+//! The dependencies between unfinished tasks, as a master or a dispatcher tracks them.
+//!
+//! The graph performs no I/O and is stored nowhere. Its owner passes in the waiting tasks that it
+//! reads and the watch events that it receives, and runs the [`Step`]s that the graph asks for. A
+//! new master therefore rebuilds the graph merely by reading the waiting tasks.
+//!
+//! Events report when an input finishes. An input is only looked up if the owner does not know it
+//! to be unfinished: when a dependent is first read, and when the input leaves a znode without
+//! arriving at another.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use pinfold_client::EventKind;
+use tokio::time::Instant;
+
+use super::pins::Pins;
+use super::step::{Finding, Step, Work};
+use crate::base::packed_map::PackedMap;
+use crate::tasks::layout::QueueNode;
+use crate::tasks::master::backlog::{Backlog, Ready};
+use crate::tasks::model::options::millis;
+use crate::tasks::record::TaskId;
+use crate::tasks::record::compact::{CompactId, Moment};
+use crate::tasks::record::links::Links;
+
+/// The maximum number of steps in flight.
+const MAX_STEPS: usize = 64;
+/// The delay before a write is repeated if no event has confirmed it, as after a conflict.
+const CONFLICT_DELAY: Duration = Duration::from_millis(50);
+/// The delay before a step is repeated that the server has rejected.
+const REJECTION_DELAY: Duration = Duration::from_secs(5);
+
+/// The way in which a dependent task uses its inputs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Role {
+    /// The task is assigned once all inputs are done.
+    Waits,
+    /// The task has already been assigned, and only needs the inputs' results to be kept.
+    Reads,
+    /// The task ends as its only input ends.
+    Forwards,
+    /// The task must fail, because its only input depends on it.
+    ClosesCycle,
+}
+
+#[derive(Debug)]
+struct Dependent {
+    inputs: Box<[CompactId]>,
+    /// The number of inputs that are not known to be done.
+    pending: u32,
+    role: Role,
+    /// The time at which the last input was done, if `pending` is 0.
+    ready_at: Moment,
+}
+
+/// The unfinished tasks that have inputs, and those inputs.
+#[derive(Debug, Default)]
+pub(crate) struct Graph {
+    dependents: PackedMap<CompactId, Dependent>,
+    /// The time at which each input was done, or [`Moment::NEVER`].
+    inputs: PackedMap<CompactId, Moment>,
+    /// Each input, paired with each of its dependents.
+    edges: PackedMap<(CompactId, CompactId)>,
+    /// The tasks that may need a step.
+    due: PackedMap<CompactId>,
+    postponed: PackedMap<(Moment, CompactId)>,
+    /// The tasks with a step in flight, and whether the step is outdated by a later event.
+    in_flight: BTreeMap<CompactId, bool>,
+    /// The steps that follow from finished ones. Their tasks are still `in_flight`.
+    follow_ups: Vec<Step>,
+    unblocked: Vec<CompactId>,
+    pins: Pins,
+}
+
+impl Graph {
+    pub(crate) fn pins(&self) -> &Pins {
+        &self.pins
+    }
+
+    /// Passes the read of a waiting task to `backlog`, which holds the task back if it is blocked.
+    pub(crate) fn on_task_read(
+        &mut self,
+        backlog: &mut Backlog,
+        (task, generation): (&TaskId, u64),
+        mut ready: Option<Ready>,
+        now: Instant,
+    ) {
+        let is_blocked = |ready: &mut Ready| {
+            (!self.dependents.is_empty() || ready.head.links.has_dependencies())
+                && backlog.is_current(task, generation)
+                && !self.admit(ready, now.into())
+        };
+        if let Some(blocked) = ready.take_if(is_blocked) {
+            return backlog.block(blocked, now);
+        }
+        if ready.is_none()
+            && let Some(task) = CompactId::of(task).filter(|task| self.is_tracked(*task))
+        {
+            self.mark_due(task);
+        }
+        backlog.on_task_read(task, generation, ready, now);
+    }
+
+    /// Keeps the results that an assigned task needs.
+    pub(crate) fn on_assigned(&mut self, task: &TaskId, links: &Links, now: Instant) {
+        if !links.placeholders().is_empty()
+            && let Some(task) = CompactId::of(task).filter(|task| !self.dependents.contains(*task))
+        {
+            self.insert(task, Role::Reads, links.outputs(), now.into());
+        }
+    }
+
+    /// Records the inputs of a waiting task, and returns `true` if it may be assigned.
+    fn admit(&mut self, ready: &mut Ready, now: Moment) -> bool {
+        let Some(task) = CompactId::of(&ready.task) else { return true };
+        let (role, inputs) = match ready.head.awaited() {
+            awaited if ready.head.links.forward().is_some() => (Role::Forwards, awaited),
+            awaited if awaited.is_empty() => (Role::Reads, ready.head.links.outputs()),
+            awaited => (Role::Waits, awaited),
+        };
+        if self.dependents.get(task).is_none_or(|it| it.role != role || *it.inputs != *inputs) {
+            self.remove(task);
+            self.insert(task, role, inputs, now);
+        }
+        match self.dependents.get(task) {
+            Some(Dependent { role: Role::Waits, pending: 0, ready_at, .. }) => {
+                // The task's waiting time and its start deadline count from the last input.
+                let waited = now.since(*ready_at).min(ready.waited);
+                let due_ms = ready.head.submitted.max(ready.due_time.map_or(0, |due| due.at_ms));
+                let due_ms = due_ms.saturating_add_unsigned(millis(ready.waited - waited));
+                ready.head.due = ready.head.due.max(due_ms);
+                (ready.age, ready.waited) = (ready.age.min(now.since(*ready_at)), waited);
+                true
+            }
+            Some(Dependent { role: Role::Reads, .. }) | None => true,
+            Some(Dependent { role: Role::Waits, .. }) => false,
+            Some(_) => {
+                self.mark_due(task);
+                false
+            }
+        }
+    }
+
+    fn insert(&mut self, task: CompactId, role: Role, inputs: Vec<CompactId>, now: Moment) {
+        if inputs.is_empty() {
+            return;
+        }
+        let (mut pending, mut ready_at) = (0, Moment::EARLIEST);
+        for &input in &inputs {
+            let done_at = self.inputs.get(input).copied().unwrap_or_else(|| {
+                let done_at = if role == Role::Reads { now } else { Moment::NEVER };
+                self.inputs.insert(input, done_at);
+                self.pins.pin(input);
+                done_at
+            });
+            self.edges.add((input, task));
+            if done_at != Moment::NEVER {
+                ready_at = ready_at.max(done_at);
+            } else if role != Role::Reads {
+                pending += 1;
+                self.mark_due(input);
+            }
+        }
+        // A cycle through this task also passes through one of its inputs, which has inputs too.
+        let may_close_cycle = self.inputs.contains(task)
+            && inputs.iter().any(|input| *input == task || self.is_blocked(*input));
+        self.dependents.insert(task, Dependent { inputs: inputs.into(), pending, role, ready_at });
+        while may_close_cycle && let Some(culprit) = self.find_cycle(task) {
+            self.dependents.get_mut(culprit).into_iter().for_each(|it| it.role = Role::ClosesCycle);
+            self.mark_due(culprit);
+        }
+    }
+
+    fn remove(&mut self, task: CompactId) {
+        for input in self.dependents.remove(task).map(|it| it.inputs).unwrap_or_default() {
+            self.edges.remove((input, task));
+            if self.dependents_of(input).next().is_none() {
+                self.inputs.remove(input);
+                self.pins.unpin(input);
+            }
+        }
+    }
+
+    fn dependents_of(&self, input: CompactId) -> impl Iterator<Item = CompactId> {
+        let edges = self.edges.keys_from((input, CompactId::LOWEST));
+        edges.take_while(move |(from, _)| *from == input).map(|(_, dependent)| dependent)
+    }
+
+    /// Returns `true` if `task` waits for an input, and is not about to fail because of a cycle.
+    fn is_blocked(&self, task: CompactId) -> bool {
+        self.dependents.get(task).is_some_and(|it| it.pending > 0 && it.role != Role::ClosesCycle)
+    }
+
+    /// Searches for a cycle through `start`, and returns the task that must fail to break it.
+    ///
+    /// Inputs are older than their dependents, so only a returned output can close a cycle.
+    fn find_cycle(&self, start: CompactId) -> Option<CompactId> {
+        let (mut seen, mut stack) = (BTreeSet::new(), vec![(start, None)]);
+        while let Some((task, culprit)) = stack.pop() {
+            let forwards = self.dependents.get(task).is_some_and(|it| it.role == Role::Forwards);
+            let culprit = culprit.or(forwards.then_some(task));
+            for dependent in self.dependents_of(task).filter(|it| self.is_blocked(*it)) {
+                if dependent == start {
+                    return culprit.or(Some(start));
+                }
+                stack.extend(seen.insert(dependent).then_some((dependent, culprit)));
+            }
+        }
+        None
+    }
+
+    fn is_awaited(&self, task: CompactId) -> bool {
+        self.inputs.get(task) == Some(&Moment::NEVER)
+    }
+
+    fn is_tracked(&self, task: CompactId) -> bool {
+        self.is_awaited(task) || self.dependents.contains(task)
+    }
+
+    fn mark_due(&mut self, task: CompactId) {
+        if !self.in_flight.contains_key(&task) {
+            self.due.add(task);
+        }
+    }
+
+    /// Applies one watch event.
+    pub(crate) fn on_event(&mut self, node: &QueueNode, kind: EventKind, now: Instant) {
+        use QueueNode::{Assignment, Dead, Result, Task};
+        if self.dependents.is_empty() && self.in_flight.is_empty() {
+            return;
+        }
+        let (Task(task) | Assignment(_, task) | Result(task) | Dead(task)) = node else { return };
+        let Some(task) = CompactId::of(task) else { return };
+        match (node, kind) {
+            (Result(_), EventKind::Created) => self.on_done(task, now.into()),
+            (Dead(_), EventKind::Created) => self.remove(task),
+            // The task has just been deleted elsewhere, in the same multi.
+            (Task(_) | Assignment(..), EventKind::Created) => _ = self.due.remove(task),
+            (Task(_) | Assignment(..), EventKind::Deleted) => {}
+            _ => return,
+        }
+        self.in_flight.entry(task).and_modify(|is_outdated| *is_outdated = true);
+        if (kind == EventKind::Deleted || matches!(node, Dead(_))) && self.is_tracked(task) {
+            self.mark_due(task);
+        }
+    }
+
+    fn on_done(&mut self, task: CompactId, at: Moment) {
+        self.remove(task);
+        match self.inputs.get_mut(task) {
+            Some(done_at) if *done_at == Moment::NEVER => *done_at = at,
+            _ => return,
+        }
+        for task in self.dependents_of(task).collect::<Vec<_>>() {
+            let Some(dependent) = self.dependents.get_mut(task).filter(|it| it.pending > 0) else {
+                continue;
+            };
+            dependent.pending -= 1;
+            dependent.ready_at = dependent.ready_at.max(at);
+            match (dependent.pending, dependent.role) {
+                (0, Role::Waits) => self.unblocked.push(task),
+                (0, _) => self.mark_due(task),
+                _ => {}
+            }
+        }
+    }
+
+    /// Releases the unblocked tasks in `backlog`, and returns the steps to run. The outcome of each
+    /// must be passed to [`Graph::on_step`].
+    pub(crate) fn next_steps(
+        &mut self,
+        backlog: &mut Backlog,
+        is_assigned: impl Fn(&TaskId) -> bool,
+        now: Instant,
+    ) -> Vec<Step> {
+        for task in std::mem::take(&mut self.unblocked) {
+            if let Some(ready) = backlog.unblock(task, now) {
+                self.on_task_read(backlog, (&task.expand(), ready.generation), Some(ready), now);
+            }
+        }
+        while let Some((at, task)) = self.postponed.first_key()
+            && at <= now.into()
+        {
+            self.postponed.pop_first();
+            self.mark_due(task);
+        }
+        let mut steps = std::mem::take(&mut self.follow_ups);
+        while self.in_flight.len() < MAX_STEPS
+            && let Some((task, ())) = self.due.pop_first()
+        {
+            let is_unfinished = |task: TaskId| backlog.contains(&task) || is_assigned(&task);
+            let work = match self.dependents.get(task) {
+                Some(it) if it.role == Role::ClosesCycle => Work::BreakCycle(it.inputs[0]),
+                Some(it) if it.role == Role::Forwards && it.pending == 0 => {
+                    Work::Forward(it.inputs[0])
+                }
+                _ if !self.is_tracked(task) || is_unfinished(task.expand()) => continue,
+                _ => Work::LookUp,
+            };
+            self.in_flight.insert(task, false);
+            steps.push(Step { task, work });
+        }
+        steps
+    }
+
+    /// Handles the outcome of a step. `finding` is `None` if the server has rejected a request.
+    ///
+    /// The caller must first apply the watch events that precede the reply.
+    pub(crate) fn on_step(&mut self, task: CompactId, finding: Option<Finding>, now: Instant) {
+        let Some(is_outdated) = self.in_flight.remove(&task) else { return };
+        let now = Moment::from(now);
+        match finding {
+            Some(Finding::Done { age }) => self.on_done(task, now.minus(age)),
+            None => self.postponed.add((now.plus(REJECTION_DELAY), task)),
+            _ if !self.is_tracked(task) => {}
+            // The step may have missed a task that moved while it was looked up.
+            _ if is_outdated => self.due.add(task),
+            Some(Finding::Written) => self.postponed.add((now.plus(CONFLICT_DELAY), task)),
+            // The task may have returned an output that has become available during the step.
+            Some(Finding::Unfinished) => {
+                if self.dependents.get(task).is_some_and(Dependent::is_due) {
+                    self.postponed.add((now.plus(CONFLICT_DELAY), task));
+                }
+            }
+            Some(Finding::Ended(ending)) => {
+                self.remove(task);
+                let waits =
+                    |it: &CompactId| self.dependents.get(*it).is_some_and(|it| it.pending > 0);
+                let dependents: Vec<_> = self.dependents_of(task).filter(waits).collect();
+                if self.is_awaited(task) && !dependents.is_empty() {
+                    self.in_flight.insert(task, false);
+                    self.follow_ups.push(Step { task, work: Work::Fail { dependents, ending } });
+                }
+            }
+        }
+    }
+
+    /// Returns the time at which a postponed step is due.
+    pub(crate) fn next_timer(&self) -> Option<Instant> {
+        self.postponed.first_key().map(|(at, _)| at.instant())
+    }
+}
+
+impl Dependent {
+    /// Returns `true` if the task is ready to be finished without a worker.
+    fn is_due(&self) -> bool {
+        self.role == Role::ClosesCycle || (self.role == Role::Forwards && self.pending == 0)
+    }
+}

@@ -1,0 +1,247 @@
+//! Submits scheduled tasks when they are due. This runs in the leading master.
+
+pub(crate) mod overlap;
+pub(crate) mod set_back;
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use futures::stream::{FuturesUnordered, StreamExt};
+use pinfold_client::ErrorCode::{BadVersion, NoNode};
+use pinfold_client::ErrorKind::Protocol;
+use pinfold_client::{Client, Error, MultiOp, Watch};
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep};
+
+use crate::base::failpoint::{Failpoint, is_planted};
+use crate::base::retry::Backoff;
+use crate::base::session::{ErrorClass, classify, wait_for_watch};
+use crate::base::znode::none_if_missing;
+use crate::tasks::layout::Layout;
+use crate::tasks::master::schedules::overlap::{LatestTasks, submission_id};
+use crate::tasks::master::schedules::set_back::{Continuation, SetBack};
+use crate::tasks::model::schedule::definition::Overlap;
+use crate::tasks::model::schedule::due::Plan;
+use crate::tasks::model::schedule::record::ScheduleRecord;
+use crate::tasks::operations::clock::poller::ClockPoller;
+use crate::tasks::operations::clock::{now, refresh_server_time};
+use crate::tasks::operations::submission::{Admission, new_task_op, new_task_path};
+use crate::tasks::record::TaskHead;
+
+/// Submits the tasks of all schedules, using one multi for each due time.
+pub(crate) struct Submitter<'a> {
+    client: &'a Client,
+    layout: &'a Layout,
+    /// The operation that checks that this master still leads.
+    check: MultiOp,
+    clock: &'a ClockPoller,
+    latest: LatestTasks<'a>,
+    admission: Mutex<Admission>,
+}
+
+/// The reason why the submitter stopped following one version of a schedule.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Change {
+    /// The submitter has handled the runs that were due.
+    Advanced,
+    /// Another client has written the schedule.
+    Modified,
+    Removed,
+}
+
+impl<'a> Submitter<'a> {
+    pub(crate) fn new(
+        client: &'a Client,
+        layout: &'a Layout,
+        check: MultiOp,
+        clock: &'a ClockPoller,
+    ) -> Submitter<'a> {
+        let (latest, admission) = (LatestTasks::new(client, layout), Mutex::default());
+        Submitter { client, layout, check, clock, latest, admission }
+    }
+
+    /// Follows all schedules until the future is dropped, which is safe at any time.
+    ///
+    /// This method reports no errors. The leader loop detects and reports the loss of the session
+    /// or of leadership.
+    pub(crate) async fn run(&self) -> Infallible {
+        let mut followed = BTreeSet::new();
+        let mut following = FuturesUnordered::new();
+        loop {
+            let (names, watch) = self.retry_forever(|| self.names()).await;
+            for name in names {
+                if followed.insert(name.clone()) {
+                    following.push(self.follow(name));
+                }
+            }
+            tokio::select! {
+                change = wait_for_watch(self.client, watch) => if change.is_err() {
+                    std::future::pending::<()>().await;
+                },
+                // The removed schedule may have been added again, so list the names again.
+                Some(name) = following.next() => {
+                    followed.remove(&name);
+                }
+            }
+        }
+    }
+
+    /// Retries `attempt` with backoff until it succeeds. Never completes if the session ends.
+    async fn retry_forever<T, R>(&self, attempt: impl Fn() -> R) -> T
+    where
+        R: Future<Output = Result<T, Error>>,
+    {
+        let mut backoff = Backoff::with_max_delay(Duration::from_millis(51_200));
+        loop {
+            match attempt().await {
+                Ok(done) => return done,
+                // The schedule was modified or removed, or another master is the leader.
+                Err(error) if matches!(error.kind(), Protocol(BadVersion | NoNode)) => {}
+                Err(error) if classify(&error) == ErrorClass::Rejected => {
+                    tracing::warn!(%error, "cannot submit scheduled tasks; retrying");
+                }
+                Err(_) => {}
+            }
+            if backoff.wait_connected(self.client).await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        }
+    }
+
+    /// Lists the schedules and sets a watch for changes to the list. The parent znode does not
+    /// exist until the first schedule is added.
+    async fn names(&self) -> Result<(Vec<String>, Watch), Error> {
+        let parent = self.layout.schedules();
+        loop {
+            let listed = none_if_missing(self.client.get_children_watch(&parent).await)?;
+            if let Some((names, _, watch)) = listed {
+                return Ok((names, watch));
+            }
+            if let (None, watch) = self.client.exists_watch(&parent).await? {
+                return Ok((Vec::new(), watch));
+            }
+        }
+    }
+
+    /// Follows one schedule until it is removed, then returns its name.
+    async fn follow(&self, name: String) -> String {
+        let mut change = Change::Modified;
+        while change != Change::Removed {
+            change = self.retry_forever(|| self.poll_schedule(&name, change)).await;
+        }
+        name
+    }
+
+    /// Reads a schedule, waits until it is next due, and submits its tasks. Returns early if the
+    /// schedule changes. `previous` is the result of the previous call.
+    async fn poll_schedule(&self, name: &str, previous: Change) -> Result<Change, Error> {
+        let found = self.client.get_watch(&self.layout.schedule(name)).await;
+        let Some((data, stat, watch)) = none_if_missing(found)? else { return Ok(Change::Removed) };
+        let mut change = std::pin::pin!(wait_for_watch(self.client, watch));
+        let mut record = match ScheduleRecord::read(&data, &stat) {
+            Ok(record) => record,
+            Err(reason) => {
+                tracing::warn!(name, reason, "invalid schedule; no tasks are submitted for it");
+                return change.await.map(|()| Change::Modified);
+            }
+        };
+        if previous == Change::Modified {
+            // The schedule may have been written after a step of the clock that we have not seen.
+            refresh_server_time(self.client, self.layout).await;
+        }
+        let due = tokio::select! {
+            biased;
+            change = &mut change => return change.map(|()| Change::Modified),
+            due = self.wait_until_due(name, &mut record, stat.mtime) => due?,
+        };
+        for (count, due) in (0..).zip(due) {
+            let version = stat.version.wrapping_add(count);
+            if record.overlap() == Overlap::Skip
+                && let Some(task) = self.latest.unfinished(name).await?
+            {
+                record.mark_skipped(due);
+                self.client.multi(self.update_ops(name, &record, version)).await?;
+                tracing::info!(name, due, %task, "skipped a run; the previous task is unfinished");
+            } else {
+                record.mark_submitted(due)?;
+                self.submit(name, &record, version).await?;
+            }
+        }
+        Ok(Change::Advanced)
+    }
+
+    /// Waits until the schedule is due, and returns the due times in ascending order. `written_ms`
+    /// is the modification time of the schedule's znode.
+    async fn wait_until_due(
+        &self,
+        name: &str,
+        record: &mut ScheduleRecord,
+        written_ms: i64,
+    ) -> Result<Vec<i64>, Error> {
+        let mut readings = self.clock.subscribe();
+        let mut set_back = SetBack::new(record, written_ms, now(self.client), Instant::now())?;
+        loop {
+            let Plan { due, next } = record.plan(now(self.client))?;
+            if !due.is_empty() {
+                return Ok(due);
+            }
+            let Some(next) = next else { return std::future::pending().await };
+            while let now_ms = now(self.client)
+                && now_ms < next
+            {
+                match set_back.poll(now_ms, Instant::now()) {
+                    Some(Continuation::Early) => return Ok(vec![next]),
+                    Some(Continuation::Restart { since, due }) => {
+                        let behind_ms = record.reached_ms() - now_ms;
+                        tracing::warn!(
+                            name,
+                            behind_ms,
+                            "the servers' clock was set back; the schedule continues from the \
+                             new time"
+                        );
+                        record.restart(since);
+                        return Ok(vec![due]);
+                    }
+                    None => {}
+                }
+                let remaining = Duration::from_millis(next.abs_diff(now_ms));
+                let wait = set_back
+                    .next_check(Instant::now())
+                    .map_or(remaining, |wait| wait.min(remaining));
+                tokio::select! {
+                    biased;
+                    _ = readings.next(true) => {}
+                    () = sleep(wait) => {}
+                }
+            }
+        }
+    }
+
+    /// Returns the operations that write a schedule. They fail if this master no longer leads or
+    /// the schedule has changed, as it has if the run was already submitted.
+    fn update_ops(&self, name: &str, record: &ScheduleRecord, version: i32) -> Vec<MultiOp> {
+        let planted = |failpoint| is_planted(self.client, failpoint);
+        let check = match planted(Failpoint::ScheduleWithoutLead) {
+            true => MultiOp::Check { path: "/".to_owned(), version: -1 },
+            false => self.check.clone(),
+        };
+        let version = if planted(Failpoint::ScheduleWithoutVersion) { -1 } else { version };
+        let (path, data) = (self.layout.schedule(name), Some(record.data()));
+        vec![check, MultiOp::SetData { path, data, version }]
+    }
+
+    /// Writes the schedule and submits the task for its last due time.
+    async fn submit(&self, name: &str, record: &ScheduleRecord, version: i32) -> Result<(), Error> {
+        let ScheduleRecord { head, payload } = record;
+        let (id, submitted) = (submission_id(name, head.last), now(self.client));
+        let task = [(TaskHead { id, submitted, ..head.task.clone() }, payload.clone())];
+        self.admission.lock().await.admit_to_quota((self.client, self.layout), task.iter()).await?;
+        let path = new_task_path(self.client, self.layout).await?;
+        let mut ops = self.update_ops(name, record, version);
+        ops.push(new_task_op(path, &task[0].0, payload));
+        let submitted = self.client.multi(ops).await;
+        self.latest.on_submit_reply(name, &submitted);
+        submitted.map(drop)
+    }
+}

@@ -1,0 +1,335 @@
+//! The requests that a master or a dispatcher sends for its graph of dependent tasks.
+//!
+//! Every write checks the versions of the znodes on which it is based, so a step can be repeated,
+//! and several clients can run it at once.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use pinfold_client::ErrorCode::{BadVersion, NoAuth, NoNode};
+use pinfold_client::ErrorKind::Protocol;
+use pinfold_client::{Client, Error, MultiOp, Stat};
+
+use crate::base::bulk::window;
+use crate::base::failpoint::{Failpoint, is_planted};
+use crate::base::payload::{decode, encode};
+use crate::base::session::{ErrorClass, classify};
+use crate::base::znode::{create_path, none_if_missing};
+use crate::tasks::layout::Layout;
+use crate::tasks::operations::clock::now;
+use crate::tasks::operations::dead_letter::NewDeadLetter;
+use crate::tasks::operations::inputs::missing_input;
+use crate::tasks::operations::locate::{Location, locate};
+use crate::tasks::operations::settlement::{HeldTask, Settlement, commit_settlement};
+use crate::tasks::record::compact::CompactId;
+use crate::tasks::record::{Cause, DeadHead, ResultHead, TaskHead, TaskId};
+
+/// The maximum number of dependents that one step fails concurrently.
+const MAX_IN_FLIGHT: usize = 32;
+
+/// Work that concerns one task of the graph.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Step {
+    pub(crate) task: CompactId,
+    pub(super) work: Work,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Work {
+    /// Finds out whether the task has finished.
+    LookUp,
+    /// Completes the task with the result of this other task.
+    Forward(CompactId),
+    /// Fails the task, because it has returned the output of this task, which depends on it.
+    BreakCycle(CompactId),
+    /// Fails the dependents of a task that will have no result.
+    Fail { dependents: Vec<CompactId>, ending: Ending },
+}
+
+/// The reason why a task will have no result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Ending {
+    Dead,
+    Missing,
+    Unreadable,
+}
+
+/// The outcome of a step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Finding {
+    /// The task has had a result for this long.
+    Done {
+        age: Duration,
+    },
+    Ended(Ending),
+    Unfinished,
+    /// The step has tried its writes. Watch events report the ones that were applied.
+    Written,
+}
+
+/// The failure of a waiting task that is due to another task.
+#[derive(Clone, Default)]
+struct Consequence {
+    reason: String,
+    trace: String,
+    /// The version and the cause of the other task's dead letter, if it has one.
+    dead_input: Option<(i32, Cause)>,
+}
+
+/// A waiting task that has just been read.
+struct WaitingRecord {
+    task: TaskId,
+    head: TaskHead,
+    payload: Bytes,
+    stat: Stat,
+}
+
+/// Runs steps on one queue.
+pub(crate) struct StepRunner {
+    pub(crate) client: Client,
+    pub(crate) layout: Layout,
+    /// The leadership check if the steps run in a master, and `None` otherwise.
+    pub(crate) check: Option<MultiOp>,
+}
+
+impl StepRunner {
+    /// Runs a step.
+    ///
+    /// # Errors
+    /// Returns an error if the connection is lost, the session ends or the server rejects a
+    /// request for any reason other than a concurrent change.
+    pub(crate) async fn run(&self, Step { task, work }: &Step) -> Result<Finding, Error> {
+        match work {
+            Work::LookUp => self.look_up(*task).await,
+            Work::Forward(input) | Work::BreakCycle(input) => {
+                let Some(waiting) = self.read_dependent(*task, *input).await? else {
+                    return self.look_up(*task).await;
+                };
+                if matches!(work, Work::Forward(_)) {
+                    self.forward(waiting, *input).await?;
+                } else {
+                    let reason = format!(
+                        "the returned output of {} would close a cycle, because it depends on {}",
+                        input.expand(),
+                        waiting.task
+                    );
+                    self.fail(waiting, *input, &Consequence { reason, ..Default::default() })
+                        .await?;
+                }
+                Ok(Finding::Written)
+            }
+            Work::Fail { dependents, ending } => {
+                self.fail_dependents(*task, dependents, *ending).await.map(|()| Finding::Written)
+            }
+        }
+    }
+
+    async fn look_up(&self, task: CompactId) -> Result<Finding, Error> {
+        let StepRunner { client, layout, .. } = self;
+        let done = |stat: Stat| {
+            let age_ms = u64::try_from(now(client).saturating_sub(stat.ctime)).unwrap_or(0);
+            Finding::Done { age: Duration::from_millis(age_ms) }
+        };
+        let task = task.expand();
+        let found = async {
+            if let Some(stat) = client.exists(&layout.result(&task)).await? {
+                return Ok(done(stat));
+            }
+            Ok::<_, Error>(match locate(client, layout, &task).await? {
+                Some(Location::Done(_, stat)) => done(stat),
+                Some(Location::Dead(..)) if is_planted(client, Failpoint::IgnoreFailedInput) => {
+                    Finding::Unfinished
+                }
+                Some(Location::Dead(..)) => Finding::Ended(Ending::Dead),
+                Some(_) => Finding::Unfinished,
+                None => Finding::Ended(Ending::Missing),
+            })
+        };
+        match found.await {
+            Err(error) if error.is(NoAuth) => Ok(Finding::Ended(Ending::Unreadable)),
+            found => found,
+        }
+    }
+
+    /// Reads `task`, and returns `None` unless it is waiting for `input`.
+    async fn read_dependent(
+        &self,
+        task: CompactId,
+        input: CompactId,
+    ) -> Result<Option<WaitingRecord>, Error> {
+        let task = task.expand();
+        let found = none_if_missing(self.client.get(&self.layout.task(&task)).await)?;
+        Ok(found.and_then(|(data, stat)| {
+            let (head, payload) = decode::<TaskHead>(&data).ok()?;
+            head.awaited().contains(&input).then_some(WaitingRecord { task, head, payload, stat })
+        }))
+    }
+
+    async fn forward(&self, waiting: WaitingRecord, input: CompactId) -> Result<(), Error> {
+        let StepRunner { client, layout, .. } = self;
+        let reason = match client.get(&layout.result(&input.expand())).await {
+            Err(error) if error.is(NoNode) => missing_input(input),
+            Err(error) if error.is(NoAuth) => unreadable_input(input),
+            read => match decode::<ResultHead>(&read?.0) {
+                Err(problem) => format!("cannot read input {}: {problem}", input.expand()),
+                Ok((_, result)) => {
+                    let WaitingRecord { task, head, payload, stat } = &waiting;
+                    let (worker, record) =
+                        (head.links.forwarding_worker(), (head.clone(), payload.clone()));
+                    let held_task = HeldTask::new(layout, worker, task, record, stat);
+                    let ops = held_task.destination_ops(
+                        &Settlement::Done(result),
+                        head.progress,
+                        now(client),
+                    );
+                    return self.replace(&waiting, ops).await;
+                }
+            },
+        };
+        self.fail(waiting, input, &Consequence { reason, ..Default::default() }).await
+    }
+
+    async fn fail_dependents(
+        &self,
+        input: CompactId,
+        dependents: &[CompactId],
+        ending: Ending,
+    ) -> Result<(), Error> {
+        self.keep_ids().await?;
+        let consequence = match ending {
+            Ending::Missing => Consequence { reason: missing_input(input), ..Default::default() },
+            Ending::Unreadable => {
+                Consequence { reason: unreadable_input(input), ..Default::default() }
+            }
+            Ending::Dead => match self.record_dependents(input, dependents).await? {
+                Some(consequence) => consequence,
+                None => return Ok(()),
+            },
+        };
+        let mut outcome = Ok(());
+        for dependents in dependents.chunks(window(&self.client, MAX_IN_FLIGHT)) {
+            let mut writes = Vec::with_capacity(dependents.len());
+            for task in dependents {
+                writes.push(self.fail_dependent(*task, input, &consequence));
+            }
+            // A dependent that cannot be written must not keep the others waiting.
+            outcome = join_all(writes).await.into_iter().fold(outcome, Result::and);
+        }
+        outcome
+    }
+
+    /// Makes all replays in the queue keep IDs. A failed dependent leaves the graph, so the dead
+    /// letters of its other inputs do not show that it knows them by their IDs.
+    async fn keep_ids(&self) -> Result<(), Error> {
+        match create_path(&self.client, &self.layout.keep_ids()).await {
+            // The dependents must not keep waiting because the queue is full.
+            Err(error) if classify(&error) == ErrorClass::Rejected => {
+                tracing::warn!(%error, "cannot make replays keep IDs; use retry for workflows");
+                Ok(())
+            }
+            outcome => outcome,
+        }
+    }
+
+    async fn fail_dependent(
+        &self,
+        task: CompactId,
+        input: CompactId,
+        consequence: &Consequence,
+    ) -> Result<(), Error> {
+        let Some(waiting) = self.read_dependent(task, input).await? else { return Ok(()) };
+        self.fail(waiting, input, consequence).await
+    }
+
+    /// Notes in the dead letter of `input` where a retry finds the `dependents` that are about to
+    /// fail. Returns `None` if the dead letter has been deleted or has changed.
+    async fn record_dependents(
+        &self,
+        input: CompactId,
+        dependents: &[CompactId],
+    ) -> Result<Option<Consequence>, Error> {
+        let path = self.layout.dead_letter(&input.expand());
+        let Some((data, stat)) = none_if_missing(self.client.get(&path).await)? else {
+            return Ok(None);
+        };
+        let Ok((mut letter, payload)) = decode::<DeadHead>(&data) else {
+            let reason = format!("input {} failed", input.expand());
+            return Ok(Some(Consequence { reason, ..Default::default() }));
+        };
+        let all = dependents.iter().copied().chain(letter.dependents.into_iter().flatten());
+        let range = all.clone().min().zip(all.max()).map(<[CompactId; 2]>::from);
+        let mut version = stat.version;
+        if std::mem::replace(&mut letter.dependents, range) != range {
+            let set = MultiOp::set(path, encode(&letter, &payload), version);
+            let ops = self.check.iter().cloned().chain([set]).collect();
+            if self.skip_conflict(self.client.multi(ops).await)?.is_none() {
+                return Ok(None);
+            }
+            version = version.wrapping_add(1);
+        }
+        let (reason, dead_input) = (failure_reason(input, &letter), Some((version, letter.cause)));
+        Ok(Some(Consequence { reason, trace: letter.trace, dead_input }))
+    }
+
+    async fn fail(
+        &self,
+        waiting: WaitingRecord,
+        input: CompactId,
+        Consequence { reason, trace, dead_input }: &Consequence,
+    ) -> Result<(), Error> {
+        let WaitingRecord { task, head, payload, .. } = &waiting;
+        let cause = match dead_input {
+            Some((_, cause)) if head.links.forward().is_some() => *cause,
+            _ => Cause::Failed,
+        };
+        let (by, now_ms) = (String::new(), now(&self.client));
+        let letter =
+            NewDeadLetter { task, head, payload, worker: "", cause, reason, trace, by, now_ms };
+        let mut ops = letter.ops_with_input(&self.layout, dead_input.map(|_| input));
+        // If the input is retried first, the task must stay waiting.
+        let path = self.layout.dead_letter(&input.expand());
+        ops.extend(dead_input.map(|(version, _)| MultiOp::Check { path, version }));
+        self.replace(&waiting, ops).await
+    }
+
+    /// Deletes a waiting task and applies `ops`, unless a znode has changed since it was read.
+    async fn replace(&self, waiting: &WaitingRecord, ops: Vec<MultiOp>) -> Result<(), Error> {
+        let delete = MultiOp::delete(self.layout.task(&waiting.task), waiting.stat.version);
+        let ops = self.check.iter().cloned().chain([delete]).chain(ops).collect();
+        let outcome = commit_settlement(&self.client, &self.layout, &waiting.task, ops).await;
+        self.skip_conflict(outcome).map(drop)
+    }
+
+    /// Converts the failure of a version check to `None`, unless it is the leadership check.
+    fn skip_conflict<T>(&self, outcome: Result<T, Error>) -> Result<Option<T>, Error> {
+        match outcome {
+            Err(error)
+                if error.op_index() >= Some(usize::from(self.check.is_some()))
+                    && matches!(error.kind(), Protocol(NoNode | BadVersion)) =>
+            {
+                Ok(None)
+            }
+            outcome => outcome.map(Some),
+        }
+    }
+}
+
+fn unreadable_input(input: CompactId) -> String {
+    format!("cannot read input {}: permission denied", input.expand())
+}
+
+/// Returns the reason for a dependent of `input`. However long a chain is, the reason names only
+/// the direct input and the task that failed first.
+fn failure_reason(input: CompactId, letter: &DeadHead) -> String {
+    let (input, reason) = (input.expand(), &letter.reason);
+    match letter.failed_input {
+        Some(earlier) => {
+            let first = reason.strip_prefix(&format!("input {} failed because ", earlier.expand()));
+            format!("input {input} failed because {}", first.unwrap_or(reason))
+        }
+        None if letter.cause != Cause::Cancelled => format!("input {input} failed: {reason}"),
+        None if reason.is_empty() => format!("input {input} was cancelled"),
+        None => format!("input {input} was cancelled: {reason}"),
+    }
+}

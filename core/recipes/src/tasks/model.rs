@@ -1,0 +1,12 @@
+//! The rules of a queue, as pure functions and data structures.
+//!
+//! Nothing in this layer sends a request or reads a clock. The caller passes in the records and the
+//! time.
+
+pub(crate) mod deadlines;
+pub(crate) mod delays;
+pub(crate) mod isolation;
+pub(crate) mod offers;
+pub(crate) mod options;
+pub(crate) mod placement;
+pub(crate) mod schedule;

@@ -1,0 +1,386 @@
+//! The deadlines of assignments. This module reads no clock, so the caller passes in the time.
+//!
+//! Each assignment has one timer. While the assignment is an offer, the timer makes the master read
+//! the worker's start record, and withdraw the offer if it is overdue. From the start of the
+//! attempt, the timer enforces the task's own limits.
+//!
+//! Most tasks finish before the master needs to know whether they have started. The master only
+//! reads a start record for an offer that has a short deadline, counts against a rate limit or has
+//! become overdue.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use rustc_hash::FxHashMap;
+use tokio::time::Instant;
+
+use crate::tasks::model::offers::OFFER_TIMEOUT;
+use crate::tasks::record::starts::StartRecord;
+use crate::tasks::record::{Limits, TaskId};
+
+/// The time after which the master withdraws an offer. It gives a worker whose runtime still works
+/// the chance to return the offer itself.
+pub(crate) const WITHDRAWAL_DELAY: Duration = OFFER_TIMEOUT.saturating_add(Duration::from_secs(1));
+
+/// The length from which a limit may be enforced late by [`WITHDRAWAL_DELAY`], in milliseconds. The
+/// master then reads nothing about a task that finishes within that delay.
+const LONG_LIMIT_MS: u64 = 10 * 60 * 1_000;
+
+/// The delay before a missed deadline is reported again, if the task is still being tracked.
+///
+/// Repeating the report is necessary because our first attempt to handle the deadline can fail. For
+/// example, the server rejects the request while a quota is full.
+pub(crate) const EXPIRY_RETRY_DELAY: Duration = Duration::from_secs(5);
+
+/// How long the master waits beyond a task's limits if its worker enforces them itself. The worker
+/// needs this time to stop the handler before the next attempt can start.
+const SUPERVISOR_SLACK: Duration = Duration::from_secs(4);
+
+/// A worker's start record, and the czxids of its offers, which were read afterwards.
+#[derive(Debug)]
+pub(crate) struct FoundStarts {
+    pub(crate) record: StartRecord,
+    pub(crate) czxids: Vec<(TaskId, i64)>,
+}
+
+/// A task that has missed a deadline, with its worker and a human-readable reason.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Overdue {
+    pub(crate) task: TaskId,
+    pub(crate) worker: String,
+    pub(crate) reason: String,
+}
+
+#[derive(Debug)]
+struct Tracked {
+    worker: String,
+    limits: Limits,
+    /// The time that is added to each of the limits.
+    slack: Duration,
+    stage: Stage,
+}
+
+#[derive(Debug)]
+enum Stage {
+    /// The assignment is not known to have started.
+    Offered {
+        /// The time at which the start record is read next.
+        check_at: Instant,
+        withdraw_at: Instant,
+        /// How long the task has been running if it was started before this master took over.
+        age: Duration,
+    },
+    Running {
+        close: Option<Instant>,
+        beat: Option<Instant>,
+        /// Whether the task has missed its heartbeat deadline and has not reported progress since.
+        missed_heartbeat: bool,
+    },
+}
+
+impl Stage {
+    fn timer(&self) -> Option<Instant> {
+        match *self {
+            Stage::Offered { check_at, .. } => Some(check_at),
+            Stage::Running { close, beat, .. } => close.into_iter().chain(beat).min(),
+        }
+    }
+}
+
+/// An offer whose start the master wants to know.
+#[derive(Debug, Default)]
+struct WatchedOffer {
+    /// The czxid of the assignment, once it has been read. It is kept because a prefetched offer
+    /// is compared with many start records before it starts.
+    czxid: Option<i64>,
+    /// Whether this offer's czxid has been requested. A czxid that arrives before then belongs to
+    /// an earlier offer of the same task, and is ignored.
+    is_looked_up: bool,
+    is_overdue: bool,
+}
+
+/// The assignments that have a deadline, ordered by expiry.
+#[derive(Debug, Default)]
+pub(crate) struct Deadlines {
+    tracked: FxHashMap<TaskId, Tracked>,
+    timers: BTreeSet<(Instant, TaskId)>,
+    watched: BTreeMap<String, BTreeMap<TaskId, WatchedOffer>>,
+    /// The workers whose start record must be read.
+    outdated: BTreeSet<String>,
+    /// The workers whose start record is being read.
+    reading: BTreeSet<String>,
+}
+
+fn after(from: Instant, ms: u64) -> Option<Instant> {
+    (ms > 0).then(|| from.checked_add(Duration::from_millis(ms))).flatten()
+}
+
+impl Deadlines {
+    /// Starts tracking an offer that was made `age` ago. If `check_delay` is set, the master finds
+    /// out after that time whether the offer has started.
+    pub(crate) fn offer(
+        &mut self,
+        (task, worker): (&TaskId, &str),
+        limits: Limits,
+        age: Duration,
+        check_delay: Option<Duration>,
+        now: Instant,
+    ) {
+        let check_at = now + check_delay.unwrap_or(WITHDRAWAL_DELAY).min(WITHDRAWAL_DELAY);
+        let stage = Stage::Offered { check_at, withdraw_at: now + WITHDRAWAL_DELAY, age };
+        let slack = Duration::ZERO;
+        self.insert(task, Tracked { worker: worker.to_owned(), limits, slack, stage });
+        if [limits.close, limits.beat].iter().any(|ms| (1..LONG_LIMIT_MS).contains(ms)) {
+            self.watched.entry(worker.to_owned()).or_default().entry(task.clone()).or_default();
+        }
+    }
+
+    /// Notes that the worker of a tracked offer enforces the task's limits itself.
+    pub(crate) fn allow_slack(&mut self, task: &TaskId) {
+        if let Some(tracked) = self.tracked.get_mut(task) {
+            tracked.slack = SUPERVISOR_SLACK;
+        }
+    }
+
+    /// Starts tracking an attempt that began `age` ago.
+    ///
+    /// The heartbeat deadline runs from `now`, because the time of the last progress report is
+    /// unknown.
+    pub(crate) fn start(
+        &mut self,
+        task: &TaskId,
+        worker: &str,
+        limits: Limits,
+        age: Duration,
+        now: Instant,
+    ) {
+        let slack = self.tracked.get(task).map_or(Duration::ZERO, |offer| offer.slack);
+        let now = now + slack;
+        let remaining = Duration::from_millis(limits.close).saturating_sub(age);
+        let close = (limits.close > 0).then(|| now.checked_add(remaining)).flatten();
+        let stage =
+            Stage::Running { close, beat: after(now, limits.beat), missed_heartbeat: false };
+        self.insert(task, Tracked { worker: worker.to_owned(), limits, slack, stage });
+    }
+
+    fn insert(&mut self, task: &TaskId, tracked: Tracked) {
+        self.remove(task);
+        let Some(timer) = tracked.stage.timer() else { return };
+        self.timers.insert((timer, task.clone()));
+        self.tracked.insert(task.clone(), tracked);
+    }
+
+    pub(crate) fn remove(&mut self, task: &TaskId) {
+        let Some(Tracked { worker, stage, .. }) = self.tracked.remove(task) else { return };
+        if let Some(timer) = stage.timer() {
+            self.timers.remove(&(timer, task.clone()));
+        }
+        if let Some(watched) = self.watched.get_mut(&worker)
+            && watched.remove(task).is_some()
+            && watched.is_empty()
+        {
+            self.watched.remove(&worker);
+        }
+    }
+
+    /// Resets the heartbeat deadline of a task that has reported progress.
+    pub(crate) fn heartbeat(&mut self, task: &TaskId, now: Instant) {
+        let Some(Tracked { limits, slack, stage, .. }) = self.tracked.get_mut(task) else { return };
+        let Stage::Running { close, .. } = *stage else { return };
+        if let Some(timer) = stage.timer() {
+            self.timers.remove(&(timer, task.clone()));
+        }
+        let beat = after(now + *slack, limits.beat);
+        *stage = Stage::Running { close, beat, missed_heartbeat: false };
+        self.timers.extend(stage.timer().map(|timer| (timer, task.clone())));
+    }
+
+    /// Returns `true` if the task missed its heartbeat deadline and has made no progress report
+    /// since. Only the task's most recently missed deadline is considered.
+    pub(crate) fn missed_heartbeat(&self, task: &TaskId) -> bool {
+        let stage = self.tracked.get(task).map(|tracked| &tracked.stage);
+        matches!(stage, Some(Stage::Running { missed_heartbeat: true, .. }))
+    }
+
+    /// Returns the time at which `tick` must be called next.
+    pub(crate) fn next_timer(&self) -> Option<Instant> {
+        self.timers.first().map(|(at, _)| *at)
+    }
+
+    /// Fires the timers that have expired, and returns the attempts that have missed a deadline.
+    ///
+    /// A timer repeats for as long as its assignment exists, because a withdrawal or a revocation
+    /// can fail.
+    pub(crate) fn tick(&mut self, now: Instant) -> Vec<Overdue> {
+        let mut overdue = Vec::new();
+        while self.next_timer().is_some_and(|at| at <= now) {
+            let Some((_, task)) = self.timers.pop_first() else { break };
+            let Some(Tracked { worker, limits, stage, .. }) = self.tracked.get_mut(&task) else {
+                continue;
+            };
+            match stage {
+                Stage::Offered { check_at, withdraw_at, .. } => {
+                    let watched = self.watched.entry(worker.clone()).or_default();
+                    let offer = watched.entry(task.clone()).or_default();
+                    if *withdraw_at <= now {
+                        (*withdraw_at, offer.is_overdue) = (now + WITHDRAWAL_DELAY, true);
+                    }
+                    *check_at = *withdraw_at;
+                    self.outdated.insert(worker.clone());
+                }
+                Stage::Running { close, beat, missed_heartbeat } => {
+                    let retry_at = now.checked_add(EXPIRY_RETRY_DELAY);
+                    *missed_heartbeat = close.is_none_or(|close| close > now);
+                    let reason = if *missed_heartbeat {
+                        *beat = retry_at;
+                        format!("no sign of progress for {} ms", limits.beat)
+                    } else {
+                        (*close, *beat) = (retry_at, None);
+                        format!("not done within {} ms", limits.close)
+                    };
+                    overdue.push(Overdue { task: task.clone(), worker: worker.clone(), reason });
+                }
+            }
+            self.timers.extend(stage.timer().map(|timer| (timer, task)));
+        }
+        overdue
+    }
+
+    /// Notes that a worker may have started some of its offers.
+    pub(crate) fn mark_outdated(&mut self, worker: &str) {
+        if self.watched.contains_key(worker) {
+            self.outdated.insert(worker.to_owned());
+        }
+    }
+
+    /// Returns the workers whose start records must be read next, each with the offers whose czxid
+    /// is unknown. A worker is not returned again until `finish_read` is called.
+    pub(crate) fn next_reads(&mut self) -> Vec<(String, Vec<TaskId>)> {
+        let mut reads = Vec::new();
+        for worker in self.outdated.extract_if(.., |worker| !self.reading.contains(worker)) {
+            let Some(watched) = self.watched.get_mut(&worker) else { continue };
+            let mut unknown = Vec::new();
+            for (task, offer) in watched.iter_mut().filter(|(_, offer)| offer.czxid.is_none()) {
+                offer.is_looked_up = true;
+                unknown.push(task.clone());
+            }
+            reads.push((worker, unknown));
+        }
+        self.reading.extend(reads.iter().map(|(worker, _)| worker.clone()));
+        reads
+    }
+
+    /// Compares a worker's watched offers with its start record. Returns those that have started,
+    /// whose limits run from `now`, and those that must be withdrawn. `found` is `None` if the read
+    /// failed.
+    pub(crate) fn finish_read(
+        &mut self,
+        worker: &str,
+        found: Option<FoundStarts>,
+        now: Instant,
+    ) -> (Vec<TaskId>, Vec<TaskId>) {
+        self.reading.remove(worker);
+        let (Some(found), Some(watched)) = (found, self.watched.get_mut(worker)) else {
+            return (Vec::new(), Vec::new());
+        };
+        for (task, czxid) in found.czxids {
+            if let Some(offer) = watched.get_mut(&task).filter(|offer| offer.is_looked_up) {
+                offer.czxid = Some(czxid);
+            }
+        }
+        let (mut started, mut overdue) = (Vec::new(), Vec::new());
+        for (task, offer) in watched {
+            let Some(czxid) = offer.czxid else { continue };
+            let Some(Tracked { limits, stage: Stage::Offered { age, .. }, .. }) =
+                self.tracked.get_mut(task)
+            else {
+                continue;
+            };
+            if found.record.covers(task, czxid) {
+                started.push((task.clone(), *limits, *age));
+            } else {
+                *age = Duration::ZERO;
+                overdue.extend(std::mem::take(&mut offer.is_overdue).then(|| task.clone()));
+            }
+        }
+        for (task, limits, age) in &started {
+            self.start(task, worker, *limits, *age, now);
+        }
+        (started.into_iter().map(|(task, ..)| task).collect(), overdue)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    fn task(n: u32) -> TaskId {
+        TaskId::parse(&format!("t-{n:010}")).expect("valid task ID")
+    }
+
+    #[test]
+    fn progress_extends_only_the_heartbeat_deadline() {
+        let mut deadlines = Deadlines::default();
+        let start = Instant::now();
+        let limits = Limits { start: 0, close: 3_000, beat: 1_000 };
+        deadlines.start(&task(1), "w", limits, Duration::ZERO, start);
+        assert_eq!(deadlines.next_timer(), Some(start + SECOND));
+        for step in 1..=3 {
+            let now = start + step * SECOND * 4 / 5;
+            assert_eq!(deadlines.tick(now), []);
+            deadlines.heartbeat(&task(1), now);
+        }
+        assert_eq!(deadlines.next_timer(), Some(start + 3 * SECOND));
+        let overdue = deadlines.tick(start + 3 * SECOND);
+        assert_eq!(overdue[0].reason, "not done within 3000 ms");
+        // The deadline is reported again, because the first attempt to reclaim the task may fail.
+        assert_eq!(deadlines.tick(start + 3 * SECOND + EXPIRY_RETRY_DELAY).len(), 1);
+        deadlines.remove(&task(1));
+        // A heartbeat for a removed task does not restart its deadlines.
+        deadlines.heartbeat(&task(1), start + 3 * SECOND);
+        assert_eq!(deadlines.next_timer(), None);
+    }
+
+    #[test]
+    fn missed_heartbeat_is_reported_only_for_tracked_tasks() {
+        let mut deadlines = Deadlines::default();
+        let start = Instant::now();
+        let limits = Limits { start: 0, close: 0, beat: 1_000 };
+        for n in 1..=2 {
+            deadlines.start(&task(n), "w", limits, Duration::ZERO, start);
+        }
+        let unlimited = Limits { beat: 0, ..limits };
+        deadlines.start(&task(3), "w", unlimited, Duration::ZERO, start);
+        deadlines.remove(&task(1));
+        let overdue = deadlines.tick(start + SECOND);
+        let reason = "no sign of progress for 1000 ms".to_owned();
+        assert_eq!(overdue, [Overdue { task: task(2), worker: "w".into(), reason }]);
+    }
+
+    #[test]
+    fn start_of_an_offer_with_a_long_limit_is_only_read_once_it_is_overdue() {
+        let (mut deadlines, start) = (Deadlines::default(), Instant::now());
+        for (n, close) in [(1, LONG_LIMIT_MS - 1), (2, LONG_LIMIT_MS)] {
+            let limits = Limits { start: 0, close, beat: 0 };
+            deadlines.offer((&task(n), "w"), limits, Duration::ZERO, None, start);
+        }
+        deadlines.mark_outdated("w");
+        assert_eq!(deadlines.next_reads(), [("w".to_owned(), vec![task(1)])]);
+        deadlines.finish_read("w", None, start);
+        deadlines.tick(start + WITHDRAWAL_DELAY);
+        assert_eq!(deadlines.next_reads(), [("w".to_owned(), vec![task(1), task(2)])]);
+    }
+
+    #[test]
+    fn age_of_an_assignment_shortens_its_deadline() {
+        let mut deadlines = Deadlines::default();
+        let start = Instant::now();
+        let limits = Limits { start: 0, close: 3_000, beat: 0 };
+        deadlines.start(&task(1), "w", limits, 2 * SECOND, start);
+        deadlines.start(&task(2), "w", limits, 9 * SECOND, start);
+        assert_eq!(deadlines.tick(start).len(), 1);
+        assert_eq!(deadlines.next_timer(), Some(start + SECOND));
+    }
+}

@@ -1,0 +1,227 @@
+//! The timers of delayed tasks, which run on the monotonic clock and follow steps of the servers'
+//! clock.
+//!
+//! A task that waits for a point in time follows a step in either direction. A task that waits for
+//! a duration follows only a step forward, so setting the clock back does not extend its wait.
+
+use std::time::Duration;
+
+use pinfold_client::Stat;
+use tokio::time::Instant;
+
+use crate::base::packed_map::PackedMap;
+use crate::tasks::record::TaskHead;
+use crate::tasks::record::compact::{CompactId, Moment};
+
+/// The largest difference between a timer and the servers' clock that is put down to latency.
+const TOLERANCE: Duration = Duration::from_millis(100);
+
+/// One reading of the servers' clock.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ClockReading {
+    /// The time at which the request was sent.
+    pub(crate) requested: Instant,
+    /// The time at which the reply arrived.
+    pub(crate) received: Instant,
+    /// The servers' time at `received`, in milliseconds since the Unix epoch.
+    pub(crate) server_ms: i64,
+    /// The time until the next reading, if one is requested.
+    pub(crate) interval: Duration,
+}
+
+/// The time at which a waiting task becomes due.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct DueTime {
+    /// The time on the servers' clock, in milliseconds since the Unix epoch.
+    pub(crate) at_ms: i64,
+    /// The time from the last write of the task's znode until `at_ms`.
+    pub(crate) wait: Duration,
+    /// Whether the task waits for a duration instead of a point in time.
+    is_relative: bool,
+}
+
+impl DueTime {
+    /// Returns the due time of a waiting task, or `None` if it has no delay.
+    ///
+    /// A duration counts from the creation of the task's znode, which the servers timestamp. The
+    /// `not_before` that the writer derived from it is wrong if the writer missed a clock step.
+    pub(crate) fn of(head: &TaskHead, stat: &Stat) -> Option<DueTime> {
+        let at_ms = match (head.delay, head.not_before) {
+            (0, 0) => return None,
+            (0, not_before) => not_before,
+            (delay, _) => stat.ctime.saturating_add_unsigned(delay),
+        };
+        Some(DueTime { at_ms, wait: span(stat.mtime, at_ms), is_relative: head.delay > 0 })
+    }
+
+    /// Returns the time that is left to wait when the servers' clock shows `now_ms`.
+    pub(crate) fn remaining(&self, now_ms: i64) -> Duration {
+        let remaining = span(now_ms, self.at_ms);
+        if self.is_relative { remaining.min(self.wait) } else { remaining }
+    }
+}
+
+fn span(from_ms: i64, to_ms: i64) -> Duration {
+    Duration::from_millis(u64::try_from(to_ms.saturating_sub(from_ms)).unwrap_or(0))
+}
+
+/// How a timer relates to the servers' clock.
+#[derive(Clone, Copy, Debug)]
+struct Anchor {
+    at_ms: i64,
+    /// The whole seconds from adding the task until its timer. A reading from before the task was
+    /// added may precede a clock step that `at_ms` already includes.
+    lead_s: u32,
+    /// The rest of that time, in milliseconds.
+    lead_ms: u16,
+    is_relative: bool,
+}
+
+const _: () = assert!(size_of::<Option<Anchor>>() <= 16);
+
+/// The tasks that are not due yet. This type reads no clock, so the caller passes in the time. The
+/// caller also stores the timer of each task.
+#[derive(Debug, Default)]
+pub(crate) struct Delays {
+    by_timer: PackedMap<(Moment, CompactId), Option<Anchor>>,
+    /// The tasks that have a [`DueTime`], ordered by it.
+    by_clock: PackedMap<(i64, CompactId)>,
+}
+
+impl Delays {
+    /// Delays a task until `timer`. If `due` is given, the timer follows the servers' clock.
+    pub(crate) fn insert(
+        &mut self,
+        task: CompactId,
+        timer: Moment,
+        due: Option<DueTime>,
+        now: Moment,
+    ) {
+        self.remove(task, timer);
+        let lead = timer.since(now);
+        let anchor = due.map(|DueTime { at_ms, is_relative, .. }| {
+            self.by_clock.add((at_ms, task));
+            let lead_s = u32::try_from(lead.as_secs()).unwrap_or(u32::MAX);
+            Anchor { at_ms, lead_s, lead_ms: lead.subsec_millis() as u16, is_relative }
+        });
+        self.by_timer.insert((timer, task), anchor);
+    }
+
+    pub(crate) fn remove(&mut self, task: CompactId, timer: Moment) {
+        if let Some(Some(anchor)) = self.by_timer.remove((timer, task)) {
+            self.by_clock.remove((anchor.at_ms, task));
+        }
+    }
+
+    /// Removes and returns a task whose timer has expired.
+    pub(crate) fn pop_due(&mut self, now: Moment) -> Option<CompactId> {
+        let (timer, task) = self.by_timer.first_key().filter(|(timer, _)| *timer <= now)?;
+        self.remove(task, timer);
+        Some(task)
+    }
+
+    pub(crate) fn next_timer(&self) -> Option<Moment> {
+        self.by_timer.first_key().map(|(timer, _)| timer)
+    }
+
+    /// Returns `true` if a task waits for a time on the servers' clock.
+    pub(crate) fn needs_clock(&self) -> bool {
+        !self.by_clock.is_empty()
+    }
+
+    /// Corrects the timers that disagree with `reading`, and returns their tasks and new values.
+    ///
+    /// The cost does not depend on the tasks that are due later: a timer is corrected only when it,
+    /// or the servers' clock, makes its task due within two polling intervals.
+    pub(crate) fn follow_clock(
+        &mut self,
+        reading: &ClockReading,
+        timer_of: impl Fn(CompactId) -> Option<Moment>,
+    ) -> Vec<(CompactId, Moment)> {
+        let ClockReading { requested, received, server_ms, interval } = *reading;
+        let (requested, received) = (Moment::from(requested), Moment::from(received));
+        let horizon = 2 * interval;
+        let by_clock = self.by_clock.keys().take_while(|(at, _)| span(server_ms, *at) <= horizon);
+        let by_timer = self.by_timer.keys().take_while(|(at, _)| *at <= received.plus(horizon));
+        let near = by_clock.filter_map(|(_, task)| Some((timer_of(task)?, task))).chain(by_timer);
+        let correct = |(before, task): (Moment, CompactId)| {
+            let Anchor { at_ms, lead_s, lead_ms, is_relative } =
+                (*self.by_timer.get((before, task))?)?;
+            let lead = Duration::from_secs(lead_s.into()) + Duration::from_millis(lead_ms.into());
+            let timer = received.plus(span(server_ms, at_ms));
+            let is_late = before.since(timer) > TOLERANCE;
+            let is_early = timer.since(before) > TOLERANCE && !is_relative;
+            let due = DueTime { at_ms, wait: lead, is_relative };
+            (requested.plus(lead) > before && (is_late || is_early))
+                .then_some((task, before, timer, due))
+        };
+        let corrections: Vec<_> = near.filter_map(correct).collect();
+        let apply = |(task, before, timer, due)| {
+            self.remove(task, before);
+            self.insert(task, timer, Some(due), requested);
+            (task, timer)
+        };
+        corrections.into_iter().map(apply).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::Instant;
+
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+    /// The servers' time at which the tasks of these tests are created.
+    const CREATED_MS: i64 = 1_000_000;
+
+    fn due_time(delay: u64, not_before: i64) -> Option<DueTime> {
+        let stat = Stat { ctime: CREATED_MS, mtime: CREATED_MS, ..Stat::default() };
+        DueTime::of(&TaskHead { delay, not_before, ..TaskHead::default() }, &stat)
+    }
+
+    /// Adds a task, applies a reading that was requested `after` that, and returns the time from
+    /// adding the task until its timer.
+    fn timer(due: Option<DueTime>, after: Duration, server_ms: i64) -> Duration {
+        let (mut delays, start) = (Delays::default(), Instant::now());
+        let task = CompactId::parse("t-1").expect("valid task ID");
+        let before = Moment::from(start + due.expect("a delay").wait);
+        delays.insert(task, before, due, start.into());
+        let (requested, received) = (start + after, start + after);
+        let reading = ClockReading { requested, received, server_ms, interval: SECOND };
+        delays.follow_clock(&reading, |_| Some(before));
+        let timer = delays.next_timer().expect("a timer");
+        assert_eq!(delays.pop_due(timer), Some(task));
+        assert!(!delays.needs_clock());
+        timer.instant() - start
+    }
+
+    #[test]
+    fn duration_counts_from_the_creation_of_the_znode() {
+        assert_eq!(due_time(0, 0), None);
+        let due = due_time(60_000, 5).expect("a delay");
+        assert_eq!(due.at_ms, CREATED_MS + 60_000);
+        assert_eq!(due.remaining(CREATED_MS + 59_000), SECOND);
+        assert_eq!(due.remaining(0), 60 * SECOND);
+    }
+
+    #[test]
+    fn step_forward_brings_both_kinds_of_timer_forward() {
+        for due in [due_time(60_000, 5), due_time(0, CREATED_MS + 60_000)] {
+            assert_eq!(timer(due, SECOND, CREATED_MS + 90_000), SECOND);
+            assert_eq!(timer(due, SECOND, CREATED_MS + 59_000), 2 * SECOND);
+            assert_eq!(timer(due, SECOND, CREATED_MS + 1_000), 60 * SECOND);
+        }
+    }
+
+    #[test]
+    fn step_back_postpones_only_a_point_in_time() {
+        assert_eq!(timer(due_time(60_000, 5), 59 * SECOND, CREATED_MS), 60 * SECOND);
+        assert_eq!(timer(due_time(0, CREATED_MS + 60_000), 59 * SECOND, CREATED_MS), 119 * SECOND);
+    }
+
+    #[test]
+    fn reading_from_before_the_task_is_ignored() {
+        assert_eq!(timer(due_time(60_000, 5), Duration::ZERO, CREATED_MS + 90_000), 60 * SECOND);
+    }
+}

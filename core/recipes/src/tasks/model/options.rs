@@ -1,0 +1,538 @@
+//! The options that control how a submitted task is scheduled and retried.
+
+pub(crate) mod key_policy;
+pub(crate) mod submit_options;
+
+use std::time::Duration;
+
+use pinfold_client::Error;
+use serde::{Deserialize, Deserializer};
+
+use crate::base::session::invalid_argument;
+use crate::tasks::model::options::key_policy::{KeyPolicy, KeyUntil};
+use crate::tasks::record::compact::CompactId;
+use crate::tasks::record::key_limit::KeyLimit;
+use crate::tasks::record::links::{Links, MAX_INPUTS};
+use crate::tasks::record::metadata::{self, Metadata};
+use crate::tasks::record::needs::{function_ability, function_name};
+use crate::tasks::record::pointers::find_placeholders;
+use crate::tasks::record::{Limits, MAX_KEY, TaskBackoff, TaskHead, TaskId, is_default};
+
+/// The maximum length of a task's function name, in bytes.
+const MAX_NAME: usize = 255;
+
+/// The maximum combined length of a task's needs, in bytes.
+const MAX_NEEDS: usize = 2_048;
+
+/// The deadlines of a task that sets none.
+pub(crate) const NO_DEADLINES: Limits = Limits { start: 0, close: 0, beat: 0 };
+
+/// The options of a task, for [`crate::TaskQueue::submit_with`] and for schedules.
+///
+/// The leading master enforces the deadlines. If there is no master, the workers that claim tasks
+/// enforce them. Points in time refer to the servers' clock.
+///
+/// ```
+/// use std::time::Duration;
+///
+/// let options = pinfold_recipes::TaskOptions::new()
+///     .name("report")
+///     .needs(["gpu"])
+///     .start_to_close(Duration::from_secs(600));
+/// options.validate()?;
+/// # Ok::<(), pinfold_client::Error>(())
+/// ```
+///
+/// The options can also be deserialized from a map with the names that the bindings use, such as
+/// `{"name": "report", "start_to_close_ms": 600000}`. There, 0 or an empty string leaves an option
+/// without a default unset.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(default)]
+#[must_use]
+pub struct TaskOptions {
+    // The bindings pass options by name, so each field has the name that it has in the API table.
+    #[serde(deserialize_with = "none_if_default")]
+    pub(crate) name: Option<String>,
+    #[serde(deserialize_with = "none_if_default")]
+    pub(crate) key: Option<String>,
+    key_until: String,
+    replace: bool,
+    needs: Vec<String>,
+    priority: i32,
+    pub(crate) delay_ms: u64,
+    #[serde(deserialize_with = "none_if_default")]
+    pub(crate) not_before_ms: Option<i64>,
+    #[serde(deserialize_with = "none_if_default")]
+    max_attempts: Option<u32>,
+    initial_backoff_ms: u64,
+    backoff_factor: f64,
+    max_backoff_ms: u64,
+    backoff_jitter: f64,
+    schedule_to_start_ms: u64,
+    start_to_close_ms: u64,
+    heartbeat_ms: u64,
+    keep_result_ms: u64,
+    limit_key: String,
+    max_running: u32,
+    max_starts: u32,
+    period_ms: u64,
+    pub(crate) max_waiting: u32,
+    metadata: Metadata,
+    after: Vec<String>,
+    /// The JSON pointer of each placeholder in the payload, and the task whose result replaces it.
+    #[serde(skip)]
+    inputs: Vec<(String, TaskId)>,
+    on_failure: String,
+}
+
+impl Default for TaskOptions {
+    fn default() -> TaskOptions {
+        TaskOptions::from_head(&TaskHead { limits: NO_DEADLINES, ..TaskHead::default() })
+    }
+}
+
+impl TaskOptions {
+    /// Returns the default options.
+    pub fn new() -> TaskOptions {
+        TaskOptions::default()
+    }
+
+    /// Names the function that runs the task, in at most 255 bytes. Only a worker that has this
+    /// function receives the task. By default, a worker's unnamed function runs it.
+    pub fn name(self, name: impl Into<String>) -> TaskOptions {
+        TaskOptions { name: Some(name.into()), ..self }
+    }
+
+    /// Sets the idempotence key, of at most [`MAX_KEY`] bytes. If a task with the same key is
+    /// waiting, assigned, done or dead, submitting returns that task instead of creating a new one.
+    pub fn key(self, key: impl Into<String>) -> TaskOptions {
+        TaskOptions { key: Some(key.into()), ..self }
+    }
+
+    /// Sets how long an earlier task with the same key prevents this submission from creating a new
+    /// one. The new task then takes the key over. Schedules ignore this option.
+    pub fn key_until(self, until: KeyUntil) -> TaskOptions {
+        TaskOptions { key_until: until.as_str().to_owned(), ..self }
+    }
+
+    /// Replaces the payload, the delay and the other options of the task with the same key, if that
+    /// task has not started. It keeps its ID. Together with a delay, this debounces submissions.
+    ///
+    /// The default of [`TaskOptions::key_until`] becomes [`KeyUntil::Started`], so that the last
+    /// payload always runs. Schedules ignore this option.
+    pub fn replace(self, replace: bool) -> TaskOptions {
+        TaskOptions { replace, ..self }
+    }
+
+    /// Sets the abilities that a worker must have to receive the task.
+    pub fn needs(self, needs: impl IntoIterator<Item = impl Into<String>>) -> TaskOptions {
+        TaskOptions { needs: needs.into_iter().map(Into::into).collect(), ..self }
+    }
+
+    /// Sets the priority, which defaults to 0. Higher priorities are assigned first, and equal
+    /// priorities are assigned oldest first.
+    ///
+    /// Low priorities do not starve. One in every 16 assignments goes to the longest-waiting task,
+    /// if it has waited for more than 10 seconds.
+    pub fn priority(self, priority: i32) -> TaskOptions {
+        TaskOptions { priority, ..self }
+    }
+
+    /// Sets how long after submission the task becomes due. By default, it is due at once.
+    pub fn delay(self, delay: Duration) -> TaskOptions {
+        TaskOptions { delay_ms: millis(delay), ..self }
+    }
+
+    /// Sets the earliest time at which the task can be assigned, in milliseconds since the Unix
+    /// epoch. If a delay is also set, the later of the two times applies.
+    pub fn not_before_ms(self, time_ms: i64) -> TaskOptions {
+        TaskOptions { not_before_ms: Some(time_ms), ..self }
+    }
+
+    /// Sets the maximum number of attempts before the task becomes a dead letter. By default, the
+    /// master's limit applies.
+    pub fn max_attempts(self, attempts: u32) -> TaskOptions {
+        TaskOptions { max_attempts: Some(attempts), ..self }
+    }
+
+    /// Sets the delay after the first failed attempt, which defaults to 1 second.
+    pub fn initial_backoff(self, delay: Duration) -> TaskOptions {
+        TaskOptions { initial_backoff_ms: millis(delay), ..self }
+    }
+
+    /// Sets the factor by which the delay grows after each failed attempt. It must be at least 1,
+    /// and defaults to 2.
+    pub fn backoff_factor(self, factor: f64) -> TaskOptions {
+        TaskOptions { backoff_factor: factor, ..self }
+    }
+
+    /// Sets the maximum delay between two attempts, which defaults to 1 minute. While it has the
+    /// default value, a longer initial backoff replaces it.
+    pub fn max_backoff(self, delay: Duration) -> TaskOptions {
+        TaskOptions { max_backoff_ms: millis(delay), ..self }
+    }
+
+    /// Shortens each delay between attempts by a random fraction of up to `jitter`, so that tasks
+    /// that failed together do not retry together. It must be between 0, the default, and 1.
+    pub fn backoff_jitter(self, jitter: f64) -> TaskOptions {
+        TaskOptions { backoff_jitter: jitter, ..self }
+    }
+
+    /// Limits how long the task may wait for a worker once it is due. After that, it becomes a dead
+    /// letter. The default, zero, means no limit.
+    pub fn schedule_to_start(self, limit: Duration) -> TaskOptions {
+        TaskOptions { schedule_to_start_ms: millis(limit), ..self }
+    }
+
+    /// Limits how long one attempt may run. After that, the task is reclaimed and the attempt
+    /// counts as failed. The default, zero, means no limit.
+    pub fn start_to_close(self, limit: Duration) -> TaskOptions {
+        TaskOptions { start_to_close_ms: millis(limit), ..self }
+    }
+
+    /// Limits how long a worker may go without reporting progress. After that, the task is
+    /// reclaimed and the attempt counts as failed. With the default, zero, a hung worker keeps it.
+    pub fn heartbeat(self, limit: Duration) -> TaskOptions {
+        TaskOptions { heartbeat_ms: millis(limit), ..self }
+    }
+
+    /// Sets how long the task's result is kept, instead of [`crate::MasterOptions::retention`].
+    /// With zero, the master deletes the result within a second, and `Duration::MAX` keeps it
+    /// forever. [`crate::MasterBuilder::max_results`] still applies.
+    pub fn keep_result(self, age: Duration) -> TaskOptions {
+        TaskOptions { keep_result_ms: millis(age).max(1), ..self }
+    }
+
+    /// Limits the tasks that share a key. The default, `KeyLimit::default()`, sets no limit.
+    pub fn limit(self, limit: KeyLimit) -> TaskOptions {
+        let KeyLimit { key: limit_key, max_running, max_starts, period_ms } = limit;
+        TaskOptions { limit_key, max_running, max_starts, period_ms, ..self }
+    }
+
+    /// Replaces the key of the limit.
+    #[doc(hidden)]
+    pub fn limit_key(self, limit_key: String) -> TaskOptions {
+        TaskOptions { limit_key, ..self }
+    }
+
+    /// Makes the submission fail with `QUEUE_FULL` if more than `tasks` tasks would be waiting in
+    /// the queue, including delayed ones. The default, 0, is no limit. Schedules ignore the limit.
+    ///
+    /// A batch is accepted or refused as a whole. The limit is exact for one queue handle. Each
+    /// other handle that submits at the same moment can exceed it by an eighth, or by one batch.
+    pub fn max_waiting(self, tasks: u32) -> TaskOptions {
+        TaskOptions { max_waiting: tasks, ..self }
+    }
+
+    /// Attaches strings to the task, such as a request ID or a trace context. They take at most
+    /// [`crate::MAX_METADATA`] bytes as JSON, and a name must not be empty or contain `=`.
+    ///
+    /// The queue keeps them through retries, dead letters and replays, and never reads them. A
+    /// handler finds them in [`crate::AttemptDetails`].
+    pub fn metadata(
+        self,
+        entries: impl IntoIterator<Item = (impl Into<String>, impl Into<String>)>,
+    ) -> TaskOptions {
+        let entries = entries.into_iter().map(|(name, value)| (name.into(), value.into()));
+        TaskOptions { metadata: entries.collect(), ..self }
+    }
+
+    /// Holds the task back until all of `tasks` are done. They must be in the same queue. Together
+    /// with [`TaskOptions::inputs`], there can be up to [`MAX_INPUTS`] of them.
+    ///
+    /// If one of them fails or is cancelled, this task fails with a reason that names it, and
+    /// [`crate::TaskQueue::retry`] revives both. [`TaskOptions::schedule_to_start`] counts from
+    /// the last of them.
+    pub fn after(self, tasks: impl IntoIterator<Item = impl AsRef<str>>) -> TaskOptions {
+        TaskOptions { after: tasks.into_iter().map(|it| it.as_ref().to_owned()).collect(), ..self }
+    }
+
+    /// Holds the task back like [`TaskOptions::after`], and passes the other tasks' results to it.
+    ///
+    /// The payload and the results must be JSON. Each input is a JSON pointer to a `null` in the
+    /// payload, and the task whose result the worker puts there. The payload can grow to 256 MiB.
+    ///
+    /// ```no_run
+    /// # use pinfold_client::Error;
+    /// # use pinfold_recipes::{TaskId, TaskOptions, TaskQueue};
+    /// # async fn doc(queue: TaskQueue, a: TaskId, b: TaskId) -> Result<(), Error> {
+    /// let options = TaskOptions::new().name("sum").inputs([("/0", a), ("/1", b)]);
+    /// queue.submit_with("[null, null]".into(), options).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn inputs(
+        self,
+        inputs: impl IntoIterator<Item = (impl Into<String>, TaskId)>,
+    ) -> TaskOptions {
+        let inputs = inputs.into_iter().map(|(pointer, task)| (pointer.into(), task)).collect();
+        TaskOptions { inputs, ..self }
+    }
+
+    /// Submits a task for the function `name` when this task becomes a dead letter, whatever the
+    /// cause. Both are created in one multi.
+    ///
+    /// The new task has this task's priority and metadata. Its payload is `{"args": [failure]}`,
+    /// where `failure` has the fields `id`, `name`, `cause`, `reason` and `attempts`.
+    pub fn on_failure(self, name: impl Into<String>) -> TaskOptions {
+        TaskOptions { on_failure: name.into(), ..self }
+    }
+
+    /// Checks the options as a submission does.
+    ///
+    /// # Errors
+    /// Returns `INVALID_ARGUMENT` with the name of the invalid option.
+    pub fn validate(&self) -> Result<(), Error> {
+        self.check()?;
+        self.key_policy()?;
+        count_inputs(&Links::new(Default::default(), self.after_ids()?, ""))?;
+        self.stored_needs().map(drop)
+    }
+
+    /// Recovers the options from a task's header. The delay is omitted, because it has already
+    /// elapsed.
+    pub(crate) fn from_head(head: &TaskHead) -> TaskOptions {
+        let mut needs = head.needs.clone();
+        let limit = KeyLimit::take_from(&mut needs).unwrap_or_default();
+        let name = Some(function_name(&needs).to_owned()).filter(|name| !name.is_empty());
+        if let Some(function) = name.as_deref().map(function_ability) {
+            needs.retain(|need| *need != function);
+        }
+        TaskOptions {
+            name,
+            key: (!head.key.is_empty()).then(|| head.key.clone()),
+            key_until: String::new(),
+            replace: false,
+            needs,
+            priority: head.priority,
+            delay_ms: 0,
+            not_before_ms: None,
+            max_attempts: head.max,
+            initial_backoff_ms: head.backoff.initial,
+            backoff_factor: head.backoff.factor,
+            max_backoff_ms: head.backoff.cap,
+            backoff_jitter: head.jitter,
+            schedule_to_start_ms: head.limits.start,
+            start_to_close_ms: head.limits.close,
+            heartbeat_ms: head.limits.beat,
+            keep_result_ms: head.keep,
+            limit_key: limit.key,
+            max_running: limit.max_running,
+            max_starts: limit.max_starts,
+            period_ms: limit.period_ms,
+            max_waiting: 0,
+            metadata: head.metadata.clone(),
+            after: Vec::new(),
+            inputs: Vec::new(),
+            on_failure: head.links.on_failure().to_owned(),
+        }
+    }
+
+    /// Validates the options and converts them into the header of a task with `payload`.
+    pub(crate) fn head(
+        &self,
+        payload: &[u8],
+        now_ms: i64,
+        max_payload: usize,
+    ) -> Result<TaskHead, Error> {
+        self.check()?;
+        let delayed = match self.delay_ms {
+            0 => 0,
+            delay => now_ms.saturating_add_unsigned(delay),
+        };
+        let at = self.not_before_ms.unwrap_or(0);
+        Ok(TaskHead {
+            attempt: 1,
+            max: self.max_attempts,
+            priority: self.priority,
+            not_before: delayed.max(at),
+            delay: if delayed > at { self.delay_ms } else { 0 },
+            needs: self.stored_needs()?,
+            links: self.links(payload, max_payload)?,
+            key: self.key.clone().unwrap_or_default(),
+            keep: self.keep_result_ms,
+            backoff: TaskBackoff {
+                initial: self.initial_backoff_ms,
+                factor: self.backoff_factor,
+                cap: self.backoff_cap_ms(),
+            },
+            jitter: self.backoff_jitter,
+            limits: Limits {
+                start: self.schedule_to_start_ms,
+                close: self.start_to_close_ms,
+                beat: self.heartbeat_ms,
+            },
+            metadata: self.metadata.clone(),
+            ..TaskHead::default()
+        })
+    }
+
+    /// Validates and returns the options that apply if the key exists.
+    pub(crate) fn key_policy(&self) -> Result<KeyPolicy, Error> {
+        let until = match self.key_until.as_str() {
+            "" if self.replace => KeyUntil::Started,
+            "" => KeyUntil::default(),
+            name => KeyUntil::parse(name).ok_or_else(|| {
+                let valid = "started, finished or deleted";
+                invalid_argument(format!("key_until is {name:?}, but must be {valid}"))
+            })?,
+        };
+        if self.replace && self.key.is_none() {
+            return Err(invalid_argument("replace needs a key, which names the task to replace"));
+        }
+        // The replaced task keeps its ID, so it could be older than its inputs and close a cycle.
+        if self.replace && self.has_inputs() {
+            return Err(invalid_argument("replace cannot be combined with inputs or after"));
+        }
+        Ok(KeyPolicy { until, replaces: self.replace })
+    }
+
+    pub(crate) fn has_inputs(&self) -> bool {
+        !self.after.is_empty() || !self.inputs.is_empty()
+    }
+
+    fn after_ids(&self) -> Result<Vec<CompactId>, Error> {
+        self.after.iter().map(|task| input_id(task)).collect()
+    }
+
+    /// Validates and returns the links of a task with `payload`.
+    fn links(&self, payload: &[u8], limit: usize) -> Result<Links, Error> {
+        if !self.has_inputs() && self.on_failure.is_empty() {
+            return Ok(Links::default());
+        }
+        let inputs = self.inputs.iter().map(|(at, task)| Ok((&**at, input_id(task.as_str())?)));
+        let inputs = inputs.collect::<Result<Vec<_>, Error>>()?;
+        let placeholders = find_placeholders(payload, &inputs).map_err(invalid_argument)?;
+        let links = Links::new(placeholders, self.after_ids()?, &self.on_failure);
+        let count = count_inputs(&links)?;
+        // A header has no room of its own for thousands of IDs.
+        let bytes = payload.len() + links.stored_len();
+        if self.has_inputs() && bytes > limit {
+            return Err(invalid_argument(format!(
+                "the payload and the IDs of its {count} inputs have {bytes} bytes, the limit is \
+                 {limit}"
+            )));
+        }
+        Ok(links)
+    }
+
+    fn key_limit(&self) -> KeyLimit {
+        let &TaskOptions { ref limit_key, max_running, max_starts, period_ms, .. } = self;
+        KeyLimit { key: limit_key.clone(), max_running, max_starts, period_ms }
+    }
+
+    /// Validates the needs and the limit, and returns the needs of the task record. Those include
+    /// the name and the limit, so that a program that does not know them leaves the task waiting.
+    fn stored_needs(&self) -> Result<Vec<String>, Error> {
+        let bytes: usize = self.needs.iter().map(String::len).sum();
+        if bytes > MAX_NEEDS || self.needs.iter().any(String::is_empty) {
+            return Err(invalid_argument(format!(
+                "needs has {bytes} bytes; the limit is {MAX_NEEDS}, and no entry may be empty"
+            )));
+        }
+        if let Some(need) = self.needs.iter().find(|need| KeyLimit::from_need(need).is_some()) {
+            return Err(invalid_argument(format!(
+                "needs has the entry {need:?}, which is a limit; a task may have one limit, set \
+                 with max_running or max_starts"
+            )));
+        }
+        if let Some(need) = self.needs.iter().find(|need| Links::from_need(need).is_some()) {
+            return Err(invalid_argument(format!("needs has the reserved entry {need:?}")));
+        }
+        let mut needs = self.needs.clone();
+        needs.extend(self.name.as_deref().map(function_ability));
+        needs.sort_unstable();
+        needs.dedup();
+        let mut limit = self.key_limit();
+        if limit != KeyLimit::default() {
+            if limit.key.is_empty() {
+                limit.key = self.name.clone().unwrap_or_default();
+            }
+            limit.check()?;
+            limit.add_to(&mut needs);
+        }
+        Ok(needs)
+    }
+
+    /// Returns the longest delay between attempts. The default limit never shortens the first
+    /// delay, but a limit that the caller has chosen does.
+    fn backoff_cap_ms(&self) -> u64 {
+        match self.max_backoff_ms == TaskBackoff::default().cap {
+            true => self.max_backoff_ms.max(self.initial_backoff_ms),
+            false => self.max_backoff_ms,
+        }
+    }
+
+    fn check(&self) -> Result<(), Error> {
+        metadata::check(&self.metadata)?;
+        if self.max_attempts == Some(0) {
+            return Err(invalid_argument("max_attempts must be at least 1"));
+        }
+        if !(self.backoff_factor >= 1.0 && self.backoff_factor.is_finite()) {
+            let factor = self.backoff_factor;
+            return Err(invalid_argument(format!(
+                "backoff_factor is {factor}, but must be finite and at least 1"
+            )));
+        }
+        if !(0.0..=1.0).contains(&self.backoff_jitter) {
+            let jitter = self.backoff_jitter;
+            return Err(invalid_argument(format!(
+                "backoff_jitter is {jitter}, but must be between 0 and 1"
+            )));
+        }
+        if self.not_before_ms.is_some_and(|at| at < 0) {
+            return Err(invalid_argument("not_before_ms must not be negative"));
+        }
+        if let Some(name) = &self.name
+            && (name.is_empty() || name.len() > MAX_NAME)
+        {
+            let len = name.len();
+            return Err(invalid_argument(format!(
+                "name has {len} bytes, but must have 1 to {MAX_NAME}"
+            )));
+        }
+        if self.on_failure.len() > MAX_NAME {
+            let len = self.on_failure.len();
+            return Err(invalid_argument(format!(
+                "on_failure has {len} bytes, but must have at most {MAX_NAME}"
+            )));
+        }
+        match &self.key {
+            Some(key) if key.is_empty() || key.len() > MAX_KEY => {
+                let len = key.len();
+                Err(invalid_argument(format!("key has {len} bytes, but must have 1 to {MAX_KEY}")))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+fn input_id(task: &str) -> Result<CompactId, Error> {
+    let invalid = || format!("invalid input {task:?}: a task ID is \"t-\" followed by its number");
+    CompactId::parse(task).ok_or_else(|| invalid_argument(invalid()))
+}
+
+/// Returns the number of distinct inputs, or `INVALID_ARGUMENT` if it exceeds the limit.
+fn count_inputs(links: &Links) -> Result<usize, Error> {
+    let count = links.inputs().len();
+    if count > MAX_INPUTS {
+        return Err(invalid_argument(format!(
+            "the task has {count} inputs, but the limit is {MAX_INPUTS}"
+        )));
+    }
+    Ok(count)
+}
+
+/// Converts a duration to whole milliseconds, saturating on overflow.
+pub(crate) fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Deserializes an optional value for which 0 or an empty string means that it is not set.
+fn none_if_default<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>
+where
+    D: Deserializer<'de>,
+    T: Deserialize<'de> + Default + PartialEq,
+{
+    Ok(Option::deserialize(deserializer)?.filter(|value| !is_default(value)))
+}

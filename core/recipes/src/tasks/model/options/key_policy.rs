@@ -1,0 +1,36 @@
+//! The options that decide what a submission does if its idempotence key is in use.
+
+/// How long an idempotence key makes a submission return the task that has the key.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum KeyUntil {
+    /// Until the task's first attempt starts.
+    Started,
+    /// Until the task has a result or a dead letter.
+    Finished,
+    /// Until the task's result or dead letter is deleted.
+    #[default]
+    Deleted,
+}
+
+impl KeyUntil {
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            KeyUntil::Started => "started",
+            KeyUntil::Finished => "finished",
+            KeyUntil::Deleted => "deleted",
+        }
+    }
+
+    pub(crate) fn parse(name: &str) -> Option<KeyUntil> {
+        let all = [KeyUntil::Started, KeyUntil::Finished, KeyUntil::Deleted];
+        all.into_iter().find(|until| until.as_str() == name)
+    }
+}
+
+/// The options of one submitted task that apply if its key exists.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct KeyPolicy {
+    pub(crate) until: KeyUntil,
+    pub(crate) replaces: bool,
+}

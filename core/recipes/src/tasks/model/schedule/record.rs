@@ -1,0 +1,285 @@
+//! The format of a schedule's znode, which is a one-line JSON header followed by the payload of its
+//! tasks.
+
+use bytes::Bytes;
+use pinfold_client::{Error, Stat};
+use serde::{Deserialize, Serialize};
+
+use crate::base::payload::{check_size_limit, decode, encode};
+use crate::base::session::invalid_argument;
+use crate::tasks::model::options::TaskOptions;
+use crate::tasks::model::schedule::definition::{
+    MAX_SCHEDULED_PAYLOAD, Overlap, Schedule, ScheduleDefinition,
+};
+use crate::tasks::model::schedule::due::{MissedTimes, Plan, Timing};
+use crate::tasks::record::{TaskHead, UnknownFields, is_default};
+
+/// The flag of a schedule with [`Overlap::Skip`].
+///
+/// Flags are stored in the submission ID of the task template, separated by spaces. They have no
+/// field of their own, because a master of release 10b8943 drops unknown fields each time it
+/// submits a task. It keeps the template's ID, and replaces the ID in every task.
+const SKIP_OVERLAP: &str = "skip-overlap";
+
+/// The flag of a schedule that [`crate::Schedules::declare`] manages.
+const DECLARED: &str = "declared";
+
+/// The definition and current state of a schedule.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ScheduleStatus {
+    /// The name of the schedule.
+    pub name: String,
+    /// The definition that was added under this name.
+    pub schedule: Schedule,
+    /// Whether the schedule is paused. A paused schedule submits no tasks.
+    pub is_paused: bool,
+    /// The last due time for which a task was submitted, in milliseconds since the Unix epoch.
+    /// `None` if there is none yet.
+    pub last_ms: Option<i64>,
+    /// The next due time, in milliseconds since the Unix epoch. It can be in the past if no master
+    /// is running, and is `None` while the schedule is paused.
+    pub next_ms: Option<i64>,
+}
+
+/// The header of a schedule's record.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct ScheduleHead {
+    #[serde(flatten)]
+    pub(crate) timing: Timing,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) missed: MissedTimes,
+    /// The template for the header of each task. The submission ID and time are filled in for each
+    /// task.
+    pub(crate) task: TaskHead,
+    /// The starting point for computing due times, in milliseconds since the Unix epoch. If this
+    /// field is absent, we use the modification time of the schedule's znode. That time comes from
+    /// the servers' clock. Skipping a run moves this field to the run's due time.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) since: i64,
+    /// The last due time for which a task was submitted, or 0 if there is none.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) last: i64,
+    /// The UTC offset, in seconds, that the submitting master's time zone data gave for `last`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) offset: Option<i32>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) paused: bool,
+    #[serde(flatten)]
+    unknown: UnknownFields,
+}
+
+/// The decoded contents of a schedule's znode.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct ScheduleRecord {
+    pub(crate) head: ScheduleHead,
+    pub(crate) payload: Bytes,
+}
+
+impl ScheduleRecord {
+    /// Validates a definition and returns its initial record.
+    ///
+    /// # Errors
+    /// Returns `INVALID_ARGUMENT` with the name of the invalid field.
+    pub(crate) fn new(definition: &ScheduleDefinition, now_ms: i64) -> Result<Self, Error> {
+        let ScheduleDefinition { timing, missed, overlap, payload, options, .. } =
+            definition.clone();
+        if options.key.is_some() || options.delay_ms > 0 || options.not_before_ms.is_some() {
+            let message = "a schedule cannot set key, delay_ms or not_before_ms: each of its \
+                           tasks is submitted once, when it is due";
+            return Err(invalid_argument(message));
+        }
+        if options.has_inputs() {
+            return Err(invalid_argument("a schedule cannot set after or inputs"));
+        }
+        check_size_limit("the payload of a schedule", &payload, MAX_SCHEDULED_PAYLOAD)?;
+        timing.check(now_ms)?;
+        let id = if overlap == Overlap::Skip { SKIP_OVERLAP } else { "" }.to_owned();
+        let task = TaskHead { id, ..options.head(&payload, now_ms, MAX_SCHEDULED_PAYLOAD)? };
+        let (since, last, offset, unknown) = (0, 0, None, UnknownFields::new());
+        let head =
+            ScheduleHead { timing, missed, task, since, last, offset, paused: false, unknown };
+        Ok(ScheduleRecord { head, payload })
+    }
+
+    /// Decodes and validates a schedule. The error describes why the record or its timing is
+    /// invalid.
+    pub(crate) fn read(data: &Bytes, stat: &Stat) -> Result<ScheduleRecord, String> {
+        let (mut head, payload) = decode::<ScheduleHead>(data)?;
+        // A flattened enum does not consume its fields, so they also appear among the unknown ones.
+        head.unknown.retain(|field, _| !matches!(field.as_str(), "cron" | "zone" | "every_ms"));
+        head.timing.due_times(0).map_err(|error| error.message().to_owned())?;
+        if head.since == 0 {
+            head.since = stat.mtime;
+        }
+        Ok(ScheduleRecord { head, payload })
+    }
+
+    pub(crate) fn data(&self) -> Bytes {
+        encode(&self.head, &self.payload)
+    }
+
+    pub(crate) fn overlap(&self) -> Overlap {
+        if self.has_flag(SKIP_OVERLAP) { Overlap::Skip } else { Overlap::Allow }
+    }
+
+    pub(crate) fn is_declared(&self) -> bool {
+        self.has_flag(DECLARED)
+    }
+
+    pub(crate) fn mark_declared(&mut self) {
+        let flags = &mut self.head.task.id;
+        *flags = format!("{flags} {DECLARED}").trim_start().to_owned();
+    }
+
+    fn has_flag(&self, flag: &str) -> bool {
+        self.head.task.id.split(' ').any(|stored| stored == flag)
+    }
+
+    /// Returns the work that is pending at `now_ms`. The plan is empty if the schedule is paused.
+    pub(crate) fn plan(&self, now_ms: i64) -> Result<Plan, Error> {
+        let ScheduleHead { timing, missed, since, last, offset, paused, .. } = &self.head;
+        if *paused {
+            return Ok(Plan { due: Vec::new(), next: None });
+        }
+        let times = timing.due_times(*since)?;
+        Ok(times.plan(times.covered_until(*last, *offset).max(*since), now_ms, *missed))
+    }
+
+    /// Returns the first due time after the last one that was handled, or `None` if the schedule is
+    /// paused.
+    pub(crate) fn first_pending_ms(&self) -> Option<i64> {
+        let ScheduleHead { timing, since, last, offset, paused, .. } = &self.head;
+        let times = timing.due_times(*since).ok().filter(|_| !paused)?;
+        times.after(times.covered_until(*last, *offset).max(*since))
+    }
+
+    /// Returns the latest time that the schedule has reached. The servers' clock shows an earlier
+    /// time only if it was set back.
+    pub(crate) fn reached_ms(&self) -> i64 {
+        self.head.since.max(self.head.last)
+    }
+
+    /// Records that the task for `due` is submitted.
+    pub(crate) fn mark_submitted(&mut self, due: i64) -> Result<(), Error> {
+        self.head.offset = self.head.timing.due_times(self.head.since)?.utc_offset(due);
+        self.head.last = due;
+        Ok(())
+    }
+
+    /// Records that no task is submitted for `due`. The later due times stay the same.
+    pub(crate) fn mark_skipped(&mut self, due: i64) {
+        self.head.since = due;
+    }
+
+    /// Forgets the due times after `time`, so that the schedule continues from there.
+    pub(crate) fn restart(&mut self, time: i64) {
+        (self.head.since, self.head.last, self.head.offset) = (time, 0, None);
+    }
+
+    /// Returns this record as a replacement for `before`.
+    ///
+    /// The replacement inherits the last due time, the paused state and the unknown fields. If the
+    /// timing is unchanged, it also keeps the same due times. The task's unknown options belong to
+    /// its old definition, so they are kept only if its known options are unchanged.
+    pub(crate) fn replacing(mut self, before: &ScheduleRecord) -> ScheduleRecord {
+        let ScheduleHead { timing, task, since, last, offset, paused, unknown, .. } = &before.head;
+        self.head.unknown.clone_from(unknown);
+        self.head.task.unknown.clone_from(&task.unknown);
+        if self.head.task != *task {
+            self.head.task.unknown.clear();
+        }
+        let (since, offset) =
+            if self.head.timing == *timing { (*since, *offset) } else { (0, None) };
+        // If the clock was set back, `last` can be in the future. We keep the value anyway.
+        // Otherwise, the schedule could submit a second task for the same due time.
+        let head = ScheduleHead { since, last: *last, offset, paused: *paused, ..self.head };
+        ScheduleRecord { head, ..self }
+    }
+
+    pub(crate) fn status(self, name: String, now_ms: i64) -> ScheduleStatus {
+        let next_ms =
+            self.plan(now_ms).ok().and_then(|plan| plan.due.first().copied().or(plan.next));
+        let ScheduleHead { timing, missed, task, last, paused, .. } = self.head;
+        let (payload, options) =
+            (self.payload, TaskOptions::from_head(&task).into_submit_options());
+        ScheduleStatus {
+            name,
+            schedule: Schedule { timing, missed, payload, options },
+            is_paused: paused,
+            last_ms: (last != 0).then_some(last),
+            next_ms,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(line: &str, mtime: i64) -> ScheduleRecord {
+        let data = Bytes::from(format!("{line}\npayload"));
+        let stat = Stat { mtime, ..Stat::default() };
+        ScheduleRecord::read(&data, &stat).expect("valid record")
+    }
+
+    #[test]
+    fn record_omits_defaults_and_round_trips() {
+        let lines = [
+            r#"{"cron":"0 3 * * *","zone":"UTC","task":{"attempt":1}}"#,
+            r#"{"every_ms":500,"missed":"all","task":{"attempt":1},"since":7,"paused":true}"#,
+            // A later release may add fields.
+            r#"{"every_ms":5000,"task":{"attempt":1,"mood":[2,null]},"colour":"red"}"#,
+        ];
+        for line in lines {
+            let record = read(line, 0);
+            assert_eq!(record.data(), format!("{line}\npayload"));
+        }
+    }
+
+    #[test]
+    fn due_times_start_at_the_modification_time() {
+        let record = read(r#"{"every_ms":5000,"task":{"attempt":1}}"#, 20_000);
+        assert_eq!(record.plan(26_000).expect("valid input").due, [25_000]);
+        let paused = read(r#"{"every_ms":5000,"task":{"attempt":1},"paused":true}"#, 20_000);
+        assert_eq!(paused.plan(26_000).expect("valid input"), Plan { due: vec![], next: None });
+    }
+
+    #[test]
+    fn run_is_not_repeated_by_a_master_with_other_zone_data() {
+        const HOUR: i64 = 3_600_000;
+        // The other master's data puts the zone `offset` seconds ahead of ours.
+        let next = |cron: &str, last: i64, offset: i32| {
+            let timing = format!(r#""cron":"{cron}","zone":"UTC","since":1"#);
+            let line =
+                format!(r#"{{{timing},"task":{{"attempt":1}},"last":{last},"offset":{offset}}}"#);
+            read(&line, 0).plan(last).expect("valid input").next.expect("a next due time")
+        };
+        assert_eq!(next("0 9 * * *", 8 * HOUR, 3_600), 33 * HOUR);
+        assert_eq!(next("0 9 * * *", 10 * HOUR, -3_600), 33 * HOUR);
+        assert_eq!(next("0 8,9 * * *", 7 * HOUR, 3_600), 9 * HOUR);
+        assert_eq!(next("0 * * * *", 8 * HOUR, 3_600), 9 * HOUR);
+        assert_eq!(next("0 * * * *", 8 * HOUR + HOUR / 2, 1_800), 10 * HOUR);
+    }
+
+    #[test]
+    fn submission_records_the_utc_offset() {
+        let mut record =
+            read(r#"{"cron":"0 9 * * *","zone":"Asia/Tokyo","task":{"attempt":1}}"#, 1);
+        record.mark_submitted(86_400_000).expect("valid input");
+        assert_eq!((record.head.last, record.head.offset), (86_400_000, Some(9 * 3_600)));
+    }
+
+    #[test]
+    fn replacement_restarts_due_times_only_if_timing_changes() {
+        let before =
+            r#"{"every_ms":5000,"task":{"attempt":1},"since":1000,"last":6000,"paused":true}"#;
+        let (before, same) = (read(before, 0), r#"{"every_ms":5000,"task":{"attempt":1}}"#);
+        let payload = Bytes::from_static(b"other");
+        let other = ScheduleRecord { payload, ..read(same, 9_000) };
+        let head = other.replacing(&before).head;
+        assert_eq!((head.since, head.last, head.paused), (1_000, 6_000, true));
+        let other = read(r#"{"every_ms":7000,"task":{"attempt":1}}"#, 9_000);
+        let head = other.replacing(&before).head;
+        assert_eq!((head.since, head.last, head.paused), (0, 6_000, true));
+    }
+}

@@ -1,0 +1,18 @@
+//! The reads and writes that concern one task or one batch, such as a submission or a settlement.
+//!
+//! The actors and the handles share them.
+
+pub(crate) mod clock;
+pub(crate) mod dead_letter;
+pub(crate) mod failure_task;
+pub(crate) mod identity;
+pub(crate) mod inputs;
+pub(crate) mod locate;
+pub(crate) mod metrics;
+pub(crate) mod reclaim;
+pub(crate) mod replay;
+pub(crate) mod retention;
+pub(crate) mod retry;
+pub(crate) mod settlement;
+pub(crate) mod status;
+pub(crate) mod submission;

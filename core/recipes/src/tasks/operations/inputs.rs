@@ -1,0 +1,230 @@
+//! Reads the inputs of a task: when it is submitted, when it starts, and to report its status.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use futures::future::try_join_all;
+use pinfold_client::ErrorCode::NoNode;
+use pinfold_client::{Client, Error};
+use rustc_hash::FxHashMap;
+use serde::de::IgnoredAny;
+
+use crate::base::bulk::{get_batch, read_batch_len, read_each, window};
+use crate::base::failpoint::{Failpoint, is_planted};
+use crate::base::payload::{MAX_PAYLOAD, split};
+use crate::base::retry::{Backoff, retry_on_disconnect};
+use crate::base::session::{ErrorClass, classify, invalid_argument};
+use crate::tasks::layout::Layout;
+use crate::tasks::operations::locate::locate;
+use crate::tasks::operations::settlement::{Failure, HeldTask};
+use crate::tasks::record::TaskHead;
+use crate::tasks::record::compact::CompactId;
+use crate::tasks::record::pointers::PLACEHOLDER;
+
+/// The maximum size of a payload together with the results of its inputs, in bytes. It keeps one
+/// task from exhausting its worker's memory.
+const MAX_RESOLVED_BYTES: usize = 256 << 20;
+
+/// The number of results that are read concurrently.
+const MAX_IN_FLIGHT: usize = 256;
+
+/// A submission checks this many of its oldest inputs, which expire first, and as many of its
+/// newest. The master checks all of them, so reading more would only slow a large fan-in down.
+const CHECKED_AT_EACH_END: usize = 32;
+
+/// Returns the message for an input of which the queue has no record.
+pub(crate) fn missing_input(input: CompactId) -> String {
+    format!("input {} does not exist or has expired", input.expand())
+}
+
+/// Returns `INVALID_ARGUMENT` if an input of the new tasks is found to be missing.
+pub(crate) async fn check_inputs(
+    client: &Client,
+    layout: &Layout,
+    tasks: &[(TaskHead, Bytes)],
+) -> Result<(), Error> {
+    if !tasks.iter().any(|(head, _)| head.links.has_dependencies()) {
+        return Ok(());
+    }
+    let (mut client, mut backoff) = (client.clone(), Backoff::new());
+    loop {
+        match Box::pin(find_missing(&client, layout, tasks)).await {
+            Ok(Some(input)) => {
+                return Err(invalid_argument(missing_input(input)).with_path(layout.root()));
+            }
+            Ok(None) => return Ok(()),
+            // A client may have permission to submit tasks without permission to read the queue.
+            Err(error) if classify(&error) == ErrorClass::Rejected => return Ok(()),
+            Err(error) => backoff.retry_in_any_session(&mut client, error).await?,
+        }
+    }
+}
+
+async fn find_missing(
+    client: &Client,
+    layout: &Layout,
+    tasks: &[(TaskHead, Bytes)],
+) -> Result<Option<CompactId>, Error> {
+    let mut inputs: Vec<_> = tasks.iter().flat_map(|(head, _)| head.links.inputs()).collect();
+    inputs.sort_unstable();
+    inputs.dedup();
+    if inputs.len() > 2 * CHECKED_AT_EACH_END {
+        inputs.drain(CHECKED_AT_EACH_END..inputs.len() - CHECKED_AT_EACH_END);
+    }
+    let check = |input: &CompactId| {
+        let task = input.expand();
+        let reads = [layout.task(&task), layout.result(&task)].map(|path| client.exists(&path));
+        async move {
+            let is_found = try_join_all(reads).await?.iter().any(Option::is_some);
+            Ok::<_, Error>(is_found || locate(client, layout, &task).await?.is_some())
+        }
+    };
+    for inputs in inputs.chunks(window(client, MAX_IN_FLIGHT).div_ceil(4)) {
+        let checks: Vec<_> = inputs.iter().map(check).collect();
+        for (input, exists) in inputs.iter().zip(try_join_all(checks).await?) {
+            if !exists && !is_only_needed_by_duplicates(client, layout, tasks, *input).await? {
+                return Ok(Some(*input));
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// Returns `true` if all `tasks` that name `input` have an idempotence key that exists. Repeating a
+/// submission must return its task, even after the inputs have expired.
+async fn is_only_needed_by_duplicates(
+    client: &Client,
+    layout: &Layout,
+    tasks: &[(TaskHead, Bytes)],
+    input: CompactId,
+) -> Result<bool, Error> {
+    for (head, _) in tasks {
+        if head.links.inputs().contains(&input)
+            && (head.key.is_empty() || client.exists(&layout.key(&head.key)).await?.is_none())
+        {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Returns those of `tasks` that have no result.
+pub(crate) async fn without_result(
+    client: &Client,
+    layout: &Layout,
+    tasks: &[CompactId],
+) -> Result<Vec<CompactId>, Error> {
+    let paths = tasks.iter().map(|task| layout.result(&task.expand())).collect();
+    let stats = read_each(client, paths, Client::exists).await?;
+    Ok(tasks.iter().zip(stats).filter(|(_, it)| it.flatten().is_none()).map(|it| *it.0).collect())
+}
+
+/// The reason why a task cannot receive the results of its inputs.
+pub(crate) enum Unresolved {
+    /// The task must fail.
+    Failure(Failure),
+    /// The session has ended, so the worker has lost the task.
+    Interrupted(Error),
+}
+
+fn fatal(reason: String) -> Unresolved {
+    Unresolved::Failure(Failure::fatal(reason))
+}
+
+fn too_large() -> Unresolved {
+    fatal(format!("the results of the inputs exceed the limit of {MAX_RESOLVED_BYTES} bytes"))
+}
+
+impl HeldTask {
+    pub(crate) fn has_placeholders(&self) -> bool {
+        !self.head.links.placeholders().is_empty()
+    }
+
+    /// Returns the payload with each placeholder replaced by the result of its input. The call
+    /// retries after a disconnect.
+    pub(crate) async fn resolve_payload(&self, client: &Client) -> Result<Bytes, Unresolved> {
+        let results = self.read_results(client).await?;
+        let mut placeholders = self.head.links.placeholders().to_vec();
+        if is_planted(client, Failpoint::SortInputs) {
+            let mut inputs: Vec<_> = placeholders.iter().map(|(_, input)| *input).collect();
+            inputs.sort_unstable();
+            placeholders.iter_mut().zip(inputs).for_each(|(it, input)| it.1 = input);
+        }
+        let inserted: usize = placeholders.iter().map(|(_, input)| results[input].len()).sum();
+        if self.payload.len() + inserted > MAX_RESOLVED_BYTES {
+            return Err(too_large());
+        }
+        let (mut resolved, mut copied) = (Vec::with_capacity(self.payload.len() + inserted), 0);
+        for (at, input) in placeholders {
+            let rest = self.payload.get(at..).filter(|_| at >= copied);
+            if !rest.is_some_and(|rest| rest.starts_with(PLACEHOLDER)) {
+                return Err(fatal(format!(
+                    "the payload has no place for input {}",
+                    input.expand()
+                )));
+            }
+            resolved.extend_from_slice(&self.payload[copied..at]);
+            resolved.extend_from_slice(&results[&input]);
+            copied = at + PLACEHOLDER.len();
+        }
+        resolved.extend_from_slice(&self.payload[copied..]);
+        Ok(resolved.into())
+    }
+
+    async fn read_results(
+        &self,
+        client: &Client,
+    ) -> Result<FxHashMap<CompactId, Bytes>, Unresolved> {
+        let inputs = self.head.links.outputs();
+        let (mut unsent, mut in_flight, mut sent) = (&inputs[..], VecDeque::new(), 0);
+        let (mut results, mut bytes) = (FxHashMap::default(), 0_usize);
+        loop {
+            let average = bytes.checked_div(results.len()).unwrap_or(MAX_PAYLOAD);
+            while !unsent.is_empty() && sent - results.len() < window(client, MAX_IN_FLIGHT) {
+                let batch;
+                (batch, unsent) =
+                    unsent.split_at(read_batch_len(client, average).min(unsent.len()));
+                let paths = batch.iter().map(|input| self.layout.result(&input.expand()));
+                in_flight.push_back((batch, get_batch(client, paths.collect())));
+                sent += batch.len();
+            }
+            let Some((batch, reads)) = in_flight.pop_front() else { return Ok(results) };
+            for (&input, mut read) in batch.iter().zip(reads.await) {
+                if read.as_ref().is_err_and(|error| classify(error) == ErrorClass::Connection) {
+                    let path = self.layout.result(&input.expand());
+                    read = retry_on_disconnect(client, || client.get(&path)).await;
+                }
+                let (record, _) = read.map_err(|error| unreadable(input, error))?;
+                let result = json_result(input, &record)?;
+                bytes += result.len();
+                if bytes > MAX_RESOLVED_BYTES {
+                    return Err(too_large());
+                }
+                results.insert(input, result);
+            }
+        }
+    }
+}
+
+fn unreadable(input: CompactId, error: Error) -> Unresolved {
+    match classify(&error) {
+        _ if error.is(NoNode) => fatal(missing_input(input)),
+        ErrorClass::Rejected => {
+            Unresolved::Failure(format!("cannot read input {}: {error}", input.expand()).into())
+        }
+        _ => Unresolved::Interrupted(error),
+    }
+}
+
+/// Returns the result in a record. It must be one JSON value, because any other text could change
+/// the meaning of the payload around it.
+fn json_result(input: CompactId, record: &Bytes) -> Result<Bytes, Unresolved> {
+    let checked = split(record).and_then(|(_, result)| {
+        let text = str::from_utf8(&result).map_err(|error| error.to_string())?;
+        serde_json::from_str::<IgnoredAny>(text).map_err(|error| error.to_string())?;
+        Ok(result)
+    });
+    checked.map_err(|problem| {
+        fatal(format!("the result of input {} is not JSON: {problem}", input.expand()))
+    })
+}

@@ -1,0 +1,210 @@
+//! Queue metrics: task counts, waiting times, processing times and storage use.
+
+use bytes::Bytes;
+use futures::future::join_all;
+use pinfold_client::{Client, Error, Stat};
+
+use crate::base::bulk::{read_each, window};
+use crate::base::payload::decode;
+use crate::base::znode::{none_if_missing, none_if_unreadable};
+use crate::lock::election::LeaderElection;
+use crate::tasks::layout::Layout;
+use crate::tasks::layout::listing::Listing;
+use crate::tasks::record::compact::CompactId;
+use crate::tasks::record::{ResultHead, TaskId};
+
+/// The maximum number of recent results from which latencies are computed.
+const SAMPLE_SIZE: u16 = 1_000;
+/// The size limit for the sample of results, in bytes. Sampling stops once it has read this much
+/// data.
+const SAMPLE_BYTES: usize = 16 << 20;
+/// The maximum number of results to read concurrently. This is also the sample size for dead
+/// letters.
+const MAX_IN_FLIGHT: u16 = 64;
+
+/// The number of tasks in each state, the number of workers, and the leading master.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct QueueCounts {
+    /// The number of tasks that are waiting for a worker.
+    pub waiting: u64,
+    /// The number of tasks that are assigned to workers.
+    pub assigned: u64,
+    /// The number of tasks that have a stored result.
+    pub done: u64,
+    /// The number of dead letters.
+    pub dead: u64,
+    /// The number of registered workers, including those that claim tasks without a master.
+    pub workers: u64,
+    /// The ID of the leading master, or `None` if there is no master.
+    pub master: Option<Bytes>,
+}
+
+fn children(stat: Option<Stat>) -> u64 {
+    stat.map_or(0, |stat| u64::try_from(stat.num_children).unwrap_or(0))
+}
+
+/// A snapshot of a queue's metrics.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct QueueMetrics {
+    /// The task and worker counts.
+    pub counts: QueueCounts,
+    /// Whether the queue is paused.
+    pub is_paused: bool,
+    /// The longest time for which a waiting task has been due, in milliseconds. `None` if no task
+    /// is due.
+    pub oldest_waiting_ms: Option<u64>,
+    /// The time from a task's submission, or from the end of its last delay, to the start of its
+    /// successful attempt.
+    pub waited: Latency,
+    /// The time from the start of the successful attempt to its result.
+    pub worked: Latency,
+    /// The estimated total size of all stored results, in bytes. The estimate uses the same sample
+    /// of results as the latencies.
+    pub done_bytes: u64,
+    /// The estimated total size of all dead letters in bytes, extrapolated from the newest 64.
+    pub dead_bytes: u64,
+}
+
+/// Latency statistics, computed from the most recent tasks that have a stored result.
+///
+/// The sample contains up to 1,000 tasks, or fewer if the results are large.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Latency {
+    /// The number of tasks in the sample. If it is 0, the other fields carry no information.
+    pub count: u64,
+    /// The mean latency, in milliseconds.
+    pub mean_ms: u64,
+    /// The median latency, in milliseconds.
+    pub median_ms: u64,
+    /// The 95th percentile latency, in milliseconds.
+    pub p95_ms: u64,
+    /// The maximum latency, in milliseconds.
+    pub max_ms: u64,
+}
+
+impl Latency {
+    fn from_samples(mut spans: Vec<u64>) -> Latency {
+        spans.sort_unstable();
+        let Some(max_ms) = spans.last().copied() else { return Latency::default() };
+        // Percentiles use the nearest-rank method.
+        let quantile = |percent: usize| {
+            let rank = (spans.len() * percent).div_ceil(100).max(1);
+            spans[rank - 1]
+        };
+        let sum: u128 = spans.iter().map(|span| u128::from(*span)).sum();
+        Latency {
+            count: spans.len() as u64,
+            mean_ms: u64::try_from(sum / spans.len() as u128).unwrap_or(u64::MAX),
+            median_ms: quantile(50),
+            p95_ms: quantile(95),
+            max_ms,
+        }
+    }
+}
+
+fn span(from_ms: i64, to_ms: i64) -> u64 {
+    u64::try_from(to_ms.saturating_sub(from_ms)).unwrap_or(0)
+}
+
+/// Returns up to `limit` of the tasks with the highest numbers under `parent`, and the total number
+/// of its children.
+async fn newest(client: &Client, parent: String, limit: u16) -> Result<(Vec<TaskId>, u64), Error> {
+    let mut listing = Listing::descending(parent, limit);
+    let tasks = listing.next(client).await?.unwrap_or_default();
+    Ok((tasks.into_iter().map(CompactId::expand).collect(), children(Some(*listing.stat()))))
+}
+
+/// Counts the tasks and workers from the stats of their parent znodes, without reading any task.
+pub(crate) async fn counts(client: &Client, layout: &Layout) -> Result<QueueCounts, Error> {
+    let waiting = client.exists(&layout.tasks());
+    let done = client.exists(&layout.results());
+    let dead = client.exists(&layout.dead());
+    let workers = client.exists(&layout.workers());
+    let parents = client.get_children(&layout.assign());
+    let parents = none_if_missing(parents.await)?.unwrap_or_default().0;
+    let parents = parents.iter().map(|worker| layout.assignments(worker)).collect();
+    let assigned = read_each(client, parents, Client::exists).await?;
+    let mut counts = QueueCounts {
+        waiting: children(waiting.await?),
+        done: children(done.await?),
+        dead: children(dead.await?),
+        workers: children(workers.await?),
+        ..QueueCounts::default()
+    };
+    for stat in assigned {
+        counts.assigned += children(stat.flatten());
+    }
+    let election = LeaderElection::new(client.clone(), &layout.master());
+    counts.master = election.leader().await?.map(|leader| leader.data);
+    Ok(counts)
+}
+
+/// Returns the waiting latency and the processing latency of recent tasks, and the estimated total
+/// size of all results in bytes.
+pub(crate) async fn latencies(
+    client: &Client,
+    layout: &Layout,
+) -> Result<(Latency, Latency, u64), Error> {
+    let (tasks, total) = newest(client, layout.results(), SAMPLE_SIZE).await?;
+    let (mut waited, mut worked) = (Vec::new(), Vec::new());
+    let (mut bytes, mut count) = (0, 0);
+    for batch in tasks.chunks(window(client, MAX_IN_FLIGHT.into())) {
+        if bytes > SAMPLE_BYTES {
+            break;
+        }
+        let reads: Vec<_> = batch.iter().map(|task| client.get(&layout.result(task))).collect();
+        for read in join_all(reads).await {
+            let Some((data, _)) = none_if_unreadable(read)? else { continue };
+            bytes += data.len();
+            count += 1;
+            let Ok((head, _)) = decode::<ResultHead>(&data) else { continue };
+            // Results written by earlier releases have no timestamps.
+            if head.submitted == 0 || head.started == 0 || head.ended == 0 {
+                continue;
+            }
+            waited.push(span(head.submitted.max(head.due), head.started));
+            worked.push(span(head.started, head.ended));
+        }
+    }
+    Ok((
+        Latency::from_samples(waited),
+        Latency::from_samples(worked),
+        extrapolate(bytes, count, total),
+    ))
+}
+
+/// Returns the estimated total size of all dead letters, in bytes.
+pub(crate) async fn dead_bytes(client: &Client, layout: &Layout) -> Result<u64, Error> {
+    let (tasks, total) = newest(client, layout.dead(), MAX_IN_FLIGHT).await?;
+    let last = tasks.iter().take(window(client, MAX_IN_FLIGHT.into()));
+    let stats: Vec<_> = last.map(|task| client.exists(&layout.dead_letter(task))).collect();
+    let (mut bytes, mut count) = (0, 0);
+    for reply in join_all(stats).await {
+        if let Some(stat) = none_if_unreadable(reply)?.flatten() {
+            bytes += usize::try_from(stat.data_length).unwrap_or(0);
+            count += 1;
+        }
+    }
+    Ok(extrapolate(bytes, count, total))
+}
+
+/// Estimates the size of `total` records from a sample of `count` records that occupy `bytes`.
+fn extrapolate(bytes: usize, count: usize, total: u64) -> u64 {
+    (bytes as u64).saturating_mul(total) / (count as u64).max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn latency_reports_mean_percentiles_and_maximum() {
+        assert_eq!(Latency::from_samples(Vec::new()), Latency::default());
+        let one = Latency { count: 1, mean_ms: 7, median_ms: 7, p95_ms: 7, max_ms: 7 };
+        assert_eq!(Latency::from_samples(vec![7]), one);
+        let spans: Vec<u64> = (1..=100).rev().collect();
+        let hundred = Latency { count: 100, mean_ms: 50, median_ms: 50, p95_ms: 95, max_ms: 100 };
+        assert_eq!(Latency::from_samples(spans), hundred);
+        assert_eq!(span(10, 7), 0);
+    }
+}

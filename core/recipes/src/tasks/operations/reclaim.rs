@@ -1,0 +1,159 @@
+//! Reclaims a task from a worker that has vanished, missed a deadline or left an offer unstarted.
+//!
+//! Only an assignment that was started uses up an attempt.
+
+use bytes::Bytes;
+use pinfold_client::{Client, Error, MultiOp, Stat};
+
+use crate::base::failpoint::{Failpoint, is_planted};
+use crate::base::payload::decode;
+use crate::base::znode::none_if_unreadable;
+use crate::tasks::layout::Layout;
+use crate::tasks::operations::clock::now;
+use crate::tasks::operations::dead_letter::unreadable_letter_op;
+use crate::tasks::operations::settlement::{
+    AttemptFailure, HeldTask, Settlement, commit_settlement, is_conflict_at,
+};
+use crate::tasks::record::starts::StartRecord;
+use crate::tasks::record::{Cause, TaskHead, TaskId};
+
+/// Returns the failure to record for a task whose worker has vanished.
+pub(crate) fn vanished_failure(worker: &str, max_attempts: u32) -> AttemptFailure {
+    AttemptFailure::new(Cause::Vanished, format!("worker {worker} vanished"), max_attempts)
+}
+
+/// Warns that a task is revoked because it has missed a deadline.
+pub(crate) fn log_missed_deadline(task: &TaskId, worker: &str, reason: &str) {
+    tracing::warn!(%task, worker, reason, "an attempt missed its deadline and is revoked");
+}
+
+/// Selects the assignments that must not be reclaimed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Keep {
+    Nothing,
+    /// Keeps assignments that are newer than the worker's current registration.
+    Registered,
+    /// Keeps assignments that were created after this czxid.
+    Since(i64),
+    /// Keeps assignments that have been started.
+    Started,
+}
+
+/// The outcome of reclaiming an assignment.
+pub(crate) enum Reclaimed {
+    /// The task waits for its next attempt or has become a dead letter.
+    Returned,
+    /// The task had not been started, and waits for the same attempt again.
+    Withdrawn,
+    /// Another client has already settled the assignment.
+    Gone,
+    /// The assignment belongs to the worker's current registration.
+    Kept,
+    /// The assignment was kept because the worker has started it, or is storing its outcome.
+    Started,
+}
+
+/// The arguments for reclaiming one task from one worker.
+pub(crate) struct Reclaim<'a> {
+    pub(crate) client: &'a Client,
+    pub(crate) layout: &'a Layout,
+    pub(crate) worker: &'a str,
+    pub(crate) task: &'a TaskId,
+    /// The guard operations, which run first in the multi. They make the multi fail if the caller
+    /// is not allowed to reclaim the task.
+    pub(crate) guard: Vec<MultiOp>,
+    pub(crate) keep: Keep,
+    pub(crate) failure: AttemptFailure,
+}
+
+impl Reclaim<'_> {
+    /// Reclaims the task. If the assignment changes concurrently, for example because the worker
+    /// reports progress, it is read again.
+    ///
+    /// # Errors
+    /// Returns an error if the connection is lost, the session ends or the server rejects a
+    /// request.
+    pub(crate) async fn run(&self) -> Result<Reclaimed, Error> {
+        let &Reclaim { client, layout, worker, task, .. } = self;
+        loop {
+            let registered = matches!(self.keep, Keep::Registered)
+                .then(|| client.exists(&layout.worker(worker)));
+            let assigned = client.get(&layout.assignment(worker, task));
+            let since = match (self.keep, registered) {
+                (Keep::Since(czxid), _) => Some(czxid),
+                (_, Some(registered)) => registered.await?.map(|stat| stat.czxid),
+                _ => None,
+            };
+            let Some((data, stat)) = none_if_unreadable(assigned.await)? else {
+                return Ok(Reclaimed::Gone);
+            };
+            if since.is_some_and(|since| since < stat.czxid) {
+                return Ok(Reclaimed::Kept);
+            }
+            // The handler has returned, so running it again would not help.
+            if self.failure.cause == Cause::Deadline
+                && decode::<TaskHead>(&data).is_ok_and(|(head, _)| head.has_ended())
+            {
+                return Ok(Reclaimed::Started);
+            }
+            let unstarted = self.check_unstarted(&data, &stat).await?;
+            if unstarted.is_none() && matches!(self.keep, Keep::Started) {
+                return Ok(Reclaimed::Started);
+            }
+            let mut ops = self.guard.clone();
+            let is_started = unstarted.is_none();
+            ops.extend(unstarted);
+            let delete_at = ops.len();
+            ops.extend(self.ops(&data, &stat, is_started));
+            match commit_settlement(client, layout, task, ops).await {
+                Ok(_) => {
+                    if self.failure.cause == Cause::Deadline {
+                        log_missed_deadline(task, worker, &self.failure.reason);
+                    }
+                    return Ok(if is_started { Reclaimed::Returned } else { Reclaimed::Withdrawn });
+                }
+                Err(error)
+                    if (self.guard.len()..=delete_at).any(|at| is_conflict_at(&error, at)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// Returns `None` if the assignment has been started. Otherwise, returns the operation that
+    /// fails a multi if the worker records a start in the meantime.
+    async fn check_unstarted(&self, data: &Bytes, stat: &Stat) -> Result<Option<MultiOp>, Error> {
+        let &Reclaim { client, layout, worker, task, .. } = self;
+        if !decode::<TaskHead>(data).is_ok_and(|(head, _)| head.offer) {
+            return Ok(None);
+        }
+        let (starts, version) = StartRecord::read(client, layout, worker).await?;
+        let is_started =
+            starts.covers(task, stat.czxid) && !is_planted(client, Failpoint::IgnoreStartRecord);
+        Ok((!is_started).then(|| MultiOp::Check { path: layout.assignments(worker), version }))
+    }
+
+    /// Returns the operations that delete the assignment and either requeue the task or create its
+    /// dead letter.
+    fn ops(&self, data: &Bytes, stat: &Stat, is_started: bool) -> Vec<MultiOp> {
+        let &Reclaim { client, layout, worker, task, .. } = self;
+        let path = layout.assignment(worker, task);
+        let mut ops = vec![MultiOp::Delete { path, version: stat.version }];
+        match decode::<TaskHead>(data) {
+            Ok((head, payload)) => {
+                let head = TaskHead { offer: false, ended: false, ..head };
+                let settlement = if is_started {
+                    let mut failure = self.failure.clone();
+                    failure.reason.push_str(&format!(" during attempt {}", head.attempt));
+                    Settlement::Failed(failure)
+                } else {
+                    Settlement::Returned
+                };
+                let held_task = HeldTask::new(layout, worker, task, (head, payload), stat);
+                let progress = held_task.head.progress;
+                ops.extend(held_task.destination_ops(&settlement, progress, now(client)));
+            }
+            Err(reason) => ops.push(unreadable_letter_op(client, layout, task, data, reason)),
+        }
+        ops
+    }
+}

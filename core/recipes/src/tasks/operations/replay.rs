@@ -1,0 +1,217 @@
+//! Resubmission of a task from its dead letter.
+//!
+//! A submission ID is normally random, but a replay derives it from the czxid of the dead letter.
+//! After a lost reply, the caller uses this ID to find the new task. Concurrent replays of one dead
+//! letter also derive the same ID, so they all return the same task.
+
+use futures::future::join_all;
+use pinfold_client::ErrorCode::{BadVersion, NoNode};
+use pinfold_client::ErrorKind::Protocol;
+use pinfold_client::{Client, Error, ErrorCode, MultiOp, Outcome};
+
+use crate::base::payload::decode;
+use crate::base::retry::{Backoff, retry_on_disconnect};
+use crate::base::session::{ErrorClass, after_partial_write, classify, wait_for_connection};
+use crate::base::znode::none_if_missing;
+use crate::tasks::layout::Layout;
+use crate::tasks::operations::dead_letter::{DeadTask, read_dead};
+use crate::tasks::operations::retry::Retry;
+use crate::tasks::operations::submission::{Key, created_task, find, new_task_op, new_task_path};
+use crate::tasks::record::{KeyHead, TaskHead, TaskId};
+
+/// The maximum number of dead letters that are replayed concurrently.
+const MAX_IN_FLIGHT: usize = 64;
+
+/// Replays several dead letters with pipelined requests, and returns the outcome for each.
+pub(crate) async fn replay_many(
+    client: &Client,
+    layout: &Layout,
+    tasks: &[TaskId],
+) -> Vec<Result<TaskId, Error>> {
+    let mut outcomes = Vec::with_capacity(tasks.len());
+    for tasks in tasks.chunks(MAX_IN_FLIGHT) {
+        let replays: Vec<_> = tasks.iter().map(|task| Replay { client, layout, task }).collect();
+        let since = latest_task_zxid(client, layout);
+        // Finish all reads before the first write, so that the new tasks are numbered in order.
+        let plans = join_all(replays.iter().map(Replay::plan)).await;
+        let since = since.await;
+        let commits = replays.iter().zip(plans).map(|(replay, plan)| replay.commit(plan, since));
+        outcomes.extend(join_all(commits).await);
+    }
+    outcomes
+}
+
+/// Returns the zxid of the latest change to the waiting tasks, or 0 if it is unknown. The request
+/// is sent at once. A dead letter that a later read finds can only be replayed after that zxid.
+fn latest_task_zxid(client: &Client, layout: &Layout) -> impl Future<Output = i64> + use<> {
+    let read = client.exists(&layout.tasks());
+    async { read.await.ok().flatten().map_or(0, |stat| stat.pzxid) }
+}
+
+/// Everything that the multi of a replay needs.
+struct ReplayPlan {
+    dead: DeadTask,
+    /// Whether other tasks may know this one by its ID, so that a new ID would break a workflow.
+    keeps_id: bool,
+    /// The idempotence key that the new task takes over, and the version of its znode.
+    key: Option<(Key, i32)>,
+    /// The header of the new task.
+    head: TaskHead,
+    /// The path of the new task, without its sequence number.
+    path: String,
+}
+
+/// The arguments of one call to `TaskQueue::replay`.
+pub(crate) struct Replay<'a> {
+    pub(crate) client: &'a Client,
+    pub(crate) layout: &'a Layout,
+    pub(crate) task: &'a TaskId,
+}
+
+impl Replay<'_> {
+    /// Resubmits the task and deletes its dead letter in the same multi. Returns the ID of the new
+    /// task.
+    pub(crate) async fn run(&self) -> Result<TaskId, Error> {
+        let since = latest_task_zxid(self.client, self.layout);
+        self.commit(self.plan().await, since.await).await
+    }
+
+    /// Reads the dead letter and its idempotence key.
+    async fn plan(&self) -> Result<ReplayPlan, Error> {
+        let found = read_dead(self.client, self.layout, self.task.clone()).await?;
+        self.plan_for(found.ok_or_else(|| self.missing_error())?).await
+    }
+
+    async fn plan_for(&self, dead: DeadTask) -> Result<ReplayPlan, Error> {
+        let head = dead.replay_head(self.client);
+        let (key, head) = retry_on_disconnect(self.client, || self.key_of(&dead, &head)).await?;
+        let path =
+            retry_on_disconnect(self.client, || new_task_path(self.client, self.layout)).await?;
+        let marker = self.layout.keep_ids();
+        let keeps_id = dead.head.dependents.is_some()
+            || dead.head.failed_input.is_some()
+            || retry_on_disconnect(self.client, || self.client.exists(&marker)).await?.is_some();
+        Ok(ReplayPlan { dead, keeps_id, key, head, path })
+    }
+
+    /// Carries out a plan. The first multi is sent when the future is first polled.
+    async fn commit(&self, plan: Result<ReplayPlan, Error>, since: i64) -> Result<TaskId, Error> {
+        let mut is_reply_lost = false;
+        let outcome = self.commit_with_retries(plan?, since, &mut is_reply_lost).await;
+        outcome.map_err(|error| after_partial_write(error, is_reply_lost))
+    }
+
+    async fn commit_with_retries(
+        &self,
+        mut plan: ReplayPlan,
+        since: i64,
+        is_reply_lost: &mut bool,
+    ) -> Result<TaskId, Error> {
+        let mut backoff = Backoff::new();
+        loop {
+            if plan.keeps_id {
+                Box::pin(Retry::run(self.client, self.layout, self.task)).await?;
+                return Ok(self.task.clone());
+            }
+            let error = match self.attempt(&plan).await {
+                Ok(task) => return Ok(task),
+                Err(error) => error,
+            };
+            *is_reply_lost |= error.outcome() == Outcome::MaybeApplied;
+            match classify(&error) {
+                ErrorClass::Session => return Err(error),
+                ErrorClass::Connection => wait_for_connection(self.client).await?,
+                ErrorClass::Rejected => match (error.op_index(), error.kind()) {
+                    (Some(_), Protocol(NoNode | BadVersion)) => {}
+                    _ => return Err(error),
+                },
+            }
+            match self.reread(&plan.dead, &plan.head, since).await? {
+                ReplayState::Retry(dead) => {
+                    *is_reply_lost = false;
+                    backoff.wait().await;
+                    plan = self.plan_for(*dead).await?;
+                }
+                ReplayState::Created(task) => return Ok(task),
+            }
+        }
+    }
+
+    /// Checks whether the dead letter still exists or has already been replayed. This is called
+    /// after a replay attempt fails.
+    async fn reread(
+        &self,
+        original: &DeadTask,
+        head: &TaskHead,
+        since: i64,
+    ) -> Result<ReplayState, Error> {
+        let path = self.layout.dead_letter(self.task);
+        retry_on_disconnect(self.client, || self.client.sync(&path)).await?;
+        let found = read_dead(self.client, self.layout, self.task.clone()).await?;
+        if let Some(next) = found.filter(|next| next.stat.czxid == original.stat.czxid) {
+            return Ok(ReplayState::Retry(Box::new(next)));
+        }
+        let since = since.max(original.stat.czxid);
+        let search = || find(self.client, self.layout, &head.id, since);
+        let found = retry_on_disconnect(self.client, search).await?;
+        // We do not update the task's idempotence key here. The next submission with that key
+        // repairs the key's znode.
+        found.map(ReplayState::Created).ok_or_else(|| self.missing_error())
+    }
+
+    async fn attempt(&self, plan: &ReplayPlan) -> Result<TaskId, Error> {
+        let ReplayPlan { dead, key, head, path, .. } = plan;
+        let delete = MultiOp::Delete {
+            path: self.layout.dead_letter(self.task),
+            version: dead.stat.version,
+        };
+        let mut ops = vec![delete, new_task_op(path.clone(), head, &dead.payload)];
+        if let Some((key, version)) = key {
+            let (path, data) = (key.path.clone(), Some(key.record("")));
+            ops.push(MultiOp::SetData { path, data, version: *version });
+        }
+        let task = created_task(self.client.multi(ops).await?.get(1))?;
+        if let Some((key, version)) = key {
+            key.complete(self.client, &task, version.wrapping_add(1)).await;
+        }
+        Ok(task)
+    }
+
+    /// Returns the idempotence key for the new task, the version of the key's znode, and the new
+    /// task's header.
+    ///
+    /// The original key may have been deleted, or may belong to another task. In that case, this
+    /// method returns no key and removes the key from the header.
+    async fn key_of(
+        &self,
+        dead: &DeadTask,
+        head: &TaskHead,
+    ) -> Result<(Option<(Key, i32)>, TaskHead), Error> {
+        let head = head.clone();
+        if head.key.is_empty() {
+            return Ok((None, head));
+        }
+        let path = self.layout.key(&head.key);
+        let found = none_if_missing(self.client.get(&path).await)?;
+        let original = dead.head.id.as_str();
+        let owner = found.and_then(|(data, stat)| {
+            let (record, _) = decode::<KeyHead>(&data).ok()?;
+            (record.id == original || record.task == self.task.as_str()).then_some(stat)
+        });
+        match owner {
+            Some(stat) => Ok((Some((Key { path, id: head.id.clone() }, stat.version)), head)),
+            None => Ok((None, TaskHead { key: String::new(), ..head })),
+        }
+    }
+
+    fn missing_error(&self) -> Error {
+        let message = format!("task {} has no dead letter", self.task);
+        Error::new(ErrorCode::NoNode, message).with_path(self.layout.dead_letter(self.task))
+    }
+}
+
+/// The state of a replay after a failed try.
+enum ReplayState {
+    Retry(Box<DeadTask>),
+    Created(TaskId),
+}

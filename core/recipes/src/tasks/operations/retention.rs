@@ -1,0 +1,139 @@
+//! Deletion of results and dead letters, either individually or by age.
+//!
+//! A result or dead letter is deleted in the same multi as its idempotence key. Its age is measured
+//! from the creation time of its znode.
+
+pub(crate) mod records;
+
+use std::time::Duration;
+
+use pinfold_client::ErrorCode::{BadVersion, NoNode};
+use pinfold_client::ErrorKind::Protocol;
+use pinfold_client::{Client, Error, MultiOp};
+use tokio::time::sleep;
+
+use self::records::{BATCH_LEN, Deleted, RecordHead};
+use crate::base::payload::decode;
+use crate::base::retry::{Backoff, retry_on_disconnect};
+use crate::base::session::after_partial_write;
+use crate::base::znode::none_if_missing;
+use crate::tasks::layout::listing::Listing;
+use crate::tasks::layout::{Layout, RecordKind};
+use crate::tasks::operations::clock::now;
+use crate::tasks::record::TaskId;
+
+/// The interval at which a master without retention counts the results.
+const COUNT_INTERVAL: Duration = Duration::from_secs(60);
+/// The master logs a warning when this many results are stored. Servers keep every result in
+/// memory, and a much larger number of results can become a problem.
+const WARN_THRESHOLD: i32 = 10_000;
+/// The interval at which the warning about too many results is repeated.
+const WARN_INTERVAL: Duration = Duration::from_secs(3_600);
+
+/// Deletes results and dead letters, guarding each write with `check`.
+#[derive(Clone, Debug)]
+pub(crate) struct RetentionSweep {
+    pub(crate) client: Client,
+    pub(crate) layout: Layout,
+    /// The leadership check if the sweep runs in a master, and `None` otherwise.
+    pub(crate) check: Option<MultiOp>,
+}
+
+impl RetentionSweep {
+    /// Deletes a task's result or dead letter. Returns `false` if it does not exist.
+    pub(crate) async fn forget(&self, task: &TaskId, kind: RecordKind) -> Result<bool, Error> {
+        let path = kind.path(&self.layout, task);
+        let guard_count = usize::from(self.check.is_some());
+        let mut reply_lost = false;
+        let mut backoff = Backoff::new();
+        loop {
+            // If the record is missing after a lost reply, report success. The record was deleted
+            // either by this call or by another client.
+            let ops = retry_on_disconnect(&self.client, || self.ops(&path, task)).await?;
+            let Some(ops) = ops else { return Ok(reply_lost) };
+            match self.client.multi(ops).await {
+                Ok(_) => return Ok(true),
+                Err(error) if error.op_index() >= Some(guard_count) && is_conflict(&error) => {
+                    backoff.wait().await;
+                }
+                Err(error) => {
+                    backoff.retry_on_disconnect(&self.client, error).await?;
+                    reply_lost = true;
+                }
+            }
+        }
+    }
+
+    /// Returns the operations that delete the record and its idempotence key, or `None` if the
+    /// record does not exist.
+    async fn ops(&self, path: &str, task: &TaskId) -> Result<Option<Vec<MultiOp>>, Error> {
+        let Some((data, stat)) = none_if_missing(self.client.get(path).await)? else {
+            return Ok(None);
+        };
+        let mut ops: Vec<MultiOp> = self.check.iter().cloned().collect();
+        ops.push(MultiOp::Delete { path: path.to_owned(), version: stat.version });
+        let (head, _) = decode::<RecordHead>(&data).unwrap_or_default();
+        ops.extend(self.key_deletion(task, &head).await?);
+        Ok(Some(ops))
+    }
+
+    /// Periodically logs a warning if many results have accumulated. Runs until a read fails, for
+    /// example because the session has ended.
+    pub(crate) async fn warn_on_many_results(&self) {
+        let parent = self.layout.results();
+        while let Ok(found) =
+            retry_on_disconnect(&self.client, || self.client.exists(&parent)).await
+        {
+            let kept = found.map_or(0, |stat| stat.num_children);
+            if kept >= WARN_THRESHOLD {
+                let (root, advice) = (self.layout.root(), "keep_results_ms (in Rust, retention)");
+                tracing::warn!(
+                    root,
+                    kept,
+                    "results are never deleted; set {advice} on the masters"
+                );
+            }
+            sleep(if kept >= WARN_THRESHOLD { WARN_INTERVAL } else { COUNT_INTERVAL }).await;
+        }
+    }
+
+    /// Deletes all records of one kind that are at least `age` old, and returns how many were
+    /// deleted.
+    ///
+    /// # Errors
+    /// Returns an error if the session ends. If the server rejects a deletion, the remaining
+    /// records are still tried, and the first rejection is returned.
+    pub(crate) async fn sweep(&self, kind: RecordKind, age: Duration) -> Result<u64, Error> {
+        let (client, before_ms) = (&self.client, now(&self.client).saturating_sub(millis(age)));
+        let mut listing = Listing::ascending(kind.parent_path(&self.layout), BATCH_LEN);
+        let (mut tasks, mut deleted, mut backoff) =
+            (Vec::new(), Deleted::default(), Backoff::new());
+        while !(tasks.is_empty() && listing.is_finished()) {
+            let step = async {
+                if tasks.is_empty() {
+                    tasks = listing.next(client).await?.unwrap_or_default();
+                }
+                let mut records = self.read_stats(&tasks, kind).await?;
+                records.retain(|record| record.stat.ctime <= before_ms);
+                self.delete(records, kind, &mut deleted).await
+            };
+            match step.await {
+                Ok(()) => tasks.clear(),
+                Err(error) => {
+                    let retried = backoff.retry_on_disconnect(client, error).await;
+                    retried.map_err(|error| after_partial_write(error, deleted.count > 0))?;
+                }
+            }
+        }
+        let Deleted { count, rejection } = deleted;
+        rejection.map_or(Ok(count), |error| Err(after_partial_write(error, count > 0)))
+    }
+}
+
+pub(crate) fn millis(duration: Duration) -> i64 {
+    i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
+}
+
+fn is_conflict(error: &Error) -> bool {
+    matches!(error.kind(), Protocol(NoNode | BadVersion))
+}

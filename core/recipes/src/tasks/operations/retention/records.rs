@@ -1,0 +1,231 @@
+//! Reads what retention needs to know about finished tasks, and deletes their records in batches.
+
+use std::mem::take;
+
+use futures::future::join_all;
+use pinfold_client::{Client, Error, MultiOp, Outcome, Stat};
+use serde::Deserialize;
+
+use super::RetentionSweep;
+use crate::base::bulk::window;
+use crate::base::payload::decode;
+use crate::base::session::{ErrorClass, classify};
+use crate::base::znode::{none_if_missing, none_if_unreadable};
+use crate::tasks::layout::RecordKind;
+use crate::tasks::operations::settlement::batcher::batch_limit;
+use crate::tasks::record::compact::CompactId;
+use crate::tasks::record::{KeyHead, TaskId};
+
+/// The number of records that are read or deleted together.
+pub(crate) const BATCH_LEN: u16 = 512;
+/// The size of the records that are read concurrently, in bytes. One record may exceed it.
+const MAX_BYTES_IN_FLIGHT: usize = 1 << 20;
+/// The number of concurrent deletions after a batch has failed.
+const MAX_SINGLE_DELETIONS: usize = 64;
+
+/// A stored result or dead letter.
+#[derive(Clone, Debug)]
+pub(crate) struct Record {
+    pub(crate) task: CompactId,
+    pub(crate) stat: Stat,
+    /// The header, if it has been read. That of an invalid record has only default values.
+    pub(crate) head: Option<RecordHead>,
+}
+
+/// The header fields of a result or dead letter that retention uses.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct RecordHead {
+    id: String,
+    key: String,
+    submitted: i64,
+    /// The retention that the task has set for its result. See `TaskHead::keep`.
+    pub(crate) keep: u64,
+    /// The task in a dead letter.
+    task: Option<Box<RecordHead>>,
+}
+
+impl RecordHead {
+    /// Returns the time of submission in milliseconds since the Unix epoch, or 0 if it is unknown.
+    pub(crate) fn submitted(&self) -> i64 {
+        self.task.as_ref().map_or(self.submitted, |task| task.submitted)
+    }
+
+    fn key(&self) -> &str {
+        self.task.as_ref().map_or(&self.key, |task| &task.key)
+    }
+}
+
+/// The outcome of deleting several records.
+#[derive(Debug, Default)]
+pub(crate) struct Deleted {
+    pub(crate) count: u64,
+    /// The first deletion that the server rejected.
+    pub(crate) rejection: Option<Error>,
+}
+
+impl RetentionSweep {
+    /// Reads the stats of the records of `tasks`, and skips those that are missing or unreadable.
+    pub(crate) async fn read_stats(
+        &self,
+        tasks: &[CompactId],
+        kind: RecordKind,
+    ) -> Result<Vec<Record>, Error> {
+        let mut records = Vec::with_capacity(tasks.len());
+        for tasks in tasks.chunks(batch_window(&self.client)) {
+            let read =
+                |task: &CompactId| self.client.exists(&kind.path(&self.layout, &task.expand()));
+            let reads: Vec<_> = tasks.iter().map(read).collect();
+            for (task, read) in tasks.iter().copied().zip(reads) {
+                let stat = none_if_unreadable(read.await)?.flatten();
+                records.extend(stat.map(|stat| Record { task, stat, head: None }));
+            }
+        }
+        Ok(records)
+    }
+
+    /// Reads the missing headers of the records that are `wanted`. The protocol cannot read a part
+    /// of a znode, so this transfers the whole records.
+    pub(crate) async fn read_heads(
+        &self,
+        records: &mut [Record],
+        kind: RecordKind,
+        wanted: impl Fn(&Record) -> bool,
+    ) -> Result<(), Error> {
+        let mut unread = records.iter_mut().filter(|it| it.head.is_none() && wanted(it));
+        loop {
+            let (mut reads, mut bytes) = (Vec::new(), 0);
+            while reads.len() < batch_window(&self.client)
+                && bytes < MAX_BYTES_IN_FLIGHT
+                && let Some(record) = unread.next()
+            {
+                bytes += usize::try_from(record.stat.data_length).unwrap_or(0);
+                let path = kind.path(&self.layout, &record.task.expand());
+                reads.push((record, self.client.get(&path)));
+            }
+            if reads.is_empty() {
+                return Ok(());
+            }
+            for (record, read) in reads {
+                let found = none_if_unreadable(read.await)?;
+                record.head = found.map(|(data, _)| decode(&data).unwrap_or_default().0);
+            }
+        }
+    }
+
+    /// Returns the operation that deletes the task's idempotence key, if it has one that still
+    /// refers to this task.
+    pub(crate) async fn key_deletion(
+        &self,
+        task: &TaskId,
+        record: &RecordHead,
+    ) -> Result<Option<MultiOp>, Error> {
+        if record.key().is_empty() {
+            return Ok(None);
+        }
+        let path = self.layout.key(record.key());
+        let found = none_if_missing(self.client.get(&path).await)?;
+        Ok(found.and_then(|(data, stat)| {
+            let (head, _) = decode::<KeyHead>(&data).ok()?;
+            let is_own = head.task == task.as_str() || head.id == record.id;
+            is_own.then_some(MultiOp::Delete { path, version: stat.version })
+        }))
+    }
+
+    /// Deletes records with their idempotence keys, and adds the outcome to `deleted`.
+    ///
+    /// # Errors
+    /// Returns an error if the connection is lost during a read, or if the session ends.
+    pub(crate) async fn delete(
+        &self,
+        mut records: Vec<Record>,
+        kind: RecordKind,
+        deleted: &mut Deleted,
+    ) -> Result<(), Error> {
+        if records.is_empty() {
+            return Ok(());
+        }
+        // A key exists before its task's record. A queue without keys needs no headers.
+        let keys = none_if_unreadable(self.client.exists(&self.layout.keys()).await)?;
+        let has_keys = keys.is_none_or(|stat| stat.is_some_and(|stat| stat.num_children > 0));
+        self.read_heads(&mut records, kind, |_| has_keys).await?;
+        for records in records.chunks(batch_window(&self.client)) {
+            let deletions = join_all(records.iter().map(|it| self.deletion(it, kind))).await;
+            let (mut ops, mut bytes, mut tasks) = (Vec::new(), 0, Vec::new());
+            for (record, deletion) in records.iter().zip(deletions) {
+                let Ok(deletion) = deletion else {
+                    self.delete_each(&[record.task], kind, false, deleted).await?;
+                    continue;
+                };
+                bytes += deletion.iter().map(|op| self.client.multi_op_size(op)).sum::<usize>();
+                ops.extend(deletion);
+                tasks.push(record.task);
+                if bytes >= batch_limit(&self.client) {
+                    self.commit(take(&mut ops), &take(&mut tasks), kind, deleted).await?;
+                    bytes = 0;
+                }
+            }
+            if !tasks.is_empty() {
+                self.commit(ops, &tasks, kind, deleted).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the operations that delete a record and its idempotence key.
+    async fn deletion(&self, record: &Record, kind: RecordKind) -> Result<Vec<MultiOp>, Error> {
+        let task = record.task.expand();
+        let mut ops = vec![MultiOp::delete(kind.path(&self.layout, &task), record.stat.version)];
+        if let Some(head) = &record.head {
+            ops.extend(self.key_deletion(&task, head).await?);
+        }
+        Ok(ops)
+    }
+
+    /// Sends the deletions of `tasks` as one multi. If it fails, they are deleted one by one, so
+    /// that a record that has changed or cannot be deleted does not keep the others.
+    async fn commit(
+        &self,
+        ops: Vec<MultiOp>,
+        tasks: &[CompactId],
+        kind: RecordKind,
+        deleted: &mut Deleted,
+    ) -> Result<(), Error> {
+        match self.client.multi(self.check.iter().cloned().chain(ops).collect()).await {
+            Ok(_) => deleted.count += tasks.len() as u64,
+            Err(error) => {
+                let is_reply_lost = error.outcome() == Outcome::MaybeApplied;
+                self.delete_each(tasks, kind, is_reply_lost, deleted).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn delete_each(
+        &self,
+        tasks: &[CompactId],
+        kind: RecordKind,
+        is_reply_lost: bool,
+        deleted: &mut Deleted,
+    ) -> Result<(), Error> {
+        // Each deletion reads its whole record.
+        for tasks in tasks.chunks(MAX_SINGLE_DELETIONS) {
+            let tasks: Vec<_> = tasks.iter().map(|task| task.expand()).collect();
+            for outcome in join_all(tasks.iter().map(|task| self.forget(task, kind))).await {
+                match outcome {
+                    Ok(existed) => deleted.count += u64::from(existed || is_reply_lost),
+                    Err(error) if classify(&error) == ErrorClass::Rejected => {
+                        deleted.rejection.get_or_insert(error);
+                    }
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the number of concurrent reads. A master shares its session's limit with assignments.
+fn batch_window(client: &Client) -> usize {
+    (window(client, 4 * usize::from(BATCH_LEN)) / 4).max(1)
+}

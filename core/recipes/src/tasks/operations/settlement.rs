@@ -1,0 +1,623 @@
+//! Settlement of an attempt, which moves an assigned task to its next state.
+//!
+//! An attempt ends with a result, a retry, a dead letter or a return to the queue. Each of these is
+//! a single multi that deletes the assignment at its version, so it is settled at most once.
+//! If the reply is lost, the worker reads the znodes to find out whether the multi was applied.
+
+pub(crate) mod batcher;
+mod commit;
+mod repetition;
+mod reports;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
+use pinfold_client::ErrorKind::Protocol;
+use pinfold_client::{Client, CreateMode, Error, ErrorKind, MultiOp, Outcome, Stat};
+use tokio::sync::Mutex;
+
+use self::batcher::Batcher;
+pub(crate) use self::commit::{commit_settlement, expire_waiting_task, is_conflict_at};
+use self::commit::{find_dead_letter, log_dead_letter};
+use self::reports::Reports;
+use crate::base::failpoint::{Failpoint, is_planted};
+use crate::base::payload::{decode, encode};
+use crate::base::retry::{Backoff, retry_on_disconnect};
+use crate::base::session::{ErrorClass, claim_lost, classify, wait_for_connection};
+use crate::base::znode::{create_at_version_ops, none_if_missing};
+use crate::tasks::layout::Layout;
+use crate::tasks::model::isolation::{apart_ms, can_hide_crash};
+use crate::tasks::operations::clock::now;
+use crate::tasks::operations::dead_letter::{NewDeadLetter, delete_progress};
+use crate::tasks::operations::locate::locate;
+use crate::tasks::record::arguments::KeptArguments;
+use crate::tasks::record::compact::CompactId;
+use crate::tasks::record::needs::function_name;
+use crate::tasks::record::{
+    Cause, DEFAULT_MAX_ATTEMPTS, DeadHead, LastFailure, ResultHead, TaskHead, TaskId,
+    create_task_ops, truncate_reason, truncate_trace,
+};
+
+/// The log target for failed attempts. Bindings that log handler exceptions themselves use it to
+/// filter out these records.
+pub const FAILED_ATTEMPT: &str = "pinfold_recipes::failed_attempt";
+
+/// The maximum number of retries after a conflict. A conflict is a rejected request that may
+/// succeed after we read the znodes again.
+const MAX_CONFLICT_RETRIES: u32 = 8;
+
+/// The maximum number of workers that a task remembers in order to avoid them.
+const MAX_FAILED_ON: usize = 4;
+
+/// The delay of a task that returns to a worker that has declined it before. That happens while the
+/// other workers are paused, or under a master of an earlier release.
+const REPEAT_DELAY_MS: u64 = 1_000;
+
+/// A task that is assigned to a worker, tied to the session that received it. Clones share their
+/// state.
+#[derive(Clone, Debug)]
+pub(crate) struct HeldTask {
+    pub(crate) layout: Layout,
+    pub(crate) worker: String,
+    pub(crate) task: TaskId,
+    pub(crate) head: TaskHead,
+    pub(crate) payload: Bytes,
+    /// The czxid of the assignment. It is the fencing token, and distinguishes this assignment from
+    /// later ones.
+    pub(crate) czxid: i64,
+    /// The version that the assignment's znode had when it was read.
+    version: i32,
+    /// Combines the first try of a settlement with the session's other writes.
+    batcher: Option<Batcher>,
+    shared: Arc<SharedClaimState>,
+}
+
+#[derive(Debug)]
+struct SharedClaimState {
+    state: Mutex<ClaimState>,
+    /// Locked while a rejected settlement is being repeated.
+    repetition: Mutex<()>,
+    reports: Reports,
+}
+
+/// The mutable state of an assignment. Each operation keeps this state locked until the operation
+/// completes.
+#[derive(Debug)]
+struct ClaimState {
+    /// The version of the assignment's znode.
+    version: i32,
+    /// Whether the assignment's record indicates that the task has a progress znode.
+    progress: bool,
+    /// Whether a reply has been lost, in which case a settlement may already have been applied.
+    reply_lost: bool,
+    /// Whether a settlement has been rejected, so that the next one must first make room.
+    deletes_first: bool,
+}
+
+/// The way in which an attempt ends.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Settlement {
+    Done(Bytes),
+    /// The handler has returned the output of this other task. The task returns to the queue, where
+    /// it waits for that task's outcome.
+    Forwarded(CompactId),
+    Failed(AttemptFailure),
+    /// The task returns to the queue unchanged, and the attempt is not counted.
+    Returned,
+    /// The worker declines the task. The task returns to the queue, and the attempt is not counted.
+    /// We store the worker's ID in the task record, so that the master does not immediately choose
+    /// the same worker again.
+    Declined,
+    /// The payload does not fit the worker's function. The task returns to the queue for the other
+    /// workers, and the attempt is not counted.
+    Unfit(Box<Misfit>),
+}
+
+/// The changes to a task that returns to the queue because it does not fit a worker's function.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Misfit {
+    pub(crate) declined_by: BTreeMap<String, i64>,
+    /// The payload that replaces the task's own.
+    pub(crate) payload: Option<Bytes>,
+    pub(crate) is_delayed: bool,
+}
+
+impl Misfit {
+    /// Returns the operations that put `task`, whose header is `head`, back into the queue.
+    fn ops(&self, task: &HeldTask, head: &TaskHead, now_ms: i64) -> Vec<MultiOp> {
+        let (from, declined_by) = (task.worker.clone(), self.declined_by.clone());
+        let mut next = TaskHead { from, declined_by, unstarted: true, ..head.clone() };
+        if self.is_delayed {
+            next.delay = REPEAT_DELAY_MS;
+            next.not_before = now_ms.saturating_add_unsigned(REPEAT_DELAY_MS);
+        }
+        if self.payload.is_some() {
+            next.links = head.links.without_placeholders();
+        }
+        let payload = self.payload.as_ref().unwrap_or(&task.payload);
+        create_task_ops(task.layout.task(&task.task), &next, payload)
+    }
+}
+
+/// The reason why an attempt failed. Converting a string produces a retryable failure.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Failure {
+    /// A human-readable description, which is truncated to 4,096 bytes when it is stored.
+    pub reason: String,
+    /// Whether the task may be retried. If this is `false`, the task becomes a dead letter
+    /// immediately.
+    pub retryable: bool,
+}
+
+impl Failure {
+    /// Creates a failure that is not retried.
+    pub fn fatal(reason: impl Into<String>) -> Failure {
+        Failure { retryable: false, ..Failure::from(reason) }
+    }
+
+    /// Converts the error for a rejected result into a failure. If the result was too large, the
+    /// failure is not retryable, because another attempt would exceed the limit again.
+    pub(crate) fn from_rejection(rejection: &Error) -> Failure {
+        let retryable = rejection.kind() != ErrorKind::InvalidArgument;
+        Failure { retryable, ..Failure::from(rejection.to_string()) }
+    }
+
+    /// Converts the failure into a settlement. `trace` is the stack trace for the log and the dead
+    /// letter, and may be empty.
+    pub(crate) fn into_settlement(self, trace: String) -> Settlement {
+        let Failure { reason, retryable } = self;
+        let failure = AttemptFailure::new(Cause::Failed, reason, DEFAULT_MAX_ATTEMPTS);
+        Settlement::Failed(AttemptFailure { retryable, trace, ..failure })
+    }
+}
+
+impl<T: Into<String>> From<T> for Failure {
+    fn from(reason: T) -> Failure {
+        Failure { reason: reason.into(), retryable: true }
+    }
+}
+
+/// The reason why an attempt failed, and whether the task may be retried.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct AttemptFailure {
+    pub(crate) cause: Cause,
+    pub(crate) reason: String,
+    /// The stack trace of the handler's exception. Empty if there is none.
+    pub(crate) trace: String,
+    pub(crate) retryable: bool,
+    /// The attempt limit for tasks that do not set their own.
+    pub(crate) max_attempts: u32,
+    /// The delay before the next attempt in milliseconds, if the handler has chosen one.
+    pub(crate) delay_ms: Option<u64>,
+}
+
+impl AttemptFailure {
+    /// Creates a retryable failure without a stack trace.
+    pub(crate) fn new(cause: Cause, reason: String, max_attempts: u32) -> AttemptFailure {
+        let trace = String::new();
+        AttemptFailure { cause, reason, trace, retryable: true, max_attempts, delay_ms: None }
+    }
+}
+
+/// The state of an assignment, as read from the server after a failed settlement.
+enum ClaimStatus {
+    Held,
+    Settled,
+    Lost,
+}
+
+impl HeldTask {
+    /// Creates the state for a task that is assigned to `worker`. `stat` is the stat of the
+    /// assignment's znode.
+    pub(crate) fn new(
+        layout: &Layout,
+        worker: &str,
+        task: &TaskId,
+        (head, payload): (TaskHead, Bytes),
+        stat: &Stat,
+    ) -> HeldTask {
+        let (version, progress) = (stat.version, head.progress);
+        let state = ClaimState { version, progress, reply_lost: false, deletes_first: false };
+        HeldTask {
+            layout: layout.clone(),
+            worker: worker.to_owned(),
+            task: task.clone(),
+            head,
+            payload,
+            czxid: stat.czxid,
+            version: stat.version,
+            batcher: None,
+            shared: Arc::new(SharedClaimState {
+                state: Mutex::new(state),
+                repetition: Mutex::default(),
+                reports: Reports::default(),
+            }),
+        }
+    }
+
+    /// Sends the task's settlement through `batcher`, which must use the task's session.
+    pub(crate) fn batched(self, batcher: &Batcher) -> HeldTask {
+        HeldTask { batcher: Some(batcher.clone()), ..self }
+    }
+
+    /// Returns the operation that checks that the assignment is unchanged since it was read.
+    pub(crate) fn check_op(&self) -> MultiOp {
+        MultiOp::Check { path: self.path(), version: self.version }
+    }
+
+    pub(crate) fn path(&self) -> String {
+        self.layout.assignment(&self.worker, &self.task)
+    }
+
+    /// Returns the operations that create the task's next znode and delete the assignment.
+    fn ops(&self, settlement: &Settlement, state: &ClaimState, now_ms: i64) -> Vec<MultiOp> {
+        let mut ops = self.destination_ops(settlement, state.progress, now_ms);
+        // Delete the assignment before creating the task's next znode. This frees space for the new
+        // znode even if a quota is full. A result is created first unless it has been rejected, so
+        // that masters learn of it before they see the assignment disappear.
+        let at = if matches!(settlement, Settlement::Done(_)) { ops.len() } else { 0 };
+        ops.insert(at, MultiOp::Delete { path: self.path(), version: state.version });
+        if state.deletes_first {
+            ops.sort_by_key(|op| !matches!(op, MultiOp::Delete { .. }));
+        }
+        ops
+    }
+
+    /// Returns the operations that create the task's next znode. `progress` is whether the task has
+    /// a progress znode.
+    pub(crate) fn destination_ops(
+        &self,
+        settlement: &Settlement,
+        progress: bool,
+        now_ms: i64,
+    ) -> Vec<MultiOp> {
+        let head = || TaskHead { progress, offer: false, ..self.head.clone() };
+        match settlement {
+            Settlement::Done(result) => {
+                let mut ops =
+                    result_ops(&self.layout, &self.task, &self.result_head(now_ms), result);
+                ops.extend(progress.then(|| delete_progress(&self.layout, &self.task)));
+                ops
+            }
+            Settlement::Forwarded(other) => {
+                let links = self.head.links.with_forward(Some((*other, self.worker.clone())));
+                let next = TaskHead { links, ..head() };
+                create_task_ops(self.layout.task(&self.task), &next, &self.payload)
+            }
+            Settlement::Returned => {
+                create_task_ops(self.layout.task(&self.task), &head(), &self.payload)
+            }
+            Settlement::Declined => {
+                let next = TaskHead { from: self.worker.clone(), ..head() };
+                create_task_ops(self.layout.task(&self.task), &next, &self.payload)
+            }
+            Settlement::Unfit(misfit) => misfit.ops(self, &head(), now_ms),
+            Settlement::Failed(failure) => self.retry_or_dead_letter_ops(failure, &head(), now_ms),
+        }
+    }
+
+    fn result_head(&self, now_ms: i64) -> ResultHead {
+        let (head, name) = (&self.head, function_name(&self.head.needs));
+        ResultHead {
+            attempt: head.attempt,
+            worker: self.worker.clone(),
+            id: head.id.clone(),
+            token: self.czxid,
+            key: head.key.clone(),
+            submitted: head.submitted,
+            due: head.due,
+            started: head.started,
+            ended: now_ms,
+            keep: head.keep,
+            name: name.to_owned(),
+            args: (!name.is_empty()).then(|| KeptArguments::of(&self.payload)).flatten(),
+            metadata: head.metadata.clone(),
+        }
+    }
+
+    /// Returns the operations that requeue a failed task, or that create its dead letter if it
+    /// cannot be retried.
+    fn retry_or_dead_letter_ops(
+        &self,
+        failure: &AttemptFailure,
+        head: &TaskHead,
+        now_ms: i64,
+    ) -> Vec<MultiOp> {
+        let max = head.max.unwrap_or(failure.max_attempts).max(1);
+        let reason = truncate_reason(&failure.reason);
+        let trace = match &head.last {
+            Some(last) if failure.trace.is_empty() => last.trace.clone(),
+            _ => truncate_trace(&failure.trace),
+        };
+        if failure.retryable && head.attempt < max {
+            // A worker that has vanished is avoided too, because it can return under the same ID.
+            let mut failed_on = head.failed_on.clone();
+            if failure.delay_ms.is_none() {
+                failed_on.retain(|worker| *worker != self.worker);
+                failed_on.push(self.worker.clone());
+                failed_on.drain(..failed_on.len().saturating_sub(MAX_FAILED_ON));
+            }
+            let (wait, from, apart) = match (failure.cause, failure.delay_ms) {
+                // A handler that asks for a retry works as intended, so its worker is not blamed.
+                (_, Some(delay_ms)) => (delay_ms, "", head.apart),
+                // Skip the backoff, because the session timeout has already delayed the task.
+                (Cause::Vanished, None) => (0, "", apart_ms(head.started, now_ms)),
+                (cause, None) => {
+                    // A suspect stays one. A broken worker can fail the task before it gets as far
+                    // as the crash, so a failure does not show that the task is harmless.
+                    let mut apart = head.apart;
+                    // Most missed deadlines are not crashes, and isolating every retry would slow
+                    // the queue down. Isolating the last attempt is enough to save a healthy task.
+                    let is_last_retry = head.attempt + 1 == max;
+                    // A supervisor that reports the deadline itself has not crashed.
+                    let may_be_crash = can_hide_crash(head.limits) && !head.alone;
+                    if cause == Cause::Deadline && is_last_retry && may_be_crash {
+                        apart = apart.max(apart_ms(head.started, now_ms));
+                    }
+                    let seed = (self.task.as_str(), self.czxid);
+                    (head.retry_delay_ms(seed), self.worker.as_str(), apart)
+                }
+            };
+            let not_before = match wait {
+                0 => 0,
+                wait => now_ms.saturating_add_unsigned(wait),
+            };
+            let last = LastFailure { cause: failure.cause, reason: reason.to_owned(), trace };
+            let next = TaskHead {
+                attempt: head.attempt + 1,
+                not_before,
+                delay: wait,
+                last: Some(last),
+                from: from.to_owned(),
+                failed_on,
+                apart,
+                ..head.clone()
+            };
+            return create_task_ops(self.layout.task(&self.task), &next, &self.payload);
+        }
+        let letter = NewDeadLetter {
+            task: &self.task,
+            head,
+            payload: &self.payload,
+            worker: &self.worker,
+            cause: failure.cause,
+            reason,
+            trace: &trace,
+            by: self.czxid.to_string(),
+            now_ms,
+        };
+        letter.ops(&self.layout)
+    }
+
+    /// Settles the assignment, retrying after a disconnect.
+    ///
+    /// # Errors
+    /// Returns `CLAIM_LOST` if the task has been reassigned. Also fails if the session ends or the
+    /// server rejects the request.
+    pub(crate) async fn settle(
+        &self,
+        client: &Client,
+        settlement: &Settlement,
+    ) -> Result<(), Error> {
+        self.log_failure(settlement);
+        self.shared.reports.discard();
+        let mut state = self.shared.state.lock().await;
+        let (ops, letter) = self.plan(client, settlement, &state);
+        // The rare paths are boxed, because this future is allocated and moved once per task.
+        let outcome = match &self.batcher {
+            Some(batcher) if letter.is_none() => {
+                batcher.multi(ops, || self.plan(client, settlement, &state).0).await
+            }
+            _ => Box::pin(commit_settlement(client, &self.layout, &self.task, ops)).await.map(drop),
+        };
+        let Err(error) = outcome else { return Ok(()) };
+        Box::pin(self.recover(client, settlement, &mut state, (error, letter))).await
+    }
+
+    /// Returns the operations of a settlement, and the dead letter that they create, if any.
+    fn plan(
+        &self,
+        client: &Client,
+        settlement: &Settlement,
+        state: &ClaimState,
+    ) -> (Vec<MultiOp>, Option<Box<DeadHead>>) {
+        let mut ops = self.ops(settlement, state, now(client));
+        if is_planted(client, Failpoint::CommitWithoutCheck) {
+            ops.retain(|op| op.path() != self.path());
+        }
+        let letter = match settlement {
+            Settlement::Failed(_) => find_dead_letter(&self.layout, &self.task, &ops),
+            _ => None,
+        };
+        (ops, letter.map(Box::new))
+    }
+
+    /// Finds out whether a settlement that failed with `error` was applied, and repeats it if not.
+    async fn recover(
+        &self,
+        client: &Client,
+        settlement: &Settlement,
+        state: &mut ClaimState,
+        (mut error, mut letter): (Error, Option<Box<DeadHead>>),
+    ) -> Result<(), Error> {
+        let mut backoff = Backoff::new();
+        loop {
+            match classify(&error) {
+                ErrorClass::Session => return Err(error),
+                ErrorClass::Connection => {
+                    state.reply_lost = true;
+                    wait_for_connection(client).await?;
+                }
+                ErrorClass::Rejected => match error.kind() {
+                    Protocol(NoNode | BadVersion | NodeExists)
+                        if backoff.attempts() < MAX_CONFLICT_RETRIES => {}
+                    _ => return Err(error),
+                },
+            }
+            match self.read_claim_status(client, settlement, state).await? {
+                ClaimStatus::Settled => {
+                    if let Some(letter) = letter.filter(|_| state.reply_lost) {
+                        log_dead_letter(&self.layout, &self.task, &letter);
+                    }
+                    return Ok(());
+                }
+                ClaimStatus::Lost if state.reply_lost => {
+                    return Err(self.uncertain_loss_error(client).await);
+                }
+                ClaimStatus::Lost => return Err(self.claim_lost_error()),
+                ClaimStatus::Held if error.is(NodeExists) => {
+                    return self.abandon(client, settlement, state.version).await;
+                }
+                // The assignment exists, so `NoNode` means that a parent znode is missing.
+                ClaimStatus::Held if error.is(NoNode) => self.layout.prepare(client).await?,
+                ClaimStatus::Held => {}
+            }
+            backoff.wait().await;
+            let ops;
+            (ops, letter) = self.plan(client, settlement, state);
+            match commit_settlement(client, &self.layout, &self.task, ops).await {
+                Ok(_) => return Ok(()),
+                Err(next) => error = next,
+            }
+        }
+    }
+
+    /// Logs a failure that the handler reported, because the submitter may never read the dead
+    /// letter.
+    fn log_failure(&self, settlement: &Settlement) {
+        if let Settlement::Failed(AttemptFailure { cause: Cause::Failed, reason, trace, .. }) =
+            settlement
+        {
+            let (task, attempt, worker) = (&self.task, self.head.attempt, &self.worker);
+            let separator = if trace.is_empty() { "" } else { "\n" };
+            let message = format!("an attempt failed: {reason}{separator}{trace}");
+            tracing::warn!(target: FAILED_ATTEMPT, %task, attempt, worker, "{message}");
+        }
+    }
+
+    pub(crate) fn claim_lost_error(&self) -> Error {
+        claim_lost(
+            &self.path(),
+            format!("task {} is no longer assigned to {}", self.task, self.worker),
+        )
+    }
+
+    /// Returns the error for an assignment that has disappeared without a result that we can find.
+    ///
+    /// If there is no trace of the task, then the task has finished and its final record has been
+    /// deleted. We cannot tell whether we wrote that record. In that case, the error's outcome is
+    /// `MaybeApplied`.
+    async fn uncertain_loss_error(&self, client: &Client) -> Error {
+        let find = || locate(client, &self.layout, &self.task);
+        match retry_on_disconnect(client, find).await {
+            Ok(Some(_)) => self.claim_lost_error(),
+            Err(error) if classify(&error) == ErrorClass::Session => error,
+            _ => self.claim_lost_error().with_outcome(Outcome::MaybeApplied),
+        }
+    }
+
+    /// Uses a new session to check whether the result was committed before the old session was
+    /// lost.
+    ///
+    /// The old session may still be alive on the servers, with the commit in flight. This method
+    /// therefore increments the assignment's version before it reports `CLAIM_LOST`, which
+    /// guarantees that the commit cannot succeed later.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`HeldTask::settle`].
+    pub(crate) async fn was_committed(&self, client: &Client) -> Result<(), Error> {
+        let (settlement, path) = (Settlement::Done(Bytes::new()), self.path());
+        let mut state = self.shared.state.lock().await;
+        loop {
+            match self.read_claim_status(client, &settlement, &mut state).await? {
+                ClaimStatus::Settled => return Ok(()),
+                ClaimStatus::Lost => return Err(self.uncertain_loss_error(client).await),
+                ClaimStatus::Held => {}
+            }
+            let found = none_if_missing(retry_on_disconnect(client, || client.get(&path)).await)?;
+            let Some((data, stat)) = found.filter(|(_, stat)| stat.czxid == self.czxid) else {
+                continue;
+            };
+            match retry_on_disconnect(client, || client.set(&path, data.clone(), stat.version))
+                .await
+            {
+                Err(error) if matches!(error.kind(), Protocol(NoNode | BadVersion)) => {}
+                outcome => return Err(outcome.err().unwrap_or_else(|| self.claim_lost_error())),
+            }
+        }
+    }
+
+    /// Reads the current state of the assignment.
+    ///
+    /// We read the assignment first and the result second. A deleted assignment can no longer
+    /// produce a result. If the first read finds the assignment gone, the second read is therefore
+    /// conclusive.
+    async fn read_claim_status(
+        &self,
+        client: &Client,
+        settlement: &Settlement,
+        state: &mut ClaimState,
+    ) -> Result<ClaimStatus, Error> {
+        let path = self.path();
+        let read = retry_on_disconnect(client, || async {
+            let synced = client.sync(&path);
+            let assignment = client.exists(&path);
+            let result = client.get(&self.layout.result(&self.task));
+            synced.await?;
+            Ok((assignment.await?, none_if_missing(result.await)?))
+        });
+        let (assignment, result) = read.await?;
+        if let Some(stat) = assignment.filter(|stat| stat.czxid == self.czxid) {
+            // This is still our assignment, but its version may have changed. A manual edit changes
+            // the version. So does a progress call that set the progress flag before it was
+            // cancelled.
+            state.progress |= state.version != stat.version;
+            state.version = stat.version;
+            return Ok(ClaimStatus::Held);
+        }
+        // A result records its writer, so we can check that the result is ours. For any other kind
+        // of settlement, we report success as soon as the assignment is gone. It does not matter
+        // which client deleted the assignment.
+        let Settlement::Done(_) = settlement else { return Ok(ClaimStatus::Settled) };
+        let is_own = result.is_some_and(|(data, _)| self.wrote(&data));
+        Ok(if is_own { ClaimStatus::Settled } else { ClaimStatus::Lost })
+    }
+
+    /// Returns `true` if the result in `data` was committed by this assignment.
+    fn wrote(&self, data: &Bytes) -> bool {
+        decode::<ResultHead>(data).is_ok_and(|(head, _)| head.token == self.czxid)
+    }
+
+    /// Deletes the assignment without creating a znode for the task's next state.
+    ///
+    /// We use this method when that znode already exists, which only happens after a manual edit.
+    /// The existing znode is kept.
+    async fn abandon(
+        &self,
+        client: &Client,
+        settlement: &Settlement,
+        version: i32,
+    ) -> Result<(), Error> {
+        match client.delete(&self.path(), version).await {
+            Err(error) if !error.is(NoNode) => Err(error),
+            _ if matches!(settlement, Settlement::Done(_)) => Err(self.claim_lost_error()),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Returns the operations that create a task's result, and mark it if it has its own retention.
+/// `master::expiry` explains the mark.
+fn result_ops(layout: &Layout, task: &TaskId, head: &ResultHead, result: &[u8]) -> Vec<MultiOp> {
+    let (record, is_marked) = (encode(head, result), head.keep > 0);
+    let mut ops = create_at_version_ops(
+        layout.result(task),
+        CreateMode::Persistent,
+        record,
+        is_marked.into(),
+    );
+    ops.extend(is_marked.then(|| MultiOp::set(layout.results(), "", -1)));
+    ops
+}

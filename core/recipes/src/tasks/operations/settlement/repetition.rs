@@ -1,0 +1,111 @@
+//! Repeats a settlement that the servers reject for lack of room or permission.
+//!
+//! A handler must not run again merely because its outcome could not be stored. The worker keeps
+//! the outcome and the assignment, and marks the assignment so that no master revokes it when its
+//! time limit passes.
+
+use std::pin::pin;
+
+use pinfold_client::ErrorCode::{NoAuth, QuotaExceeded};
+use pinfold_client::{Client, Error};
+
+use super::{ClaimStatus, HeldTask, Settlement, commit_settlement};
+use crate::base::failpoint::{Failpoint, is_planted};
+use crate::base::payload::encode;
+use crate::base::retry::Backoff;
+use crate::tasks::record::TaskHead;
+use crate::tasks::record::needs::function_name;
+
+impl HeldTask {
+    /// Settles the assignment like [`HeldTask::settle`], and repeats a write that a quota, the
+    /// servers' limit or an ACL rejects. `give_up` is only polled between two such writes.
+    ///
+    /// # Errors
+    /// Returns the last rejection once `give_up` completes, and otherwise the same errors as
+    /// [`HeldTask::settle`].
+    pub(crate) async fn settle_persistently(
+        &self,
+        client: &Client,
+        settlement: &Settlement,
+        give_up: impl Future<Output = ()>,
+    ) -> Result<(), Error> {
+        match self.settle(client, settlement).await {
+            Err(error) if self.is_worth_repeating(settlement, &error) => {
+                Box::pin(self.repeat(client, settlement, give_up)).await
+            }
+            outcome => outcome,
+        }
+    }
+
+    /// Waits until no settlement is being repeated.
+    pub(crate) async fn wait_for_repetition(&self) {
+        drop(self.shared.repetition.lock().await);
+    }
+
+    fn is_worth_repeating(&self, settlement: &Settlement, error: &Error) -> bool {
+        // Released programs rely on `NO_AUTH` for the result of an unnamed task, and fail the task.
+        let reports_denial =
+            matches!(settlement, Settlement::Done(_)) && function_name(&self.head.needs).is_empty();
+        error.is(QuotaExceeded) || (error.is(NoAuth) && !reports_denial)
+    }
+
+    async fn repeat(
+        &self,
+        client: &Client,
+        settlement: &Settlement,
+        give_up: impl Future<Output = ()>,
+    ) -> Result<(), Error> {
+        let _repeating = self.shared.repetition.lock().await;
+        let (mut backoff, mut give_up, mut is_marked) = (Backoff::new(), pin!(give_up), false);
+        loop {
+            let error = match self.settle_again(client, settlement).await {
+                Err(error) if self.is_worth_repeating(settlement, &error) => error,
+                outcome => return outcome,
+            };
+            if backoff.attempts() == 0 {
+                let (task, worker) = (&self.task, &self.worker);
+                tracing::warn!(%error, %task, worker, "cannot store an outcome; retrying");
+            }
+            is_marked = is_marked || self.mark_ended(client).await;
+            tokio::select! {
+                biased;
+                () = &mut give_up => return Err(error),
+                () = backoff.wait() => {}
+            }
+        }
+    }
+
+    /// Writes the settlement once more, with its deletions first so that they make room.
+    async fn settle_again(&self, client: &Client, settlement: &Settlement) -> Result<(), Error> {
+        let mut state = self.shared.state.lock().await;
+        state.deletes_first = true;
+        // The mark changes the assignment's version, so only the czxid identifies it for certain.
+        match self.read_claim_status(client, settlement, &mut state).await? {
+            ClaimStatus::Held => {}
+            ClaimStatus::Settled => return Ok(()),
+            ClaimStatus::Lost if state.reply_lost => {
+                return Err(self.uncertain_loss_error(client).await);
+            }
+            ClaimStatus::Lost => return Err(self.claim_lost_error()),
+        }
+        let (ops, letter) = self.plan(client, settlement, &state);
+        match commit_settlement(client, &self.layout, &self.task, ops).await {
+            Ok(_) => Ok(()),
+            Err(error) => self.recover(client, settlement, &mut state, (error, letter)).await,
+        }
+    }
+
+    /// Records in the assignment that its handler has returned. Returns `false` if the write fails.
+    ///
+    /// The flag `ended` replaces `offer` and has the same length, so it needs no room.
+    async fn mark_ended(&self, client: &Client) -> bool {
+        let mut state = self.shared.state.lock().await;
+        if is_planted(client, Failpoint::HideEndedAttempt) {
+            return true;
+        }
+        let head =
+            TaskHead { progress: state.progress, offer: false, ended: true, ..self.head.clone() };
+        let written = client.set(&self.path(), encode(&head, &self.payload), state.version).await;
+        written.map(|stat| state.version = stat.version).is_ok()
+    }
+}

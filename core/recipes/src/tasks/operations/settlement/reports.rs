@@ -1,0 +1,227 @@
+//! Writes the progress reports of an assigned task.
+//!
+//! Reports are coalesced: while one is being written, only the newest of the later ones is kept. A
+//! settlement discards that one, so it waits for one write at most.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists, QuotaExceeded};
+use pinfold_client::ErrorKind::Protocol;
+use pinfold_client::{Client, Error, MultiOp};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep};
+
+use super::{ClaimState, HeldTask, MAX_CONFLICT_RETRIES};
+use crate::base::payload::{decode, encode};
+use crate::base::retry::{Backoff, retry_on_disconnect};
+use crate::base::session::{ErrorClass, classify, wait_for_connection};
+use crate::base::znode::{create_persistent_op, none_if_missing};
+use crate::tasks::operations::clock::now;
+use crate::tasks::record::{ProgressHead, TaskHead};
+
+/// The number of calls in quick succession that wait for their write. Further calls return at once,
+/// so a handler that reports in a tight loop does not pay a round trip for each report.
+const WAITING_BURST: u32 = 16;
+/// The time after which one more call may wait for its write.
+const WAITING_INTERVAL: Duration = Duration::from_millis(100);
+/// The pause after a write that no call waited for.
+const BACKGROUND_INTERVAL: Duration = Duration::from_millis(20);
+
+#[derive(Debug)]
+struct QueuedReport {
+    data: Vec<u8>,
+    /// Receives the outcome of the write. Dropping it lets the call succeed.
+    reply: Option<oneshot::Sender<Result<(), Error>>>,
+}
+
+#[derive(Debug, Default)]
+struct ReportQueue {
+    newest: Option<QueuedReport>,
+    has_writer: bool,
+    /// The error of the last write, if no call waited for it.
+    error: Option<Error>,
+    /// The time at which a full burst of calls may wait again.
+    rested_at: Option<Instant>,
+}
+
+impl ReportQueue {
+    /// Returns `true` if a call may wait for its write, and counts the call.
+    fn may_wait(&mut self, now: Instant) -> bool {
+        let rested_at = self.rested_at.map_or(now, |at| at.max(now)) + WAITING_INTERVAL;
+        let may_wait = rested_at <= now + WAITING_INTERVAL * WAITING_BURST;
+        if may_wait {
+            self.rested_at = Some(rested_at);
+        }
+        may_wait
+    }
+}
+
+/// The progress report of one assignment that is waiting to be written.
+#[derive(Debug, Default)]
+pub(super) struct Reports(Mutex<ReportQueue>);
+
+impl Reports {
+    fn lock(&self) -> MutexGuard<'_, ReportQueue> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn discard(&self) {
+        self.lock().newest = None;
+    }
+
+    /// Takes the waiting report. If there is none, the calling writer must end.
+    fn take(&self) -> Option<QueuedReport> {
+        let mut queue = self.lock();
+        queue.has_writer = queue.newest.is_some();
+        queue.newest.take()
+    }
+}
+
+/// How a report is written. Each form needs less room than the one before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Form {
+    Whole,
+    /// Creates the znode empty and then fills it. Full servers accept that as an update.
+    InTwoSteps,
+    /// Leaves the znode empty, which only counts as a heartbeat.
+    Heartbeat,
+}
+
+impl HeldTask {
+    /// Queues a progress report in place of the one that is waiting, if any.
+    ///
+    /// The call waits until the report has been written or superseded, unless the handler reports
+    /// too often for that. If a write fails and no call waited for it, the next call fails.
+    ///
+    /// # Errors
+    /// Returns `CLAIM_LOST` if the task has been reassigned. Also fails if the session ends or the
+    /// server rejects the request.
+    pub(crate) async fn progress(&self, client: &Client, data: &[u8]) -> Result<(), Error> {
+        let (reply, written) = oneshot::channel();
+        {
+            let mut queue = self.shared.reports.lock();
+            if let Some(error) = queue.error.take() {
+                return Err(error);
+            }
+            let reply = queue.may_wait(Instant::now()).then_some(reply);
+            queue.newest = Some(QueuedReport { data: data.to_vec(), reply });
+            if !std::mem::replace(&mut queue.has_writer, true) {
+                tokio::spawn(self.clone().write_reports(client.clone()));
+            }
+        }
+        written.await.unwrap_or(Ok(()))
+    }
+
+    /// Writes the newest report until none is waiting.
+    async fn write_reports(self, client: Client) {
+        loop {
+            // Take the report only after the lock, so that a settlement can still discard it.
+            let mut state = self.shared.state.lock().await;
+            let Some(QueuedReport { data, reply }) = self.shared.reports.take() else { return };
+            let outcome = self.write_report(&client, &mut state, &data).await;
+            drop(state);
+            match reply {
+                Some(reply) => drop(reply.send(outcome)),
+                None => {
+                    self.shared.reports.lock().error = outcome.err();
+                    sleep(BACKGROUND_INTERVAL).await;
+                }
+            }
+        }
+    }
+
+    /// Writes one report, or as much of it as there is room for.
+    ///
+    /// The first report also sets a flag in the assignment's record, so that any client that
+    /// finishes the task deletes the progress znode in the same multi.
+    async fn write_report(
+        &self,
+        client: &Client,
+        state: &mut ClaimState,
+        data: &[u8],
+    ) -> Result<(), Error> {
+        let mut progress_exists = state.progress;
+        let (mut backoff, mut form) = (Backoff::new(), Form::Whole);
+        loop {
+            let ops = self.progress_ops(state, progress_exists, client, (data, form));
+            let Err(error) = client.multi(ops).await else {
+                state.version += i32::from(!state.progress);
+                state.progress = true;
+                return Ok(());
+            };
+            match classify(&error) {
+                ErrorClass::Session => return Err(error),
+                ErrorClass::Connection => wait_for_connection(client).await?,
+                ErrorClass::Rejected => match error.kind() {
+                    Protocol(NoNode | BadVersion | NodeExists)
+                        if backoff.attempts() < MAX_CONFLICT_RETRIES => {}
+                    // An error would fail the attempt, although the task can still finish.
+                    Protocol(QuotaExceeded) => {
+                        tracing::debug!(%error, task = %self.task, "no room for a progress report");
+                        form = match form {
+                            Form::Whole if !progress_exists => Form::InTwoSteps,
+                            Form::Whole | Form::InTwoSteps => Form::Heartbeat,
+                            Form::Heartbeat => return Ok(()),
+                        };
+                        continue;
+                    }
+                    _ => return Err(error),
+                },
+            }
+            progress_exists = self.reread(client, state).await?;
+            backoff.wait().await;
+        }
+    }
+
+    fn progress_ops(
+        &self,
+        state: &ClaimState,
+        progress_exists: bool,
+        client: &Client,
+        (data, form): (&[u8], Form),
+    ) -> Vec<MultiOp> {
+        let (path, version) = (self.path(), state.version);
+        let claim = if state.progress {
+            MultiOp::Check { path, version }
+        } else {
+            let head = TaskHead { progress: true, ..self.head.clone() };
+            MultiOp::SetData { path, data: Some(encode(&head, &self.payload)), version }
+        };
+        let (attempt, worker) = (self.head.attempt, self.worker.clone());
+        let record = match form {
+            Form::Heartbeat => Bytes::new(),
+            _ => encode(&ProgressHead { attempt, worker, at: now(client) }, data),
+        };
+        let path = self.layout.progress_of(&self.task);
+        match (progress_exists, form) {
+            (true, _) => vec![claim, MultiOp::set(path, record, -1)],
+            (false, Form::InTwoSteps) => {
+                let create = create_persistent_op(path.clone(), Bytes::new());
+                vec![claim, create, MultiOp::set(path, record, -1)]
+            }
+            (false, _) => vec![claim, create_persistent_op(path, record)],
+        }
+    }
+
+    /// Refreshes `state` from the assignment's znode. Returns `true` if the progress znode exists.
+    async fn reread(&self, client: &Client, state: &mut ClaimState) -> Result<bool, Error> {
+        let path = self.path();
+        let read = retry_on_disconnect(client, || async {
+            let synced = client.sync(&path);
+            let report = client.exists(&self.layout.progress_of(&self.task));
+            let claim = client.get(&path);
+            synced.await?;
+            self.layout.prepare(client).await?;
+            Ok((none_if_missing(claim.await)?, report.await?))
+        });
+        let (claim, report) = read.await?;
+        let Some((data, stat)) = claim.filter(|(_, stat)| stat.czxid == self.czxid) else {
+            return Err(self.claim_lost_error());
+        };
+        state.version = stat.version;
+        state.progress = decode::<TaskHead>(&data).is_ok_and(|(head, _)| head.progress);
+        Ok(report.is_some())
+    }
+}

@@ -1,0 +1,85 @@
+//! Tells from the queue's znodes whether a limit key has reached its limit.
+
+use futures::future::join_all;
+use pinfold_client::{Client, Error};
+
+use super::MAX_WORKERS_READ;
+use crate::base::payload::decode;
+use crate::base::znode::none_if_unreadable;
+use crate::tasks::layout::Layout;
+use crate::tasks::operations::clock::now;
+use crate::tasks::record::key_limit::KeyLimit;
+use crate::tasks::record::window::WindowRecord;
+use crate::tasks::record::{TaskHead, WorkerHead};
+
+/// The maximum number of assignments that are read in total, and at once.
+pub(crate) const MAX_ASSIGNMENTS_READ: usize = 4_096;
+const ASSIGNMENTS_PER_BATCH: usize = 32;
+
+/// The tasks and starts that count against the limit of a key.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct LimitUsage {
+    /// The number of assigned tasks and lingering handlers. Counting may stop at the limit.
+    pub(crate) running: u32,
+    /// The number of starts within the limit's period.
+    pub(crate) starts: u32,
+}
+
+impl LimitUsage {
+    /// Returns why a task with `limit` has to wait, or `None` if the limit has room.
+    pub(crate) fn explain(self, limit: &KeyLimit) -> Option<String> {
+        let is_reached = |used: u32, max: u32| max > 0 && used >= max;
+        (is_reached(self.running, limit.max_running) || is_reached(self.starts, limit.max_starts))
+            .then(|| format!("the task waits for its limit of {limit}"))
+    }
+}
+
+/// Reads the usage of a limit's key. `workers` holds the registrations of the live workers.
+pub(super) async fn read_usage(
+    client: &Client,
+    layout: &Layout,
+    limit: &KeyLimit,
+    workers: &[WorkerHead],
+) -> Result<LimitUsage, Error> {
+    let mut usage = LimitUsage::default();
+    if limit.max_starts > 0
+        && let Some((data, stat)) =
+            none_if_unreadable(client.get(&layout.window(&limit.key, limit.period_ms)).await)?
+        && let Ok((record, _)) = decode::<WindowRecord>(&data)
+    {
+        usage.starts = record.aged(&stat, now(client)).total();
+    }
+    if limit.max_running == 0 {
+        return Ok(usage);
+    }
+    for key in workers.iter().flat_map(|worker| &worker.lingering) {
+        usage.running += u32::from(*key == limit.key);
+    }
+    for paths in list_assignments(client, layout).await?.chunks(ASSIGNMENTS_PER_BATCH) {
+        if usage.explain(limit).is_some() {
+            break;
+        }
+        for read in join_all(paths.iter().map(|path| client.get(path))).await {
+            let record = none_if_unreadable(read)?.and_then(|(data, _)| decode(&data).ok());
+            let other = record.and_then(|(head, _): (TaskHead, _)| KeyLimit::find(&head.needs));
+            usage.running += u32::from(other.is_some_and(|other| other.key == limit.key));
+        }
+    }
+    Ok(usage)
+}
+
+/// Returns the paths of up to `MAX_ASSIGNMENTS_READ` assignments.
+async fn list_assignments(client: &Client, layout: &Layout) -> Result<Vec<String>, Error> {
+    let workers = none_if_unreadable(client.get_children(&layout.assign()).await)?;
+    let workers = workers.unwrap_or_default().0;
+    let parents: Vec<_> =
+        workers.iter().take(MAX_WORKERS_READ).map(|worker| layout.assignments(worker)).collect();
+    let listings = join_all(parents.iter().map(|parent| client.get_children(parent))).await;
+    let mut paths = Vec::new();
+    for (parent, listing) in parents.iter().zip(listings) {
+        let names = none_if_unreadable(listing)?.unwrap_or_default().0;
+        let room = MAX_ASSIGNMENTS_READ - paths.len();
+        paths.extend(names.iter().take(room).map(|name| format!("{parent}/{name}")));
+    }
+    Ok(paths)
+}

@@ -1,0 +1,189 @@
+//! The state that all submissions through one queue handle share.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures::FutureExt;
+use pinfold_client::{Client, Error, ErrorKind, SessionState, Watch};
+use tokio::task::coop::unconstrained;
+use tokio::time::{Instant, sleep};
+
+use crate::base::session::{ErrorClass, classify};
+use crate::tasks::layout::Layout;
+use crate::tasks::operations::clock::now;
+use crate::tasks::operations::submission::admission::Admission;
+use crate::tasks::operations::submission::checkpoint::Checkpoint;
+use crate::tasks::record::TaskId;
+
+/// The age at which the next submission replaces the checkpoint. With an older checkpoint, a lost
+/// reply is more likely to leave the outcome unknown.
+const CHECKPOINT_LIFETIME: Duration = Duration::from_secs(1);
+/// The age at which a submission waits for a new checkpoint before it sends its tasks. The search
+/// after a lost reply reads every task since the checkpoint.
+const MAX_CHECKPOINT_AGE: Duration = Duration::from_secs(10);
+
+/// Lets concurrent submissions send their tasks in the order in which they started, and keeps the
+/// latest checkpoint of the queue.
+#[derive(Debug, Default)]
+pub(crate) struct Sequencer {
+    /// A fair lock. It is held across a request only if no task may be sent before the reply: until
+    /// the queue is known to exist, and while the room in it is read.
+    turn: tokio::sync::Mutex<TurnState>,
+    known: Mutex<Option<KnownState>>,
+}
+
+/// The latest `NOT_CONNECTED` error of a submission that held the turn. The submissions that were
+/// waiting fail with it too. Otherwise each of them would wait for a full connect timeout in turn.
+#[derive(Debug)]
+struct ConnectFailure {
+    error: Error,
+    at: Instant,
+}
+
+/// The state that belongs to the submission that holds the turn.
+#[derive(Debug, Default)]
+pub(super) struct TurnState {
+    failure: Option<ConnectFailure>,
+    /// A watch on the `tasks` znode of the checkpoint, unless the client may not read it.
+    watch: Option<Watch>,
+    pub(super) admission: Admission,
+}
+
+impl TurnState {
+    /// Returns `true` if the `tasks` znode may have been replaced by one with another numbering.
+    fn may_be_replaced(&mut self, client: &Client) -> bool {
+        self.watch.as_mut().is_some_and(|watch| {
+            client.state() != SessionState::Connected
+                || unconstrained(watch.next()).now_or_never().is_some()
+        })
+    }
+
+    /// Records the error of a request that was made during the turn.
+    pub(super) fn record_error(&mut self, error: &Error) {
+        if error.kind() == ErrorKind::NotConnected {
+            self.failure = Some(ConnectFailure { error: error.clone(), at: Instant::now() });
+        }
+    }
+}
+
+/// The right to send tasks, which passes to the next submission when it is dropped.
+type Turn<'a> = tokio::sync::MutexGuard<'a, TurnState>;
+
+#[derive(Clone, Copy, Debug)]
+struct KnownState {
+    checkpoint: Checkpoint,
+    /// When a submission last began to read a checkpoint.
+    requested_at: Instant,
+    /// A lower bound on the numbers of all tasks that are sent from now on.
+    floor: u64,
+}
+
+impl Sequencer {
+    fn known(&self) -> MutexGuard<'_, Option<KnownState>> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits for the submissions that started earlier, and returns the latest checkpoint. The
+    /// caller must send its first tasks before it drops the guard.
+    ///
+    /// This method creates the queue's znodes if the queue is new. It also creates them if the
+    /// latest checkpoint is `refuted`, which is one after which a create found its parent missing.
+    pub(super) async fn take_turn(
+        &self,
+        client: &Client,
+        layout: &Layout,
+        refuted: Option<Checkpoint>,
+    ) -> Result<(Turn<'_>, Checkpoint), Error> {
+        let queued_at = Instant::now();
+        // If the task had used up its cooperative budget, `lock` would yield before it joins the
+        // lock's queue, and a later submission could overtake this one.
+        let mut turn = unconstrained(self.turn.lock()).await;
+        if let Some(failure) = turn.failure.as_ref().filter(|failure| failure.at > queued_at) {
+            return Err(failure.error.clone());
+        }
+        let recent = self.known().filter(|known| known.requested_at.elapsed() < MAX_CHECKPOINT_AGE);
+        let latest = recent.map(|known| known.checkpoint);
+        let is_refuted = latest.is_some() && latest == refuted;
+        if let Some(checkpoint) = latest.filter(|_| !is_refuted && !turn.may_be_replaced(client)) {
+            return Ok((turn, checkpoint));
+        }
+        let opened = open_watched(client, layout, is_refuted).await;
+        let (checkpoint, watch) = opened.inspect_err(|error| turn.record_error(error))?;
+        turn.watch = watch;
+        self.store(checkpoint);
+        Ok((turn, checkpoint))
+    }
+
+    /// Returns `true` if the caller should read a new checkpoint. Only one caller is chosen for
+    /// each `CHECKPOINT_LIFETIME`.
+    pub(super) fn claim_refresh(&self) -> bool {
+        let (now, mut known) = (Instant::now(), self.known());
+        let stale = known.as_mut().filter(|known| now >= known.requested_at + CHECKPOINT_LIFETIME);
+        stale.map(|known| known.requested_at = now).is_some()
+    }
+
+    pub(super) fn store(&self, checkpoint: Checkpoint) {
+        let floor = self.floor(&checkpoint);
+        *self.known() = Some(KnownState { checkpoint, requested_at: Instant::now(), floor });
+    }
+
+    /// Returns a lower bound on the number of a task that is sent now to the queue that
+    /// `checkpoint` describes. Numbers start over if a queue is deleted and recreated.
+    pub(super) fn floor(&self, checkpoint: &Checkpoint) -> u64 {
+        let known = self.known().filter(|known| known.is_same_queue(checkpoint));
+        known.map_or(0, |known| known.floor).max(checkpoint.next_number())
+    }
+
+    /// Records that `task` was created in the queue that `checkpoint` describes.
+    pub(super) fn record(&self, checkpoint: &Checkpoint, task: &TaskId) {
+        if let Some(known) = self.known().as_mut().filter(|known| known.is_same_queue(checkpoint)) {
+            known.floor = known.floor.max(task.sequence().saturating_add(1));
+        }
+    }
+}
+
+impl KnownState {
+    fn is_same_queue(&self, checkpoint: &Checkpoint) -> bool {
+        self.checkpoint.tasks.czxid == checkpoint.tasks.czxid
+    }
+}
+
+/// Reads a checkpoint, after creating the queue's znodes if the queue is new or `is_incomplete`.
+/// Returns once tasks may be sent with the checkpoint's numbering.
+pub(super) async fn open_queue(
+    client: &Client,
+    layout: &Layout,
+    is_incomplete: bool,
+) -> Result<Checkpoint, Error> {
+    let mut checkpoint = Checkpoint::read(client, layout).await?;
+    if checkpoint.is_queue_missing || is_incomplete {
+        layout.prepare(client).await?;
+        checkpoint = Checkpoint::read(client, layout).await?;
+    }
+    let delay = checkpoint.numbering().delay(now(client));
+    if !delay.is_zero() {
+        sleep(delay).await;
+    }
+    Ok(checkpoint)
+}
+
+/// Opens the queue like [`open_queue`], and also returns a watch on its `tasks` znode.
+async fn open_watched(
+    client: &Client,
+    layout: &Layout,
+    mut is_incomplete: bool,
+) -> Result<(Checkpoint, Option<Watch>), Error> {
+    loop {
+        let watched = client.exists_watch(&layout.tasks());
+        let checkpoint = open_queue(client, layout, std::mem::take(&mut is_incomplete)).await?;
+        match watched.await {
+            // The creation of the znode has used up the watch.
+            Ok((None, _)) if !checkpoint.is_queue_missing => {}
+            Ok((_, watch)) => return Ok((checkpoint, Some(watch))),
+            Err(error) if classify(&error) == ErrorClass::Rejected => {
+                return Ok((checkpoint, None));
+            }
+            Err(error) => return Err(error),
+        }
+    }
+}
