@@ -12,17 +12,18 @@ mod keyed;
 mod listing;
 mod load;
 mod schedules;
+mod state;
 mod summary;
 mod survey;
 mod task;
-mod waiting;
 mod workers;
 
 use bytes::Bytes;
 use pinfold_client::{Error, ErrorCode, Stat, path};
 
+pub use crate::tasks::model::state::JobState;
 pub use backlog::{BacklogCount, BacklogView};
-pub use jobs::{JobCounts, JobFilter, JobReader, JobState, JobView};
+pub use jobs::{JobCounts, JobFilter, JobReader, JobView};
 pub use keyed::KeyedTask;
 pub use listing::{TaskFilter, TaskPage};
 pub use load::QueueLoad;
@@ -34,7 +35,7 @@ pub use workers::WorkerView;
 
 use crate::base::session::invalid_argument;
 use crate::tasks::layout::Layout;
-use crate::tasks::operations::status::TaskState;
+use crate::tasks::model::task::TaskState;
 use crate::tasks::record::TaskId;
 
 /// The maximum number of children that one call to [`TreeReader::children`] returns.
@@ -119,12 +120,7 @@ impl<'a> Inspector<'a> {
 
     /// Returns the path of the znode under which the tasks in `state` are stored.
     pub fn parent_path(&self, state: TaskState) -> String {
-        match state {
-            TaskState::Waiting => self.layout.tasks(),
-            TaskState::Assigned => self.layout.assign(),
-            TaskState::Done => self.layout.results(),
-            TaskState::Dead => self.layout.dead(),
-        }
+        state.parent(&self.layout)
     }
 
     /// Returns the path of a schedule's znode.

@@ -94,7 +94,6 @@ pub use queue::locking_queue::{Consumption, LockingQueue};
 pub use queue::queue::{PriorityQueue, Queue};
 pub use tasks::claim::claim::Claim;
 pub use tasks::handles::progress::{Progress, TaskProgress};
-pub use tasks::handles::queue::backlog::QueueReport;
 pub use tasks::handles::queue::purge::PurgeOptions;
 pub use tasks::handles::queue::{TaskQueue, submit};
 pub use tasks::handles::results::{Results, TaskResult};
@@ -112,16 +111,18 @@ pub use tasks::model::schedule::definition::Overlap;
 pub use tasks::model::schedule::definition::{MAX_SCHEDULED_PAYLOAD, Schedule, ScheduleDefinition};
 pub use tasks::model::schedule::due::{MAX_CATCH_UP, MIN_EVERY_MS, MissedTimes, Timing};
 pub use tasks::model::schedule::record::ScheduleStatus;
+#[doc(hidden)]
+pub use tasks::model::task::TaskState as TaskPlace;
+pub use tasks::model::task::TaskState;
 pub use tasks::operations::dead_letter::DeadLetter;
 #[doc(hidden)]
 pub use tasks::operations::identity::default_id;
+pub use tasks::operations::metrics::QueueReport;
 pub use tasks::operations::metrics::{Latency, QueueCounts, QueueMetrics};
 #[doc(hidden)]
 pub use tasks::operations::settlement::FAILED_ATTEMPT;
 pub use tasks::operations::settlement::Failure;
-#[doc(hidden)]
-pub use tasks::operations::status::TaskState as TaskPlace;
-pub use tasks::operations::status::{TaskState, TaskStatus};
+pub use tasks::operations::status::TaskStatus;
 pub use tasks::record::MAX_KEY;
 pub use tasks::record::key_limit::KeyLimit;
 pub use tasks::record::links::MAX_INPUTS;

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use pinfold_client::{Error, Stat};
+use pinfold_client::Error;
 
 use super::{BATCH, Inspector, StoredZnode, child_count};
-use crate::base::payload::decode;
-use crate::tasks::model::delays::DueTime;
-use crate::tasks::record::TaskHead;
+use crate::tasks::model::state::{Facts, Inputs, Standing, classify};
+use crate::tasks::model::task::{FoundTask, TaskState};
+use crate::tasks::record::TaskId;
 
 /// A pass over the records of the waiting tasks. Its size does not depend on their number.
 #[derive(Clone, Debug, Default)]
@@ -80,7 +80,7 @@ impl Inspector<'_> {
                 if *budget == 0 {
                     return Ok(false);
                 }
-                let reads = znode.map_or(1, |znode| self.count_task(count, &name, &znode, now_ms));
+                let reads = znode.map_or(1, |znode| self.count_task(count, &name, znode, now_ms));
                 *budget = budget.saturating_sub(reads);
                 count.position = Some(name);
             }
@@ -95,30 +95,35 @@ impl Inspector<'_> {
         &self,
         count: &mut BacklogCount,
         name: &str,
-        StoredZnode { data, stat }: &StoredZnode,
+        StoredZnode { data, stat }: StoredZnode,
         now_ms: i64,
     ) -> usize {
-        // A master has yet to turn an invalid record into a dead letter, so it counts as due.
-        let head = decode::<TaskHead>(data).map(|(head, _)| head).unwrap_or_default();
-        let (mut due_ms, mut reads) = (due_since_ms(&head, stat), 1);
-        count.has_keys |= !head.key.is_empty();
+        let Some(id) = TaskId::parse(name) else { return 1 };
+        let task = FoundTask::new(id, TaskState::Waiting, String::new(), data, stat);
+        count.has_keys |= !task.head.options.key.is_empty();
+        let mut inputs = Inputs::default();
         // The newest input is the most likely to be unfinished.
-        for input in head.awaited().into_iter().rev() {
-            reads += 1;
-            let Ok(Some(result)) = self.tree.get(&self.layout.result(&input.expand())) else {
-                count.blocked += 1;
-                return reads;
-            };
-            due_ms = due_ms.max(result.stat.ctime);
+        for input in task.head.awaited().into_iter().rev() {
+            self.add_input(&mut inputs, input);
+            if inputs.pending.is_some() {
+                break;
+            }
         }
-        if DueTime::of(&head, stat).is_some_and(|due| due.at_ms > now_ms) {
-            count.delayed += 1;
-            count.next_due_ms = Some(count.next_due_ms.map_or(due_ms, |next| next.min(due_ms)));
-        } else if count.oldest.as_ref().is_none_or(|oldest| due_ms < oldest.due_ms) {
-            let (name, czxid) = (name.to_owned(), stat.czxid);
-            count.oldest = Some(OldestTask { name, czxid, due_ms, seen_ms: now_ms });
+        match classify(&task, &Facts { now_ms, inputs, holder: None }) {
+            Standing::Blocked { .. } => count.blocked += 1,
+            Standing::Delayed { until_ms } => {
+                count.delayed += 1;
+                count.next_due_ms = Some(count.next_due_ms.unwrap_or(i64::MAX).min(until_ms));
+            }
+            Standing::Due { since_ms: due_ms }
+                if count.oldest.as_ref().is_none_or(|oldest| due_ms < oldest.due_ms) =>
+            {
+                let (name, czxid) = (name.to_owned(), stat.czxid);
+                count.oldest = Some(OldestTask { name, czxid, due_ms, seen_ms: now_ms });
+            }
+            _ => {}
         }
-        reads
+        1 + inputs.done + usize::from(inputs.pending.is_some())
     }
 
     /// Returns `true` if another count would have the same result as the complete `count`.
@@ -151,10 +156,4 @@ impl Inspector<'_> {
         }
         Ok(BacklogView { due, delayed, blocked, oldest_due: Duration::from_millis(age_ms) })
     }
-}
-
-/// Returns the time of a task's submission, or of the end of its latest delay.
-fn due_since_ms(head: &TaskHead, stat: &Stat) -> i64 {
-    let submitted = if head.submitted > 0 { head.submitted } else { stat.ctime };
-    submitted.max(DueTime::of(head, stat).map_or(head.due, |due| due.at_ms))
 }

@@ -1,92 +1,30 @@
 //! Describes, lists and counts the jobs of an App through a client, in the App's terms.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::str::FromStr;
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use pinfold_client::{Client, Error};
+use pinfold_client::Error;
 use serde::Serialize;
 
-use super::task::FoundTask;
-use crate::base::bulk::{read_each, window};
+use crate::base::bulk::window;
 use crate::base::retry::retry_on_disconnect;
 use crate::base::session::invalid_argument;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::handles::queue::TaskQueue;
-use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::Listing;
-use crate::tasks::operations::clock::now;
-use crate::tasks::operations::inputs::without_result;
-use crate::tasks::operations::locate::{Location, locate};
+use crate::tasks::model::state::{JobState, Standing};
+use crate::tasks::model::task::{FoundTask, TaskState};
+use crate::tasks::model::waiting::WaitReason;
 use crate::tasks::operations::metrics::counts;
-use crate::tasks::operations::status::{TaskState, wait_reason};
+use crate::tasks::operations::status::{MAX_IN_FLIGHT, Place, StateCounts, StateReader};
 use crate::tasks::record::metadata::Metadata;
-use crate::tasks::record::starts::StartRecord;
 use crate::tasks::record::{Cause, TaskId};
 
 /// The maximum number of jobs on a page.
 const MAX_PAGE: u16 = 1_000;
-/// The maximum number of records that are read concurrently.
-const MAX_IN_FLIGHT: usize = 64;
-/// The number of records under one parent znode after which counting stops.
-const SAMPLE_SIZE: u64 = 10_000;
 /// The size of the records under one parent znode after which counting stops, in bytes.
 const SAMPLE_BYTES: usize = 64 << 20;
-
-/// The state of a job.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum JobState {
-    /// The job can start as soon as a worker takes it.
-    Waiting,
-    /// The job is not due yet.
-    Delayed,
-    /// The job waits for another job.
-    Blocked,
-    /// A worker has started an attempt.
-    Running,
-    /// The job has a result.
-    Done,
-    /// The job has failed permanently.
-    Failed,
-    /// A client has cancelled the job.
-    Cancelled,
-}
-
-const STATES: [(JobState, &str); 7] = [
-    (JobState::Waiting, "waiting"),
-    (JobState::Delayed, "delayed"),
-    (JobState::Blocked, "blocked"),
-    (JobState::Running, "running"),
-    (JobState::Done, "done"),
-    (JobState::Failed, "failed"),
-    (JobState::Cancelled, "cancelled"),
-];
-
-impl FromStr for JobState {
-    type Err = Error;
-
-    fn from_str(name: &str) -> Result<JobState, Error> {
-        STATES.iter().find(|(_, known)| *known == name).map(|(state, _)| *state).ok_or_else(|| {
-            let names = STATES.map(|(_, name)| name).join(", ");
-            invalid_argument(format!("unknown state {name:?}: it must be one of {names}"))
-        })
-    }
-}
-
-impl JobState {
-    /// Returns `true` if a job in this state can be stored in `place`.
-    fn can_be_in(self, place: TaskState) -> bool {
-        match self {
-            JobState::Waiting => matches!(place, TaskState::Waiting | TaskState::Assigned),
-            JobState::Delayed | JobState::Blocked => place == TaskState::Waiting,
-            JobState::Running => place == TaskState::Assigned,
-            JobState::Done => place == TaskState::Done,
-            JobState::Failed | JobState::Cancelled => place == TaskState::Dead,
-        }
-    }
-}
 
 /// A job in any state. Times are in milliseconds since the Unix epoch, or 0 if there is none.
 #[derive(Debug, Serialize)]
@@ -116,16 +54,14 @@ pub struct JobView {
 }
 
 impl JobView {
-    fn new(found: FoundTask, state: JobState) -> JobView {
+    fn new(found: FoundTask, standing: Standing) -> JobView {
+        let (state, attempts) = (standing.state(), standing.attempts(&found));
         let (name, due_ms) = (found.function().to_owned(), found.due_ms().unwrap_or(0));
         let inputs = found.dependencies().iter().map(|it| it.expand().to_string()).collect();
         let FoundTask { id, head, worker, payload, ended_ms, .. } = found;
-        // The header counts the next attempt, unless a worker has started the current one.
-        let is_counted =
-            (!worker.is_empty() && state != JobState::Waiting) || head.links.forward().is_some();
-        let attempts = if is_counted { head.attempt } else { head.attempt.saturating_sub(1) };
-        let cause = head.last.as_ref().map(|last| last.cause);
-        let (reason, trace) = head.last.map(|last| (last.reason, last.trace)).unwrap_or_default();
+        let cause = head.history.last.as_ref().map(|last| last.cause);
+        let (reason, trace) =
+            head.history.last.map(|last| (last.reason, last.trace)).unwrap_or_default();
         JobView {
             payload: payload.and_then(|(data, bytes)| (data.len() == bytes).then_some(data)),
             id: id.to_string(),
@@ -134,15 +70,15 @@ impl JobView {
             inputs,
             attempts,
             worker,
-            submitted_ms: head.submitted,
+            submitted_ms: head.history.submitted,
             due_ms,
-            started_ms: if attempts > 0 { head.started } else { 0 },
+            started_ms: if attempts > 0 { head.history.started } else { 0 },
             finished_ms: ended_ms.unwrap_or(0),
             cause,
             reason,
             trace,
             waits_for: String::new(),
-            metadata: head.metadata,
+            metadata: head.options.metadata,
         }
     }
 }
@@ -173,18 +109,11 @@ pub struct JobCounts {
     is_estimate: bool,
 }
 
-/// Where a listing has seen a job: the kind of parent znode, and the worker of an assignment.
-type Place = (TaskState, String);
-
 /// Reads the jobs of one queue. An instance serves one call, because it caches what it has read.
 ///
 /// Every method retries after a disconnect. It fails if the session ends or the server rejects a
 /// request. The reads are not one snapshot.
-pub struct JobReader {
-    client: Client,
-    layout: Layout,
-    starts: HashMap<String, StartRecord>,
-}
+pub struct JobReader(StateReader);
 
 impl JobReader {
     /// Prepares to read the jobs of `queue`, including those of all completed writes.
@@ -194,7 +123,7 @@ impl JobReader {
     pub async fn open(queue: &TaskQueue) -> Result<JobReader, Error> {
         let (client, layout) = queue.session();
         none_if_missing(retry_on_disconnect(&client, || client.sync(layout.root())).await)?;
-        Ok(JobReader { client, layout, starts: HashMap::new() })
+        Ok(JobReader(StateReader::new(&client, &layout)))
     }
 
     /// Describes a job, or returns `None` if it does not exist.
@@ -202,16 +131,10 @@ impl JobReader {
     /// # Errors
     /// See [`JobReader`].
     pub async fn job(mut self, id: &TaskId) -> Result<Option<JobView>, Error> {
-        let Some(location) = self.locate(id).await? else { return Ok(None) };
-        let found = FoundTask::at(id.clone(), location.clone());
-        let state = self.state_of(&found).await?;
-        let mut job = JobView::new(found, state);
-        if matches!(job.state, JobState::Waiting | JobState::Delayed | JobState::Blocked) {
-            let JobReader { client, layout, .. } = &self;
-            let wait = retry_on_disconnect(client, || wait_reason(client, layout, id, &location));
-            job.waits_for = wait.await?.reason;
-        }
-        Ok(Some(job))
+        let Some(found) = self.0.find(id).await? else { return Ok(None) };
+        let (standing, wait) = self.0.explain(&found).await?;
+        let waits_for = WaitReason::obstacle(wait);
+        Ok(Some(JobView { waits_for, ..JobView::new(found, standing) }))
     }
 
     /// Returns the jobs that match `filter` in the order of their IDs. Only the last page is short.
@@ -227,14 +150,15 @@ impl JobReader {
         let (mut jobs, mut after) = (Vec::new(), filter.after.clone());
         loop {
             let candidates = self.candidates(filter, after.as_ref()).await?;
-            for batch in candidates.chunks(window(&self.client, MAX_IN_FLIGHT.min(limit.max(16)))) {
+            for batch in candidates.chunks(window(&self.0.client, MAX_IN_FLIGHT.min(limit.max(16))))
+            {
                 for found in self.read(batch).await? {
                     if filter.names.is_empty()
                         || filter.names.iter().any(|name| name == found.function())
                     {
-                        let state = self.state_of(&found).await?;
-                        if filter.state.is_none_or(|wanted| wanted == state) {
-                            jobs.push(JobView::new(found, state));
+                        let standing = self.0.standing(&found).await?;
+                        if filter.state.is_none_or(|wanted| wanted == standing.state()) {
+                            jobs.push(JobView::new(found, standing));
                         }
                     }
                     if jobs.len() == limit {
@@ -256,71 +180,14 @@ impl JobReader {
     /// # Errors
     /// See [`JobReader`].
     pub async fn counts(mut self) -> Result<JobCounts, Error> {
-        let (client, layout) = (&self.client.clone(), &self.layout.clone());
+        let (client, layout) = (&self.0.client.clone(), &self.0.layout.clone());
         let totals = retry_on_disconnect(client, || counts(client, layout)).await?;
         let paused = retry_on_disconnect(client, || client.exists(&layout.paused())).await?;
-        let mut counts = JobCounts {
-            states: STATES.iter().map(|(state, _)| (*state, 0)).collect(),
-            workers: totals.workers,
-            is_paused: paused.is_some(),
-            is_estimate: false,
-        };
-        counts.states.insert(JobState::Done, totals.done);
-        self.tally(TaskState::Waiting, &mut counts).await?;
-        for batch in self.assignments().await?.chunks(window(client, MAX_IN_FLIGHT)) {
-            for found in self.read_at(batch).await?.into_iter().flatten() {
-                *counts.states.entry(self.state_of(&found).await?).or_default() += 1;
-            }
-        }
-        self.tally(TaskState::Dead, &mut counts).await?;
-        Ok(counts)
-    }
-
-    /// Adds the jobs in `place` to `counts`. A sample is taken from both ends, because old and new
-    /// jobs tend to be in different states.
-    async fn tally(&mut self, place: TaskState, counts: &mut JobCounts) -> Result<(), Error> {
-        let page_len = window(&self.client, MAX_IN_FLIGHT) as u16;
-        let mut near = Listing::ascending(self.parent(place), page_len);
-        let mut far = Listing::descending(self.parent(place), page_len);
-        let (mut seen, mut sample, mut bytes) = (BTreeSet::new(), BTreeMap::<_, u64>::new(), 0);
-        let mut total = None;
-        while let Some(page) = near.next_ids(&self.client).await? {
-            let unseen = page.into_iter().filter(|id| seen.insert(id.sequence()));
-            let batch: Vec<_> = unseen.map(|id| (id, (place, String::new()))).collect();
-            if batch.is_empty() {
-                break;
-            }
-            for found in self.read_at(&batch).await?.into_iter().flatten() {
-                bytes += usize::try_from(found.stat.data_length).unwrap_or(0);
-                *sample.entry(self.state_of(&found).await?).or_default() += 1;
-            }
-            let stored = u64::try_from(near.stat().num_children).unwrap_or(0);
-            let is_enough = seen.len() as u64 >= SAMPLE_SIZE || bytes >= SAMPLE_BYTES;
-            if is_enough && stored > seen.len() as u64 {
-                total = Some(stored);
-                break;
-            }
-            std::mem::swap(&mut near, &mut far);
-        }
-        counts.is_estimate |= total.is_some();
-        let (sampled, mut cumulative, mut assigned) = (sample.values().sum::<u64>(), 0, 0);
-        for (state, count) in sample {
-            // Scaling the running sum keeps the total exact.
-            cumulative += count;
-            let scaled = cumulative * total.unwrap_or(sampled) / sampled;
-            *counts.states.entry(state).or_default() += scaled - assigned;
-            assigned = scaled;
-        }
-        Ok(())
-    }
-
-    fn parent(&self, place: TaskState) -> String {
-        match place {
-            TaskState::Waiting => self.layout.tasks(),
-            TaskState::Assigned => self.layout.assign(),
-            TaskState::Done => self.layout.results(),
-            TaskState::Dead => self.layout.dead(),
-        }
+        let mut counts = self.0.count_unfinished(SAMPLE_BYTES).await?;
+        self.0.count(TaskState::Dead, SAMPLE_BYTES, &mut counts).await?;
+        let StateCounts { mut states, is_estimate, .. } = counts;
+        states.insert(JobState::Done, totals.done);
+        Ok(JobCounts { states, workers: totals.workers, is_paused: paused.is_some(), is_estimate })
     }
 
     /// Returns the next [`MAX_PAGE`] IDs that can match `filter`, with the place of each.
@@ -339,15 +206,19 @@ impl JobReader {
             let listed = if filter.state.is_some_and(|state| !state.can_be_in(place)) {
                 continue;
             } else if place == TaskState::Assigned {
-                self.assignments().await?
+                self.0.assignments().await?
             } else {
                 let mut listing = match filter.is_descending {
-                    true => Listing::descending(self.parent(place), MAX_PAGE).after(after),
-                    false => Listing::ascending(self.parent(place), MAX_PAGE).after(after),
+                    true => {
+                        Listing::descending(place.parent(&self.0.layout), MAX_PAGE).after(after)
+                    }
+                    false => {
+                        Listing::ascending(place.parent(&self.0.layout), MAX_PAGE).after(after)
+                    }
                 };
                 let mut ids = Vec::new();
                 while ids.len() < usize::from(MAX_PAGE)
-                    && let Some(page) = listing.next_ids(&self.client).await?
+                    && let Some(page) = listing.next_ids(&self.0.client).await?
                 {
                     ids.extend(page);
                 }
@@ -359,101 +230,16 @@ impl JobReader {
         Ok(merged.into_values().take(MAX_PAGE.into()).collect())
     }
 
-    async fn assignments(&self) -> Result<Vec<(TaskId, Place)>, Error> {
-        let JobReader { client, layout, .. } = self;
-        let list = || async {
-            let workers = none_if_missing(client.get_children(&layout.assign()).await)?;
-            let workers = workers.unwrap_or_default().0;
-            let parents = workers.iter().map(|worker| layout.assignments(worker)).collect();
-            let listings = read_each(client, parents, Client::get_children).await?;
-            let mut assigned = Vec::new();
-            for (worker, listing) in workers.into_iter().zip(listings) {
-                let ids = listing.iter().flat_map(|it| &it.0).filter_map(|it| TaskId::parse(it));
-                assigned.extend(ids.map(|id| (id, (TaskState::Assigned, worker.clone()))));
-            }
-            Ok(assigned)
-        };
-        retry_on_disconnect(client, list).await
-    }
-
     /// Reads jobs, and follows those that have moved since they were listed.
     async fn read(&self, batch: &[(TaskId, Place)]) -> Result<Vec<FoundTask>, Error> {
-        let reads = self.read_at(batch).await?.into_iter().zip(batch);
+        let reads = self.0.read_at(batch).await?.into_iter().zip(batch);
         let follow = reads.map(|(found, (id, (place, _)))| async move {
             if found.is_some() || *place == TaskState::Done {
                 return Ok(found);
             }
-            let location = none_if_unreadable(self.locate(id).await)?.flatten();
-            Ok(location.map(|location| FoundTask::at(id.clone(), location)))
+            Ok(none_if_unreadable(self.0.find(id).await)?.flatten())
         });
         let followed: Vec<Result<_, Error>> = join_all(follow.collect::<Vec<_>>()).await;
         followed.into_iter().filter_map(Result::transpose).collect()
-    }
-
-    /// Reads each job from the znode that was listed. Returns `None` for a job that has since moved
-    /// or cannot be read.
-    async fn read_at(&self, batch: &[(TaskId, Place)]) -> Result<Vec<Option<FoundTask>>, Error> {
-        let read = || async {
-            let mut reads = Vec::with_capacity(batch.len());
-            for (id, (place, worker)) in batch {
-                reads.push(self.client.get(&FoundTask::path_of(&self.layout, id, *place, worker)));
-            }
-            let mut found = Vec::with_capacity(batch.len());
-            for (index, read) in reads.into_iter().enumerate() {
-                let znode = none_if_unreadable(read.await)?;
-                let (id, (place, worker)) = batch[index].clone();
-                found.push(znode.map(|(data, stat)| {
-                    FoundTask::new(id, place, worker, super::StoredZnode { data, stat })
-                }));
-            }
-            Ok(found)
-        };
-        retry_on_disconnect(&self.client, read).await
-    }
-
-    async fn locate(&self, id: &TaskId) -> Result<Option<Location>, Error> {
-        retry_on_disconnect(&self.client, || locate(&self.client, &self.layout, id)).await
-    }
-
-    async fn state_of(&mut self, found: &FoundTask) -> Result<JobState, Error> {
-        let is_cancelled =
-            || found.head.last.as_ref().is_some_and(|it| it.cause == Cause::Cancelled);
-        Ok(match found.state {
-            TaskState::Waiting if self.is_blocked(found).await? => JobState::Blocked,
-            TaskState::Waiting if found.due_ms().is_some_and(|due| due > now(&self.client)) => {
-                JobState::Delayed
-            }
-            TaskState::Waiting => JobState::Waiting,
-            TaskState::Assigned if self.has_started(found).await? => JobState::Running,
-            TaskState::Assigned => JobState::Waiting,
-            TaskState::Done => JobState::Done,
-            TaskState::Dead if is_cancelled() => JobState::Cancelled,
-            TaskState::Dead => JobState::Failed,
-        })
-    }
-
-    async fn is_blocked(&self, found: &FoundTask) -> Result<bool, Error> {
-        let JobReader { client, layout, .. } = self;
-        // The newest inputs tend to finish last.
-        for inputs in found.head.awaited().rchunks(MAX_IN_FLIGHT) {
-            let read = || without_result(client, layout, inputs);
-            if !retry_on_disconnect(client, read).await?.is_empty() {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
-    async fn has_started(&mut self, found: &FoundTask) -> Result<bool, Error> {
-        let covers = |starts: &StartRecord| starts.covers(&found.id, found.stat.czxid);
-        if !found.head.offer || self.starts.get(&found.worker).is_some_and(covers) {
-            return Ok(true);
-        }
-        let JobReader { client, layout, .. } = &*self;
-        let read = || StartRecord::read(client, layout, &found.worker);
-        let (starts, _) = retry_on_disconnect(client, read).await?;
-        let has_started = covers(&starts);
-        self.starts.insert(found.worker.clone(), starts);
-        Ok(has_started)
     }
 }

@@ -4,9 +4,8 @@ use bytes::Bytes;
 use pinfold_client::Error;
 use serde::Serialize;
 
-use super::task::FoundTask;
 use crate::tasks::handles::queue::TaskQueue;
-use crate::tasks::operations::status::TaskState;
+use crate::tasks::model::task::{FoundTask, TaskState};
 use crate::tasks::record::metadata::Metadata;
 
 /// A task in any state. Times are in milliseconds since the Unix epoch, or 0 if unknown.
@@ -36,24 +35,25 @@ impl KeyedTask {
     /// Returns an error if the session ends or the server rejects a request.
     pub async fn find(queue: &TaskQueue, key: &str) -> Result<Option<KeyedTask>, Error> {
         let Some((id, location)) = queue.locate_by_key(key).await? else { return Ok(None) };
-        let found = FoundTask::at(id, location);
+        let found = location.decode(id);
         let name = found.function().to_owned();
-        let FoundTask { state, head, worker, payload, result, ended_ms, .. } = found;
+        let FoundTask { place, head, worker, payload, result, ended_ms, .. } = found;
         // The header of a task that no worker holds or has finished counts the next attempt.
-        let is_counted = state != TaskState::Waiting && !worker.is_empty();
-        let (reason, trace) = head.last.map(|last| (last.reason, last.trace)).unwrap_or_default();
+        let is_counted = place != TaskState::Waiting && !worker.is_empty();
+        let (reason, trace) =
+            head.history.last.map(|last| (last.reason, last.trace)).unwrap_or_default();
         Ok(Some(KeyedTask {
             data: result.or(payload.map(|(data, _)| data)).unwrap_or_default(),
-            state: state.as_str(),
+            state: place.as_str(),
             name,
             attempts: if is_counted { head.attempt } else { head.attempt.saturating_sub(1) },
             worker,
-            submitted_ms: head.submitted,
-            started_ms: head.started,
+            submitted_ms: head.history.submitted,
+            started_ms: head.history.started,
             ended_ms: ended_ms.unwrap_or_default(),
             reason,
             trace,
-            metadata: head.metadata,
+            metadata: head.options.metadata,
         }))
     }
 }

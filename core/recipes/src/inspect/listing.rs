@@ -4,9 +4,10 @@ use pinfold_client::{Error, ErrorCode};
 use serde::Serialize;
 
 use super::excerpt::PREVIEW;
-use super::task::{FoundTask, TaskRow};
+use super::task::TaskRow;
 use super::{BATCH, Inspector, ListedChild};
-use crate::tasks::operations::status::TaskState;
+use crate::tasks::model::state::JobState;
+use crate::tasks::model::task::{FoundTask, TaskState};
 use crate::tasks::record::TaskId;
 
 /// The maximum number of tasks that one call examines. A filter that matches few tasks can
@@ -48,7 +49,6 @@ impl Inspector<'_> {
     /// Returns `NO_AUTH` if the user may not read a parent znode.
     pub fn tasks(&self, filter: &TaskFilter) -> Result<TaskPage, Error> {
         let context = self.wait_context(filter.place)?;
-        let now_ms = self.tree.now_ms();
         let (mut tasks, mut after, mut examined) = (Vec::new(), filter.after.clone(), 0);
         loop {
             let (batch, is_last) = self.candidates(filter, after.as_deref())?;
@@ -57,9 +57,10 @@ impl Inspector<'_> {
                     return Ok(TaskPage { tasks, next: after });
                 }
                 if let (Some(task), Some(znode)) = (TaskId::parse(&name), znode) {
-                    let found = FoundTask::new(task, filter.place, worker, znode);
+                    let found = FoundTask::new(task, filter.place, worker, znode.data, znode.stat);
                     if filter.function.as_deref().is_none_or(|name| name == found.function())
-                        && (!filter.is_delayed || found.due_ms().is_some_and(|due| due > now_ms))
+                        && (!filter.is_delayed
+                            || self.standing(&found).state() == JobState::Delayed)
                     {
                         tasks.push(self.row(&found, &context, PREVIEW));
                     }

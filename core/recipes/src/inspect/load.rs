@@ -2,17 +2,21 @@
 
 use pinfold_client::Error;
 
-use super::{Inspector, child_count};
-use crate::tasks::record::worker_head;
+use super::{Inspector, StoredZnode, child_count};
+use crate::tasks::model::state::{Facts, Holder, JobState, classify};
+use crate::tasks::model::task::{FoundTask, TaskState};
+use crate::tasks::model::waiting::MAX_ASSIGNMENTS_READ;
+use crate::tasks::record::{TaskId, worker_head};
 
-/// The counts of a queue that need no task's record.
+/// The counts of a queue that need no record of a waiting task.
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct QueueLoad {
-    /// The number of tasks that are assigned to registered workers.
+    /// The number of tasks that a live worker has started.
     pub running: u64,
-    /// The number of tasks whose worker has vanished, and that no master has reclaimed yet.
-    pub orphaned: u64,
+    /// The number of the other assigned tasks, which count as due. Their worker has not started
+    /// them yet, or has vanished.
+    pub not_running: u64,
     /// The number of dead letters.
     pub dead: u64,
     /// The number of registered workers.
@@ -26,7 +30,8 @@ pub struct QueueLoad {
 }
 
 impl Inspector<'_> {
-    /// Reads two znodes for each worker, and no task.
+    /// Reads the workers and their assignments. Beyond the first 4,096, an assignment is not read,
+    /// and is taken to be running if its worker is registered.
     ///
     /// # Errors
     /// Returns `NO_AUTH` if the user may not read a parent znode.
@@ -41,12 +46,29 @@ impl Inspector<'_> {
             is_paused: self.has_marker(&self.layout.paused()),
             ..QueueLoad::default()
         };
+        let mut budget = MAX_ASSIGNMENTS_READ as u64;
         for (worker, parent) in self.all_children(&self.layout.assign())? {
-            match workers.binary_search_by(|(id, _)| id.cmp(&worker)) {
-                Ok(_) => load.running += child_count(parent.as_ref()),
-                Err(_) => load.orphaned += child_count(parent.as_ref()),
-            }
+            let (holder, assigned) = (self.holder(&worker), child_count(parent.as_ref()));
+            let running = match budget.checked_sub(assigned) {
+                Some(rest) => {
+                    budget = rest;
+                    self.count_started(&worker, &holder)?.min(assigned)
+                }
+                None => holder.registered.map_or(0, |_| assigned),
+            };
+            load.running += running;
+            load.not_running += assigned - running;
         }
         Ok(load)
+    }
+
+    fn count_started(&self, worker: &str, holder: &Holder) -> Result<u64, Error> {
+        let facts = Facts { holder: Some(holder), ..Facts::default() };
+        let assignments = self.all_children(&self.layout.assignments(worker))?.into_iter();
+        let tasks = assignments.filter_map(|(name, znode)| {
+            let (id, StoredZnode { data, stat }) = TaskId::parse(&name).zip(znode)?;
+            Some(FoundTask::new(id, TaskState::Assigned, String::new(), data, stat))
+        });
+        Ok(tasks.filter(|task| classify(task, &facts).state() == JobState::Running).count() as u64)
     }
 }

@@ -10,3 +10,6 @@ pub(crate) mod offers;
 pub(crate) mod options;
 pub(crate) mod placement;
 pub(crate) mod schedule;
+pub(crate) mod state;
+pub(crate) mod task;
+pub(crate) mod waiting;

@@ -20,14 +20,17 @@ pub(crate) mod window;
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use pinfold_client::{CreateMode, MultiOp};
 use serde::{Deserialize, Serialize};
 
 pub use self::id::TaskId;
+use self::key_limit::KeyLimit;
 use self::links::Links;
 use self::metadata::Metadata;
+use self::needs::Needs;
 use crate::base::payload::{decode, encode};
 use crate::base::znode::create_at_version_ops;
 use crate::tasks::record::compact::CompactId;
@@ -56,36 +59,41 @@ pub(crate) type UnknownFields = BTreeMap<String, serde_json::Value>;
 /// The header of a waiting or assigned task.
 ///
 /// Fields with default values are omitted. This keeps the record of a simple task short, and keeps
-/// records from earlier releases readable.
+/// records from earlier releases readable. The three parts are stored as one flat object.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(remote = "Self")]
 pub(crate) struct TaskHead {
     /// The number of the current attempt, or of the next one if the task is waiting. Starts at 1.
     pub(crate) attempt: u32,
     /// The submission ID, which is used to find the task after a lost reply.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) id: String,
+    #[serde(flatten)]
+    pub(crate) options: StoredOptions,
+    #[serde(flatten)]
+    pub(crate) scheduling: Scheduling,
+    #[serde(flatten)]
+    pub(crate) history: History,
+    #[serde(flatten)]
+    pub(crate) unknown: UnknownFields,
+}
+
+/// The options with which a task was submitted. `needs` implements their encoding.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub(crate) struct StoredOptions {
     /// The maximum number of attempts. If it is absent, the limit of the master or the worker
     /// applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) max: Option<u32>,
-    /// The number of times that the task has been assigned, including assignments that did not
-    /// count as attempts.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) turn: u32,
     /// The priority. Higher values are assigned first.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) priority: i32,
-    /// The earliest time at which the task can be assigned, in milliseconds since the Unix epoch.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) not_before: i64,
-    /// The relative delay behind `not_before`, in milliseconds. It is 0 if `not_before` was given
-    /// as an absolute time. This delay caps the task's wait in case the servers' clock is set back.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) delay: u64,
-    /// The abilities that the task requires and its limit, if any, in sorted order.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) needs: Vec<String>,
+    /// The task's function and the abilities that it requires.
+    #[serde(default, skip_serializing_if = "Needs::is_empty")]
+    pub(crate) needs: Needs,
+    /// The limit on the tasks with the same key, which is stored in `needs`.
+    #[serde(skip)]
+    pub(crate) limit: Option<Arc<KeyLimit>>,
     /// The links to other tasks, which are stored in `needs`.
     #[serde(skip)]
     pub(crate) links: Links,
@@ -103,32 +111,30 @@ pub(crate) struct TaskHead {
     pub(crate) jitter: f64,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) limits: Limits,
+    #[serde(default, skip_serializing_if = "Metadata::is_empty")]
+    pub(crate) metadata: Metadata,
+}
+
+/// The state that decides when and where a task runs next, and how its assignment counts.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Scheduling {
+    /// The number of times that the task has been assigned, including assignments that did not
+    /// count as attempts.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) turn: u32,
+    /// The earliest time at which the task can be assigned, in milliseconds since the Unix epoch.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) not_before: i64,
+    /// The relative delay behind `not_before`, in milliseconds. It is 0 if `not_before` was given
+    /// as an absolute time. This delay caps the task's wait in case the servers' clock is set back.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) delay: u64,
     /// Whether the task has a znode under `progress`, which must be deleted when the task finishes.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) progress: bool,
-    /// The time of submission, in milliseconds since the Unix epoch.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) submitted: i64,
-    /// The latest `not_before` of an assigned task, from which its waiting time counts.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) due: i64,
-    /// The time of the latest assignment, in milliseconds since the Unix epoch.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) started: i64,
-    /// The failure that ended the previous attempt.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) last: Option<LastFailure>,
     /// The worker that last declined or failed the task. Only set while the task is waiting.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) from: String,
-    /// The workers of the most recent attempts, oldest first. Each of them failed the task, missed
-    /// its deadline or vanished while running it.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) failed_on: Vec<String>,
-    /// The live workers whose function does not fit the payload, each with the fencing token of the
-    /// assignment that it declined.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) declined_by: BTreeMap<String, i64>,
     /// The value of `attempt` at the latest assignment, or 0 if no earlier attempt had failed. If
     /// the two are equal in a waiting task, the worker in `from` declined the task.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -152,30 +158,58 @@ pub(crate) struct TaskHead {
     /// processes gives such a task one to itself.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) alone: bool,
-    #[serde(default, skip_serializing_if = "Metadata::is_empty")]
-    pub(crate) metadata: Metadata,
-    #[serde(flatten)]
-    pub(crate) unknown: UnknownFields,
+}
+
+/// The times and the failures of a task so far.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct History {
+    /// The time of submission, in milliseconds since the Unix epoch.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) submitted: i64,
+    /// The latest `not_before` of an assigned task, from which its waiting time counts.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) due: i64,
+    /// The time of the latest assignment, in milliseconds since the Unix epoch.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) started: i64,
+    /// The failure that ended the previous attempt.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) last: Option<LastFailure>,
+    /// The workers of the most recent attempts, oldest first. Each of them failed the task, missed
+    /// its deadline or vanished while running it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) failed_on: Vec<String>,
+    /// The live workers whose function does not fit the payload, each with the fencing token of the
+    /// assignment that it declined.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) declined_by: BTreeMap<String, i64>,
 }
 
 impl TaskHead {
+    /// Returns the header of a task that has no deadlines, and otherwise the default options.
+    pub(crate) fn without_deadlines() -> TaskHead {
+        let mut head = TaskHead::default();
+        head.options.limits = Limits { start: 0, close: 0, beat: 0 };
+        head
+    }
+
     /// Returns `true` if the task becomes a dead letter when its current attempt fails.
     pub(crate) fn is_last_attempt(&self) -> bool {
-        self.attempt >= self.max.unwrap_or(DEFAULT_MAX_ATTEMPTS)
+        self.attempt >= self.options.max.unwrap_or(DEFAULT_MAX_ATTEMPTS)
     }
 
     /// Returns the delay after the current attempt in milliseconds. `seed` determines the jitter.
     pub(crate) fn retry_delay_ms(&self, seed: impl Hash) -> u64 {
         let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(seed);
-        let fraction = self.jitter.clamp(0.0, 1.0) * (hash as f64 / u64::MAX as f64);
-        let delay = self.backoff.after(self.attempt);
+        let fraction = self.options.jitter.clamp(0.0, 1.0) * (hash as f64 / u64::MAX as f64);
+        let delay = self.options.backoff.after(self.attempt);
         delay.saturating_sub((delay as f64 * fraction) as u64)
     }
 
     /// Returns `true` if the outcome of this assignment waits to be stored. A master of an earlier
     /// release copies `ended` into the task's next offer, where it means nothing.
     pub(crate) fn has_ended(&self) -> bool {
-        self.ended && !self.offer
+        self.scheduling.ended && !self.scheduling.offer
     }
 }
 
@@ -183,13 +217,23 @@ impl TaskHead {
 /// from `head.turn`. The `layout` module explains why.
 pub(crate) fn create_task_ops(path: String, head: &TaskHead, payload: &[u8]) -> Vec<MultiOp> {
     let record = encode(head, payload);
-    create_at_version_ops(path, CreateMode::Persistent, record, (2 * (head.turn % 4)) as i32)
+    create_at_version_ops(
+        path,
+        CreateMode::Persistent,
+        record,
+        (2 * (head.scheduling.turn % 4)) as i32,
+    )
 }
 
 /// Returns the operations that create an assignment at `path`.
 pub(crate) fn create_assignment_ops(path: String, head: &TaskHead, payload: &[u8]) -> Vec<MultiOp> {
     let record = encode(head, payload);
-    create_at_version_ops(path, CreateMode::Persistent, record, assignment_version(head.turn))
+    create_at_version_ops(
+        path,
+        CreateMode::Persistent,
+        record,
+        assignment_version(head.scheduling.turn),
+    )
 }
 
 /// Returns the initial version of a task's assignment number `turn`.
@@ -205,12 +249,19 @@ fn assignment_version(turn: u32) -> i32 {
 
 /// Returns the header to store in an assignment of the task that is made at time `started`.
 pub(crate) fn assigned_head(head: &TaskHead, started: i64) -> TaskHead {
-    let turn = head.turn.wrapping_add(1);
-    let from = String::new();
-    let assigned_attempt = if head.last.is_some() { head.attempt } else { 0 };
-    let due = head.due.max(head.not_before.min(started));
-    let head = TaskHead { turn, started, due, from, assigned_attempt, ..head.clone() };
-    TaskHead { not_before: 0, delay: 0, offer: false, ended: false, unstarted: false, ..head }
+    let mut head = head.clone();
+    let TaskHead { attempt, scheduling, history, .. } = &mut head;
+    history.due = history.due.max(scheduling.not_before.min(started));
+    history.started = started;
+    *scheduling = Scheduling {
+        turn: scheduling.turn.wrapping_add(1),
+        assigned_attempt: if history.last.is_some() { *attempt } else { 0 },
+        progress: scheduling.progress,
+        apart: scheduling.apart,
+        alone: scheduling.alone,
+        ..Scheduling::default()
+    };
+    head
 }
 
 /// The details of a task's most recent failed attempt.
@@ -340,7 +391,7 @@ pub(crate) struct ResultHead {
     pub(crate) started: i64,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) ended: i64,
-    /// See [`TaskHead::keep`].
+    /// See [`StoredOptions::keep`].
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) keep: u64,
     /// The name of the task's function. Empty if the task is unnamed or an earlier release ran it.
@@ -492,7 +543,8 @@ mod tests {
 
     #[test]
     fn record_body_round_trips_unchanged() {
-        let head = TaskHead { attempt: 2, id: "a\nb".into(), max: Some(3), ..TaskHead::default() };
+        let mut head = TaskHead { attempt: 2, id: "a\nb".into(), ..TaskHead::default() };
+        (head.options.max, head.scheduling.turn, head.history.due) = (Some(3), 4, 5);
         for body in [&b""[..], b"\n", b"{}\n\0\xff"] {
             let (decoded, rest) = decode::<TaskHead>(&encode(&head, body)).expect("valid record");
             assert_eq!((decoded, rest.as_ref()), (head.clone(), body));
@@ -511,9 +563,9 @@ mod tests {
     fn records_from_earlier_releases_decode() {
         let old = Bytes::from_static(b"{\"attempt\":1,\"id\":\"x\",\"max\":3}\npayload");
         let (head, body) = decode::<TaskHead>(&old).expect("valid record");
-        assert_eq!((head.attempt, head.max, head.priority), (1, Some(3), 0));
-        assert_eq!(head.limits, Limits::default());
-        assert_eq!((head.backoff, &body[..]), (TaskBackoff::default(), &b"payload"[..]));
+        assert_eq!((head.attempt, head.options.max, head.options.priority), (1, Some(3), 0));
+        assert_eq!(head.options.limits, Limits::default());
+        assert_eq!((head.options.backoff, &body[..]), (TaskBackoff::default(), &b"payload"[..]));
         // A task with default options is still encoded as it was in earlier releases.
         let plain = TaskHead { attempt: 1, id: "x".into(), ..TaskHead::default() };
         assert_eq!(&encode(&plain, b"")[..], b"{\"attempt\":1,\"id\":\"x\"}\n");

@@ -26,6 +26,8 @@ use crate::admin::commands::Query;
 const TASKS_PER_PAGE: usize = 50;
 /// The maximum number of queues, workers or schedules in one response.
 const ROWS_PER_PAGE: usize = 100;
+/// The maximum number of znodes that one response reads to count the waiting tasks by state.
+const READS_PER_COUNT: usize = 10_000;
 
 /// A function that serves one endpoint for a caller with the given identities.
 pub(super) type QueueQuery = fn(&Console, &Query, &[Id]) -> Result<Value, HttpError>;
@@ -51,9 +53,26 @@ pub(super) fn queue(console: &Console, query: &Query, ids: &[Id]) -> Result<Valu
     let empty = Chart::empty(&console.shared, chart_range(query)?);
     let root = required(query, "path")?;
     inspect(console, query, ids, |queue| {
-        let chart = console.throughput.chart(root, &queue.totals()?, empty);
-        Ok(json!({ "summary": queue.summary()?, "chart": chart }))
+        let totals = queue.totals()?;
+        let states = count_states(queue, totals.waiting)?;
+        let chart = console.throughput.chart(root, &totals, empty);
+        Ok(json!({ "summary": queue.summary()?, "states": states, "chart": chart }))
     })
+}
+
+/// Counts the unfinished tasks in each state, unless that would take too many reads.
+fn count_states(queue: &Inspector<'_>, waiting: u32) -> Result<Option<Value>, Error> {
+    let (mut count, mut budget) = (queue.start_count()?, READS_PER_COUNT);
+    if waiting as usize > budget || !queue.continue_count(&mut count, &mut budget)? {
+        return Ok(None);
+    }
+    let (backlog, load) = (queue.backlog(&count)?, queue.load()?);
+    Ok(Some(json!({
+        "due": backlog.due + load.not_running,
+        "delayed": backlog.delayed,
+        "blocked": backlog.blocked,
+        "running": load.running,
+    })))
 }
 
 /// Returns a page of the tasks in one state.

@@ -1,7 +1,7 @@
 //! The metrics of the task queues. They come from the tree, so they need no master or worker.
 //!
-//! Most of them are in the stats of a few parent znodes. Only the records of the waiting tasks show
-//! which ones are due. A scrape reads a fixed number of records, and uses a count from the
+//! Most of them are in the stats of a few parent znodes. Only the records of the unfinished tasks
+//! show their states. A scrape reads a fixed number of waiting tasks, and uses a count from the
 //! background for a backlog that is longer. The server keeps no index, so writes cost nothing more.
 //! The schedules and the dead letters are only read in the background.
 
@@ -35,7 +35,8 @@ const MAX_PATH_BYTES: usize = 1_024;
 const DUE: Family = Family("pinfold_queue_due_jobs", "Jobs that could start now.");
 const DELAYED: Family = Family("pinfold_queue_delayed_jobs", "Jobs that wait for a time.");
 const BLOCKED: Family = Family("pinfold_queue_blocked_jobs", "Jobs that wait for other jobs.");
-const RUNNING: Family = Family("pinfold_queue_running_jobs", "Jobs that live workers hold.");
+const RUNNING: Family =
+    Family("pinfold_queue_running_jobs", "Jobs that live workers have started.");
 const FAILED: Family = Family("pinfold_queue_failed_jobs", "Failed jobs that are kept.");
 const OLDEST: Family =
     Family("pinfold_queue_oldest_due_job_age_seconds", "Longest time that a job has been due.");
@@ -138,7 +139,7 @@ impl QueueMetrics {
         // A long backlog has no count until the first round has reached it.
         let Some(count) = count else { return Ok(()) };
         let backlog = queue.backlog(&count)?;
-        exposition.gauge(DUE, &labels, backlog.due + load.orphaned);
+        exposition.gauge(DUE, &labels, backlog.due + load.not_running);
         exposition.gauge(DELAYED, &labels, backlog.delayed);
         exposition.gauge(BLOCKED, &labels, backlog.blocked);
         exposition.gauge(OLDEST, &labels, backlog.oldest_due.as_secs_f64());

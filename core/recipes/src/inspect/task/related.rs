@@ -3,13 +3,12 @@
 use bytes::Bytes;
 use serde::Serialize;
 
-use super::FoundTask;
 use crate::inspect::excerpt::label;
 use crate::inspect::{BATCH, Inspector};
-use crate::tasks::operations::status::TaskState;
+use crate::tasks::model::task::{FoundTask, TaskState};
 use crate::tasks::record::TaskId;
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::record::links::PREFIX as LINKS_PREFIX;
+use crate::tasks::record::links::Links;
 
 /// The maximum number of inputs, and of dependents, that are shown.
 const MAX_SHOWN: usize = 50;
@@ -44,14 +43,15 @@ struct RelatedTask {
 impl From<&FoundTask> for RelatedTask {
     fn from(task: &FoundTask) -> RelatedTask {
         let (id, function) = (task.id.to_string(), label(task.function()));
-        RelatedTask { id, function, state: Some(task.state.as_str()) }
+        RelatedTask { id, function, state: Some(task.place.as_str()) }
     }
 }
 
 impl Inspector<'_> {
     pub(in crate::inspect) fn relations(&self, task: &FoundTask) -> Relations {
-        let links = &task.head.links;
-        let (done, pending) = self.split_by_result(links.inputs());
+        let links = &task.head.options.links;
+        let (done, pending) = (links.inputs().into_iter())
+            .partition::<Vec<_>, _>(|it| self.has_marker(&self.layout.result(&it.expand())));
         let (dependents, has_more_dependents) = self.dependents(&task.id);
         Relations {
             input_count: done.len() + pending.len(),
@@ -67,14 +67,6 @@ impl Inspector<'_> {
             has_more_dependents,
             on_failure: label(links.on_failure()),
         }
-    }
-
-    /// Returns the tasks that have a result, and the others.
-    pub(in crate::inspect) fn split_by_result(
-        &self,
-        tasks: Vec<CompactId>,
-    ) -> (Vec<CompactId>, Vec<CompactId>) {
-        tasks.into_iter().partition(|task| self.has_marker(&self.layout.result(&task.expand())))
     }
 
     fn related(&self, task: CompactId) -> RelatedTask {
@@ -103,9 +95,9 @@ impl Inspector<'_> {
                 let Some((last, _)) = batch.last() else { break };
                 (after, examined) = (Some(last.clone()), examined + batch.len());
                 for (name, znode) in batch {
-                    let znode = znode.filter(|znode| may_have_links(&znode.data));
+                    let znode = znode.filter(|znode| Links::may_be_in(&znode.data));
                     let Some((znode, id)) = znode.zip(TaskId::parse(&name)) else { continue };
-                    let other = FoundTask::new(id, state, worker.clone(), znode);
+                    let other = FoundTask::new(id, state, worker.clone(), znode.data, znode.stat);
                     if wanted.is_some_and(|wanted| other.dependencies().contains(&wanted)) {
                         if found.len() == MAX_SHOWN {
                             return (found, true);
@@ -120,24 +112,12 @@ impl Inspector<'_> {
     }
 }
 
-/// Returns `false` for most records without links, at less cost than decoding them.
-fn may_have_links(record: &[u8]) -> bool {
-    let header = record.split(|byte| *byte == b'\n').next().unwrap_or_default();
-    str::from_utf8(header).is_ok_and(|header| header.contains(LINKS_PREFIX))
-}
-
 impl FoundTask {
-    /// Returns the task's inputs, followed by the task whose output its handler has returned.
-    pub(in crate::inspect) fn dependencies(&self) -> Vec<CompactId> {
-        let mut tasks = self.head.links.inputs();
-        tasks.extend(self.head.links.forward());
-        tasks
-    }
-
     /// Returns the payload with a description in place of each `null` that stands for an input,
     /// and its size.
     pub(in crate::inspect) fn shown_payload(&self) -> Option<(Bytes, usize)> {
-        let (payload, placeholders) = (&self.payload.as_ref()?.0, self.head.links.placeholders());
+        let (payload, placeholders) =
+            (&self.payload.as_ref()?.0, self.head.options.links.placeholders());
         if placeholders.is_empty() {
             return self.payload.clone();
         }

@@ -23,7 +23,6 @@ use crate::tasks::model::offers::delivery_timeout;
 use crate::tasks::operations::locate::revocation_reason;
 use crate::tasks::operations::reclaim::{log_missed_deadline, vanished_failure};
 use crate::tasks::operations::settlement::{AttemptFailure, Failure, HeldTask, Settlement};
-use crate::tasks::record::needs::function_name;
 use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, MAX_PROGRESS, TaskId};
 use crate::tasks::worker::worker::details::AttemptDetails;
 
@@ -84,7 +83,7 @@ async fn enforce_deadlines(
     mut heartbeats: watch::Receiver<()>,
 ) {
     let (task, mut deadlines) = (&held_task.task, Deadlines::default());
-    let limits = held_task.head.limits;
+    let limits = held_task.head.options.limits;
     deadlines.start(task, &held_task.worker, limits, Duration::ZERO, Instant::now());
     while let Some(at) = deadlines.next_timer() {
         tokio::select! {
@@ -134,7 +133,7 @@ impl Claim {
             task: held_task.task.clone(),
             payload: held_task.payload.clone(),
             attempt: held_task.head.attempt,
-            name: function_name(&held_task.head.needs).to_owned(),
+            name: held_task.head.options.needs.function().to_owned(),
             held_task,
             client: client.clone(),
             registration,
@@ -171,7 +170,7 @@ impl Claim {
     /// The task's time limits run during that delay. If the work cannot begin in time, call
     /// [`Claim::leave`], so that the task does not lose an attempt.
     pub fn delivery_timeout(&self) -> Duration {
-        delivery_timeout(self.held_task.head.limits)
+        delivery_timeout(self.held_task.head.options.limits)
     }
 
     /// Returns `true` if the worker may continue to work on the task.

@@ -36,8 +36,6 @@ use crate::tasks::operations::clock::refresh_server_time;
 use crate::tasks::operations::identity::is_generated;
 use crate::tasks::operations::settlement::batcher::Batcher;
 use crate::tasks::operations::settlement::expire_waiting_task;
-use crate::tasks::record::key_limit::KeyLimit;
-use crate::tasks::record::needs::can_run;
 use crate::tasks::record::{TaskId, WorkerHead, worker_head};
 use crate::tasks::worker::pause_marker;
 
@@ -428,7 +426,7 @@ impl Dispatcher {
             let ahead = (LOOKAHEAD_BYTES / self.backlog.average_size().max(1)).clamp(1, LOOKAHEAD);
             let needs_more = self.requests.iter().any(|request| {
                 !request.reply.is_closed()
-                    && self.backlog.count(|needs| can_run(&request.abilities, needs)) < ahead
+                    && self.backlog.count(|lane| lane.accepts(&request.abilities)) < ahead
             });
             let may_read = read_count < 2 * ahead;
             self.has_more_to_read = needs_more && !may_read;
@@ -449,7 +447,7 @@ impl Dispatcher {
                     self.backlog.on_read_rejected(task, *generation, Instant::now());
                     continue;
                 };
-                let has_limit = |ready: &Ready| KeyLimit::find(&ready.head.needs).is_some();
+                let has_limit = |ready: &Ready| ready.head.options.limit.is_some();
                 if !self.has_warned_of_limit && ready.as_ref().is_some_and(has_limit) {
                     self.has_warned_of_limit = true;
                     tracing::warn!(
@@ -460,7 +458,7 @@ impl Dispatcher {
                     );
                 }
                 if !self.follows_results
-                    && ready.as_ref().is_some_and(|it| it.head.links.has_dependencies())
+                    && ready.as_ref().is_some_and(|it| it.head.options.links.has_dependencies())
                 {
                     // The next pass sets the new watch, and lists the queue again.
                     self.watches.clear();

@@ -15,7 +15,6 @@ use crate::tasks::master::backlog::{Backlog, Ready};
 use crate::tasks::model::isolation::{ISOLATION_PATIENCE, Suspects, Suspicion, TaskKind};
 use crate::tasks::model::placement::{Health, RECONSIDER_INTERVAL, Throttle, acceptable};
 use crate::tasks::operations::settlement::Settlement;
-use crate::tasks::record::needs::can_run;
 use crate::tasks::record::{TaskHead, TaskId, WorkerHead};
 
 /// The longest time for which a worker leaves the retry of a task that it has failed to others.
@@ -197,7 +196,7 @@ impl ClaimPolicy {
         now: Instant,
     ) -> Option<Ready> {
         let mut lanes = backlog.lanes_by_rank();
-        lanes.retain(|lane| can_run(abilities, &lane.needs));
+        lanes.retain(|lane| lane.accepts(abilities));
         let owes_round = self.suspects.owes_round && lanes.iter().any(|lane| !lane.is_isolated());
         for lane in &lanes {
             let mut candidates = (0..).map_while(|position| backlog.candidate(lane, position, now));
@@ -235,7 +234,7 @@ impl ClaimPolicy {
             return true;
         }
         let peers = self.peers.iter().filter(|(id, peer)| {
-            *id != worker && !peer.failing && can_run(&peer.abilities, &head.needs)
+            *id != worker && !peer.failing && head.options.needs.are_met_by(&peer.abilities)
         });
         let peers = peers.map(|(id, _)| (id.as_str(), Health::Healthy, false));
         let pool = acceptable(peers.chain([(worker, health, true)]), head, waited < RETRY_PATIENCE);

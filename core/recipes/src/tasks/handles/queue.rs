@@ -1,6 +1,5 @@
 //! The public interface for submitting, inspecting, managing and claiming tasks.
 
-pub(crate) mod backlog;
 mod cancellation;
 mod finished;
 mod pause;
@@ -14,7 +13,6 @@ use pinfold_client::{Client, Error};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
-use self::backlog::{Backlog, QueueReport};
 use self::cancellation::Cancellation;
 use crate::base::payload::max_payload;
 use crate::base::registration::validate_id;
@@ -28,14 +26,21 @@ use crate::tasks::layout::{Layout, RecordKind};
 use crate::tasks::model::options::TaskOptions;
 use crate::tasks::model::options::key_policy::KeyPolicy;
 use crate::tasks::model::options::submit_options::SubmitOptions;
+use crate::tasks::model::state::JobState;
+use crate::tasks::model::waiting::WaitReason;
 use crate::tasks::operations::clock::{ensure_server_time, now, refresh_server_time};
 use crate::tasks::operations::identity::generate_id;
 use crate::tasks::operations::inputs::check_inputs;
 use crate::tasks::operations::locate::{Location, locate, wait_until_finished};
-use crate::tasks::operations::metrics::{QueueCounts, QueueMetrics, counts, dead_bytes, latencies};
-use crate::tasks::operations::status::{TaskStatus, WaitReason, wait_reason};
+use crate::tasks::operations::metrics::{
+    QueueCounts, QueueMetrics, QueueReport, counts, dead_bytes, latencies,
+};
+use crate::tasks::operations::status::{StateCounts, StateReader, TaskStatus};
 use crate::tasks::operations::submission::{Sequencer, Submission, check_distinct_keys, task_of};
 use crate::tasks::record::{Cause, TaskHead, TaskId};
+
+/// The size of the waiting tasks after which a report stops reading them, in bytes.
+const REPORT_SAMPLE_BYTES: usize = 16 << 20;
 
 /// How long to wait after submitting a task before checking that some worker can run it.
 const UNSERVED_CHECK_DELAY: Duration = Duration::from_secs(5);
@@ -229,13 +234,11 @@ impl TaskQueue {
             sleep(UNSERVED_CHECK_DELAY).await;
             let Some(inner) = inner.upgrade() else { return };
             let (client, layout) = (&inner.client, &inner.layout);
-            let check = async {
-                match locate(client, layout, &task).await? {
-                    Some(found) => wait_reason(client, layout, &task, &found).await,
-                    None => Ok(WaitReason::default()),
-                }
-            };
-            if let Ok(WaitReason { reason, is_unserved: true }) = check.await {
+            let mut reader = StateReader::new(client, layout);
+            if let Ok(Some(found)) = reader.find(&task).await
+                && let Ok((_, Some(wait))) = reader.explain(&found).await
+                && let WaitReason { reason, is_unserved: true, .. } = wait
+            {
                 let root = layout.root();
                 tracing::warn!(%task, root, "a submitted task is still waiting: {reason}");
             }
@@ -290,11 +293,10 @@ impl TaskQueue {
     /// Returns an error if the session ends or the server rejects a request.
     pub async fn status(&self, task: &TaskId) -> Result<Option<TaskStatus>, Error> {
         let Inner { client, layout, .. } = &*self.inner();
-        let found = retry_on_disconnect(client, || locate(client, layout, task)).await?;
-        let Some(found) = found else { return Ok(None) };
-        let wait =
-            retry_on_disconnect(client, || wait_reason(client, layout, task, &found)).await?;
-        Ok(Some(TaskStatus::new(task.clone(), found, wait.reason)))
+        let mut reader = StateReader::new(client, layout);
+        let Some(found) = reader.find(task).await? else { return Ok(None) };
+        let (_, wait) = reader.explain(&found).await?;
+        Ok(Some(TaskStatus::new(found, wait)))
     }
 
     /// Returns the name of a task's function, which is empty for an unnamed task. Returns `None` if
@@ -305,8 +307,8 @@ impl TaskQueue {
     #[doc(hidden)]
     pub async fn name_of(&self, task: &TaskId) -> Result<Option<String>, Error> {
         let Inner { client, layout, .. } = &*self.inner();
-        let found = retry_on_disconnect(client, || locate(client, layout, task)).await?;
-        Ok(found.map(|found| found.function_name().unwrap_or_default()))
+        let found = StateReader::new(client, layout).find(task).await?;
+        Ok(found.map(|found| found.function().to_owned()))
     }
 
     /// Finds the task that has the idempotence key `key`.
@@ -368,7 +370,8 @@ impl TaskQueue {
         Ok(self.report().await?.metrics)
     }
 
-    /// Returns the [metrics](TaskQueue::metrics) together with the number of delayed tasks.
+    /// Returns the [metrics](TaskQueue::metrics) together with the number of unfinished tasks in
+    /// each state.
     ///
     /// # Errors
     /// Returns the same errors as [`TaskQueue::metrics`].
@@ -377,8 +380,10 @@ impl TaskQueue {
         let counts = retry_on_disconnect(client, || self.counts()).await?;
         refresh_server_time(client, layout).await;
         let is_paused = self.is_paused().await?;
-        let Backlog { oldest_ms: oldest_waiting_ms, delayed } =
-            retry_on_disconnect(client, || Backlog::read(client, layout)).await?;
+        let StateCounts { states, due_since_ms, .. } =
+            StateReader::new(client, layout).count_unfinished(REPORT_SAMPLE_BYTES).await?;
+        let age = |since_ms| u64::try_from(now(client).saturating_sub(since_ms)).unwrap_or(0);
+        let oldest_waiting_ms = due_since_ms.map(age);
         let (waited, worked, done_bytes) =
             retry_on_disconnect(client, || latencies(client, layout)).await?;
         let dead_bytes = retry_on_disconnect(client, || dead_bytes(client, layout)).await?;
@@ -391,7 +396,10 @@ impl TaskQueue {
             done_bytes,
             dead_bytes,
         };
-        Ok(QueueReport { metrics, delayed })
+        let [due, delayed, blocked, running] =
+            [JobState::Waiting, JobState::Delayed, JobState::Blocked, JobState::Running]
+                .map(|state| states[&state]);
+        Ok(QueueReport { metrics, due, delayed, blocked, running })
     }
 
     /// Returns a stream of a task's progress reports, starting with the latest existing report.

@@ -148,9 +148,9 @@ impl AssignmentRequests {
         self.asked.insert(ready.task.clone(), asked);
         Choice::Ask(Question {
             task: ready.task.clone(),
-            priority: ready.head.priority,
+            priority: ready.head.options.priority,
             attempt: ready.head.attempt,
-            needs: ready.head.needs.clone(),
+            needs: ready.head.options.needs.as_slice().to_vec(),
             size: ready.payload.len(),
             workers,
         })

@@ -466,10 +466,10 @@ impl Backlog {
         self.average_size
     }
 
-    /// Returns the number of due tasks that the backlog knows about. A lane is only counted if
-    /// `can_run` returns `true` for its needs.
-    pub(crate) fn count(&self, can_run: impl Fn(&[String]) -> bool) -> usize {
-        let lanes = self.lanes.served.iter().filter(|(id, _)| can_run(&id.needs));
+    /// Returns the number of due tasks that the backlog knows about, in the lanes that `is_wanted`
+    /// selects.
+    pub(crate) fn count(&self, is_wanted: impl Fn(&LaneId) -> bool) -> usize {
+        let lanes = self.lanes.served.iter().filter(|(id, _)| is_wanted(id));
         lanes.map(|(_, lane)| lane.cached.len() + lane.evicted.len()).sum()
     }
 

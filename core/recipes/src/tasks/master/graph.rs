@@ -87,7 +87,7 @@ impl Graph {
         now: Instant,
     ) {
         let is_blocked = |ready: &mut Ready| {
-            (!self.dependents.is_empty() || ready.head.links.has_dependencies())
+            (!self.dependents.is_empty() || ready.head.options.links.has_dependencies())
                 && backlog.is_current(task, generation)
                 && !self.admit(ready, now.into())
         };
@@ -115,8 +115,8 @@ impl Graph {
     fn admit(&mut self, ready: &mut Ready, now: Moment) -> bool {
         let Some(task) = CompactId::of(&ready.task) else { return true };
         let (role, inputs) = match ready.head.awaited() {
-            awaited if ready.head.links.forward().is_some() => (Role::Forwards, awaited),
-            awaited if awaited.is_empty() => (Role::Reads, ready.head.links.outputs()),
+            awaited if ready.head.options.links.forward().is_some() => (Role::Forwards, awaited),
+            awaited if awaited.is_empty() => (Role::Reads, ready.head.options.links.outputs()),
             awaited => (Role::Waits, awaited),
         };
         if self.dependents.get(task).is_none_or(|it| it.role != role || *it.inputs != *inputs) {
@@ -127,9 +127,10 @@ impl Graph {
             Some(Dependent { role: Role::Waits, pending: 0, ready_at, .. }) => {
                 // The task's waiting time and its start deadline count from the last input.
                 let waited = now.since(*ready_at).min(ready.waited);
-                let due_ms = ready.head.submitted.max(ready.due_time.map_or(0, |due| due.at_ms));
+                let due_ms =
+                    ready.head.history.submitted.max(ready.due_time.map_or(0, |due| due.at_ms));
                 let due_ms = due_ms.saturating_add_unsigned(millis(ready.waited - waited));
-                ready.head.due = ready.head.due.max(due_ms);
+                ready.head.history.due = ready.head.history.due.max(due_ms);
                 (ready.age, ready.waited) = (ready.age.min(now.since(*ready_at)), waited);
                 true
             }

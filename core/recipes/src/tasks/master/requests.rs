@@ -34,7 +34,6 @@ use crate::tasks::operations::settlement::{
     AttemptFailure, commit_settlement, expire_waiting_task, is_conflict_at,
 };
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::starts::StartRecord;
 use crate::tasks::record::{
     Cause, DeadHead, TaskHead, TaskId, WorkerHead, assigned_head, create_assignment_ops,
@@ -186,11 +185,8 @@ impl<'a> Requests<'a> {
     }
 
     fn assign(&self, worker: String, ready: Ready, window: Option<WindowWrite>) -> Request {
-        let mut head =
-            TaskHead { offer: ready.head.offer, ..assigned_head(&ready.head, now(self.client)) };
-        if let Some(limit) = &ready.limit {
-            limit.add_to(&mut head.needs);
-        }
+        let mut head = assigned_head(&ready.head, now(self.client));
+        head.scheduling.offer = ready.head.scheduling.offer;
         let assignment = self.layout.assignment(&worker, &ready.task);
         let removal = [
             self.check.clone(),
@@ -412,13 +408,14 @@ impl<'a> Requests<'a> {
 
 /// Applies the master's rules to a task that it has just read.
 fn prepare_for_assignment(client: &Client, ready: &mut Ready, max_attempts: u32) {
-    ready.limit = KeyLimit::take_from(&mut ready.head.needs).map(Arc::new);
-    ready.head.max.get_or_insert(max_attempts);
-    ready.head.turn = ready.head.turn.max(is_planted(client, Failpoint::IgnoreInputs).into());
+    ready.limit.clone_from(&ready.head.options.limit);
+    ready.head.options.max.get_or_insert(max_attempts);
+    ready.head.scheduling.turn =
+        ready.head.scheduling.turn.max(is_planted(client, Failpoint::IgnoreInputs).into());
     if is_planted(client, Failpoint::RetryTogether) {
-        ready.head.apart = 0;
+        ready.head.scheduling.apart = 0;
     }
-    if !ready.head.from.is_empty() {
+    if !ready.head.scheduling.from.is_empty() {
         ready.due_in = ready.due_in.max(REASSIGN_DELAY);
         if let Some(due) = &mut ready.due_time {
             due.wait = due.wait.max(REASSIGN_DELAY);

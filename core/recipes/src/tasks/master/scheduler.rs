@@ -444,8 +444,8 @@ impl Scheduler {
             && self.backlog.is_new_arrival(task, generation)
         {
             if head.has_just_failed() {
-                self.on_attempt_failed(&head.from);
-            } else if head.unstarted {
+                self.on_attempt_failed(&head.scheduling.from);
+            } else if head.scheduling.unstarted {
                 self.on_withdrawn(task);
             }
         }

@@ -235,7 +235,9 @@ impl<'a> Submitter<'a> {
     async fn submit(&self, name: &str, record: &ScheduleRecord, version: i32) -> Result<(), Error> {
         let ScheduleRecord { head, payload } = record;
         let (id, submitted) = (submission_id(name, head.last), now(self.client));
-        let task = [(TaskHead { id, submitted, ..head.task.clone() }, payload.clone())];
+        let mut task = TaskHead { id, ..head.task.clone() };
+        task.history.submitted = submitted;
+        let task = [(task, payload.clone())];
         self.admission.lock().await.admit_to_quota((self.client, self.layout), task.iter()).await?;
         let path = new_task_path(self.client, self.layout).await?;
         let mut ops = self.update_ops(name, record, version);

@@ -176,11 +176,11 @@ impl StepRunner {
                 Ok((_, result)) => {
                     let WaitingRecord { task, head, payload, stat } = &waiting;
                     let (worker, record) =
-                        (head.links.forwarding_worker(), (head.clone(), payload.clone()));
+                        (head.options.links.forwarding_worker(), (head.clone(), payload.clone()));
                     let held_task = HeldTask::new(layout, worker, task, record, stat);
                     let ops = held_task.destination_ops(
                         &Settlement::Done(result),
-                        head.progress,
+                        head.scheduling.progress,
                         now(client),
                     );
                     return self.replace(&waiting, ops).await;
@@ -280,7 +280,7 @@ impl StepRunner {
     ) -> Result<(), Error> {
         let WaitingRecord { task, head, payload, .. } = &waiting;
         let cause = match dead_input {
-            Some((_, cause)) if head.links.forward().is_some() => *cause,
+            Some((_, cause)) if head.options.links.forward().is_some() => *cause,
             _ => Cause::Failed,
         };
         let (by, now_ms) = (String::new(), now(&self.client));

@@ -14,7 +14,6 @@ use crate::tasks::model::offers::MAX_PREFETCHED_PAYLOAD;
 use crate::tasks::model::placement::{Objection, Throttle, acceptable, preferred};
 use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::links::Links;
-use crate::tasks::record::needs::can_run;
 use crate::tasks::record::{Limits, TaskHead, TaskId, WorkerHead};
 
 /// The longest time for which a retry waits for a busy worker that has not failed the task.
@@ -26,20 +25,19 @@ pub(crate) struct AssignmentTerms {
     pub(crate) limits: Limits,
     pub(crate) is_offer: bool,
     pub(crate) suspicion: Option<Suspicion>,
-    /// The limit of an assignment that was read from its znode.
     pub(crate) key_limit: Option<Arc<KeyLimit>>,
     pub(crate) links: Links,
 }
 
 impl From<&TaskHead> for AssignmentTerms {
     fn from(head: &TaskHead) -> AssignmentTerms {
-        let key_limit = KeyLimit::find(&head.needs).map(Arc::new);
+        let key_limit = head.options.limit.clone();
         AssignmentTerms {
-            limits: head.limits,
-            is_offer: head.offer,
+            limits: head.options.limits,
+            is_offer: head.scheduling.offer,
             suspicion: Suspicion::of(head),
             key_limit,
-            links: head.links.clone(),
+            links: head.options.links.clone(),
         }
     }
 }
@@ -88,9 +86,7 @@ impl WorkerState {
 
     fn is_capable(&self, lane: &LaneId) -> bool {
         self.head.as_ref().is_some_and(|head| {
-            head.capacity > 0
-                && (head.links || !lane.is_linked)
-                && can_run(&head.abilities, &lane.needs)
+            head.capacity > 0 && (head.links || !lane.is_linked) && lane.accepts(&head.abilities)
         })
     }
 
@@ -239,9 +235,9 @@ pub(crate) fn choose(
 ) -> Option<String> {
     let task = WaitingTask {
         task: &ready.task,
-        priority: ready.head.priority,
+        priority: ready.head.options.priority,
         attempt: ready.head.attempt,
-        needs: &ready.head.needs,
+        needs: ready.head.options.needs.as_slice(),
         size: ready.payload.len(),
     };
     let chosen = free.get(strategy.choose(&task, free)?)?;

@@ -46,12 +46,16 @@ impl DueTime {
     /// A duration counts from the creation of the task's znode, which the servers timestamp. The
     /// `not_before` that the writer derived from it is wrong if the writer missed a clock step.
     pub(crate) fn of(head: &TaskHead, stat: &Stat) -> Option<DueTime> {
-        let at_ms = match (head.delay, head.not_before) {
+        let at_ms = match (head.scheduling.delay, head.scheduling.not_before) {
             (0, 0) => return None,
             (0, not_before) => not_before,
             (delay, _) => stat.ctime.saturating_add_unsigned(delay),
         };
-        Some(DueTime { at_ms, wait: span(stat.mtime, at_ms), is_relative: head.delay > 0 })
+        Some(DueTime {
+            at_ms,
+            wait: span(stat.mtime, at_ms),
+            is_relative: head.scheduling.delay > 0,
+        })
     }
 
     /// Returns the time that is left to wait when the servers' clock shows `now_ms`.
@@ -177,7 +181,9 @@ mod tests {
 
     fn due_time(delay: u64, not_before: i64) -> Option<DueTime> {
         let stat = Stat { ctime: CREATED_MS, mtime: CREATED_MS, ..Stat::default() };
-        DueTime::of(&TaskHead { delay, not_before, ..TaskHead::default() }, &stat)
+        let mut head = TaskHead::default();
+        (head.scheduling.delay, head.scheduling.not_before) = (delay, not_before);
+        DueTime::of(&head, &stat)
     }
 
     /// Adds a task, applies a reading that was requested `after` that, and returns the time from

@@ -76,8 +76,9 @@ pub(crate) struct Suspicion {
 impl Suspicion {
     /// Returns `None` if the task is not a suspect.
     pub(crate) fn of(head: &TaskHead) -> Option<Suspicion> {
-        let apart = Duration::from_millis(head.apart);
-        (head.apart > 0).then(|| Suspicion { apart, is_isolated: head.is_last_attempt() })
+        let apart = Duration::from_millis(head.scheduling.apart);
+        (head.scheduling.apart > 0)
+            .then(|| Suspicion { apart, is_isolated: head.is_last_attempt() })
     }
 }
 

@@ -3,6 +3,7 @@
 pub(crate) mod key_policy;
 pub(crate) mod submit_options;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use pinfold_client::Error;
@@ -14,18 +15,17 @@ use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::links::{Links, MAX_INPUTS};
 use crate::tasks::record::metadata::{self, Metadata};
-use crate::tasks::record::needs::{function_ability, function_name};
+use crate::tasks::record::needs::Needs;
 use crate::tasks::record::pointers::find_placeholders;
-use crate::tasks::record::{Limits, MAX_KEY, TaskBackoff, TaskHead, TaskId, is_default};
+use crate::tasks::record::{
+    Limits, MAX_KEY, Scheduling, StoredOptions, TaskBackoff, TaskHead, TaskId, is_default,
+};
 
 /// The maximum length of a task's function name, in bytes.
 const MAX_NAME: usize = 255;
 
 /// The maximum combined length of a task's needs, in bytes.
 const MAX_NEEDS: usize = 2_048;
-
-/// The deadlines of a task that sets none.
-pub(crate) const NO_DEADLINES: Limits = Limits { start: 0, close: 0, beat: 0 };
 
 /// The options of a task, for [`crate::TaskQueue::submit_with`] and for schedules.
 ///
@@ -87,7 +87,7 @@ pub struct TaskOptions {
 
 impl Default for TaskOptions {
     fn default() -> TaskOptions {
-        TaskOptions::from_head(&TaskHead { limits: NO_DEADLINES, ..TaskHead::default() })
+        TaskOptions::from_head(&TaskHead::without_deadlines())
     }
 }
 
@@ -286,18 +286,17 @@ impl TaskOptions {
         self.check()?;
         self.key_policy()?;
         count_inputs(&Links::new(Default::default(), self.after_ids()?, ""))?;
-        self.stored_needs().map(drop)
+        self.checked_needs()?;
+        self.checked_limit().map(drop)
     }
 
     /// Recovers the options from a task's header. The delay is omitted, because it has already
     /// elapsed.
     pub(crate) fn from_head(head: &TaskHead) -> TaskOptions {
-        let mut needs = head.needs.clone();
-        let limit = KeyLimit::take_from(&mut needs).unwrap_or_default();
-        let name = Some(function_name(&needs).to_owned()).filter(|name| !name.is_empty());
-        if let Some(function) = name.as_deref().map(function_ability) {
-            needs.retain(|need| *need != function);
-        }
+        let head = &head.options;
+        let limit = head.limit.as_deref().cloned().unwrap_or_default();
+        let name = Some(head.needs.function().to_owned()).filter(|name| !name.is_empty());
+        let needs = head.needs.abilities().map(str::to_owned).collect();
         TaskOptions {
             name,
             key: (!head.key.is_empty()).then(|| head.key.clone()),
@@ -341,13 +340,16 @@ impl TaskOptions {
             delay => now_ms.saturating_add_unsigned(delay),
         };
         let at = self.not_before_ms.unwrap_or(0);
-        Ok(TaskHead {
-            attempt: 1,
-            max: self.max_attempts,
-            priority: self.priority,
+        let scheduling = Scheduling {
             not_before: delayed.max(at),
             delay: if delayed > at { self.delay_ms } else { 0 },
-            needs: self.stored_needs()?,
+            ..Scheduling::default()
+        };
+        let options = StoredOptions {
+            max: self.max_attempts,
+            priority: self.priority,
+            needs: self.checked_needs()?,
+            limit: self.checked_limit()?.map(Arc::new),
             links: self.links(payload, max_payload)?,
             key: self.key.clone().unwrap_or_default(),
             keep: self.keep_result_ms,
@@ -363,8 +365,8 @@ impl TaskOptions {
                 beat: self.heartbeat_ms,
             },
             metadata: self.metadata.clone(),
-            ..TaskHead::default()
-        })
+        };
+        Ok(TaskHead { attempt: 1, options, scheduling, ..TaskHead::default() })
     }
 
     /// Validates and returns the options that apply if the key exists.
@@ -421,9 +423,7 @@ impl TaskOptions {
         KeyLimit { key: limit_key.clone(), max_running, max_starts, period_ms }
     }
 
-    /// Validates the needs and the limit, and returns the needs of the task record. Those include
-    /// the name and the limit, so that a program that does not know them leaves the task waiting.
-    fn stored_needs(&self) -> Result<Vec<String>, Error> {
+    fn checked_needs(&self) -> Result<Needs, Error> {
         let bytes: usize = self.needs.iter().map(String::len).sum();
         if bytes > MAX_NEEDS || self.needs.iter().any(String::is_empty) {
             return Err(invalid_argument(format!(
@@ -439,19 +439,19 @@ impl TaskOptions {
         if let Some(need) = self.needs.iter().find(|need| Links::from_need(need).is_some()) {
             return Err(invalid_argument(format!("needs has the reserved entry {need:?}")));
         }
-        let mut needs = self.needs.clone();
-        needs.extend(self.name.as_deref().map(function_ability));
-        needs.sort_unstable();
-        needs.dedup();
+        Ok(Needs::new(self.name.as_deref().unwrap_or_default(), &self.needs))
+    }
+
+    /// Returns the task's limit, whose key defaults to the task's name.
+    fn checked_limit(&self) -> Result<Option<KeyLimit>, Error> {
         let mut limit = self.key_limit();
-        if limit != KeyLimit::default() {
-            if limit.key.is_empty() {
-                limit.key = self.name.clone().unwrap_or_default();
-            }
-            limit.check()?;
-            limit.add_to(&mut needs);
+        if limit == KeyLimit::default() {
+            return Ok(None);
         }
-        Ok(needs)
+        if limit.key.is_empty() {
+            limit.key = self.name.clone().unwrap_or_default();
+        }
+        limit.check().map(|()| Some(limit))
     }
 
     /// Returns the longest delay between attempts. The default limit never shortens the first

@@ -64,12 +64,12 @@ pub(crate) fn acceptable<'a, T>(
     let has_healthy = workers.clone().any(|(_, health, _)| health == Health::Healthy);
     let failed_on = head.workers_to_avoid();
     let objection = |id: &str, health| match health {
-        _ if head.declined_by.contains_key(id) => Objection::Unfit,
+        _ if head.history.declined_by.contains_key(id) => Objection::Unfit,
         Health::Probing if has_healthy && !head.is_retry() => Objection::Probe,
         Health::Probing | Health::Failing if has_healthy => Objection::Failing,
         _ if failed_on.last().is_some_and(|last| last == id) => Objection::FailedLast,
         _ if failed_on.iter().any(|earlier| earlier == id) => Objection::FailedEarlier,
-        _ if head.from == id => Objection::Declined,
+        _ if head.scheduling.from == id => Objection::Declined,
         _ => Objection::None,
     };
     let mut pool: Vec<_> = workers.map(|(id, health, it)| (objection(id, health), it)).collect();
@@ -93,20 +93,26 @@ impl TaskHead {
     /// Returns the workers that should not receive the next attempt, least recent failure first.
     fn workers_to_avoid(&self) -> &[String] {
         // Earlier releases only record the last worker.
-        if self.failed_on.is_empty() && self.last.is_some() && !self.from.is_empty() {
-            return std::slice::from_ref(&self.from);
+        if self.history.failed_on.is_empty()
+            && self.history.last.is_some()
+            && !self.scheduling.from.is_empty()
+        {
+            return std::slice::from_ref(&self.scheduling.from);
         }
-        &self.failed_on
+        &self.history.failed_on
     }
 
     /// Returns `true` if a waiting task is in the queue because the worker in `from` failed it.
     pub(crate) fn has_just_failed(&self) -> bool {
-        self.workers_to_avoid().last() == Some(&self.from) && self.attempt != self.assigned_attempt
+        self.workers_to_avoid().last() == Some(&self.scheduling.from)
+            && self.attempt != self.scheduling.assigned_attempt
     }
 
     /// Returns `true` if the task avoids some workers, or may have crashed one.
     pub(crate) fn is_retry(&self) -> bool {
-        self.apart > 0 || !self.workers_to_avoid().is_empty() || !self.declined_by.is_empty()
+        self.scheduling.apart > 0
+            || !self.workers_to_avoid().is_empty()
+            || !self.history.declined_by.is_empty()
     }
 }
 
@@ -170,8 +176,9 @@ mod tests {
     }
 
     fn failed_on(workers: &[&str]) -> TaskHead {
-        let failed_on = workers.iter().map(|worker| (*worker).to_owned()).collect();
-        TaskHead { failed_on, ..TaskHead::default() }
+        let mut head = TaskHead::default();
+        head.history.failed_on = workers.iter().map(|worker| (*worker).to_owned()).collect();
+        head
     }
 
     #[test]
@@ -183,16 +190,18 @@ mod tests {
 
     #[test]
     fn new_task_accepts_a_probe_and_the_worker_that_declined_it() {
-        let head = TaskHead { from: "a".to_owned(), ..TaskHead::default() };
+        let mut head = TaskHead::default();
+        head.scheduling.from = "a".to_owned();
         assert_eq!(choices([Healthy, Healthy, Probing], &head, true), ["abc", "b"]);
         assert_eq!(choices([Healthy, Failing, Probing], &head, true), ["ac", "a"]);
     }
 
     #[test]
     fn unfit_worker_is_accepted_only_if_all_are_unfit() {
-        let unfit = |workers: &[&str]| TaskHead {
-            declined_by: workers.iter().map(|worker| ((*worker).to_owned(), 1)).collect(),
-            ..failed_on(&["c"])
+        let unfit = |workers: &[&str]| {
+            let mut head = failed_on(&["c"]);
+            head.history.declined_by = workers.iter().map(|it| ((*it).to_owned(), 1)).collect();
+            head
         };
         assert_eq!(choices([Healthy, Healthy, Failing], &unfit(&["a", "b"]), false), ["c", "c"]);
         assert_eq!(choices([Healthy; 3], &unfit(&["a", "b", "c"]), true), ["abc", "abc"]);

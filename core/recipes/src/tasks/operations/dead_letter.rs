@@ -1,7 +1,6 @@
 //! Creating and reading dead letters, the records of tasks that failed permanently or were
 //! cancelled.
 
-use std::collections::BTreeMap;
 use std::future::ready;
 use std::str::FromStr;
 
@@ -15,11 +14,13 @@ use crate::base::session::invalid_argument;
 use crate::base::znode::{create_persistent_op, none_if_missing, none_if_unreadable};
 use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::{FULL_PAGE, Listing};
+use crate::tasks::model::options::TaskOptions;
 use crate::tasks::model::options::submit_options::SubmitOptions;
-use crate::tasks::model::options::{NO_DEADLINES, TaskOptions};
 use crate::tasks::operations::clock::now;
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::record::{Cause, DeadHead, LastFailure, TaskHead, TaskId, truncate_reason};
+use crate::tasks::record::{
+    Cause, DeadHead, History, LastFailure, Scheduling, TaskHead, TaskId, truncate_reason,
+};
 
 /// The maximum number of concurrent dead letter reads.
 const MAX_IN_FLIGHT: usize = 64;
@@ -81,21 +82,18 @@ impl DeadTask {
     pub(crate) fn replay_head(&self, client: &Client) -> TaskHead {
         let DeadHead { cause, reason, trace, .. } = self.head.clone();
         let last = Some(LastFailure { cause, reason, trace });
-        let task = self.head.task.as_deref().cloned();
-        let id = format!("replay-{:x}", self.stat.czxid);
-        let submitted = now(client);
-        let (turn, not_before, delay, started) = (0, 0, 0, 0);
         // If the original was not a task record, its deadlines are unknown, so set none.
-        let task = task.unwrap_or_else(|| TaskHead { limits: NO_DEADLINES, ..TaskHead::default() });
-        let task = TaskHead {
-            failed_on: Vec::new(),
-            declined_by: BTreeMap::new(),
-            apart: 0,
-            due: 0,
-            links: task.links.with_forward(None),
-            ..task
-        };
-        TaskHead { attempt: 1, id, submitted, turn, not_before, delay, started, last, ..task }
+        let task = self.head.task.as_deref().cloned().unwrap_or_else(TaskHead::without_deadlines);
+        let TaskHead { mut options, scheduling, unknown, .. } = task;
+        options.links = options.links.with_forward(None);
+        TaskHead {
+            attempt: 1,
+            id: format!("replay-{:x}", self.stat.czxid),
+            options,
+            scheduling: Scheduling { turn: 0, not_before: 0, delay: 0, apart: 0, ..scheduling },
+            history: History { submitted: now(client), last, ..History::default() },
+            unknown,
+        }
     }
 
     fn into_letter(self) -> DeadLetter {
@@ -185,8 +183,9 @@ impl NewDeadLetter<'_> {
         layout: &Layout,
         failed_input: Option<CompactId>,
     ) -> Vec<MultiOp> {
-        let (last, from) = (None, String::new());
-        let task = TaskHead { progress: false, last, from, ..self.head.clone() };
+        let mut task = self.head.clone();
+        (task.scheduling.progress, task.scheduling.from) = (false, String::new());
+        task.history.last = None;
         let dead = DeadHead {
             attempt: self.head.attempt,
             worker: self.worker.to_owned(),
@@ -202,14 +201,14 @@ impl NewDeadLetter<'_> {
         };
         let mut ops =
             vec![create_persistent_op(layout.dead_letter(self.task), encode(&dead, self.payload))];
-        ops.extend(self.head.progress.then(|| delete_progress(layout, self.task)));
+        ops.extend(self.head.scheduling.progress.then(|| delete_progress(layout, self.task)));
         ops
     }
 }
 
 /// Returns the most recent stack trace of the task's earlier attempts, or an empty string.
 pub(crate) fn last_trace(head: &TaskHead) -> &str {
-    head.last.as_ref().map_or("", |last| &last.trace)
+    head.history.last.as_ref().map_or("", |last| &last.trace)
 }
 
 pub(crate) fn delete_progress(layout: &Layout, task: &TaskId) -> MultiOp {

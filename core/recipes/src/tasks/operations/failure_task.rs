@@ -6,9 +6,8 @@ use serde_json::json;
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::session::unique_id;
 use crate::tasks::layout::Layout;
-use crate::tasks::model::options::NO_DEADLINES;
 use crate::tasks::operations::submission::{new_task_op, new_task_path};
-use crate::tasks::record::needs::{function_ability, function_name};
+use crate::tasks::record::needs::Needs;
 use crate::tasks::record::{DeadHead, TaskHead, TaskId};
 
 /// Returns the operation that submits the `on_failure` task of `task`, if it has one.
@@ -18,7 +17,8 @@ pub(crate) async fn failure_task_op(
     task: &TaskId,
     letter: &DeadHead,
 ) -> Result<Option<MultiOp>, Error> {
-    let Some(failed) = letter.task.as_ref().filter(|it| !it.links.on_failure().is_empty()) else {
+    let Some(failed) = letter.task.as_ref().filter(|it| !it.options.links.on_failure().is_empty())
+    else {
         return Ok(None);
     };
     if is_planted(client, Failpoint::SkipFailureTask) {
@@ -32,23 +32,18 @@ pub(crate) async fn failure_task_op(
         }
         path => path?,
     };
-    let head = TaskHead {
-        attempt: 1,
-        id: unique_id(client),
-        priority: failed.priority,
-        needs: vec![function_ability(failed.links.on_failure())],
-        limits: NO_DEADLINES,
-        submitted: letter.ended,
-        metadata: failed.metadata.clone(),
-        ..TaskHead::default()
-    };
+    let mut head = TaskHead { attempt: 1, id: unique_id(client), ..TaskHead::without_deadlines() };
+    head.options.priority = failed.options.priority;
+    head.options.needs = Needs::new(failed.options.links.on_failure(), &[]);
+    head.options.metadata.clone_from(&failed.options.metadata);
+    head.history.submitted = letter.ended;
     let failure = json!({
         "id": task.as_str(),
-        "name": function_name(&failed.needs),
+        "name": failed.options.needs.function(),
         "cause": letter.cause,
         "reason": letter.reason,
         // A task that was never assigned has used no attempt.
-        "attempts": if failed.turn == 0 { 0 } else { letter.attempt },
+        "attempts": if failed.scheduling.turn == 0 { 0 } else { letter.attempt },
     });
     Ok(Some(new_task_op(path, &head, json!({ "args": [failure] }).to_string().as_bytes())))
 }

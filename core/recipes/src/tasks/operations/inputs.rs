@@ -9,7 +9,7 @@ use pinfold_client::{Client, Error};
 use rustc_hash::FxHashMap;
 use serde::de::IgnoredAny;
 
-use crate::base::bulk::{get_batch, read_batch_len, read_each, window};
+use crate::base::bulk::{get_batch, read_batch_len, window};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::{MAX_PAYLOAD, split};
 use crate::base::retry::{Backoff, retry_on_disconnect};
@@ -43,7 +43,7 @@ pub(crate) async fn check_inputs(
     layout: &Layout,
     tasks: &[(TaskHead, Bytes)],
 ) -> Result<(), Error> {
-    if !tasks.iter().any(|(head, _)| head.links.has_dependencies()) {
+    if !tasks.iter().any(|(head, _)| head.options.links.has_dependencies()) {
         return Ok(());
     }
     let (mut client, mut backoff) = (client.clone(), Backoff::new());
@@ -65,7 +65,8 @@ async fn find_missing(
     layout: &Layout,
     tasks: &[(TaskHead, Bytes)],
 ) -> Result<Option<CompactId>, Error> {
-    let mut inputs: Vec<_> = tasks.iter().flat_map(|(head, _)| head.links.inputs()).collect();
+    let mut inputs: Vec<_> =
+        tasks.iter().flat_map(|(head, _)| head.options.links.inputs()).collect();
     inputs.sort_unstable();
     inputs.dedup();
     if inputs.len() > 2 * CHECKED_AT_EACH_END {
@@ -99,24 +100,14 @@ async fn is_only_needed_by_duplicates(
     input: CompactId,
 ) -> Result<bool, Error> {
     for (head, _) in tasks {
-        if head.links.inputs().contains(&input)
-            && (head.key.is_empty() || client.exists(&layout.key(&head.key)).await?.is_none())
+        if head.options.links.inputs().contains(&input)
+            && (head.options.key.is_empty()
+                || client.exists(&layout.key(&head.options.key)).await?.is_none())
         {
             return Ok(false);
         }
     }
     Ok(true)
-}
-
-/// Returns those of `tasks` that have no result.
-pub(crate) async fn without_result(
-    client: &Client,
-    layout: &Layout,
-    tasks: &[CompactId],
-) -> Result<Vec<CompactId>, Error> {
-    let paths = tasks.iter().map(|task| layout.result(&task.expand())).collect();
-    let stats = read_each(client, paths, Client::exists).await?;
-    Ok(tasks.iter().zip(stats).filter(|(_, it)| it.flatten().is_none()).map(|it| *it.0).collect())
 }
 
 /// The reason why a task cannot receive the results of its inputs.
@@ -137,14 +128,14 @@ fn too_large() -> Unresolved {
 
 impl HeldTask {
     pub(crate) fn has_placeholders(&self) -> bool {
-        !self.head.links.placeholders().is_empty()
+        !self.head.options.links.placeholders().is_empty()
     }
 
     /// Returns the payload with each placeholder replaced by the result of its input. The call
     /// retries after a disconnect.
     pub(crate) async fn resolve_payload(&self, client: &Client) -> Result<Bytes, Unresolved> {
         let results = self.read_results(client).await?;
-        let mut placeholders = self.head.links.placeholders().to_vec();
+        let mut placeholders = self.head.options.links.placeholders().to_vec();
         if is_planted(client, Failpoint::SortInputs) {
             let mut inputs: Vec<_> = placeholders.iter().map(|(_, input)| *input).collect();
             inputs.sort_unstable();
@@ -175,7 +166,7 @@ impl HeldTask {
         &self,
         client: &Client,
     ) -> Result<FxHashMap<CompactId, Bytes>, Unresolved> {
-        let inputs = self.head.links.outputs();
+        let inputs = self.head.options.links.outputs();
         let (mut unsent, mut in_flight, mut sent) = (&inputs[..], VecDeque::new(), 0);
         let (mut results, mut bytes) = (FxHashMap::default(), 0_usize);
         loop {

@@ -18,8 +18,8 @@ use crate::base::retry::Backoff;
 use crate::base::session::{wait_for_connection, wait_for_watch};
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::{Layout, RecordKind};
-use crate::tasks::record::needs::function_name;
-use crate::tasks::record::{Cause, DeadHead, ResultHead, TaskHead, TaskId};
+use crate::tasks::model::task::{FoundTask, TaskState};
+use crate::tasks::record::{Cause, DeadHead, TaskHead, TaskId};
 
 /// How many times we repeat a search that does not find the task. A search can miss a task that
 /// moves between znodes at the same time.
@@ -118,16 +118,15 @@ pub(crate) enum Location {
 }
 
 impl Location {
-    /// Returns the name of the task's function, or `None` if the record is invalid.
-    pub(crate) fn function_name(&self) -> Option<String> {
-        let head = match self {
-            Location::Waiting(data, _) | Location::Assigned { data, .. } => {
-                decode::<TaskHead>(data).ok()?.0
-            }
-            Location::Done(data, _) => return Some(decode::<ResultHead>(data).ok()?.0.name),
-            Location::Dead(data, _) => *decode::<DeadHead>(data).ok()?.0.task?,
+    /// Decodes the record of the task `id`.
+    pub(crate) fn decode(self, id: TaskId) -> FoundTask {
+        let (place, worker, data, stat) = match self {
+            Location::Waiting(data, stat) => (TaskState::Waiting, String::new(), data, stat),
+            Location::Assigned { worker, data, stat } => (TaskState::Assigned, worker, data, stat),
+            Location::Done(data, stat) => (TaskState::Done, String::new(), data, stat),
+            Location::Dead(data, stat) => (TaskState::Dead, String::new(), data, stat),
         };
-        Some(function_name(&head.needs).to_owned())
+        FoundTask::new(id, place, worker, data, stat)
     }
 }
 
@@ -214,7 +213,7 @@ pub(crate) fn revocation_reason(
         }
         if let Ok((data, _)) = waiting.await
             && let Ok((head, _)) = decode::<TaskHead>(&data)
-            && let Some(last) = head.last
+            && let Some(last) = head.history.last
         {
             return (last.cause, last.reason);
         }

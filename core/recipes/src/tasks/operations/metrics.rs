@@ -65,6 +65,25 @@ pub struct QueueMetrics {
     pub dead_bytes: u64,
 }
 
+/// The metrics of a queue, including those that [`QueueMetrics`] has no field for.
+///
+/// The counts divide the waiting and assigned tasks among the states of an App's jobs. They are
+/// estimated from a sample if more than 10,000 tasks or 16 MiB are waiting.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueueReport {
+    /// The counts, latencies and storage use.
+    pub metrics: QueueMetrics,
+    /// The number of tasks that wait only for a worker, a limit or the end of a pause.
+    pub due: u64,
+    /// The number of tasks that wait for a time, including retries during their backoff.
+    pub delayed: u64,
+    /// The number of tasks that wait for other tasks.
+    pub blocked: u64,
+    /// The number of tasks that a live worker has started.
+    pub running: u64,
+}
+
 /// Latency statistics, computed from the most recent tasks that have a stored result.
 ///
 /// The sample contains up to 1,000 tasks, or fewer if the results are large.

@@ -123,7 +123,7 @@ impl Reclaim<'_> {
     /// fails a multi if the worker records a start in the meantime.
     async fn check_unstarted(&self, data: &Bytes, stat: &Stat) -> Result<Option<MultiOp>, Error> {
         let &Reclaim { client, layout, worker, task, .. } = self;
-        if !decode::<TaskHead>(data).is_ok_and(|(head, _)| head.offer) {
+        if !decode::<TaskHead>(data).is_ok_and(|(head, _)| head.scheduling.offer) {
             return Ok(None);
         }
         let (starts, version) = StartRecord::read(client, layout, worker).await?;
@@ -139,8 +139,8 @@ impl Reclaim<'_> {
         let path = layout.assignment(worker, task);
         let mut ops = vec![MultiOp::Delete { path, version: stat.version }];
         match decode::<TaskHead>(data) {
-            Ok((head, payload)) => {
-                let head = TaskHead { offer: false, ended: false, ..head };
+            Ok((mut head, payload)) => {
+                (head.scheduling.offer, head.scheduling.ended) = (false, false);
                 let settlement = if is_started {
                     let mut failure = self.failure.clone();
                     failure.reason.push_str(&format!(" during attempt {}", head.attempt));
@@ -149,7 +149,7 @@ impl Reclaim<'_> {
                     Settlement::Returned
                 };
                 let held_task = HeldTask::new(layout, worker, task, (head, payload), stat);
-                let progress = held_task.head.progress;
+                let progress = held_task.head.scheduling.progress;
                 ops.extend(held_task.destination_ops(&settlement, progress, now(client)));
             }
             Err(reason) => ops.push(unreadable_letter_op(client, layout, task, data, reason)),

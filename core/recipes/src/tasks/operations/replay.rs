@@ -17,7 +17,7 @@ use crate::tasks::layout::Layout;
 use crate::tasks::operations::dead_letter::{DeadTask, read_dead};
 use crate::tasks::operations::retry::Retry;
 use crate::tasks::operations::submission::{Key, created_task, find, new_task_op, new_task_path};
-use crate::tasks::record::{KeyHead, TaskHead, TaskId};
+use crate::tasks::record::{KeyHead, StoredOptions, TaskHead, TaskId};
 
 /// The maximum number of dead letters that are replayed concurrently.
 const MAX_IN_FLIGHT: usize = 64;
@@ -188,10 +188,10 @@ impl Replay<'_> {
         head: &TaskHead,
     ) -> Result<(Option<(Key, i32)>, TaskHead), Error> {
         let head = head.clone();
-        if head.key.is_empty() {
+        if head.options.key.is_empty() {
             return Ok((None, head));
         }
-        let path = self.layout.key(&head.key);
+        let path = self.layout.key(&head.options.key);
         let found = none_if_missing(self.client.get(&path).await)?;
         let original = dead.head.id.as_str();
         let owner = found.and_then(|(data, stat)| {
@@ -200,7 +200,10 @@ impl Replay<'_> {
         });
         match owner {
             Some(stat) => Ok((Some((Key { path, id: head.id.clone() }, stat.version)), head)),
-            None => Ok((None, TaskHead { key: String::new(), ..head })),
+            None => {
+                let options = StoredOptions { key: String::new(), ..head.options };
+                Ok((None, TaskHead { options, ..head }))
+            }
         }
     }
 

@@ -20,7 +20,7 @@ use crate::tasks::layout::listing::{FULL_PAGE, Listing};
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::dead_letter::{DeadTask, read_dead};
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::record::{TaskHead, TaskId, create_task_ops};
+use crate::tasks::record::{TaskId, create_task_ops};
 
 /// The maximum number of dead letters that are read concurrently.
 const MAX_IN_FLIGHT: usize = 64;
@@ -179,13 +179,14 @@ impl Retry<'_> {
     fn ops(&self, letter: &DeadTask, is_dependent: bool) -> Vec<MultiOp> {
         let mut head = letter.replay_head(self.client);
         if let Some(task) = &letter.head.task {
-            // Retention relies on submission times that ascend with the IDs.
-            let (id, submitted, due) = (task.id.clone(), task.submitted, now(self.client));
-            head = TaskHead { id, submitted, due, turn: task.turn, ..head };
-            if is_dependent || (letter.head.failed_input.is_some() && task.turn == 0) {
+            if is_dependent || (letter.head.failed_input.is_some() && task.scheduling.turn == 0) {
                 // The task has not failed for reasons of its own, so its delay still applies.
-                head = TaskHead { due, ..(**task).clone() };
+                head = (**task).clone();
             }
+            // Retention relies on submission times that ascend with the IDs.
+            head.history.submitted = task.history.submitted;
+            head.history.due = now(self.client);
+            (head.id, head.scheduling.turn) = (task.id.clone(), task.scheduling.turn);
         }
         let mut ops =
             vec![MultiOp::delete(self.layout.dead_letter(&letter.task), letter.stat.version)];

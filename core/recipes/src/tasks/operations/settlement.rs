@@ -34,10 +34,9 @@ use crate::tasks::operations::dead_letter::{NewDeadLetter, delete_progress};
 use crate::tasks::operations::locate::locate;
 use crate::tasks::record::arguments::KeptArguments;
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::record::needs::function_name;
 use crate::tasks::record::{
-    Cause, DEFAULT_MAX_ATTEMPTS, DeadHead, LastFailure, ResultHead, TaskHead, TaskId,
-    create_task_ops, truncate_reason, truncate_trace,
+    Cause, DEFAULT_MAX_ATTEMPTS, DeadHead, History, LastFailure, ResultHead, Scheduling, TaskHead,
+    TaskId, create_task_ops, truncate_reason, truncate_trace,
 };
 
 /// The log target for failed attempts. Bindings that log handler exceptions themselves use it to
@@ -125,16 +124,16 @@ pub(crate) struct Misfit {
 }
 
 impl Misfit {
-    /// Returns the operations that put `task`, whose header is `head`, back into the queue.
-    fn ops(&self, task: &HeldTask, head: &TaskHead, now_ms: i64) -> Vec<MultiOp> {
-        let (from, declined_by) = (task.worker.clone(), self.declined_by.clone());
-        let mut next = TaskHead { from, declined_by, unstarted: true, ..head.clone() };
+    /// Returns the operations that put `task`, whose header is `next`, back into the queue.
+    fn ops(&self, task: &HeldTask, mut next: TaskHead, now_ms: i64) -> Vec<MultiOp> {
+        (next.scheduling.from, next.scheduling.unstarted) = (task.worker.clone(), true);
+        next.history.declined_by.clone_from(&self.declined_by);
         if self.is_delayed {
-            next.delay = REPEAT_DELAY_MS;
-            next.not_before = now_ms.saturating_add_unsigned(REPEAT_DELAY_MS);
+            next.scheduling.delay = REPEAT_DELAY_MS;
+            next.scheduling.not_before = now_ms.saturating_add_unsigned(REPEAT_DELAY_MS);
         }
         if self.payload.is_some() {
-            next.links = head.links.without_placeholders();
+            next.options.links = next.options.links.without_placeholders();
         }
         let payload = self.payload.as_ref().unwrap_or(&task.payload);
         create_task_ops(task.layout.task(&task.task), &next, payload)
@@ -218,7 +217,7 @@ impl HeldTask {
         (head, payload): (TaskHead, Bytes),
         stat: &Stat,
     ) -> HeldTask {
-        let (version, progress) = (stat.version, head.progress);
+        let (version, progress) = (stat.version, head.scheduling.progress);
         let state = ClaimState { version, progress, reply_lost: false, deletes_first: false };
         HeldTask {
             layout: layout.clone(),
@@ -273,7 +272,11 @@ impl HeldTask {
         progress: bool,
         now_ms: i64,
     ) -> Vec<MultiOp> {
-        let head = || TaskHead { progress, offer: false, ..self.head.clone() };
+        let head = || {
+            let mut head = self.head.clone();
+            (head.scheduling.progress, head.scheduling.offer) = (progress, false);
+            head
+        };
         match settlement {
             Settlement::Done(result) => {
                 let mut ops =
@@ -282,38 +285,39 @@ impl HeldTask {
                 ops
             }
             Settlement::Forwarded(other) => {
-                let links = self.head.links.with_forward(Some((*other, self.worker.clone())));
-                let next = TaskHead { links, ..head() };
+                let (mut next, forward) = (head(), Some((*other, self.worker.clone())));
+                next.options.links = next.options.links.with_forward(forward);
                 create_task_ops(self.layout.task(&self.task), &next, &self.payload)
             }
             Settlement::Returned => {
                 create_task_ops(self.layout.task(&self.task), &head(), &self.payload)
             }
             Settlement::Declined => {
-                let next = TaskHead { from: self.worker.clone(), ..head() };
+                let mut next = head();
+                next.scheduling.from.clone_from(&self.worker);
                 create_task_ops(self.layout.task(&self.task), &next, &self.payload)
             }
-            Settlement::Unfit(misfit) => misfit.ops(self, &head(), now_ms),
+            Settlement::Unfit(misfit) => misfit.ops(self, head(), now_ms),
             Settlement::Failed(failure) => self.retry_or_dead_letter_ops(failure, &head(), now_ms),
         }
     }
 
     fn result_head(&self, now_ms: i64) -> ResultHead {
-        let (head, name) = (&self.head, function_name(&self.head.needs));
+        let (head, name) = (&self.head, self.head.options.needs.function());
         ResultHead {
             attempt: head.attempt,
             worker: self.worker.clone(),
             id: head.id.clone(),
             token: self.czxid,
-            key: head.key.clone(),
-            submitted: head.submitted,
-            due: head.due,
-            started: head.started,
+            key: head.options.key.clone(),
+            submitted: head.history.submitted,
+            due: head.history.due,
+            started: head.history.started,
             ended: now_ms,
-            keep: head.keep,
+            keep: head.options.keep,
             name: name.to_owned(),
             args: (!name.is_empty()).then(|| KeptArguments::of(&self.payload)).flatten(),
-            metadata: head.metadata.clone(),
+            metadata: head.options.metadata.clone(),
         }
     }
 
@@ -325,15 +329,15 @@ impl HeldTask {
         head: &TaskHead,
         now_ms: i64,
     ) -> Vec<MultiOp> {
-        let max = head.max.unwrap_or(failure.max_attempts).max(1);
+        let max = head.options.max.unwrap_or(failure.max_attempts).max(1);
         let reason = truncate_reason(&failure.reason);
-        let trace = match &head.last {
+        let trace = match &head.history.last {
             Some(last) if failure.trace.is_empty() => last.trace.clone(),
             _ => truncate_trace(&failure.trace),
         };
         if failure.retryable && head.attempt < max {
             // A worker that has vanished is avoided too, because it can return under the same ID.
-            let mut failed_on = head.failed_on.clone();
+            let mut failed_on = head.history.failed_on.clone();
             if failure.delay_ms.is_none() {
                 failed_on.retain(|worker| *worker != self.worker);
                 failed_on.push(self.worker.clone());
@@ -341,20 +345,21 @@ impl HeldTask {
             }
             let (wait, from, apart) = match (failure.cause, failure.delay_ms) {
                 // A handler that asks for a retry works as intended, so its worker is not blamed.
-                (_, Some(delay_ms)) => (delay_ms, "", head.apart),
+                (_, Some(delay_ms)) => (delay_ms, "", head.scheduling.apart),
                 // Skip the backoff, because the session timeout has already delayed the task.
-                (Cause::Vanished, None) => (0, "", apart_ms(head.started, now_ms)),
+                (Cause::Vanished, None) => (0, "", apart_ms(head.history.started, now_ms)),
                 (cause, None) => {
                     // A suspect stays one. A broken worker can fail the task before it gets as far
                     // as the crash, so a failure does not show that the task is harmless.
-                    let mut apart = head.apart;
+                    let mut apart = head.scheduling.apart;
                     // Most missed deadlines are not crashes, and isolating every retry would slow
                     // the queue down. Isolating the last attempt is enough to save a healthy task.
                     let is_last_retry = head.attempt + 1 == max;
                     // A supervisor that reports the deadline itself has not crashed.
-                    let may_be_crash = can_hide_crash(head.limits) && !head.alone;
+                    let may_be_crash =
+                        can_hide_crash(head.options.limits) && !head.scheduling.alone;
                     if cause == Cause::Deadline && is_last_retry && may_be_crash {
-                        apart = apart.max(apart_ms(head.started, now_ms));
+                        apart = apart.max(apart_ms(head.history.started, now_ms));
                     }
                     let seed = (self.task.as_str(), self.czxid);
                     (head.retry_delay_ms(seed), self.worker.as_str(), apart)
@@ -365,14 +370,11 @@ impl HeldTask {
                 wait => now_ms.saturating_add_unsigned(wait),
             };
             let last = LastFailure { cause: failure.cause, reason: reason.to_owned(), trace };
+            let from = from.to_owned();
             let next = TaskHead {
                 attempt: head.attempt + 1,
-                not_before,
-                delay: wait,
-                last: Some(last),
-                from: from.to_owned(),
-                failed_on,
-                apart,
+                scheduling: Scheduling { not_before, delay: wait, from, apart, ..head.scheduling },
+                history: History { last: Some(last), failed_on, ..head.history.clone() },
                 ..head.clone()
             };
             return create_task_ops(self.layout.task(&self.task), &next, &self.payload);

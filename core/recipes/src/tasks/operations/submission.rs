@@ -113,7 +113,7 @@ impl<'a> Submission<'a> {
             checked.map_err(|error| error.with_path(layout.tasks()))?;
             head.id = format!("{guid}-{index}");
             // If the servers' time is unknown, readers use the creation time of the task's znode.
-            head.submitted = client.server_ms().unwrap_or(0);
+            head.history.submitted = client.server_ms().unwrap_or(0);
         }
         Ok(Submission {
             client: client.clone(),
@@ -246,7 +246,7 @@ impl<'a> Submission<'a> {
         if classify(&refusal) != ErrorClass::Rejected {
             return Err(refusal);
         }
-        let key = |index: &usize| &self.items[*index].0.key;
+        let key = |index: &usize| &self.items[*index].0.options.key;
         let may_exist =
             |index: &&usize| !key(index).is_empty() && !self.takeovers.contains_key(index);
         let keyed: Vec<usize> = self.todo.iter().filter(may_exist).copied().collect();
@@ -310,7 +310,7 @@ impl<'a> Submission<'a> {
         let is_exhausted = move |task: &TaskId| numbering.is_exhausted(task.sequence(), last);
         let path = numbering.new_task_path(&layout);
         let sent = SentTask { index, floor: self.sequencer.floor(&self.checkpoint) };
-        if head.key.is_empty() {
+        if head.options.key.is_empty() {
             let mode = CreateMode::PersistentSequential;
             let pending = client.create(&path, encode(head, payload), mode, &Acl::client_default());
             return Box::pin(async move {
@@ -321,7 +321,7 @@ impl<'a> Submission<'a> {
                 (sent, created.await)
             });
         }
-        let key = Key { path: layout.key(&head.key), id: head.id.clone() };
+        let key = Key { path: layout.key(&head.options.key), id: head.id.clone() };
         let task = new_task_op(path, head, payload);
         let claim = match self.takeovers.get(&index) {
             Some(version) => key.update_op("", *version),
@@ -371,8 +371,8 @@ impl<'a> Submission<'a> {
                 self.lost.push(sent);
                 continue;
             };
-            if !head.key.is_empty() {
-                let key = Key { path: layout.key(&head.key), id: head.id.clone() };
+            if !head.options.key.is_empty() {
+                let key = Key { path: layout.key(&head.options.key), id: head.id.clone() };
                 key.complete(&client, &task, self.key_version(sent.index)).await;
             }
             self.record_created(sent.index, task);
@@ -382,7 +382,7 @@ impl<'a> Submission<'a> {
         }
         // The client gives up on a session by its own clock, so a stalled server may still apply a
         // request of that session. Only a key prevents a duplicate in that case.
-        let has_key = |sent: &SentTask| !self.items[sent.index].0.key.is_empty();
+        let has_key = |sent: &SentTask| !self.items[sent.index].0.options.key.is_empty();
         if client != self.sender && !self.lost.iter().all(has_key) {
             return Ok(Some("the request may still arrive from the expired session"));
         }
@@ -512,7 +512,9 @@ mod tests {
         let client = Client::connect(Options::new(server.address())).await.expect("connect");
         let layout = Layout::new("/queue");
         let submit = async |sequencer: &Sequencer, key, last| {
-            let batch = vec![(TaskHead { attempt: 1, key, ..TaskHead::default() }, Bytes::new())];
+            let mut head = TaskHead { attempt: 1, ..TaskHead::default() };
+            head.options.key = key;
+            let batch = vec![(head, Bytes::new())];
             let submission = Submission::new((&client, &layout), sequencer, batch).expect("valid");
             Submission { last, ..submission }.run().await
         };

@@ -1,9 +1,5 @@
-//! Limits on the tasks that share a key, and the form in which a task stores its limit.
-//!
-//! A limit is stored as one entry of the task's `needs`: the prefix `limit:` followed by a JSON
-//! object. Programs of earlier releases keep the entry when they rewrite a record. Their masters
-//! and claiming workers find no worker with that ability, so they leave the task waiting instead of
-//! exceeding the limit. `master::limiter` enforces the limits.
+//! Limits on the tasks that share a key. `needs` describes how a header stores its limit, and
+//! `master::limiter` enforces it.
 
 use std::fmt;
 
@@ -12,8 +8,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::session::invalid_argument;
 use crate::tasks::record::{MAX_KEY, is_default};
-
-const PREFIX: &str = "limit:";
 
 /// The longest period, in milliseconds: 366 days.
 pub(crate) const MAX_PERIOD_MS: u64 = 366 * 24 * 60 * 60 * 1_000;
@@ -49,42 +43,6 @@ pub struct KeyLimit {
 }
 
 impl KeyLimit {
-    /// Parses an entry of a task's needs. Returns `None` if the entry is an ordinary ability.
-    pub fn from_need(need: &str) -> Option<KeyLimit> {
-        let json = need.strip_prefix(PREFIX).filter(|json| json.starts_with('{'))?;
-        serde_json::from_str(json).ok()
-    }
-
-    pub(crate) fn to_need(&self) -> String {
-        // A struct of numbers and a string always serializes.
-        format!("{PREFIX}{}", serde_json::to_string(self).unwrap_or_default())
-    }
-
-    fn from_valid_need(need: &str) -> Option<KeyLimit> {
-        KeyLimit::from_need(need).filter(|limit| limit.check().is_ok())
-    }
-
-    /// Returns the limit in the needs of a stored task, unless it is invalid.
-    pub(crate) fn find(needs: &[String]) -> Option<KeyLimit> {
-        needs.iter().find_map(|need| KeyLimit::from_valid_need(need))
-    }
-
-    /// Removes the limit from the needs of a stored task, and returns it. An invalid limit stays in
-    /// `needs`, so that no worker receives the task.
-    pub(crate) fn take_from(needs: &mut Vec<String>) -> Option<KeyLimit> {
-        let parse =
-            |(index, need): (usize, &String)| Some((index, KeyLimit::from_valid_need(need)?));
-        let (index, limit) = needs.iter().enumerate().find_map(parse)?;
-        needs.remove(index);
-        Some(limit)
-    }
-
-    /// Inserts the limit into sorted needs.
-    pub(crate) fn add_to(&self, needs: &mut Vec<String>) {
-        let need = self.to_need();
-        needs.insert(needs.partition_point(|other| *other < need), need);
-    }
-
     pub(crate) fn check(&self) -> Result<(), Error> {
         let &KeyLimit { ref key, max_running, max_starts, period_ms } = self;
         let problem = if max_starts > 0 && period_ms == 0 {
@@ -124,34 +82,9 @@ impl fmt::Display for KeyLimit {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tasks::record::needs::function_name;
 
     fn limit(key: &str, max_running: u32, max_starts: u32, period_ms: u64) -> KeyLimit {
         KeyLimit { key: key.to_owned(), max_running, max_starts, period_ms }
-    }
-
-    #[test]
-    fn stored_limit_round_trips_and_is_not_a_function() {
-        assert_eq!(limit("a", 3, 0, 0).to_need(), r#"limit:{"key":"a","max_running":3}"#);
-        let limit = limit("\"a\"\n()", 3, 10, 60_000);
-        let mut needs = vec!["gpu".to_owned(), "resize()".to_owned()];
-        limit.add_to(&mut needs);
-        assert!(needs.is_sorted());
-        assert_eq!(function_name(&needs), "resize");
-        assert_eq!(KeyLimit::take_from(&mut needs), Some(limit));
-        assert_eq!(needs, ["gpu", "resize()"]);
-    }
-
-    #[test]
-    fn limit_that_cannot_be_enforced_remains_a_need() {
-        for need in [
-            "limit:gpu",
-            r#"limit:["a",1,0,0]"#,
-            r#"limit:{"key":"a","max_starts":1}"#,
-            r#"limit:{"key":"a","max_running":1,"max_bytes":2}"#,
-        ] {
-            assert_eq!(KeyLimit::take_from(&mut vec![need.to_owned()]), None, "{need}");
-        }
     }
 
     #[test]

@@ -1,24 +1,18 @@
-//! The links from a task to other tasks, and the form in which a header stores them.
-//!
-//! Links are stored as one entry of the task's `needs`: the prefix `workflow:` followed by a JSON
-//! object. Programs of earlier releases keep the entry when they rewrite a record. They find no
-//! worker with that ability, so they leave the task waiting. Decoding a header moves the entry into
-//! [`TaskHead::links`], and encoding moves it back.
+//! The links from a task to other tasks. `needs` describes how a header stores them.
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
 use super::TaskHead;
 use crate::tasks::record::compact::CompactId;
-
-pub(crate) const PREFIX: &str = "workflow:";
 
 /// The maximum number of distinct tasks that one task can name as inputs or wait for.
 pub const MAX_INPUTS: usize = 10_000;
 
 /// The links of one task. They take no allocation if there are none, and are cheap to clone.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Stored", into = "Stored")]
 pub(crate) struct Links(Option<Arc<Stored>>);
 
 /// The position of a `null` in a payload, in bytes, and the task whose result replaces it.
@@ -105,21 +99,11 @@ impl Links {
     pub(crate) fn memory(&self) -> usize {
         size_of_val(self.placeholders()) + size_of_val(self.after())
     }
+}
 
-    /// Returns the size of the links in a header, in bytes.
-    pub(crate) fn stored_len(&self) -> usize {
-        self.to_need().and_then(|need| serde_json::to_vec(&need).ok()).map_or(0, |json| json.len())
-    }
-
-    /// Parses an entry of a task's needs. Returns `None` if the entry is an ordinary ability.
-    pub(crate) fn from_need(need: &str) -> Option<Links> {
-        let json = need.strip_prefix(PREFIX).filter(|json| json.starts_with('{'))?;
-        serde_json::from_str::<Stored>(json).ok().map(Links::from)
-    }
-
-    fn to_need(&self) -> Option<String> {
-        // A struct of numbers and strings always serializes.
-        Some(format!("{PREFIX}{}", serde_json::to_string(self.0.as_deref()?).unwrap_or_default()))
+impl From<Links> for Stored {
+    fn from(links: Links) -> Stored {
+        links.to_stored()
     }
 }
 
@@ -141,60 +125,10 @@ impl TaskHead {
     ///
     /// A task that has been assigned no longer waits for its inputs, because they were all done.
     pub(crate) fn awaited(&self) -> Vec<CompactId> {
-        match self.links.forward() {
+        match self.options.links.forward() {
             Some(task) => vec![task],
-            None if self.turn == 0 => self.links.inputs(),
+            None if self.scheduling.turn == 0 => self.options.links.inputs(),
             None => Vec::new(),
         }
-    }
-}
-
-// `TaskHead` derives inherent `serialize` and `deserialize` functions, which these wrap.
-impl Serialize for TaskHead {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Some(need) = self.links.to_need() else { return TaskHead::serialize(self, serializer) };
-        let mut head = self.clone();
-        head.needs.insert(head.needs.partition_point(|other| *other < need), need);
-        TaskHead::serialize(&head, serializer)
-    }
-}
-
-impl<'de> Deserialize<'de> for TaskHead {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<TaskHead, D::Error> {
-        let mut head = TaskHead::deserialize(deserializer)?;
-        let parse = |(index, need): (usize, &String)| Some((index, Links::from_need(need)?));
-        if let Some((index, links)) = head.needs.iter().enumerate().find_map(parse) {
-            head.needs.remove(index);
-            head.links = links;
-        }
-        Ok(head)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use bytes::Bytes;
-
-    use super::*;
-    use crate::base::payload::{decode, encode};
-
-    #[test]
-    fn links_are_stored_as_a_need() {
-        let id = |name| CompactId::parse(name).expect("valid task ID");
-        let links = Links::new(vec![(9, id("t-07"))], vec![id("t-05")], "alert()");
-        let head =
-            TaskHead { attempt: 1, needs: vec!["sum()".into()], links, ..Default::default() };
-        let record = encode(&head, b"");
-        let stored: serde_json::Value = serde_json::from_slice(&record).expect("valid JSON");
-        let need = r#"workflow:{"outputs":[[9,"t-07"]],"after":["t-05"],"on_failure":"alert()"}"#;
-        assert_eq!(stored, serde_json::json!({ "attempt": 1, "needs": ["sum()", need] }));
-        assert_eq!(decode::<TaskHead>(&record).expect("valid record").0, head);
-    }
-
-    #[test]
-    fn unknown_link_remains_a_need() {
-        let record = r#"{"attempt":1,"needs":["workflow:{\"unless\":[\"t-1\"]}"]}"#;
-        let (head, _) = decode::<TaskHead>(&Bytes::from(format!("{record}\n"))).expect("a record");
-        assert!(head.links.is_empty() && head.needs.len() == 1);
     }
 }

@@ -1,9 +1,27 @@
-//! Matches the needs of a task against the abilities of a worker.
+//! The codec of the `needs` field, which stores a task's function, abilities, limit and links.
 //!
-//! Named functions use the same mechanism. A task named `resize` needs the ability `resize()`, and
-//! a worker with that function advertises the ability. As a result, a named task only reaches
-//! workers that have its function. This works even with masters and workers from releases that do
-//! not support named tasks.
+//! A worker only receives a task if it advertises every entry of that list. Later features are
+//! therefore stored as entries too, so that programs of earlier releases, which keep the list when
+//! they rewrite a record, leave such a task waiting instead of ignoring the feature:
+//!
+//! ```text
+//! resize()         the function, which a worker that has it advertises as an ability
+//! limit:{...}      a `KeyLimit` as JSON
+//! workflow:{...}   the `Links` as JSON
+//! ```
+//!
+//! A limit or a link that this release cannot enforce remains an entry that no worker advertises.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::StoredOptions;
+use super::key_limit::KeyLimit;
+use super::links::Links;
+
+const LIMIT_PREFIX: &str = "limit:";
+const LINKS_PREFIX: &str = "workflow:";
 
 /// The suffix that marks an ability as a function. An ability that consists only of this suffix
 /// stands for the function that runs unnamed tasks.
@@ -15,42 +33,174 @@ pub(crate) fn function_ability(name: &str) -> String {
     format!("{name}{FUNCTION_SUFFIX}")
 }
 
-/// Returns the function name in a task's needs, or an empty string if the task is unnamed.
-pub(crate) fn function_name(needs: &[String]) -> &str {
-    needs.iter().find_map(|need| need.strip_suffix(FUNCTION_SUFFIX)).unwrap_or_default()
-}
-
-/// Separates the names of functions from the other abilities or needs in a list.
+/// Separates the names of functions from the other abilities of a worker.
 pub(crate) fn split_functions(list: &[String]) -> (Vec<&str>, Vec<&str>) {
     let functions = list.iter().filter_map(|item| item.strip_suffix(FUNCTION_SUFFIX));
     let others = list.iter().filter(|item| !item.ends_with(FUNCTION_SUFFIX));
     (functions.collect(), others.map(String::as_str).collect())
 }
 
-/// Returns `true` if `abilities` includes the function that the task needs. A worker that declares
-/// no functions is assumed to handle unnamed tasks.
-pub(crate) fn has_function(abilities: &[String], needs: &[String]) -> bool {
-    let mut functions =
-        abilities.iter().filter_map(|item| item.strip_suffix(FUNCTION_SUFFIX)).peekable();
-    let name = function_name(needs);
-    (name.is_empty() && functions.peek().is_none()) || functions.any(|item| item == name)
+/// What a worker must advertise in order to run a task.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(from = "Vec<String>")]
+pub(crate) struct Needs {
+    entries: Vec<String>,
+    /// The position of the entry that names the function.
+    function: Option<usize>,
 }
 
-/// Returns `true` if a worker with these abilities can run a task with these needs.
-pub(crate) fn can_run(abilities: &[String], needs: &[String]) -> bool {
-    needs.iter().all(|need| abilities.contains(need)) && has_function(abilities, needs)
+impl Needs {
+    /// Returns the needs of a task with these abilities. An unnamed task has an empty `function`.
+    pub(crate) fn new(function: &str, abilities: &[String]) -> Needs {
+        let mut entries = abilities.to_vec();
+        entries.extend((!function.is_empty()).then(|| function_ability(function)));
+        entries.sort_unstable();
+        entries.dedup();
+        entries.into()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    /// Returns the name of the function, or an empty string if the task is unnamed.
+    pub(crate) fn function(&self) -> &str {
+        self.function.and_then(|at| self.entries[at].strip_suffix(FUNCTION_SUFFIX)).unwrap_or("")
+    }
+
+    /// Returns the abilities that the task requires besides its function.
+    pub(crate) fn abilities(&self) -> impl Iterator<Item = &str> {
+        let function = self.function.filter(|_| !self.function().is_empty());
+        let others = self.entries.iter().enumerate().filter(move |(at, _)| Some(*at) != function);
+        others.map(|(_, ability)| ability.as_str())
+    }
+
+    /// Returns the function and the abilities in the form in which a worker advertises them.
+    pub(crate) fn as_slice(&self) -> &[String] {
+        &self.entries
+    }
+
+    /// Returns `true` if `abilities` includes the function. A worker that declares no functions is
+    /// assumed to handle unnamed tasks.
+    pub(crate) fn function_is_in(&self, abilities: &[String]) -> bool {
+        let mut functions =
+            abilities.iter().filter_map(|item| item.strip_suffix(FUNCTION_SUFFIX)).peekable();
+        let name = self.function();
+        (name.is_empty() && functions.peek().is_none()) || functions.any(|item| item == name)
+    }
+
+    /// Returns `true` if a worker with these abilities can run the task.
+    pub(crate) fn are_met_by(&self, abilities: &[String]) -> bool {
+        self.entries.iter().all(|need| abilities.contains(need)) && self.function_is_in(abilities)
+    }
+
+    /// Removes the first entry that `parse` accepts, and returns its value.
+    fn take<T>(&mut self, parse: impl Fn(&str) -> Option<T>) -> Option<T> {
+        let (at, value) =
+            self.entries.iter().enumerate().find_map(|(at, entry)| Some((at, parse(entry)?)))?;
+        self.entries.remove(at);
+        *self = std::mem::take(&mut self.entries).into();
+        Some(value)
+    }
+}
+
+impl From<Vec<String>> for Needs {
+    fn from(entries: Vec<String>) -> Needs {
+        let function = entries.iter().position(|entry| entry.ends_with(FUNCTION_SUFFIX));
+        Needs { entries, function }
+    }
+}
+
+impl Serialize for Needs {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.entries.serialize(serializer)
+    }
+}
+
+fn parse_entry<'a, T: Deserialize<'a>>(prefix: &str, entry: &'a str) -> Option<T> {
+    serde_json::from_str(entry.strip_prefix(prefix).filter(|json| json.starts_with('{'))?).ok()
+}
+
+fn to_entry(prefix: &str, value: &impl Serialize) -> String {
+    // A struct of numbers and strings always serializes.
+    format!("{prefix}{}", serde_json::to_string(value).unwrap_or_default())
+}
+
+impl KeyLimit {
+    /// Parses an entry of a task's needs. Returns `None` if the entry is an ordinary ability.
+    pub fn from_need(need: &str) -> Option<KeyLimit> {
+        parse_entry(LIMIT_PREFIX, need)
+    }
+
+    pub(crate) fn to_need(&self) -> String {
+        to_entry(LIMIT_PREFIX, self)
+    }
+}
+
+impl Links {
+    /// Parses an entry of a task's needs. Returns `None` if the entry is an ordinary ability.
+    pub(crate) fn from_need(need: &str) -> Option<Links> {
+        parse_entry(LINKS_PREFIX, need)
+    }
+
+    fn to_need(&self) -> Option<String> {
+        (!self.is_empty()).then(|| to_entry(LINKS_PREFIX, self))
+    }
+
+    /// Returns the size of the links in a header, in bytes.
+    pub(crate) fn stored_len(&self) -> usize {
+        self.to_need().and_then(|need| serde_json::to_vec(&need).ok()).map_or(0, |json| json.len())
+    }
+
+    /// Returns `false` for most records without links, at less cost than decoding them.
+    pub(crate) fn may_be_in(record: &[u8]) -> bool {
+        let header = record.split(|byte| *byte == b'\n').next().unwrap_or_default();
+        str::from_utf8(header).is_ok_and(|header| header.contains(LINKS_PREFIX))
+    }
+}
+
+// `StoredOptions` derives inherent `serialize` and `deserialize` functions, which these wrap.
+impl Serialize for StoredOptions {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if self.limit.is_none() && self.links.is_empty() {
+            return StoredOptions::serialize(self, serializer);
+        }
+        let mut entries = self.needs.entries.clone();
+        for entry in self.limit.iter().map(|limit| limit.to_need()).chain(self.links.to_need()) {
+            entries.insert(entries.partition_point(|other| *other < entry), entry);
+        }
+        let stored = StoredOptions { needs: entries.into(), ..self.clone() };
+        StoredOptions::serialize(&stored, serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for StoredOptions {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<StoredOptions, D::Error> {
+        let mut options = StoredOptions::deserialize(deserializer)?;
+        let valid_limit = |entry: &str| KeyLimit::from_need(entry).filter(|it| it.check().is_ok());
+        options.limit = options.needs.take(valid_limit).map(Arc::new);
+        options.links = options.needs.take(Links::from_need).unwrap_or_default();
+        Ok(options)
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
+    use crate::tasks::record::TaskHead;
+    use crate::tasks::record::compact::CompactId;
+
+    fn list(all: &[&str]) -> Vec<String> {
+        all.iter().map(|item| (*item).to_owned()).collect()
+    }
 
     #[test]
     fn task_only_matches_workers_with_its_function() {
-        let list = |all: &[&str]| all.iter().map(|item| (*item).to_owned()).collect::<Vec<_>>();
-        let (plain, resize) = (list(&["gpu"]), list(&["gpu", "resize()"]));
-        assert_eq!((function_name(&plain), function_name(&resize)), ("", "resize"));
-        assert_eq!(function_ability("resize"), resize[1]);
+        let [plain, resize] = ["", "resize"].map(|name| Needs::new(name, &list(&["gpu"])));
+        assert_eq!((plain.function(), resize.function()), ("", "resize"));
+        assert_eq!(resize.abilities().collect::<Vec<_>>(), ["gpu"]);
         for (abilities, runs_plain, runs_resize) in [
             (&["gpu"][..], true, false),
             (&["gpu", "resize()"], false, true),
@@ -59,8 +209,39 @@ mod tests {
             (&["()", "resize()"], false, false),
         ] {
             let abilities = list(abilities);
-            let actual = (can_run(&abilities, &plain), can_run(&abilities, &resize));
+            let actual = (plain.are_met_by(&abilities), resize.are_met_by(&abilities));
             assert_eq!(actual, (runs_plain, runs_resize), "{abilities:?}");
+        }
+    }
+
+    #[test]
+    fn function_limit_and_links_are_stored_as_sorted_entries() {
+        let id = |name| CompactId::parse(name).expect("valid task ID");
+        let mut head = TaskHead { attempt: 1, ..TaskHead::default() };
+        let limit = KeyLimit { key: "a()".to_owned(), max_running: 3, ..KeyLimit::default() };
+        head.options.needs = Needs::new("sum", &list(&["gpu", "x86"]));
+        head.options.limit = Some(Arc::new(limit));
+        head.options.links = Links::new(vec![(9, id("t-07"))], vec![id("t-05")], "alert()");
+        let limit = r#"limit:{"key":"a()","max_running":3}"#;
+        let links = r#"workflow:{"outputs":[[9,"t-07"]],"after":["t-05"],"on_failure":"alert()"}"#;
+        let stored = json!({ "attempt": 1, "needs": ["gpu", limit, "sum()", links, "x86"] });
+        assert_eq!(serde_json::to_value(&head).expect("valid JSON"), stored);
+        assert_eq!(serde_json::from_value::<TaskHead>(stored).expect("valid header"), head);
+    }
+
+    #[test]
+    fn entry_that_cannot_be_enforced_remains_a_need() {
+        for entry in [
+            "limit:gpu",
+            r#"limit:["a",1,0,0]"#,
+            r#"limit:{"key":"a","max_starts":1}"#,
+            r#"limit:{"key":"a","max_running":1,"max_bytes":2}"#,
+            r#"workflow:{"unless":["t-1"]}"#,
+        ] {
+            let stored = json!({ "attempt": 1, "needs": [entry] });
+            let options = serde_json::from_value::<TaskHead>(stored).expect("valid header").options;
+            assert_eq!(options.needs.as_slice(), [entry]);
+            assert!(options.limit.is_none() && options.links.is_empty(), "{entry}");
         }
     }
 }

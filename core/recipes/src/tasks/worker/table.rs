@@ -25,8 +25,6 @@ use crate::base::failpoint::{Failpoint, is_planted};
 use crate::tasks::model::offers::OFFER_TIMEOUT;
 use crate::tasks::operations::settlement::{HeldTask, Settlement};
 use crate::tasks::record::TaskId;
-use crate::tasks::record::key_limit::KeyLimit;
-use crate::tasks::record::needs::function_name;
 use crate::tasks::worker::assignment::Assignment;
 use crate::tasks::worker::prefetch::{Prefetch, TICK};
 use crate::tasks::worker::slots::{AssignmentKey, Slots};
@@ -99,7 +97,7 @@ impl Entry {
     fn assignment(&self) -> Assignment {
         let HeldTask { task, head, payload, czxid, .. } = &*self.held_task;
         let payload = if let Inputs::Ready(Some(it)) = &self.inputs { it } else { payload };
-        let (task, payload, name) = (task.clone(), payload.clone(), function_name(&head.needs));
+        let (task, payload, name) = (task.clone(), payload.clone(), head.options.needs.function());
         Assignment { task, payload, attempt: head.attempt, token: *czxid, name: name.to_owned() }
     }
 }
@@ -215,7 +213,7 @@ impl TaskTable {
     /// Sets the `alone` flag of a task, which its settlement then stores.
     pub(crate) fn mark_alone(&mut self, task: &TaskId, token: Option<i64>) {
         if let Some(entry) = self.entries.get_mut(task).filter(|entry| entry.is_open(token)) {
-            Arc::make_mut(&mut entry.held_task).head.alone = true;
+            Arc::make_mut(&mut entry.held_task).head.scheduling.alone = true;
         }
     }
 
@@ -303,7 +301,7 @@ impl TaskTable {
         self.refuse(task);
         let entry = self.entries.remove(task)?;
         let Stage::Running = entry.stage else { return None };
-        let limit_key = KeyLimit::find(&entry.held_task.head.needs).map(|limit| limit.key);
+        let limit_key = entry.held_task.head.options.limit.as_ref().map(|it| it.key.clone());
         let is_hidden = is_planted(&entry.client, Failpoint::HideRevokedHandlers);
         self.slots.revoke(&entry.key(), limit_key.filter(|_| !is_hidden), Instant::now());
         if is_planted(&entry.client, Failpoint::FreeRevokedSlot) {
@@ -443,7 +441,7 @@ impl TaskTable {
         let entry = self.entries.get_mut(task)?;
         entry.settling = true;
         let is_running = matches!(entry.stage, Stage::Running);
-        Arc::make_mut(&mut entry.held_task).head.unstarted = !is_running;
+        Arc::make_mut(&mut entry.held_task).head.scheduling.unstarted = !is_running;
         Some((entry.held_task.clone(), entry.client.clone()))
     }
 

@@ -236,7 +236,7 @@ impl Worker {
     /// [`Worker::release`], so that the task does not lose an attempt.
     #[doc(hidden)]
     pub fn delivery_timeout(&self, held: &impl TaskRef) -> Duration {
-        let limits = self.inspect(held, |held_task, _| held_task.head.limits);
+        let limits = self.inspect(held, |held_task, _| held_task.head.options.limits);
         limits.map_or(OFFER_TIMEOUT, delivery_timeout)
     }
 

@@ -188,7 +188,7 @@ pub(crate) async fn metrics(arguments: &ReportArgs) -> Result<u8, Failure> {
     arguments.queue.run(work).await
 }
 
-fn json(QueueReport { metrics, delayed, .. }: &QueueReport) -> String {
+fn json(QueueReport { metrics, due, delayed, blocked, running, .. }: &QueueReport) -> String {
     let latency = |latency: &Latency| {
         serde_json::json!({
             "count": latency.count,
@@ -200,7 +200,10 @@ fn json(QueueReport { metrics, delayed, .. }: &QueueReport) -> String {
     };
     let line = serde_json::json!({
         "waiting": metrics.counts.waiting,
+        "due": due,
         "delayed": delayed,
+        "blocked": blocked,
+        "running": running,
         "assigned": metrics.counts.assigned,
         "done": metrics.counts.done,
         "dead": metrics.counts.dead,
@@ -215,7 +218,7 @@ fn json(QueueReport { metrics, delayed, .. }: &QueueReport) -> String {
     format!("{line}\n")
 }
 
-fn table(QueueReport { metrics, delayed, .. }: &QueueReport) -> String {
+fn table(QueueReport { metrics, due, delayed, blocked, running, .. }: &QueueReport) -> String {
     let latency = |latency: &Latency| match latency.count {
         0 => "nothing known".to_owned(),
         count => format!(
@@ -225,7 +228,8 @@ fn table(QueueReport { metrics, delayed, .. }: &QueueReport) -> String {
     };
     let oldest = metrics.oldest_waiting_ms.map_or("none".to_owned(), |age| format!("{age} ms"));
     format!(
-        "{}paused    {}\ndelayed   {delayed}\noldest    {oldest}\nwaited    {}\nworked    {}\n\
+        "{}paused    {}\ndue       {due}\ndelayed   {delayed}\nblocked   {blocked}\n\
+         running   {running}\noldest    {oldest}\nwaited    {}\nworked    {}\n\
          size      {} bytes of results, {} of dead letters\n",
         format_counts(&metrics.counts, false),
         if metrics.is_paused { "yes" } else { "no" },

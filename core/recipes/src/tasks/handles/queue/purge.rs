@@ -19,10 +19,10 @@ use crate::base::session::{ErrorClass, after_partial_write, classify};
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::{FULL_PAGE, Listing};
+use crate::tasks::model::task::TaskState;
 use crate::tasks::operations::dead_letter::delete_progress;
 use crate::tasks::operations::settlement::batcher::Batcher;
-use crate::tasks::operations::status::TaskState;
-use crate::tasks::record::needs::function_name;
+use crate::tasks::record::needs::Needs;
 use crate::tasks::record::{KeyHead, TaskId};
 
 /// The maximum number of tasks that are read or deleted concurrently.
@@ -104,7 +104,7 @@ struct PurgedHead {
     /// The name in a result.
     name: String,
     /// The needs of an unfinished task, which include its name.
-    needs: Vec<String>,
+    needs: Needs,
     progress: bool,
     /// The task in a dead letter.
     task: Option<Box<PurgedHead>>,
@@ -195,7 +195,7 @@ impl Purge<'_> {
         let Some((data, stat)) = none_if_missing(client.get(path).await)? else { return Ok(None) };
         let outer = decode::<PurgedHead>(&data).map(|(head, _)| head).unwrap_or_default();
         let head = outer.task.as_deref().unwrap_or(&outer);
-        let name = if head.name.is_empty() { function_name(&head.needs) } else { &head.name };
+        let name = if head.name.is_empty() { head.needs.function() } else { &head.name };
         if self.options.names.as_ref().is_some_and(|names| names.iter().all(|it| it != name)) {
             return Ok(None);
         }

@@ -18,7 +18,6 @@ use crate::tasks::handles::schedules::{MAX_IN_FLIGHT, Schedules};
 use crate::tasks::model::schedule::definition::{Overlap, Schedule, ScheduleDefinition};
 use crate::tasks::model::schedule::record::ScheduleRecord;
 use crate::tasks::operations::clock::now;
-use crate::tasks::record::needs::function_name;
 
 /// A declared schedule as a struct, with the same JSON form as [`ScheduleDefinition`]. See
 /// [`Schedules::declare`].
@@ -198,7 +197,7 @@ impl Schedules {
     ) -> Result<Option<(ScheduleRecord, i32)>, Error> {
         let found = none_if_unreadable(self.read(path).await)?.flatten();
         let Some((Ok(record), version)) = found else { return Ok(None) };
-        let task = function_name(&record.head.task.needs);
+        let task = record.head.task.options.needs.function();
         let is_own = record.is_declared() && tasks.iter().any(|own| own == task);
         Ok(is_own.then_some((record, version)))
     }
@@ -210,7 +209,7 @@ impl Schedules {
             if let Some((record, version)) = self.read_declared(&path, tasks).await?
                 && none_if_missing(self.client.delete(&path, version).await)?.is_some()
             {
-                let task = function_name(&record.head.task.needs);
+                let task = record.head.task.options.needs.function();
                 tracing::info!(name, task, "removed a schedule that the worker does not declare");
             }
             Ok(())

@@ -15,6 +15,7 @@ use super::{
 use crate::base::packed_map::PackedMap;
 use crate::tasks::record::compact::{CompactId, Moment};
 use crate::tasks::record::key_limit::KeyLimit;
+use crate::tasks::record::needs::Needs;
 
 /// The maximum number of one queue's tasks that are in the lanes at once. This bounds the work when
 /// the key's room changes.
@@ -29,7 +30,7 @@ type Moves = BTreeMap<CompactId, bool>;
 /// different ranks in the two.
 #[derive(Debug, Default)]
 struct KeyQueue {
-    needs: Vec<String>,
+    needs: Needs,
     admitted: PackedMap<Rank, Arc<KeyLimit>>,
     held: PackedMap<Rank, Arc<KeyLimit>>,
     /// All tasks of the queue, ordered by the time at which they started waiting.

@@ -10,9 +10,8 @@ use std::sync::Arc;
 use super::{Ready, size};
 use crate::base::packed_map::PackedMap;
 use crate::tasks::model::isolation::TaskKind;
-use crate::tasks::record::TaskHead;
 use crate::tasks::record::compact::{CompactId, Moment};
-use crate::tasks::record::needs::can_run;
+use crate::tasks::record::needs::Needs;
 
 /// The sort key of a due task. The task with the smallest rank is assigned first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,19 +43,27 @@ const RETRY_LOOKAHEAD: usize = 32;
 /// because every pass visits every lane.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LaneKey {
-    pub(crate) needs: Vec<String>,
+    pub(crate) needs: Needs,
+    /// Whether the tasks have a limit that the owner of the backlog cannot enforce.
+    pub(super) needs_master: bool,
     pub(crate) kind: TaskKind,
     /// Whether the tasks have links to other tasks, which workers of earlier releases would ignore.
     pub(crate) is_linked: bool,
 }
 
 impl LaneKey {
-    pub(super) fn of(head: &TaskHead) -> LaneId {
+    pub(super) fn of(Ready { head, limit, .. }: &Ready) -> LaneId {
         Arc::new(LaneKey {
-            needs: head.needs.clone(),
+            needs: head.options.needs.clone(),
+            needs_master: head.options.limit.is_some() && limit.is_none(),
             kind: TaskKind::of(head),
-            is_linked: !head.links.is_empty(),
+            is_linked: !head.options.links.is_empty(),
         })
+    }
+
+    /// Returns `true` if a worker with these abilities may receive the lane's tasks.
+    pub(crate) fn accepts(&self, abilities: &[String]) -> bool {
+        !self.needs_master && self.needs.are_met_by(abilities)
     }
 
     /// Returns `true` if the lane's tasks may avoid some workers.
@@ -156,7 +163,7 @@ pub(super) struct Lanes {
 }
 
 fn is_runnable<'a>(lane: &LaneId, abilities: impl IntoIterator<Item = &'a Vec<String>>) -> bool {
-    abilities.into_iter().any(|abilities| can_run(abilities, &lane.needs))
+    abilities.into_iter().any(|abilities| lane.accepts(abilities))
 }
 
 impl Lanes {

@@ -21,8 +21,7 @@ pub(crate) struct Ready {
     pub(crate) task: TaskId,
     pub(crate) generation: u64,
     pub(crate) head: Box<TaskHead>,
-    /// The limit that a master has taken out of `head.needs` in order to enforce it. Without a
-    /// master, the limit stays there as a need that no worker meets.
+    /// The task's limit, if the owner of the backlog enforces it. Only a master does.
     pub(crate) limit: Option<Arc<KeyLimit>>,
     pub(crate) payload: Bytes,
     pub(crate) version: i32,
@@ -40,9 +39,14 @@ pub(crate) struct Ready {
 
 /// Returns the estimated size of a record, in bytes.
 pub(super) fn size(ready: &Ready) -> usize {
-    let last = ready.head.last.as_ref().map_or(0, |last| last.reason.len() + last.trace.len());
-    let metadata = ready.head.metadata.iter().map(|(name, value)| name.len() + value.len());
-    ready.payload.len() + ready.head.links.memory() + last + metadata.sum::<usize>() + HEADER_BYTES
+    let last =
+        ready.head.history.last.as_ref().map_or(0, |last| last.reason.len() + last.trace.len());
+    let metadata = ready.head.options.metadata.iter().map(|(name, value)| name.len() + value.len());
+    ready.payload.len()
+        + ready.head.options.links.memory()
+        + last
+        + metadata.sum::<usize>()
+        + HEADER_BYTES
 }
 
 /// Decodes a waiting task that has just been read. If the data is not a task record, the error
@@ -55,8 +59,8 @@ pub(crate) fn decode_ready(
     stat: &Stat,
 ) -> Result<Ready, String> {
     let (mut head, payload) = decode::<TaskHead>(data)?;
-    if head.submitted == 0 {
-        head.submitted = stat.ctime;
+    if head.history.submitted == 0 {
+        head.history.submitted = stat.ctime;
     }
     let now = now(client);
     let span = |ms: i64| Duration::from_millis(u64::try_from(ms).unwrap_or(0));
@@ -66,7 +70,7 @@ pub(crate) fn decode_ready(
     let age = span(now.saturating_sub(stat.ctime.max(due_ms)));
     // Measure the wait from the task's submission. This way, the waiting time is not reset when a
     // worker returns the task to the queue.
-    let waited = span(now.saturating_sub(head.submitted.max(due_ms)));
+    let waited = span(now.saturating_sub(head.history.submitted.max(due_ms)));
     let (task, head, version) = (task.clone(), Box::new(head), stat.version);
     Ok(Ready {
         task,

@@ -94,7 +94,7 @@ impl Metadata {
             _ => (now.into(), ready.due_in),
         };
         let due = (!wait.is_zero()).then(|| from.plus(wait));
-        let limit = Duration::from_millis(ready.head.limits.start);
+        let limit = Duration::from_millis(ready.head.options.limits.start);
         // Limit the age before subtracting it from `now`. Otherwise, the result could precede the
         // start of the monotonic clock. The limit is the longest duration that affects scheduling.
         let ago = |age: Duration| {
@@ -110,7 +110,7 @@ impl Metadata {
             expires: if limit.is_zero() { Moment::NEVER } else { queued.plus(limit) },
             generation,
             version: ready.version,
-            priority: ready.head.priority,
+            priority: ready.head.options.priority,
             size_units: 0,
             is_promoted: false,
         }
@@ -166,7 +166,7 @@ pub(super) struct Profiles(BTreeSet<Arc<Profile>>);
 
 impl Profiles {
     pub(super) fn acquire(&mut self, ready: &Ready) -> Arc<Profile> {
-        let profile = Profile { lane: LaneKey::of(&ready.head), limit: ready.limit.clone() };
+        let profile = Profile { lane: LaneKey::of(ready), limit: ready.limit.clone() };
         self.0.get(&profile).cloned().unwrap_or_else(|| {
             let profile = Arc::new(profile);
             self.0.insert(Arc::clone(&profile));

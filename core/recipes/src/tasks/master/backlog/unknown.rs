@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::Backlog;
-use crate::tasks::record::needs::{function_ability, function_name};
+use crate::tasks::record::needs::function_ability;
 
 /// The time between two checks. A function is reported if it is missing in two checks in a row,
 /// which gives its worker time to start.
@@ -42,7 +42,7 @@ impl UnknownFunctions {
             let ability = function_ability(name);
             !name.is_empty() && !abilities.iter().any(|list| list.contains(&ability))
         };
-        let names = lanes.keys().map(|lane| function_name(&lane.needs)).filter(is_missing);
+        let names = lanes.keys().map(|lane| lane.needs.function()).filter(is_missing);
         let before = std::mem::replace(&mut self.missing, names.map(str::to_owned).collect());
         self.next_check = Some(now + CHECK_INTERVAL);
         let is_new = |name: &&String| {
@@ -64,9 +64,10 @@ mod tests {
     fn function_is_reported_once_if_it_stays_unknown() {
         let (mut backlog, mut unknown) = (Backlog::new(16, 1_024, 0), UnknownFunctions::default());
         for needs in [&["typo()"][..], &["late()"], &["add()", "gpu"]] {
-            let needs = needs.iter().map(|need| (*need).to_owned()).collect();
+            let needs = needs.iter().map(|need| (*need).to_owned()).collect::<Vec<_>>().into();
             backlog.lanes.entry(&Arc::new(LaneKey {
                 needs,
+                needs_master: false,
                 kind: TaskKind::New,
                 is_linked: false,
             }));

@@ -175,7 +175,7 @@ impl Scheduler {
         self.workers.reservations.remove(lane);
         let Some(state) = self.workers.states.get_mut(&worker) else { return };
         let Some(mut ready) = self.backlog.take(lane, position) else { return };
-        ready.head.offer = state.head.as_ref().is_some_and(|head| head.records_starts);
+        ready.head.scheduling.offer = state.head.as_ref().is_some_and(|head| head.records_starts);
         let terms = AssignmentTerms::from(&*ready.head);
         state.suspects.insert(&ready.task, terms.suspicion, self.now);
         state.pending.insert(ready.task.clone(), terms);

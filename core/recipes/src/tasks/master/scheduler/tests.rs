@@ -277,7 +277,7 @@ fn priority_takes_precedence_over_age() {
     let mut scheduler = scheduler(&[("a", 9)], 0);
     scheduler.is_paused = true;
     for (n, priority) in [(1, 0), (2, 5), (3, -1), (4, 5)] {
-        scheduler.submit(n, |ready| ready.head.priority = priority);
+        scheduler.submit(n, |ready| ready.head.options.priority = priority);
     }
     assert!(scheduler.assigned().is_empty(), "a paused queue should assign no tasks");
     scheduler.on_event(QueueNode::Paused, EventKind::Deleted, &mut Vec::new());
@@ -310,7 +310,7 @@ fn delayed_task_is_not_assigned_until_due() {
 #[test]
 fn task_without_eligible_worker_does_not_block_others() {
     let mut scheduler = scheduler(&[("a", 9)], 0);
-    scheduler.submit(1, |ready| ready.head.needs = vec!["gpu".into()]);
+    scheduler.submit(1, |ready| ready.head.options.needs = vec!["gpu".to_owned()].into());
     scheduler.submit(2, |_| {});
     assert_eq!(scheduler.assigned(), [2]);
     let abilities = vec!["cpu".into(), "gpu".into()];
@@ -325,9 +325,9 @@ fn task_without_eligible_worker_does_not_block_others() {
 fn task_expires_at_its_start_deadline() {
     let mut scheduler = scheduler(&[], 0);
     let start = scheduler.now;
-    scheduler.submit(1, |ready| ready.head.limits.start = 2_000);
+    scheduler.submit(1, |ready| ready.head.options.limits.start = 2_000);
     scheduler.submit(2, |ready| {
-        ready.head.limits.start = 2_000;
+        ready.head.options.limits.start = 2_000;
         ready.due_in = Duration::from_secs(2);
     });
     let mut out = Vec::new();
@@ -380,12 +380,12 @@ fn low_priority_task_does_not_starve() {
     let mut scheduler = scheduler(&[("a", 1)], 0);
     scheduler.is_paused = true;
     // The oldest task has no eligible worker, and must not block other promotions.
-    scheduler.submit(1, |ready| ready.head.needs = vec!["gpu".into()]);
+    scheduler.submit(1, |ready| ready.head.options.needs = vec!["gpu".to_owned()].into());
     scheduler.submit(2, |_| {});
     let mut last = 2;
     let mut higher = |scheduler: &mut Scheduler| {
         last += 1;
-        scheduler.submit(last, |ready| ready.head.priority = 9);
+        scheduler.submit(last, |ready| ready.head.options.priority = 9);
     };
     assert_eq!(
         assignments_until(&mut scheduler, 2, &mut higher),
@@ -414,7 +414,7 @@ fn declined_promoted_task_does_not_block_its_lane() {
     let mut scheduler = scheduler(&[("a", 100)], 0);
     scheduler.is_paused = true;
     scheduler.submit(1, |ready| ready.payload = Bytes::from_static(&[0; 100]));
-    (2..=60).for_each(|n| scheduler.submit(n, |ready| ready.head.priority = 9));
+    (2..=60).for_each(|n| scheduler.submit(n, |ready| ready.head.options.priority = 9));
     scheduler.is_paused = false;
     scheduler.set_now(scheduler.now + Duration::from_secs(11));
     let mut out = Vec::new();
@@ -444,7 +444,7 @@ fn rejected_assignment_is_retried_after_other_tasks() {
 fn previous_worker_is_chosen_only_as_last_resort() {
     let mut scheduler = scheduler(&[("a", 1), ("b", 1)], 0);
     scheduler.is_paused = true;
-    (1..=2).for_each(|n| scheduler.submit(n, |ready| ready.head.from = "a".into()));
+    (1..=2).for_each(|n| scheduler.submit(n, |ready| ready.head.scheduling.from = "a".into()));
     scheduler.is_paused = false;
     let workers: Vec<String> = scheduler.assignments().into_iter().map(|item| item.1).collect();
     assert_eq!(workers, ["b", "a"]);
@@ -455,7 +455,7 @@ fn missed_heartbeat_reclaims_task_unless_progress_arrives() {
     let mut scheduler = scheduler(&[("a", 9)], 0);
     let start = scheduler.now;
     let mut out = Vec::new();
-    scheduler.submit(1, |ready| ready.head.limits.beat = 1_000);
+    scheduler.submit(1, |ready| ready.head.options.limits.beat = 1_000);
     for (_, worker, ready) in scheduler.assignments() {
         scheduler.on_event(
             QueueNode::Assignment(worker.clone(), task(1)),
@@ -524,7 +524,7 @@ fn large_tasks_keep_their_order_after_cache_eviction() {
         scheduler.submit(n, |ready| ready.payload = large.clone());
     }
     scheduler.submit(9, |ready| {
-        ready.head.priority = 1;
+        ready.head.options.priority = 1;
         ready.payload = large.clone();
     });
     scheduler.on_event(QueueNode::Worker("a".into()), EventKind::Created, &mut Vec::new());
@@ -540,7 +540,7 @@ fn large_tasks_keep_their_order_after_cache_eviction() {
                 Action::Fetch(tasks) => {
                     for (task, generation) in tasks {
                         let mut item = ready(task.sequence() as u32, generation);
-                        item.head.priority = i32::from(item.task == self::task(9));
+                        item.head.options.priority = i32::from(item.task == self::task(9));
                         item.payload = large.clone();
                         scheduler.on_task_read(&task, generation, Some(item));
                     }

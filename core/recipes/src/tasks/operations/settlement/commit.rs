@@ -97,7 +97,7 @@ pub(crate) async fn expire_waiting_task(
         payload: &payload,
         worker: "",
         cause: Cause::Deadline,
-        reason: &format!("no worker took it within {} ms", head.limits.start),
+        reason: &format!("no worker took it within {} ms", head.options.limits.start),
         trace: last_trace(&head),
         by: String::new(),
         now_ms: now(client),

@@ -13,8 +13,7 @@ use super::{ClaimStatus, HeldTask, Settlement, commit_settlement};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::encode;
 use crate::base::retry::Backoff;
-use crate::tasks::record::TaskHead;
-use crate::tasks::record::needs::function_name;
+use crate::tasks::record::Scheduling;
 
 impl HeldTask {
     /// Settles the assignment like [`HeldTask::settle`], and repeats a write that a quota, the
@@ -44,8 +43,8 @@ impl HeldTask {
 
     fn is_worth_repeating(&self, settlement: &Settlement, error: &Error) -> bool {
         // Released programs rely on `NO_AUTH` for the result of an unnamed task, and fail the task.
-        let reports_denial =
-            matches!(settlement, Settlement::Done(_)) && function_name(&self.head.needs).is_empty();
+        let reports_denial = matches!(settlement, Settlement::Done(_))
+            && self.head.options.needs.function().is_empty();
         error.is(QuotaExceeded) || (error.is(NoAuth) && !reports_denial)
     }
 
@@ -103,8 +102,9 @@ impl HeldTask {
         if is_planted(client, Failpoint::HideEndedAttempt) {
             return true;
         }
-        let head =
-            TaskHead { progress: state.progress, offer: false, ended: true, ..self.head.clone() };
+        let mut head = self.head.clone();
+        let Scheduling { progress, offer, ended, .. } = &mut head.scheduling;
+        (*progress, *offer, *ended) = (state.progress, false, true);
         let written = client.set(&self.path(), encode(&head, &self.payload), state.version).await;
         written.map(|stat| state.version = stat.version).is_ok()
     }

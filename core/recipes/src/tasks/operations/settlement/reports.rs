@@ -186,7 +186,8 @@ impl HeldTask {
         let claim = if state.progress {
             MultiOp::Check { path, version }
         } else {
-            let head = TaskHead { progress: true, ..self.head.clone() };
+            let mut head = self.head.clone();
+            head.scheduling.progress = true;
             MultiOp::SetData { path, data: Some(encode(&head, &self.payload)), version }
         };
         let (attempt, worker) = (self.head.attempt, self.worker.clone());
@@ -221,7 +222,7 @@ impl HeldTask {
             return Err(self.claim_lost_error());
         };
         state.version = stat.version;
-        state.progress = decode::<TaskHead>(&data).is_ok_and(|(head, _)| head.progress);
+        state.progress = decode::<TaskHead>(&data).is_ok_and(|(head, _)| head.scheduling.progress);
         Ok(report.is_some())
     }
 }

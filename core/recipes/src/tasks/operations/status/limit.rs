@@ -3,43 +3,26 @@
 use futures::future::join_all;
 use pinfold_client::{Client, Error};
 
-use super::MAX_WORKERS_READ;
 use crate::base::payload::decode;
 use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::Layout;
+use crate::tasks::model::waiting::{
+    LimitUsage, MAX_ASSIGNMENTS_READ, MAX_WORKERS_READ, RegisteredWorker,
+};
 use crate::tasks::operations::clock::now;
+use crate::tasks::record::TaskHead;
 use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::window::WindowRecord;
-use crate::tasks::record::{TaskHead, WorkerHead};
 
-/// The maximum number of assignments that are read in total, and at once.
-pub(crate) const MAX_ASSIGNMENTS_READ: usize = 4_096;
+/// The number of assignments that are read at once.
 const ASSIGNMENTS_PER_BATCH: usize = 32;
-
-/// The tasks and starts that count against the limit of a key.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct LimitUsage {
-    /// The number of assigned tasks and lingering handlers. Counting may stop at the limit.
-    pub(crate) running: u32,
-    /// The number of starts within the limit's period.
-    pub(crate) starts: u32,
-}
-
-impl LimitUsage {
-    /// Returns why a task with `limit` has to wait, or `None` if the limit has room.
-    pub(crate) fn explain(self, limit: &KeyLimit) -> Option<String> {
-        let is_reached = |used: u32, max: u32| max > 0 && used >= max;
-        (is_reached(self.running, limit.max_running) || is_reached(self.starts, limit.max_starts))
-            .then(|| format!("the task waits for its limit of {limit}"))
-    }
-}
 
 /// Reads the usage of a limit's key. `workers` holds the registrations of the live workers.
 pub(super) async fn read_usage(
     client: &Client,
     layout: &Layout,
     limit: &KeyLimit,
-    workers: &[WorkerHead],
+    workers: &[RegisteredWorker],
 ) -> Result<LimitUsage, Error> {
     let mut usage = LimitUsage::default();
     if limit.max_starts > 0
@@ -52,7 +35,7 @@ pub(super) async fn read_usage(
     if limit.max_running == 0 {
         return Ok(usage);
     }
-    for key in workers.iter().flat_map(|worker| &worker.lingering) {
+    for key in workers.iter().flat_map(|worker| &worker.head.lingering) {
         usage.running += u32::from(*key == limit.key);
     }
     for paths in list_assignments(client, layout).await?.chunks(ASSIGNMENTS_PER_BATCH) {
@@ -61,7 +44,7 @@ pub(super) async fn read_usage(
         }
         for read in join_all(paths.iter().map(|path| client.get(path))).await {
             let record = none_if_unreadable(read)?.and_then(|(data, _)| decode(&data).ok());
-            let other = record.and_then(|(head, _): (TaskHead, _)| KeyLimit::find(&head.needs));
+            let other = record.and_then(|(head, _): (TaskHead, _)| head.options.limit);
             usage.running += u32::from(other.is_some_and(|other| other.key == limit.key));
         }
     }

@@ -108,7 +108,8 @@ pub(super) fn explain_refusal(error: Error, layout: &Layout) -> Error {
         .with_op_index(error.op_index())
 }
 
-/// Returns the number of waiting tasks, including delayed ones. The request is sent at once.
+/// Returns the number of waiting tasks, including delayed and blocked ones. The request is sent at
+/// once.
 fn count_waiting(
     client: &Client,
     layout: &Layout,

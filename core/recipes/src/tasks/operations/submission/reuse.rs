@@ -45,7 +45,7 @@ impl Duplicate<'_> {
     /// Reads the key and its task, and decides how to continue.
     pub(super) async fn resolve(&self) -> Result<Resolution, Error> {
         let &Duplicate { client, layout, head, policy, .. } = self;
-        let key = Key { path: layout.key(&head.key), id: head.id.clone() };
+        let key = Key { path: layout.key(&head.options.key), id: head.id.clone() };
         let Some((task, version)) = holder_of(client, layout, &key.path).await? else {
             return Ok(Resolution::Unused);
         };
@@ -87,16 +87,17 @@ impl Duplicate<'_> {
         Ok(match found {
             // The znode stays, because a new one could have the version that a master expects.
             Location::Waiting(data, stat) => first_attempt(data).map(|old| {
-                let data = Some(encode(&self.head_in(stat, old.turn), payload));
+                let data = Some(encode(&self.head_in(stat, old.scheduling.turn), payload));
                 vec![MultiOp::SetData { path: layout.task(task), data, version: stat.version }]
             }),
             Location::Assigned { worker, data, stat } => {
-                let Some(old) = first_attempt(data).filter(|old| old.offer) else {
+                let Some(old) = first_attempt(data).filter(|old| old.scheduling.offer) else {
                     return Ok(None);
                 };
                 let (starts, version) = StartRecord::read(client, layout, worker).await?;
                 (!starts.covers(task, stat.czxid)).then(|| {
-                    let head = TaskHead { turn: old.turn, ..self.head.clone() };
+                    let mut head = self.head.clone();
+                    head.scheduling.turn = old.scheduling.turn;
                     let mut ops = vec![
                         MultiOp::Check { path: layout.assignments(worker), version },
                         MultiOp::delete(layout.assignment(worker, task), stat.version),
@@ -111,16 +112,20 @@ impl Duplicate<'_> {
 
     /// Returns the new header for an existing znode, from whose creation a delay counts.
     fn head_in(&self, stat: &Stat, turn: u32) -> TaskHead {
-        let delay = match self.head.delay {
+        let delay = match self.head.scheduling.delay {
             0 => 0,
-            delay => delay.max(self.head.not_before.saturating_sub(stat.ctime).max(0) as u64),
+            delay => {
+                delay.max(self.head.scheduling.not_before.saturating_sub(stat.ctime).max(0) as u64)
+            }
         };
-        TaskHead { turn, delay, ..self.head.clone() }
+        let mut head = self.head.clone();
+        (head.scheduling.turn, head.scheduling.delay) = (turn, delay);
+        head
     }
 }
 
 fn is_first_attempt(head: &TaskHead) -> bool {
-    head.attempt == 1 && head.links.forward().is_none()
+    head.attempt == 1 && head.options.links.forward().is_none()
 }
 
 /// Returns `true` if a multi failed because a znode has changed since it was read.

@@ -7,7 +7,6 @@ use tokio::time::Instant;
 
 use super::{Stage, TaskTable};
 use crate::tasks::operations::settlement::{HeldTask, Settlement};
-use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::{TaskHead, TaskId};
 
 impl TaskTable {
@@ -23,7 +22,7 @@ impl TaskTable {
             let Some(entry) = self.entries.get_mut(&task) else { continue };
             let Some(settlement) = settle(&entry.held_task.head) else { continue };
             entry.stage = Stage::Interrupted(Box::new(settlement));
-            let limit_key = KeyLimit::find(&entry.held_task.head.needs).map(|limit| limit.key);
+            let limit_key = entry.held_task.head.options.limit.as_ref().map(|it| it.key.clone());
             self.slots.revoke(&entry.key(), limit_key, Instant::now());
             self.interrupted.insert(entry.key());
             interrupted.push((task, entry.held_task.czxid));
@@ -45,7 +44,7 @@ impl TaskTable {
                 && let Stage::Interrupted(settlement) = &entry.stage
             {
                 entry.settling = true;
-                Arc::make_mut(&mut entry.held_task).head.unstarted = false;
+                Arc::make_mut(&mut entry.held_task).head.scheduling.unstarted = false;
                 let settlement = Settlement::clone(settlement);
                 return Some((Arc::clone(&entry.held_task), entry.client.clone(), settlement));
             }

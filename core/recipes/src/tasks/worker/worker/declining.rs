@@ -17,8 +17,6 @@ use crate::base::payload::max_payload;
 use crate::base::retry::retry_on_disconnect;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::operations::settlement::{Failure, HeldTask, Misfit, Settlement};
-use crate::tasks::record::key_limit::KeyLimit;
-use crate::tasks::record::needs::can_run;
 use crate::tasks::record::{WorkerHead, worker_head};
 use crate::tasks::worker::assignment::TaskRef;
 
@@ -51,11 +49,13 @@ impl Worker {
         };
         let search = retry_on_disconnect(&client, || find_untried_worker(&client, &task)).await;
         // A fallback contains the results of the task's inputs, so it may be too large to store.
-        let room = max_payload(&client).saturating_sub(task.head.links.stored_len());
+        let room = max_payload(&client).saturating_sub(task.head.options.links.stored_len());
         let fallback = fallback.filter(|it| !task.has_placeholders() || it.len() <= room);
         let (declined_by, payload, is_delayed) = match (search, fallback) {
-            (Ok(Some(all)), _) => (all, None, task.head.declined_by.contains_key(&self.id)),
-            (Err(error), _) if !error.is(NoAuth) => (task.head.declined_by.clone(), None, true),
+            (Ok(Some(all)), _) => (all, None, task.head.history.declined_by.contains_key(&self.id)),
+            (Err(error), _) if !error.is(NoAuth) => {
+                (task.head.history.declined_by.clone(), None, true)
+            }
             (_, Some(fallback)) => (BTreeMap::new(), Some(fallback), false),
             (_, None) => return self.fail(held, Failure::fatal(reason)).await.map(|()| false),
         };
@@ -75,14 +75,13 @@ async fn find_untried_worker(
     synced.await?;
     let mut workers = none_if_missing(listed.await)?.unwrap_or_default().0;
     workers.sort_unstable();
-    let mut declined_by = task.head.declined_by.clone();
+    let mut declined_by = task.head.history.declined_by.clone();
     declined_by.retain(|worker, _| workers.binary_search(worker).is_ok());
     declined_by.insert(task.worker.clone(), task.czxid);
     if serde_json::to_vec(&declined_by).is_ok_and(|json| json.len() > MAX_LIST_BYTES) {
         return Ok(None);
     }
-    let mut needs = task.head.needs.clone();
-    KeyLimit::take_from(&mut needs);
+    let needs = &task.head.options.needs;
     // The workers that have not declined come first, so the first batch usually ends the search.
     workers.sort_by_key(|worker| declined_by.contains_key(worker));
     for batch in workers.chunks(window(client, MAX_IN_FLIGHT)) {
@@ -92,7 +91,7 @@ async fn find_untried_worker(
             // A worker that has registered again under the same ID may run other code.
             let is_untried = declined_by.get(id).is_none_or(|token| *token < stat.czxid);
             let is_able = |it: WorkerHead| {
-                (it.links || task.head.links.is_empty()) && can_run(&it.abilities, &needs)
+                (it.links || task.head.options.links.is_empty()) && needs.are_met_by(&it.abilities)
             };
             if is_untried && worker_head(&data).is_some_and(is_able) {
                 declined_by.remove(id);

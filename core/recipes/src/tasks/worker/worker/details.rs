@@ -24,9 +24,9 @@ pub struct AttemptDetails {
 impl AttemptDetails {
     pub(crate) fn of(head: &TaskHead) -> AttemptDetails {
         AttemptDetails {
-            metadata: head.metadata.clone(),
-            max_attempts: head.max.unwrap_or(DEFAULT_MAX_ATTEMPTS),
-            submitted_at_ms: head.submitted,
+            metadata: head.options.metadata.clone(),
+            max_attempts: head.options.max.unwrap_or(DEFAULT_MAX_ATTEMPTS),
+            submitted_at_ms: head.history.submitted,
         }
     }
 }

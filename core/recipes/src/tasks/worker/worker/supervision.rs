@@ -11,7 +11,6 @@ use crate::base::guard::{deadline, is_alive, safety_margin};
 use crate::base::session::has_ended;
 use crate::tasks::model::offers::{OFFER_TIMEOUT, delivery_timeout};
 use crate::tasks::operations::settlement::{AttemptFailure, Settlement};
-use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::needs::function_ability;
 use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, TaskHead};
 use crate::tasks::worker::assignment::{TaskRef, WorkerOptions};
@@ -47,18 +46,20 @@ pub struct AttemptTerms {
 
 impl AttemptTerms {
     fn of(head: &TaskHead) -> AttemptTerms {
-        let was_overdue = head.last.as_ref().is_some_and(|last| last.cause == Cause::Deadline);
+        let was_overdue =
+            head.history.last.as_ref().is_some_and(|last| last.cause == Cause::Deadline);
         let is_last = head.is_last_attempt();
-        let is_suspect = head.alone || head.apart > 0 || was_overdue;
-        let limit = KeyLimit::find(&head.needs);
-        let has_slack = delivery_timeout(head.limits) == OFFER_TIMEOUT;
+        let is_suspect = head.scheduling.alone || head.scheduling.apart > 0 || was_overdue;
+        let limit = head.options.limit.as_ref();
+        let has_slack = delivery_timeout(head.options.limits) == OFFER_TIMEOUT;
         let duration = |ms| (ms > 0).then(|| Duration::from_millis(ms));
-        let waited_ms = head.started.saturating_sub(head.submitted.max(head.due));
+        let waited_ms =
+            head.history.started.saturating_sub(head.history.submitted.max(head.history.due));
         AttemptTerms {
-            time_limit: duration(head.limits.close),
-            heartbeat: duration(head.limits.beat),
+            time_limit: duration(head.options.limits.close),
+            heartbeat: duration(head.options.limits.beat),
             is_last,
-            runs_once: head.max == Some(1),
+            runs_once: head.options.max == Some(1),
             may_run_through_outage: may_run_through_outage(head),
             is_suspect,
             has_running_limit: limit.as_ref().is_some_and(|it| it.max_running > 0),

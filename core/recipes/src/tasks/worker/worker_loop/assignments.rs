@@ -27,7 +27,6 @@ use crate::tasks::operations::inputs::Unresolved;
 use crate::tasks::operations::locate::revocation_reason;
 use crate::tasks::operations::settlement::batcher::Batcher;
 use crate::tasks::operations::settlement::{HeldTask, Settlement, commit_settlement};
-use crate::tasks::record::needs::has_function;
 use crate::tasks::record::starts::StartRecord;
 use crate::tasks::record::{Cause, TaskHead, TaskId};
 use crate::tasks::worker::assignment::WorkerEvent;
@@ -353,7 +352,7 @@ impl PendingReads<'_> {
         let worker = self.worker;
         let held_task =
             HeldTask::new(&worker.layout, &worker.options.id, &task, (head, payload), stat);
-        if !has_function(&worker.options.abilities, &held_task.head.needs) {
+        if !held_task.head.options.needs.function_is_in(&worker.options.abilities) {
             return self.decline(held_task);
         }
         let (held_task, client) = (held_task.batched(self.batcher), worker.client.clone());

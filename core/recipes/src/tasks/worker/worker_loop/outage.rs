@@ -17,7 +17,6 @@ use super::WorkerLoop;
 use crate::base::guard::{is_alive, wait_for_session_lapse};
 use crate::base::session::has_ended;
 use crate::tasks::operations::settlement::{AttemptFailure, Settlement};
-use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, TaskHead};
 use crate::tasks::worker::table::TaskTable;
 
@@ -28,8 +27,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Returns `true` if an attempt may run without a session, because it has no successor and counts
 /// towards no limit. Without its own `max`, a task gets as many attempts as the master allows.
 pub(crate) fn may_run_through_outage(head: &TaskHead) -> bool {
-    let is_limited = KeyLimit::find(&head.needs).is_some_and(|limit| limit.max_running > 0);
-    head.max.is_some() && head.is_last_attempt() && !is_limited
+    let is_limited = head.options.limit.as_ref().is_some_and(|limit| limit.max_running > 0);
+    head.options.max.is_some() && head.is_last_attempt() && !is_limited
 }
 
 /// Returns the settlement of a task whose handler an outage stops, or `None` if it continues.
@@ -37,7 +36,7 @@ fn outage_settlement(head: &TaskHead) -> Option<Settlement> {
     if may_run_through_outage(head) {
         return None;
     }
-    if head.max != Some(1) {
+    if head.options.max != Some(1) {
         return Some(Settlement::Returned);
     }
     let reason = "stopped during an outage because of max_running, and not started again because \

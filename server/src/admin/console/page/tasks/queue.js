@@ -24,6 +24,11 @@ export function queueStatus({ is_paused: isPaused, workers, waiting, assigned })
   return assigned > 0 ? badge("done", "Working") : badge("", "Idle");
 }
 
+function unfinished(states) {
+  const parts = ["due", "delayed", "blocked", "running"].map((it) => `${count(states[it])} ${it}`);
+  return html`<p class="quiet">Unfinished tasks: ${parts.join(", ")}</p>`;
+}
+
 /** Opens a task by its ID. The number alone is enough. */
 function Search({ path }) {
   const onSubmit = (event) => {
@@ -56,7 +61,8 @@ export function Queue({ at }) {
     href=${changedLink(at, { tab: name, order: "", delayed: "" })}
     aria-current=${name === tab ? "page" : undefined}
   >${title} ${name in summary && badge(summary[name] ? name : "", count(summary[name]))}</a>`;
-  const draw = ({ chart }) => html`<${Activity} at=${at} chart=${chart} />
+  const draw = ({ chart, states }) => html`${states && unfinished(states)}
+    <${Activity} at=${at} chart=${chart} />
     <div class="tabs">
       <nav aria-label="Parts of the queue">${Object.entries(TABS).map(tabLink)}</nav>
       <${Search} path=${path} />

@@ -11,7 +11,7 @@ const APART: Duration = Duration::from_secs(60);
 
 /// Makes a task a suspect with another attempt left after this one.
 fn survivor(ready: &mut Ready) {
-    (ready.head.apart, ready.head.attempt) = (APART.as_millis() as u64, 2);
+    (ready.head.scheduling.apart, ready.head.attempt) = (APART.as_millis() as u64, 2);
 }
 
 /// Makes a task a suspect on its last attempt.
@@ -22,8 +22,9 @@ fn suspect(ready: &mut Ready) {
 
 fn failed_on(workers: &'static [&str]) -> impl Fn(&mut Ready) {
     move |ready| {
-        ready.head.failed_on = workers.iter().map(|worker| (*worker).to_owned()).collect();
-        ready.head.from = ready.head.failed_on.last().cloned().unwrap_or_default();
+        ready.head.history.failed_on = workers.iter().map(|worker| (*worker).to_owned()).collect();
+        ready.head.scheduling.from =
+            ready.head.history.failed_on.last().cloned().unwrap_or_default();
     }
 }
 
@@ -81,7 +82,7 @@ pub(super) fn scheduler_with_offers() -> Scheduler {
 #[test]
 fn only_the_unstarted_offer_is_withdrawn() {
     let mut scheduler = scheduler_with_offers();
-    scheduler.add(1..=2, |ready| ready.head.limits.close = 0);
+    scheduler.add(1..=2, |ready| ready.head.options.limits.close = 0);
     assert_eq!(scheduler.step(), "1a 2a");
     let (worker, mut out) = ("a".to_owned(), Vec::new());
     scheduler.on_event(QueueNode::Assignments(worker.clone()), EventKind::DataChanged, &mut out);
@@ -99,7 +100,7 @@ fn only_the_unstarted_offer_is_withdrawn() {
 #[test]
 fn deadline_runs_from_the_start_of_the_attempt() {
     let mut scheduler = scheduler_with_offers();
-    scheduler.add([1], |ready| ready.head.limits.close = 1_000);
+    scheduler.add([1], |ready| ready.head.options.limits.close = 1_000);
     assert_eq!(scheduler.step(), "1a");
     assert_eq!(scheduler.wait(Duration::from_secs(2)), []);
     scheduler.on_event(QueueNode::Assignments("a".into()), EventKind::DataChanged, &mut Vec::new());
@@ -112,7 +113,7 @@ fn deadline_runs_from_the_start_of_the_attempt() {
 #[test]
 fn offer_is_looked_up_only_once() {
     let mut scheduler = scheduler_with_offers();
-    scheduler.add(1..=2, |ready| ready.head.limits.close = 1_000);
+    scheduler.add(1..=2, |ready| ready.head.options.limits.close = 1_000);
     assert_eq!(scheduler.step(), "1a 2a");
     for (through, unknown) in [(1, &[1, 2][..]), (2, &[])] {
         let written = QueueNode::Assignments("a".into());
@@ -129,7 +130,7 @@ fn offer_is_looked_up_only_once() {
 fn lookup_of_an_earlier_offer_does_not_start_the_deadline() {
     let mut scheduler = scheduler_with_offers();
     let offer = |scheduler: &mut Scheduler| {
-        scheduler.add([1], |ready| ready.head.limits.close = 1_000);
+        scheduler.add([1], |ready| ready.head.options.limits.close = 1_000);
         assert_eq!(scheduler.step(), "1a");
     };
     offer(&mut scheduler);
@@ -146,7 +147,7 @@ fn lookup_of_an_earlier_offer_does_not_start_the_deadline() {
 fn worker_of_an_earlier_release_keeps_its_tasks() {
     let mut scheduler = scheduler(&[("a", 1)], 1);
     let (_, worker, ready) = scheduler.assignments().remove(0);
-    assert!(!ready.head.offer);
+    assert!(!ready.head.scheduling.offer);
     scheduler.on_assign_reply(&worker, ready, None, &mut Vec::new());
     assert_eq!(scheduler.wait(WITHDRAWAL_DELAY), []);
     assert_eq!(scheduler.planned(), []);
@@ -250,7 +251,7 @@ fn retry_waits_for_a_busy_worker_without_blocking_other_tasks() {
 #[test]
 fn retries_with_different_histories_share_a_lane() {
     let mut scheduler = scheduler(&[("a", 1)], 0);
-    scheduler.add(1..=500, |ready| ready.head.failed_on = vec![ready.task.to_string()]);
+    scheduler.add(1..=500, |ready| ready.head.history.failed_on = vec![ready.task.to_string()]);
     assert_eq!(scheduler.backlog.fronts().count(), 1);
     assert_eq!(scheduler.step(), "1a");
 }
@@ -262,7 +263,7 @@ fn waiting_retry_is_overtaken_in_order_of_priority() {
     let with_priority = |workers, priority| {
         move |ready: &mut Ready| {
             failed_on(workers)(ready);
-            ready.head.priority = priority;
+            ready.head.options.priority = priority;
         }
     };
     scheduler.add(2..=3, with_priority(&["b"], 2));
@@ -278,7 +279,7 @@ fn retry_behind_many_waiting_retries_is_delayed_only_by_their_patience() {
     let mut scheduler = scheduler(&[("a", 1), ("b", 99)], 1);
     assert_eq!(scheduler.step(), "1a");
     // These failures are not recent, so they do not make `b` a failing worker.
-    scheduler.add(2..=50, |ready| ready.head.failed_on = vec!["b".to_owned()]);
+    scheduler.add(2..=50, |ready| ready.head.history.failed_on = vec!["b".to_owned()]);
     scheduler.add([51], failed_on(&["a"]));
     assert_eq!(scheduler.step(), "");
     assert_eq!(scheduler.next_timer(), Some(scheduler.now + RECONSIDER_INTERVAL));
@@ -314,7 +315,7 @@ fn declined_retry_is_not_counted_as_another_failure() {
     let mut scheduler = scheduler(&[("a", 1)], 0);
     scheduler.add(1..=5, |ready| {
         failed_on(&["a"])(ready);
-        (ready.head.attempt, ready.head.assigned_attempt) = (2, 2);
+        (ready.head.attempt, ready.head.scheduling.assigned_attempt) = (2, 2);
     });
     assert!(!scheduler.workers.states["a"].throttle.is_failing(scheduler.now));
 }
@@ -333,7 +334,7 @@ fn tasks_that_no_worker_can_run_are_not_considered() {
     let mut scheduler = scheduler(&[("a", 9)], 0);
     let large = Bytes::from(vec![0; READY_BYTES / 100]);
     scheduler.add(1..=200, |ready| {
-        ready.head.needs = vec![ready.task.to_string()];
+        ready.head.options.needs = vec![ready.task.to_string()].into();
         ready.payload = large.clone();
     });
     scheduler.add(201..=203, |_| {});
@@ -369,7 +370,7 @@ fn new_master_reads_the_priorities_before_it_assigns() {
             assert_eq!(scheduler.step(), "1a");
         } else {
             let mut urgent = ready(2, 2);
-            urgent.head.priority = 1;
+            urgent.head.options.priority = 1;
             scheduler.on_task_read(&task(2), 2, Some(urgent));
             assert_eq!(scheduler.step(), "2a");
         }
@@ -390,7 +391,7 @@ fn only_the_first_worker_waits_for_unread_priorities() {
     join(&mut scheduler, "a");
     assert_eq!(scheduler.step(), "");
     let mut urgent = ready(3, 3);
-    urgent.head.priority = 1;
+    urgent.head.options.priority = 1;
     scheduler.on_task_read(&task(3), 3, Some(urgent));
     assert_eq!(scheduler.step(), "3a");
     scheduler.on_event(QueueNode::Task(task(4)), EventKind::Created, &mut Vec::new());
@@ -427,7 +428,7 @@ fn retry_takes_any_worker_before_its_start_deadline() {
     assert_eq!(scheduler.step(), "1b");
     scheduler.add([2], |ready| {
         failed_on(&["a"])(ready);
-        ready.head.limits.start = 4_000;
+        ready.head.options.limits.start = 4_000;
     });
     scheduler.wait(Duration::from_millis(1_999));
     assert_eq!(scheduler.step(), "");
@@ -442,7 +443,7 @@ fn suspect_returns_to_its_idle_worker_instead_of_joining_other_tasks() {
     assert_eq!(scheduler.step(), "1b");
     scheduler.add([2], |ready| {
         suspect(ready);
-        ready.head.failed_on = vec!["a".to_owned()];
+        ready.head.history.failed_on = vec!["a".to_owned()];
     });
     assert_eq!(scheduler.step(), "");
     scheduler.wait(ISOLATION_PATIENCE);
@@ -469,7 +470,8 @@ fn large_task_waits_for_a_free_slot_and_is_not_overtaken() {
     let head = WorkerHead { capacity: 1, prefetch: 2, abilities, ..WorkerHead::default() };
     scheduler.on_worker_read("a", Some(head), &mut Vec::new());
     scheduler.add(1..=2, |ready| {
-        (ready.payload, ready.head.needs) = (vec![0; 20_000].into(), vec!["gpu".to_owned()]);
+        (ready.payload, ready.head.options.needs) =
+            (vec![0; 20_000].into(), vec!["gpu".to_owned()].into());
     });
     scheduler.add(3..=9, |_| {});
     assert_eq!(scheduler.step(), "1a");

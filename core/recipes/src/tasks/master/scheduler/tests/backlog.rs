@@ -39,7 +39,7 @@ fn declined_task_is_promoted_although_the_master_keeps_reconnecting() {
         scheduler = Scheduler::from_scan(scan, &scheduler, scheduler.now, &mut Vec::new());
         let edit = |ready: &mut Ready| match ready.task.sequence() {
             1 => (ready.waited, ready.due_in) = (Duration::from_secs(60), delay),
-            _ => ready.head.priority = 9,
+            _ => ready.head.options.priority = 9,
         };
         scheduler.is_paused = true;
         scheduler.fetch_all(edit);
@@ -101,7 +101,7 @@ fn lane_with_busy_workers_leaves_room_for_other_lanes() {
     let large = |ready: &mut Ready| ready.payload = payload.clone();
     scheduler.add(1..=300, |ready| {
         large(ready);
-        ready.head.needs.clone_from(&needs);
+        ready.head.options.needs = needs.clone().into();
     });
     scheduler.add(301..=500, large);
     let round_trips = round_trips_to_assign(&mut scheduler, 200, large);

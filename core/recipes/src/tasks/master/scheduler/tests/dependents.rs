@@ -5,7 +5,8 @@ use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::links::Links;
 
 fn after_first(ready: &mut Ready) {
-    ready.head.links = Links::new(Vec::new(), CompactId::of(&task(1)).into_iter().collect(), "");
+    ready.head.options.links =
+        Links::new(Vec::new(), CompactId::of(&task(1)).into_iter().collect(), "");
 }
 
 /// Returns a scheduler in which task 1 is assigned, and task 2 waits for it.
@@ -28,11 +29,11 @@ fn finish_first(scheduler: &mut Scheduler) {
 
 #[test]
 fn dependent_is_assigned_without_another_read() {
-    let mut scheduler = with_dependent(|ready| ready.head.submitted = 1_000);
+    let mut scheduler = with_dependent(|ready| ready.head.history.submitted = 1_000);
     scheduler.set_now(scheduler.now + Duration::from_secs(7));
     finish_first(&mut scheduler);
     let (number, _, ready) = scheduler.assignments().remove(0);
-    assert_eq!((number, ready.head.due), (2, 8_000), "it is due from the end of its input");
+    assert_eq!((number, ready.head.history.due), (2, 8_000), "it is due from the end of its input");
 }
 
 #[test]

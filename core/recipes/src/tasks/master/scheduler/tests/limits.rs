@@ -20,7 +20,7 @@ fn per_minute(max_starts: u32) -> Arc<KeyLimit> {
 }
 
 fn with(limit: &Arc<KeyLimit>) -> impl Fn(&mut Ready) {
-    |ready| (ready.limit, ready.head.limits.close) = (Some(Arc::clone(limit)), 0)
+    |ready| (ready.limit, ready.head.options.limits.close) = (Some(Arc::clone(limit)), 0)
 }
 
 impl Scheduler {
@@ -95,7 +95,7 @@ fn tasks_of_a_key_run_by_priority_and_then_by_age() {
     let (mut scheduler, limit) = (scheduler(&[("a", 9)], 0), running("k", 1));
     scheduler.add(1..=6, |ready| {
         with(&limit)(ready);
-        ready.head.priority = i32::from(ready.task.sequence() % 3 == 0);
+        ready.head.options.priority = i32::from(ready.task.sequence() % 3 == 0);
     });
     assert_eq!(scheduler.run_all(), [3, 6, 1, 2, 4, 5]);
 }
@@ -107,7 +107,7 @@ fn low_priority_task_of_a_busy_key_is_promoted() {
     scheduler.wait(MINUTE);
     scheduler.add(2..=40, |ready| {
         with(&limit)(ready);
-        ready.head.priority = 1;
+        ready.head.options.priority = 1;
     });
     assert_eq!(scheduler.run_all().iter().position(|n| *n == 1), Some(16));
 }
@@ -131,7 +131,8 @@ fn key_is_shared_by_tasks_with_different_needs() {
     for (n, needs) in [(1, &["absent"][..]), (2, &["gpu"]), (3, &[]), (4, &["gpu"])] {
         scheduler.add([n], |ready| {
             with(&limit)(ready);
-            ready.head.needs = needs.iter().map(|need| (*need).to_owned()).collect();
+            ready.head.options.needs =
+                needs.iter().map(|need| (*need).to_owned()).collect::<Vec<_>>().into();
             // The payload of a delayed task must be fetched again.
             ready.due_in = if n == 2 { SECOND } else { Duration::ZERO };
         });
@@ -210,7 +211,7 @@ fn assignment_that_never_starts_does_not_count() {
     scheduler.delete_assignment(1);
     scheduler.add([1], |ready| {
         with(&limit)(ready);
-        ready.head.unstarted = true;
+        ready.head.scheduling.unstarted = true;
     });
     assert_eq!(scheduler.step(), "1a");
     // The handler runs and gives the task back.

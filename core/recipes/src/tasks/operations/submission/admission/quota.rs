@@ -43,14 +43,14 @@ struct Usage {
 impl Usage {
     /// Returns the room that a task needs until it has finished.
     fn of_task((head, payload): &(TaskHead, Bytes)) -> Usage {
-        let keys = i64::from(!head.key.is_empty());
+        let keys = i64::from(!head.options.key.is_empty());
         let record = (encode(head, b"").len() + payload.len()) as i64;
         let growth = Usage::growth(head);
         Usage { znodes: 1 + keys + growth.znodes, bytes: record + keys * KEY_BYTES + growth.bytes }
     }
 
     fn growth(head: &TaskHead) -> Usage {
-        if head.links.on_failure().is_empty() { GROWTH } else { GROWTH_WITH_FAILURE_TASK }
+        if head.options.links.on_failure().is_empty() { GROWTH } else { GROWTH_WITH_FAILURE_TASK }
     }
 
     /// Parses the fields with these names in ZooKeeper's format for limits and usage.

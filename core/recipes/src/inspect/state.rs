@@ -1,0 +1,130 @@
+//! Reads, from a server's tree, the facts from which the model derives the state of a task and the
+//! reason why it is waiting.
+
+use std::cell::OnceCell;
+use std::collections::HashMap;
+
+use pinfold_client::{Error, Stat};
+
+use super::Inspector;
+use super::excerpt::shorten;
+use crate::base::payload::decode;
+use crate::tasks::model::state::{Facts, Holder, Inputs, Standing, classify};
+use crate::tasks::model::task::{FoundTask, TaskState};
+use crate::tasks::model::waiting::{
+    LimitUsage, MAX_ASSIGNMENTS_READ, MAX_WORKERS_READ, RegisteredWorker, WaitReason, Workforce,
+    explain,
+};
+use crate::tasks::record::compact::CompactId;
+use crate::tasks::record::key_limit::KeyLimit;
+use crate::tasks::record::starts::StartRecord;
+use crate::tasks::record::window::WindowRecord;
+use crate::tasks::record::{TaskHead, worker_head};
+
+/// The maximum length of a reason in bytes. A reason can quote the task's needs.
+const MAX_REASON: usize = 512;
+
+/// The facts that all waiting tasks of one view share.
+#[derive(Default)]
+pub(super) struct WaitContext {
+    workforce: Workforce,
+    /// The number of running tasks of each limit key. It is read for the first limited task.
+    running: OnceCell<HashMap<String, u32>>,
+}
+
+impl Inspector<'_> {
+    /// Reads the facts that are needed to explain the tasks in `place`.
+    pub(super) fn wait_context(&self, place: TaskState) -> Result<WaitContext, Error> {
+        if place != TaskState::Waiting {
+            return Ok(WaitContext::default());
+        }
+        let registrations = self.all_children(&self.layout.workers())?;
+        let workers = registrations.iter().take(MAX_WORKERS_READ).filter_map(|(id, znode)| {
+            Some(RegisteredWorker {
+                head: worker_head(&znode.as_ref()?.data)?,
+                is_paused: self.is_worker_paused(id),
+                assigned: self.assigned_to(id),
+            })
+        });
+        let workforce = Workforce {
+            is_paused: self.has_marker(&self.layout.paused()),
+            has_master: self.masters()?.0 > 0,
+            registered: registrations.len(),
+            workers: workers.collect(),
+        };
+        Ok(WaitContext { workforce, running: OnceCell::new() })
+    }
+
+    /// Returns the state of a task.
+    pub(super) fn standing(&self, task: &FoundTask) -> Standing {
+        let awaited =
+            if task.place == TaskState::Waiting { task.head.awaited() } else { Vec::new() };
+        let mut inputs = Inputs::default();
+        awaited.into_iter().for_each(|input| self.add_input(&mut inputs, input));
+        let holder = (task.place == TaskState::Assigned).then(|| self.holder(&task.worker));
+        classify(task, &Facts { now_ms: self.tree.now_ms(), inputs, holder: holder.as_ref() })
+    }
+
+    pub(super) fn add_input(&self, inputs: &mut Inputs, input: CompactId) {
+        // A result that the user may not read does exist.
+        let result = self.tree.get(&self.layout.result(&input.expand()));
+        let stat = result.map_or(Some(Stat::default()), |found| found.map(|it| it.stat));
+        inputs.add(input, stat.as_ref());
+    }
+
+    pub(super) fn holder(&self, worker: &str) -> Holder {
+        let registration = self.tree.get(&self.layout.worker(worker));
+        let parent = self.tree.get(&self.layout.assignments(worker)).ok().flatten();
+        Holder {
+            registered: registration.map_or(Some(0), |found| found.map(|it| it.stat.czxid)),
+            starts: parent.map(|it| StartRecord::decode(&it.data, &it.stat)).unwrap_or_default(),
+        }
+    }
+
+    /// Returns why a task is not running, or `None` if it is running or has finished.
+    pub(super) fn wait_reason(
+        &self,
+        task: &FoundTask,
+        context: &WaitContext,
+    ) -> Option<WaitReason> {
+        let standing = self.standing(task);
+        let usage = match (standing, &task.head.options.limit) {
+            (Standing::Due { .. }, Some(limit)) => self.limit_usage(limit, context),
+            _ => LimitUsage::default(),
+        };
+        let mut wait = explain(&task.head, standing, &context.workforce, usage)?;
+        wait.reason = shorten(&wait.reason, MAX_REASON);
+        Some(wait)
+    }
+
+    fn limit_usage(&self, limit: &KeyLimit, context: &WaitContext) -> LimitUsage {
+        let window = self.tree.get(&self.layout.window(&limit.key, limit.period_ms));
+        let starts = window.ok().flatten().and_then(|znode| {
+            let (record, _) = decode::<WindowRecord>(&znode.data).ok()?;
+            Some(record.aged(&znode.stat, self.tree.now_ms()).total())
+        });
+        let running = context.running.get_or_init(|| self.count_running(&context.workforce));
+        LimitUsage {
+            running: running.get(&limit.key).copied().unwrap_or(0),
+            starts: starts.unwrap_or(0),
+        }
+    }
+
+    /// Counts the readable assignments and the lingering handlers of each limit key.
+    fn count_running(&self, workforce: &Workforce) -> HashMap<String, u32> {
+        let workers = self.all_children(&self.layout.assign()).unwrap_or_default();
+        let assignments = workers.iter().flat_map(|(worker, _)| {
+            self.all_children(&self.layout.assignments(worker)).unwrap_or_default()
+        });
+        let assigned = assignments.take(MAX_ASSIGNMENTS_READ).filter_map(|(_, znode)| {
+            let (head, _) = decode::<TaskHead>(&znode?.data).ok()?;
+            Some(head.options.limit?.key.clone())
+        });
+        let lingering = workforce.workers.iter().flat_map(|it| it.head.lingering.iter().cloned());
+        let mut running = HashMap::new();
+        for key in assigned.chain(lingering) {
+            *running.entry(key).or_default() += 1;
+        }
+        running
+    }
+}

@@ -1,0 +1,155 @@
+//! A task as a reader finds it, in one form for all four kinds of record.
+
+use bytes::Bytes;
+use pinfold_client::Stat;
+
+use crate::base::payload::decode;
+use crate::tasks::layout::Layout;
+use crate::tasks::model::delays::DueTime;
+use crate::tasks::record::compact::CompactId;
+use crate::tasks::record::needs::Needs;
+use crate::tasks::record::{Cause, DeadHead, LastFailure, ResultHead, TaskHead, TaskId};
+
+/// The state of a task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum TaskState {
+    /// The task is waiting for a worker or is not due yet.
+    Waiting,
+    /// The task is assigned to a worker. [`crate::TaskStatus::waits_for`] is empty if it has started.
+    Assigned,
+    /// The task has a committed result.
+    Done,
+    /// The task failed permanently or was cancelled, and has a dead letter.
+    Dead,
+}
+
+impl TaskState {
+    /// Returns the path of the znode under which the tasks in this state are stored.
+    pub(crate) fn parent(self, layout: &Layout) -> String {
+        match self {
+            TaskState::Waiting => layout.tasks(),
+            TaskState::Assigned => layout.assign(),
+            TaskState::Done => layout.results(),
+            TaskState::Dead => layout.dead(),
+        }
+    }
+
+    /// Returns the name of the state: `waiting`, `assigned`, `done` or `dead`.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            TaskState::Waiting => "waiting",
+            TaskState::Assigned => "assigned",
+            TaskState::Done => "done",
+            TaskState::Dead => "dead",
+        }
+    }
+}
+
+/// The decoded record of a task, in one form for all states.
+pub(crate) struct FoundTask {
+    pub(crate) id: TaskId,
+    pub(crate) place: TaskState,
+    pub(crate) worker: String,
+    pub(crate) stat: Stat,
+    /// The header. For a result, it has only the fields that the result keeps.
+    pub(crate) head: TaskHead,
+    /// The known part of the payload and the size of the whole, unless a result does not keep it.
+    pub(crate) payload: Option<(Bytes, usize)>,
+    pub(crate) result: Option<Bytes>,
+    pub(crate) ended_ms: Option<i64>,
+}
+
+impl FoundTask {
+    pub(crate) fn new(
+        id: TaskId,
+        place: TaskState,
+        worker: String,
+        data: Bytes,
+        stat: Stat,
+    ) -> Self {
+        let is_finished = matches!(place, TaskState::Done | TaskState::Dead);
+        let head = TaskHead::without_deadlines();
+        let (payload, result, ended_ms) = (None, None, is_finished.then_some(stat.ctime));
+        let mut found = FoundTask { id, place, worker, stat, head, payload, result, ended_ms };
+        if let Err(reason) = found.read_record(&data) {
+            let (cause, trace) = (Cause::Unreadable, String::new());
+            found.head.history.last = Some(LastFailure { cause, reason, trace });
+            found.payload = Some((data.clone(), data.len()));
+        }
+        found
+    }
+
+    fn read_record(&mut self, data: &Bytes) -> Result<(), String> {
+        let payload = match self.place {
+            TaskState::Waiting | TaskState::Assigned => {
+                let (head, payload) = decode(data)?;
+                self.head = head;
+                // A client that has not learned the servers' time yet records no submission time.
+                if self.place == TaskState::Waiting && self.head.history.submitted == 0 {
+                    self.head.history.submitted = self.stat.ctime;
+                }
+                payload
+            }
+            TaskState::Dead => {
+                let (dead, payload) = decode::<DeadHead>(data)?;
+                self.record_end(dead.ended);
+                let DeadHead { attempt, worker, cause, reason, trace, task, .. } = dead;
+                let last = Some(LastFailure { cause, reason, trace });
+                let task = task.map_or_else(|| self.head.clone(), |task| *task);
+                (self.head, self.worker) = (TaskHead { attempt, ..task }, worker);
+                self.head.history.last = last;
+                payload
+            }
+            TaskState::Done => {
+                let (done, result) = decode::<ResultHead>(data)?;
+                self.record_end(done.ended);
+                let TaskHead { attempt, options, history, .. } = &mut self.head;
+                (*attempt, history.submitted, history.started) =
+                    (done.attempt, done.submitted, done.started);
+                options.needs = Needs::new(&done.name, &[]);
+                (options.key, options.metadata) = (done.key, done.metadata);
+                self.payload = done.args.map(|kept| (Bytes::from(kept.text), kept.bytes));
+                (self.worker, self.result) = (done.worker, Some(result));
+                return Ok(());
+            }
+        };
+        self.payload = Some((payload.clone(), payload.len()));
+        Ok(())
+    }
+
+    /// Prefers a record's own time to the creation time of its znode, which a copy changes.
+    fn record_end(&mut self, ended_ms: i64) {
+        if ended_ms != 0 {
+            self.ended_ms = Some(ended_ms);
+        }
+    }
+
+    pub(crate) fn function(&self) -> &str {
+        self.head.options.needs.function()
+    }
+
+    /// Returns the task's inputs, followed by the task whose output its handler has returned.
+    pub(crate) fn dependencies(&self) -> Vec<CompactId> {
+        let mut tasks = self.head.options.links.inputs();
+        tasks.extend(self.head.options.links.forward());
+        tasks
+    }
+
+    pub(crate) fn due_ms(&self) -> Option<i64> {
+        let due = DueTime::of(&self.head, &self.stat).filter(|_| self.place == TaskState::Waiting);
+        due.map(|due| due.at_ms)
+    }
+
+    pub(crate) fn path(&self, layout: &Layout) -> String {
+        FoundTask::path_of(layout, &self.id, self.place, &self.worker)
+    }
+
+    pub(crate) fn path_of(layout: &Layout, id: &TaskId, place: TaskState, worker: &str) -> String {
+        match place {
+            TaskState::Waiting => layout.task(id),
+            TaskState::Assigned => layout.assignment(worker, id),
+            TaskState::Done => layout.result(id),
+            TaskState::Dead => layout.dead_letter(id),
+        }
+    }
+}

@@ -1,0 +1,171 @@
+//! Explains why a task is not running.
+
+use serde::Serialize;
+
+use crate::tasks::model::state::Standing;
+use crate::tasks::record::key_limit::KeyLimit;
+use crate::tasks::record::needs::Needs;
+use crate::tasks::record::{TaskHead, WorkerHead};
+
+/// The maximum number of workers whose registrations a reader puts into a [`Workforce`].
+pub(crate) const MAX_WORKERS_READ: usize = 256;
+/// The maximum number of assignments that a reader examines.
+pub(crate) const MAX_ASSIGNMENTS_READ: usize = 4_096;
+
+const NO_WORKER_FOR_LINKS: &str = "the task has inputs or on_failure, but the workers that can run \
+                                   it are of a release without workflows";
+
+const NO_MASTER_FOR_LIMIT: &str = "no master is running, and a task with a limit cannot be claimed";
+
+/// The reason for a limited task whose capable workers all have a capacity of 0.
+const NO_WORKER_FOR_LIMIT: &str = "a task with a limit must be assigned by a master, but the \
+                                   workers that can run it claim their tasks or are paused";
+
+/// The reason why a task is not running.
+#[derive(Debug, Serialize)]
+pub(crate) struct WaitReason {
+    pub(crate) reason: String,
+    /// Whether the task cannot run until an operator starts a master or a suitable worker.
+    pub(crate) is_unserved: bool,
+    /// Whether the task only waits for a slot.
+    #[serde(skip)]
+    is_queued: bool,
+}
+
+impl WaitReason {
+    fn expected(reason: impl Into<String>) -> WaitReason {
+        WaitReason { reason: reason.into(), is_unserved: false, is_queued: false }
+    }
+
+    fn unserved(reason: impl Into<String>) -> WaitReason {
+        WaitReason { is_unserved: true, ..WaitReason::expected(reason) }
+    }
+
+    /// Returns the reason that a status shows, which is empty for a task that only waits for a slot.
+    pub(crate) fn obstacle(wait: Option<WaitReason>) -> String {
+        wait.filter(|wait| !wait.is_queued).map(|wait| wait.reason).unwrap_or_default()
+    }
+
+    fn queued(reason: &str) -> WaitReason {
+        WaitReason { is_queued: true, ..WaitReason::expected(reason) }
+    }
+}
+
+/// The masters and workers of a queue.
+#[derive(Debug, Default)]
+pub(crate) struct Workforce {
+    pub(crate) is_paused: bool,
+    pub(crate) has_master: bool,
+    /// The number of registered workers.
+    pub(crate) registered: usize,
+    /// The readable registrations among the first [`MAX_WORKERS_READ`].
+    pub(crate) workers: Vec<RegisteredWorker>,
+}
+
+#[derive(Debug)]
+pub(crate) struct RegisteredWorker {
+    pub(crate) head: WorkerHead,
+    pub(crate) is_paused: bool,
+    /// The number of the worker's assignments.
+    pub(crate) assigned: u64,
+}
+
+impl RegisteredWorker {
+    /// Returns `false` for a worker that claims its tasks, because it does not publish its slots.
+    fn is_full(&self) -> bool {
+        (1..=self.assigned).contains(&self.head.capacity.into())
+    }
+}
+
+/// The tasks and starts that count against the limit of a key.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct LimitUsage {
+    /// The number of assigned tasks and lingering handlers. Counting may stop at the limit.
+    pub(crate) running: u32,
+    /// The number of starts within the limit's period.
+    pub(crate) starts: u32,
+}
+
+impl LimitUsage {
+    /// Returns why a task with `limit` has to wait, or `None` if the limit has room.
+    pub(crate) fn explain(self, limit: &KeyLimit) -> Option<String> {
+        let is_reached = |used: u32, max: u32| max > 0 && used >= max;
+        (is_reached(self.running, limit.max_running) || is_reached(self.starts, limit.max_starts))
+            .then(|| format!("the task waits for its limit of {limit}"))
+    }
+}
+
+/// Returns why a task is not running, or `None` if it is running or has finished.
+///
+/// `workforce` and `usage`, which is that of the task's limit, matter only for a due task.
+pub(crate) fn explain(
+    head: &TaskHead,
+    standing: Standing,
+    workforce: &Workforce,
+    usage: LimitUsage,
+) -> Option<WaitReason> {
+    Some(match standing {
+        Standing::Blocked { input, done } => {
+            let input = input.expand();
+            WaitReason::expected(match head.awaited().len() {
+                _ if head.options.links.forward().is_some() => {
+                    format!("the task has returned the output of {input}, and waits for it")
+                }
+                1 => format!("the task waits for input {input}"),
+                all => format!("the task waits for input {input}; {done} of {all} inputs are done"),
+            })
+        }
+        Standing::Delayed { .. } => WaitReason::expected("the task is not due yet"),
+        Standing::Due { .. } => explain_due(head, workforce, usage),
+        Standing::Offered => WaitReason::expected("the worker has not started the task yet"),
+        Standing::Orphaned { .. } => {
+            WaitReason::expected("the worker has vanished, and the task has not been reclaimed yet")
+        }
+        Standing::Running | Standing::Done | Standing::Failed | Standing::Cancelled => return None,
+    })
+}
+
+fn explain_due(head: &TaskHead, workforce: &Workforce, usage: LimitUsage) -> WaitReason {
+    let Workforce { is_paused, has_master, registered, workers } = workforce;
+    let can_run =
+        |worker: &&RegisteredWorker| head.options.needs.are_met_by(&worker.head.abilities);
+    let capable: Vec<_> = workers.iter().filter(can_run).collect();
+    let all = |test: fn(&RegisteredWorker) -> bool| {
+        !capable.is_empty() && capable.iter().all(|worker| test(worker))
+    };
+    let (knows_all, limit) = (*registered <= MAX_WORKERS_READ, head.options.limit.as_deref());
+    let reached_limit = limit.and_then(|limit| usage.explain(limit));
+    if *is_paused {
+        WaitReason::expected("the queue is paused")
+    } else if *registered == 0 {
+        WaitReason::unserved("no worker is registered")
+    } else if knows_all && capable.is_empty() {
+        WaitReason::unserved(describe_unmet_needs(&head.options.needs))
+    } else if knows_all && all(|worker| worker.is_paused) {
+        WaitReason::unserved("every worker that can run the task is paused")
+    } else if !has_master && all(|worker| worker.head.capacity > 0) {
+        // A worker that claims its own tasks has capacity 0 and needs no master.
+        WaitReason::unserved("no master is running to assign the task")
+    } else if !has_master && limit.is_some() {
+        WaitReason::unserved(NO_MASTER_FOR_LIMIT)
+    } else if limit.is_some() && reached_limit.is_none() && all(|it| it.head.capacity == 0) {
+        WaitReason::unserved(NO_WORKER_FOR_LIMIT)
+    } else if knows_all && !head.options.links.is_empty() && all(|worker| !worker.head.links) {
+        WaitReason::unserved(NO_WORKER_FOR_LINKS)
+    } else if let Some(reason) = reached_limit {
+        WaitReason::expected(reason)
+    } else if knows_all && all(|worker| worker.is_paused || worker.is_full()) {
+        WaitReason::queued("every worker that can run the task is busy")
+    } else {
+        WaitReason::queued("the task waits for its turn")
+    }
+}
+
+/// Returns the message which explains that no worker has the abilities that a task needs.
+fn describe_unmet_needs(needs: &Needs) -> String {
+    match (needs.function(), needs.as_slice()) {
+        (_, []) => "no worker has a function for tasks without a name".to_owned(),
+        (name, [_]) if !name.is_empty() => format!("no worker has the function {name}"),
+        (_, all) => format!("no worker has all required abilities: {}", all.join(", ")),
+    }
+}
