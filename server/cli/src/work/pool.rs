@@ -4,9 +4,12 @@
 //! commands that `plan` returns.
 //!
 //! ```text
-//! offer --a child has room--> Starting --start is durable--> Running --answer--> finished
-//!                                            Stopping <--revoked or overdue--'
+//! offer --a child has room--> Starting --start is durable--> Sent --handler is called--> Running
+//!                                                             '--> Receiving (large payload) --^
 //! ```
+//!
+//! Once a task has been sent, it ends with the child's answer or exit. If it is revoked or overdue,
+//! the child is asked to stop it.
 //!
 //! `children` handles the life of the processes, `sizing` their number, `offers` the tasks that
 //! wait for a child, and `runs` the tasks in a child. While tasks are short, an offer's start can

@@ -64,7 +64,7 @@ impl Verdict {
     }
 
     /// Returns the ending of a running task, and whether the task becomes a suspect. `is_alone`
-    /// means that the child runs only one handler.
+    /// means that only one of the child's tasks is accountable.
     pub(super) fn apply(&self, slot: &Slot, is_alone: bool) -> (Ending, bool) {
         let failed = |reason: &String| {
             let (reason, trace) = (reason.clone(), String::new());
@@ -73,7 +73,7 @@ impl Verdict {
         match self {
             Verdict::Innocent(reason) => (Ending::Interrupted(reason.clone()), false),
             Verdict::Guilty(reason) | Verdict::Suspect(reason) | Verdict::Doubtful(reason)
-                if !slot.is_confirmed =>
+                if !slot.is_accountable() =>
             {
                 (Ending::Interrupted(reason.clone()), false)
             }
@@ -115,15 +115,17 @@ impl Stop {
     }
 }
 
-#[derive(Debug)]
+/// How far a task has come on its way to its handler.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SlotStage {
     /// The start is being recorded. The child does not know of the task yet.
     Starting,
-    /// The child has been sent the task. The time limit runs from `since`, and the heartbeat
-    /// timeout from `reported_at`.
-    Running { since: Instant, reported_at: Instant },
-    /// The attempt has ended after `duration`, but the handler has not returned.
-    Stopping { stop: Stop, duration: Duration },
+    /// The child has been sent the task.
+    Sent,
+    /// The child has been sent a large payload, and has this much extra time to receive it.
+    Receiving(Duration),
+    /// The child has called the handler.
+    Running,
 }
 
 /// A limit on the time of an attempt. Its `Display` output is the reason for exceeding it.
@@ -154,60 +156,73 @@ pub(super) struct Slot {
     pub(super) is_async: bool,
     /// Whether the task needs the child to itself.
     pub(super) is_exclusive: bool,
-    /// Whether the child has reported that it calls the handler, or is receiving a large payload.
-    pub(super) is_confirmed: bool,
-    /// The extra time that the child has to receive a large payload. It is zero once it has.
-    pub(super) transfer_time: Duration,
     pub(super) stage: SlotStage,
+    /// The start of the time limit, once the task has been sent.
+    pub(super) since: Instant,
+    /// The start of the heartbeat timeout, once the task has been sent.
+    pub(super) reported_at: Instant,
+    /// The request to stop and the attempt's duration, if the attempt has ended before the child
+    /// has answered. A task can be stopped at any stage after `Starting`.
+    pub(super) stopping: Option<(Stop, Duration)>,
 }
 
 impl Slot {
     /// Notes that the child has been sent the task.
     pub(super) fn send(&mut self, now: Instant) {
-        let since = now + MAX_START_DELAY;
-        self.stage = SlotStage::Running { since, reported_at: since };
+        self.stage = SlotStage::Sent;
+        self.since = now + MAX_START_DELAY;
+        self.reported_at = self.since;
     }
 
+    /// Notes that the child is calling the handler.
     pub(super) fn confirm(&mut self, now: Instant) {
-        (self.is_confirmed, self.transfer_time) = (true, Duration::ZERO);
-        if let SlotStage::Running { since, reported_at } = &mut self.stage {
-            *since = now.min(*since);
-            *reported_at = *since;
-        }
+        self.stage = SlotStage::Running;
+        self.since = now.min(self.since);
+        self.reported_at = self.since;
     }
 
     /// Returns `true` if the child has been sent the task.
     pub(super) fn is_sent(&self) -> bool {
-        !matches!(self.stage, SlotStage::Starting)
+        self.stage != SlotStage::Starting
+    }
+
+    /// Returns `true` if the child has been sent the task, and has not been asked to stop it.
+    pub(super) fn is_active(&self) -> bool {
+        self.is_sent() && self.stopping.is_none()
+    }
+
+    /// Returns `true` if the task may be the reason why its child crashes or exceeds a limit.
+    ///
+    /// That includes receiving a large payload, which would have the same effect in every child.
+    pub(super) fn is_accountable(&self) -> bool {
+        matches!(self.stage, SlotStage::Receiving(_) | SlotStage::Running)
     }
 
     pub(super) fn stop(&self) -> Option<&Stop> {
-        match &self.stage {
-            SlotStage::Stopping { stop, .. } => Some(stop),
-            _ => None,
-        }
+        self.stopping.as_ref().map(|(stop, _)| stop)
     }
 
-    /// Returns the next limit that a running task exceeds, and the time at which it does.
+    /// Returns the next limit that an active task exceeds, and the time at which it does.
     pub(super) fn deadline(&self) -> Option<(Instant, Limit)> {
-        let SlotStage::Running { since, reported_at } = self.stage else { return None };
-        let total = self.terms.time_limit.map(|it| (after(since, it), Limit::Total(it)));
-        let beat = self.terms.heartbeat.map(|it| (after(reported_at, it), Limit::Heartbeat(it)));
-        total.into_iter().chain(beat).min()
+        let Slot { terms, since, reported_at, .. } = self;
+        let total = terms.time_limit.map(|it| (after(*since, it), Limit::Total(it)));
+        let beat = terms.heartbeat.map(|it| (after(*reported_at, it), Limit::Heartbeat(it)));
+        total.into_iter().chain(beat).min().filter(|_| self.is_active())
     }
 
     /// Returns the command that settles the task once its handler has stopped. `ending` applies
     /// unless the handler was asked to stop.
     pub(super) fn end(self, ending: Ending, now: Instant) -> PoolCommand {
-        let (ending, duration) = match self.stage {
-            SlotStage::Starting => return PoolCommand::Release(self.run.task),
-            SlotStage::Running { since, .. } => (ending, now.saturating_duration_since(since)),
-            SlotStage::Stopping { stop: Stop { ending: Ending::TimedOut(_), .. }, duration }
-                if !self.is_confirmed =>
-            {
+        if !self.is_sent() {
+            return PoolCommand::Release(self.run.task);
+        }
+        let is_accountable = self.is_accountable();
+        let (ending, duration) = match self.stopping {
+            None => (ending, now.saturating_duration_since(self.since)),
+            Some((Stop { ending: Ending::TimedOut(_), .. }, duration)) if !is_accountable => {
                 (Ending::Interrupted("the process did not call the handler".to_owned()), duration)
             }
-            SlotStage::Stopping { stop, duration } => (stop.ending, duration),
+            Some((stop, duration)) => (stop.ending, duration),
         };
         PoolCommand::Finish(self.run.task, ending, duration)
     }
@@ -272,17 +287,29 @@ impl PoolChild {
 
     /// Returns the number of handlers that the child is running.
     pub(super) fn handlers(&self) -> usize {
-        self.slots.iter().filter(|slot| slot.is_confirmed).count()
+        self.slots.iter().filter(|slot| slot.stage == SlotStage::Running).count()
+    }
+
+    /// Returns the number of tasks for which [`Slot::is_accountable`] is `true`.
+    pub(super) fn accountable_tasks(&self) -> usize {
+        self.slots.iter().filter(|slot| slot.is_accountable()).count()
+    }
+
+    pub(super) fn is_busy(&self) -> bool {
+        self.accountable_tasks() > 0
     }
 
     pub(super) fn owes_confirmation(&self) -> bool {
-        self.slots.iter().any(|slot| slot.is_sent() && !slot.is_confirmed)
-            || !self.transfer_time().is_zero()
+        self.slots.iter().any(|slot| slot.is_sent() && slot.stage != SlotStage::Running)
     }
 
     /// Returns the extra time that the child has for the payloads that it is receiving.
     pub(super) fn transfer_time(&self) -> Duration {
-        self.slots.iter().map(|slot| slot.transfer_time).sum()
+        let extra_time = |slot: &Slot| match slot.stage {
+            SlotStage::Receiving(time) => time,
+            _ => Duration::ZERO,
+        };
+        self.slots.iter().map(extra_time).sum()
     }
 
     pub(super) fn take_slot(&mut self, run: u64) -> Option<Slot> {

@@ -82,7 +82,7 @@ impl Pool {
     /// Handles the exit of a child and all its descendants.
     pub(in crate::work) fn on_exit(&mut self, id: ChildId, exit: &ChildExit, now: Instant) {
         let Some(child) = self.children.remove(&id) else { return };
-        let (reason, handlers) = (format!("the process {exit}"), child.handlers());
+        let (reason, is_busy) = (format!("the process {exit}"), child.is_busy());
         let verdict = match child.phase {
             ChildPhase::Killed(verdict) => verdict,
             ChildPhase::Closing { .. } => return,
@@ -90,7 +90,7 @@ impl Pool {
             ChildPhase::Ready if self.is_ending() && exit.is_shutdown_signal() => {
                 Verdict::stopping()
             }
-            ChildPhase::Ready if handlers > 0 => Verdict::Guilty(reason),
+            ChildPhase::Ready if is_busy => Verdict::Guilty(reason),
             ChildPhase::Ready => {
                 self.on_idle_death(&reason, now);
                 Verdict::Innocent(reason)
@@ -111,9 +111,9 @@ impl Pool {
         self.settings.memory_limit = Some(limit);
     }
 
-    /// Returns `true` if the child is running a handler.
+    /// Returns `true` if the child is running a handler or receiving a large payload.
     pub(in crate::work) fn is_busy(&self, id: ChildId) -> bool {
-        self.children.get(&id).is_some_and(|child| child.handlers() > 0)
+        self.children.get(&id).is_some_and(PoolChild::is_busy)
     }
 
     /// Handles a measurement of the largest process among a child and its descendants.
@@ -154,7 +154,7 @@ impl Pool {
         if child.is_member() && child.tasks == 0 {
             return self.on_load_error(id, reason, now);
         }
-        if child.is_member() && child.handlers() == 0 {
+        if child.is_member() && !child.is_busy() {
             self.on_idle_death(&reason, now);
         }
         self.kill(id, verdict(reason));
@@ -238,7 +238,7 @@ impl Pool {
             tracing::warn!("a process does not start its tasks; replacing it");
         }
         let verdict = Verdict::Suspect("the process did not respond".to_owned());
-        if child.handlers() == 0 {
+        if !child.is_busy() {
             self.kill(id, verdict);
         } else if silence >= BLOCKED_TIMEOUT {
             self.stop_runs(id, &verdict, now);

@@ -61,8 +61,8 @@ impl Pool {
         let is_exclusive =
             self.settings.concurrency == 1 || !is_async || terms.is_last || terms.is_suspect;
         let run = Run { id: self.next_id(), task: Rc::new(task) };
-        let (stage, is_confirmed, transfer_time) = (SlotStage::Starting, false, Duration::ZERO);
-        let slot = Slot { run, terms, is_async, is_exclusive, is_confirmed, transfer_time, stage };
+        let (stage, since, reported_at, stopping) = (SlotStage::Starting, now, now, None);
+        let slot = Slot { run, terms, is_async, is_exclusive, stage, since, reported_at, stopping };
         let start = if terms.may_start_early { EarlyStart::Allowed } else { EarlyStart::Forbidden };
         self.offers.push_back(Offer { slot, since: now, start });
     }

@@ -25,22 +25,19 @@ impl Pool {
     }
 
     /// Notes the size of the payload that a child has been sent, including the results of inputs.
-    ///
-    /// Receiving a large payload can exceed a limit on time or memory. That must use an attempt,
-    /// because it would happen again in every child.
     pub(in crate::work) fn on_sent(&mut self, id: ChildId, run: u64, bytes: usize) {
         if bytes >= MIN_TRANSFER_RATE
-            && let Some(slot) = self.slot(id, run).filter(|slot| !slot.is_confirmed)
+            && let Some(slot) = self.slot(id, run).filter(|slot| slot.stage == SlotStage::Sent)
         {
-            slot.transfer_time = Duration::from_secs((bytes / MIN_TRANSFER_RATE) as u64);
-            slot.is_confirmed = true;
+            let extra_time = Duration::from_secs((bytes / MIN_TRANSFER_RATE) as u64);
+            slot.stage = SlotStage::Receiving(extra_time);
         }
     }
 
     /// Handles a child's report that it is calling the handler of a run.
     pub(in crate::work) fn on_started(&mut self, id: ChildId, run: u64, now: Instant) {
         self.children.entry(id).and_modify(|child| child.responded_at = now);
-        if let Some(slot) = self.slot(id, run) {
+        if let Some(slot) = self.slot(id, run).filter(|slot| slot.is_sent()) {
             slot.confirm(now);
             self.wake_at = slot.deadline().map_or(self.wake_at, |(at, _)| at.min(self.wake_at));
         }
@@ -53,9 +50,8 @@ impl Pool {
         run: u64,
         now: Instant,
     ) -> Option<Rc<Assignment>> {
-        let slot = self.slot(id, run)?;
-        let SlotStage::Running { reported_at, .. } = &mut slot.stage else { return None };
-        *reported_at = now;
+        let slot = self.slot(id, run).filter(|slot| slot.is_active())?;
+        slot.reported_at = now;
         Some(Rc::clone(&slot.run.task))
     }
 
@@ -125,22 +121,19 @@ impl Pool {
     /// Cancels the handler of a run. If it is already stopping, this can only hasten the kill.
     fn stop_run(&mut self, id: ChildId, run: u64, mut stop: Stop, now: Instant) {
         let Some(slot) = self.slot(id, run) else { return };
+        if !slot.is_sent() {
+            let slot = self.children.get_mut(&id).and_then(|child| child.take_slot(run));
+            return self.commands.extend(slot.map(|it| PoolCommand::Release(it.run.task)));
+        }
         // A cancellation does not extend the time limit.
         if let Some((deadline, _)) = slot.deadline() {
             stop.kill_at = stop.kill_at.min(deadline.max(now) + CLEANUP_TIME);
         }
         let (kill_at, reason) = (stop.kill_at, stop.ending.reason().to_owned());
-        match &mut slot.stage {
-            SlotStage::Starting => {
-                let slot = self.children.get_mut(&id).and_then(|child| child.take_slot(run));
-                return self.commands.extend(slot.map(|it| PoolCommand::Release(it.run.task)));
-            }
-            SlotStage::Running { since, .. } => {
-                let duration = now.saturating_duration_since(*since);
-                slot.stage = SlotStage::Stopping { stop, duration };
-            }
-            SlotStage::Stopping { stop: earlier, .. } if earlier.kill_at <= kill_at => return,
-            SlotStage::Stopping { stop: earlier, .. } => earlier.kill_at = kill_at,
+        match &mut slot.stopping {
+            None => slot.stopping = Some((stop, now.saturating_duration_since(slot.since))),
+            Some((earlier, _)) if earlier.kill_at <= kill_at => return,
+            Some((earlier, _)) => earlier.kill_at = kill_at,
         }
         self.wake_at = self.wake_at.min(kill_at);
         let kill_in = kill_at.saturating_duration_since(now);
@@ -153,8 +146,8 @@ impl Pool {
         child.is_retiring = true;
         let mut stops = Vec::new();
         for slot in &child.slots {
-            let (ending, is_suspect) = verdict.apply(slot, child.handlers() == 1);
-            if is_suspect && matches!(slot.stage, SlotStage::Running { .. }) {
+            let (ending, is_suspect) = verdict.apply(slot, child.accountable_tasks() == 1);
+            if is_suspect && slot.is_active() {
                 self.commands.push(PoolCommand::Suspect(Rc::clone(&slot.run.task)));
             }
             stops.push((slot.run.id, Stop::new(ending, now + CLEANUP_TIME)));
@@ -196,7 +189,7 @@ impl Pool {
         // The other handlers get their time for clean-up first.
         let is_unwarned = |slot: &Slot| match slot.stop() {
             Some(stop) => stop.kill_at > now + CLEANUP_TIME,
-            None => slot.is_confirmed,
+            None => slot.is_accountable(),
         };
         if slots.iter().any(is_unwarned) {
             self.stop_runs(id, &verdict, now);
@@ -207,7 +200,7 @@ impl Pool {
 
     /// Settles the tasks of a child that has exited.
     pub(super) fn end_runs(&mut self, slots: Vec<Slot>, verdict: &Verdict, now: Instant) {
-        let is_alone = slots.iter().filter(|slot| slot.is_confirmed).count() == 1;
+        let is_alone = slots.iter().filter(|slot| slot.is_accountable()).count() == 1;
         for slot in slots {
             let (ending, is_suspect) = verdict.apply(&slot, is_alone);
             if is_suspect && slot.stop().is_none() {

@@ -111,6 +111,19 @@ fn receiving_a_large_payload_may_take_longer_and_is_part_of_the_attempt() {
 }
 
 #[test]
+fn slot_is_reported_as_busy_only_once_its_handler_is_called() {
+    let mut scene = Scene::new(settings(1, 1));
+    scene.send(1, "sync", AttemptTerms::default());
+    let run = scene.run_of(1);
+    scene.pool.on_sent(1, run, 20 << 20);
+    assert_eq!(scene.pool.usage().busy, 0);
+    scene.pool.on_started(1, run, scene.now);
+    assert_eq!(scene.pool.usage().busy, 1);
+    scene.revoke(1, Cause::Cancelled);
+    assert_eq!(scene.pool.usage().busy, 1);
+}
+
+#[test]
 fn handler_may_block_a_shared_child_for_a_limited_time() {
     let mut scene = Scene::new(settings(1, 4));
     scene.start(1, "async", AttemptTerms::default());
