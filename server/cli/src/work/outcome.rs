@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use pinfold_client::{Error, ErrorKind};
-use pinfold_recipes::{Assignment, Cause, Failure, HandlerOutcome, Worker};
+use pinfold_recipes::{Assignment, Cause, HandlerOutcome, Worker};
 
 use super::attempt_log::AttemptLog;
 use super::pool::Ending;
@@ -16,42 +16,28 @@ const GIVE_BACK_DELAY: Duration = Duration::from_millis(100);
 /// the result is stored.
 pub(super) async fn record(worker: &Worker, task: &Assignment, ending: Ending, log: AttemptLog) {
     let (outcome, reason, trace, recorded) = match ending {
-        Ending::Done(result) => match worker.report(task.clone(), Ok(result.into())).await {
-            Ok(()) => return log.report(task, "done", "", ""),
-            Err(error) if error.kind() == ErrorKind::InvalidArgument => {
-                ("failed", error.message().to_owned(), String::new(), Ok(()))
-            }
-            Err(error) => ("done", String::new(), String::new(), Err(error)),
-        },
-        Ending::Forwarded(other) => {
-            let reason = format!("returned the output of {other}");
-            match worker.finish(task.clone(), HandlerOutcome::Forwarded(other)).await {
-                Ok(()) => return log.report(task, "done", &reason, ""),
-                Err(error) => ("done", String::new(), String::new(), Err(error)),
-            }
-        }
-        Ending::Failed { reason, trace, is_retryable, delay } => {
-            // Only `Retry` sets a delay. On the last attempt, it fails the job like any exception.
-            let is_retry = delay.is_some() && worker.terms(task).is_some_and(|it| !it.is_last);
-            let failure = Failure { reason: reason.clone(), retryable: is_retryable };
-            let failed = HandlerOutcome::Failed { failure, trace: trace.clone(), delay };
-            let (outcome, trace) =
-                if is_retry { ("retry", String::new()) } else { ("failed", trace) };
-            (outcome, reason, trace, worker.finish(task.clone(), failed).await)
-        }
-        Ending::Declined { reason, fallback } => {
-            let declined = worker.decline(task, reason.clone(), fallback.map(Into::into)).await;
+        Ending::Outcome(HandlerOutcome::Declined { reason, fallback }) => {
+            let declined = worker.decline(task, reason.clone(), fallback).await;
             let outcome = if matches!(declined, Ok(false)) { "failed" } else { "declined" };
             (outcome, reason, String::new(), declined.map(drop))
+        }
+        Ending::Outcome(ended) => {
+            if ended == HandlerOutcome::GivenBack {
+                tokio::time::sleep(GIVE_BACK_DELAY).await;
+            }
+            let (outcome, reason, trace) = describe(worker, task, &ended);
+            let has_result = matches!(ended, HandlerOutcome::Done(_));
+            match worker.finish(task.clone(), ended).await {
+                // The worker has failed the attempt, because the result is too large.
+                Err(error) if has_result && error.kind() == ErrorKind::InvalidArgument => {
+                    ("failed", error.message().to_owned(), trace, Ok(()))
+                }
+                recorded => (outcome, reason, trace, recorded),
+            }
         }
         Ending::TimedOut(reason) => {
             let recorded = worker.time_out(task, reason.clone()).await;
             ("timed-out", reason, String::new(), recorded)
-        }
-        Ending::GivenBack => {
-            tokio::time::sleep(GIVE_BACK_DELAY).await;
-            let reason = "the handler gave the task back".to_owned();
-            ("returned", reason, String::new(), worker.release(task).await)
         }
         Ending::Interrupted(reason) => {
             ("returned", reason, String::new(), worker.release(task).await)
@@ -73,6 +59,30 @@ pub(super) async fn record(worker: &Worker, task: &Assignment, ending: Ending, l
         // If the master has revoked a task that failed anyway, the failure is the better report.
         _ => log.report(task, outcome, &reason, &trace),
     }
+}
+
+/// Returns the name, the reason and the stack trace under which a handler's outcome is reported.
+fn describe(
+    worker: &Worker,
+    task: &Assignment,
+    outcome: &HandlerOutcome,
+) -> (&'static str, String, String) {
+    let (name, reason, trace) = match outcome {
+        HandlerOutcome::Done(_) => ("done", "", ""),
+        HandlerOutcome::Forwarded(other) => {
+            return ("done", format!("returned the output of {other}"), String::new());
+        }
+        // Only `Retry` sets a delay. On the last attempt, it fails the job like any exception.
+        HandlerOutcome::Failed { failure, delay: Some(_), .. }
+            if worker.terms(task).is_some_and(|it| !it.is_last) =>
+        {
+            ("retry", &*failure.reason, "")
+        }
+        HandlerOutcome::Failed { failure, trace, .. } => ("failed", &*failure.reason, &**trace),
+        HandlerOutcome::Declined { reason, .. } => ("declined", &**reason, ""),
+        HandlerOutcome::GivenBack => ("returned", "the handler gave the task back", ""),
+    };
+    (name, reason.to_owned(), trace.to_owned())
 }
 
 fn describe_loss(outcome: &str, error: &Error) -> String {

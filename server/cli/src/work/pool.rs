@@ -30,7 +30,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
-use pinfold_recipes::{Assignment, Cause, TaskId};
+use pinfold_recipes::{Assignment, Cause, Failure, HandlerOutcome};
 use tokio::time::Instant;
 
 pub(super) use self::child::ChildExit;
@@ -74,24 +74,9 @@ pub(super) struct Run {
 /// The way in which a run ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Ending {
-    Done(String),
-    /// The handler returned the output of this task.
-    Forwarded(TaskId),
-    /// The handler failed or crashed its process. `delay` replaces the task's backoff.
-    Failed {
-        reason: String,
-        trace: String,
-        is_retryable: bool,
-        delay: Option<Duration>,
-    },
-    /// The task's arguments do not fit the function. See `Worker::decline`.
-    Declined {
-        reason: String,
-        fallback: Option<String>,
-    },
+    /// The handler has ended by itself. A crash of its process counts as a failure.
+    Outcome(HandlerOutcome),
     TimedOut(String),
-    /// The handler gave the task back.
-    GivenBack,
     /// The process ended, and the task is not known to be at fault. It uses no attempt.
     Interrupted(String),
     /// The worker has lost the task, so there is nothing to record.
@@ -99,14 +84,22 @@ pub(super) enum Ending {
 }
 
 impl Ending {
+    /// Returns the ending of a failed attempt that has no stack trace and may be retried.
+    fn failed(reason: &str) -> Ending {
+        let failure = Failure::from(reason);
+        Ending::Outcome(HandlerOutcome::Failed { failure, trace: String::new(), delay: None })
+    }
+
     fn reason(&self) -> &str {
         match self {
-            Ending::Done(_) | Ending::Forwarded(_) | Ending::GivenBack => "",
-            Ending::Failed { reason, .. }
-            | Ending::Declined { reason, .. }
+            Ending::Outcome(
+                HandlerOutcome::Failed { failure: Failure { reason, .. }, .. }
+                | HandlerOutcome::Declined { reason, .. },
+            )
             | Ending::TimedOut(reason)
             | Ending::Interrupted(reason)
             | Ending::Revoked(_, reason) => reason,
+            Ending::Outcome(_) => "",
         }
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::{FutureExt, LocalBoxFuture, OptionFuture};
 use futures::stream::{FuturesUnordered, Stream, StreamExt};
-use pinfold_recipes::{Assignment, TaskId, WorkerEvent};
+use pinfold_recipes::{Assignment, HandlerOutcome, TaskId, WorkerEvent};
 use pinfold_system::private_memory;
 use tokio::sync::mpsc::{Receiver, channel};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -242,7 +242,7 @@ impl<'a> Supervisor<'a> {
 
     fn on_message(&mut self, child: ChildId, message: ChildMessage) {
         let now = Instant::now();
-        let (run, ending) = match message {
+        let (run, outcome) = match message {
             ChildMessage::Ready(app) => {
                 let selected = match self.arguments.selection.apply(&app.tasks) {
                     Ok(selected) => selected,
@@ -260,8 +260,8 @@ impl<'a> Supervisor<'a> {
             ChildMessage::Retire { fault: Some(it) } => return self.pool.on_fault(child, &it, now),
             ChildMessage::Started { run } => return self.pool.on_started(child, run, now),
             ChildMessage::Progress { run, progress } => return self.report(child, run, progress),
-            ChildMessage::Done { run, result } => (run, Ending::Done(result)),
-            ChildMessage::Forward { run, task } => (run, Ending::Forwarded(task)),
+            ChildMessage::Done { run, result } => (run, HandlerOutcome::Done(result.into())),
+            ChildMessage::Forward { run, task } => (run, HandlerOutcome::Forwarded(task)),
             ChildMessage::Failed {
                 run,
                 reason,
@@ -269,23 +269,24 @@ impl<'a> Supervisor<'a> {
                 fallback,
                 is_running: false,
                 ..
-            } => (run, Ending::Declined { reason, fallback }),
+            } => (run, HandlerOutcome::Declined { reason, fallback: fallback.map(Into::into) }),
             ChildMessage::Failed {
                 run, reason, trace, retryable, delay_ms, is_running, ..
             } => {
                 let (trace, delay) =
                     (trace.unwrap_or_default(), delay_ms.map(Duration::from_millis));
-                let ending = Ending::Failed { reason, trace, is_retryable: retryable, delay };
+                let failure = pinfold_recipes::Failure { reason, retryable };
+                let outcome = HandlerOutcome::Failed { failure, trace, delay };
                 if is_running {
-                    return self.pool.on_early_failure(child, run, ending, now);
+                    return self.pool.on_early_failure(child, run, outcome, now);
                 }
-                (run, ending)
+                (run, outcome)
             }
-            ChildMessage::GiveBack { run } => (run, Ending::GivenBack),
+            ChildMessage::GiveBack { run } => (run, HandlerOutcome::GivenBack),
         };
         let ids = self.pool.settings().max_memory.and_then(|_| self.children.get(&child)?.ids);
         let resident = ids.and_then(|ids| private_memory(ids.child));
-        self.pool.on_answer(child, run, ending, resident, now);
+        self.pool.on_answer(child, run, outcome, resident, now);
     }
 
     fn report(&mut self, child: ChildId, run: u64, progress: String) {

@@ -66,10 +66,6 @@ impl Verdict {
     /// Returns the ending of a running task, and whether the task becomes a suspect. `is_alone`
     /// means that only one of the child's tasks is accountable.
     pub(super) fn apply(&self, slot: &Slot, is_alone: bool) -> (Ending, bool) {
-        let failed = |reason: &String| {
-            let (reason, trace) = (reason.clone(), String::new());
-            (Ending::Failed { reason, trace, is_retryable: true, delay: None }, true)
-        };
         match self {
             Verdict::Innocent(reason) => (Ending::Interrupted(reason.clone()), false),
             Verdict::Guilty(reason) | Verdict::Suspect(reason) | Verdict::Doubtful(reason)
@@ -77,9 +73,9 @@ impl Verdict {
             {
                 (Ending::Interrupted(reason.clone()), false)
             }
-            Verdict::Guilty(reason) if is_alone => failed(reason),
+            Verdict::Guilty(reason) if is_alone => (Ending::failed(reason), true),
             Verdict::Doubtful(reason) if slot.terms.is_suspect || slot.terms.runs_once => {
-                failed(reason)
+                (Ending::failed(reason), true)
             }
             Verdict::Guilty(reason) | Verdict::Suspect(reason) | Verdict::Doubtful(reason) => {
                 (Ending::Interrupted(format!("{reason}; the task runs alone next")), true)

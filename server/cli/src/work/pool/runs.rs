@@ -7,7 +7,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use pinfold_recipes::{Assignment, Cause, TaskId};
+use pinfold_recipes::{Assignment, Cause, HandlerOutcome, TaskId};
 use tokio::time::Instant;
 
 use super::child::{ChildPhase, Slot, SlotStage, Stop, Verdict};
@@ -60,7 +60,7 @@ impl Pool {
         &mut self,
         id: ChildId,
         run: u64,
-        ending: Ending,
+        outcome: HandlerOutcome,
         resident: Option<u64>,
         now: Instant,
     ) {
@@ -69,13 +69,13 @@ impl Pool {
         child.responded_at = now;
         child.is_retiring |=
             resident.zip(self.settings.max_memory).is_some_and(|(it, max)| it > max);
-        if matches!(ending, Ending::Done(_) | Ending::Forwarded(_)) {
+        if matches!(outcome, HandlerOutcome::Done(_) | HandlerOutcome::Forwarded(_)) {
             self.pace.record_completed();
         }
         if slot.is_exclusive {
             self.crowded_until = None;
         }
-        self.commands.push(slot.end(ending, now));
+        self.commands.push(slot.end(Ending::Outcome(outcome), now));
     }
 
     /// Handles an error that has failed an attempt while its handler is still running.
@@ -83,10 +83,11 @@ impl Pool {
         &mut self,
         id: ChildId,
         run: u64,
-        ending: Ending,
+        outcome: HandlerOutcome,
         now: Instant,
     ) {
-        self.stop_run(id, run, Stop::new(ending, after(now, self.settings.cancel_grace)), now);
+        let stop = Stop::new(Ending::Outcome(outcome), after(now, self.settings.cancel_grace));
+        self.stop_run(id, run, stop, now);
     }
 
     /// Handles a task that was cancelled, missed a deadline or was lost with the session. Returns

@@ -6,7 +6,7 @@ mod stopping;
 use std::time::Duration;
 
 use bytes::Bytes;
-use pinfold_recipes::{Assignment, AttemptTerms, Cause, TaskId};
+use pinfold_recipes::{HandlerOutcome, Assignment, AttemptTerms, Cause, TaskId};
 use tokio::time::Instant;
 
 use super::offers::OFFER_PATIENCE;
@@ -87,8 +87,11 @@ impl Scene {
             PoolCommand::Release(task) => format!("Release {}", task.task),
             PoolCommand::Suspect(task) => format!("Suspect {}", task.task),
             PoolCommand::Finish(task, ending, _) => {
-                let ending: String =
-                    format!("{ending:?}").chars().take_while(char::is_ascii_alphabetic).collect();
+                let text = match ending {
+                    Ending::Outcome(outcome) => format!("{outcome:?}"),
+                    ending => format!("{ending:?}"),
+                };
+                let ending: String = text.chars().take_while(char::is_ascii_alphabetic).collect();
                 format!("{ending} {}", task.task)
             }
             other => format!("{other:?}"),
@@ -148,7 +151,7 @@ impl Scene {
     fn answer(&mut self, task: u32) -> Vec<String> {
         let run = self.run_of(task);
         let child = self.child_of(run).unwrap();
-        self.pool.on_answer(child, run, Ending::Done(String::new()), None, self.now);
+        self.pool.on_answer(child, run, HandlerOutcome::Done(Bytes::new()), None, self.now);
         self.plan()
     }
 

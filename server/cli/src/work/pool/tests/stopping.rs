@@ -1,11 +1,11 @@
 //! Tests that handlers are asked to stop before they are killed, and that no child blocks the pool.
 
-use pinfold_recipes::{AttemptTerms, Cause};
+use pinfold_recipes::{AttemptTerms, Cause, HandlerOutcome};
 
 use super::{NOTHING, SECOND, Scene, settings, terms};
 use crate::work::pool::children::{BLOCKED_TIMEOUT, CONFIRMATION_TIMEOUT, FAULT_TIMEOUT};
 use crate::work::pool::runs::CLEANUP_TIME;
-use crate::work::pool::{Ending, PoolSettings};
+use crate::work::pool::PoolSettings;
 
 fn limited() -> AttemptTerms {
     terms(|it| it.time_limit = Some(SECOND))
@@ -76,8 +76,7 @@ fn cancellation_extends_neither_the_time_limit_nor_the_session() {
 #[test]
 fn failure_of_a_running_handler_is_recorded_when_it_has_returned() {
     let mut scene = with_neighbour(AttemptTerms::default());
-    let (reason, trace) = Default::default();
-    let failed = Ending::Failed { reason, trace, is_retryable: true, delay: None };
+    let failed = HandlerOutcome::Failed { failure: "".into(), trace: String::new(), delay: None };
     scene.pool.on_early_failure(1, scene.run_of(2), failed, scene.now);
     assert_eq!(scene.plan(), ["Cancel t-2 3s"]);
     assert_eq!(scene.revoke(2, Cause::Vanished), ["Cancel t-2 500ms"]);
