@@ -135,10 +135,12 @@ pub use tasks::worker::assignment::InHand;
 pub use tasks::worker::assignment::{
     Assignment, FailedAttempt, TaskRef, WorkerEvent, WorkerOptions,
 };
+pub use tasks::worker::details::AttemptDetails;
 pub use tasks::worker::functions::Functions;
 pub use tasks::worker::handler::Handler;
 #[doc(hidden)]
+pub use tasks::worker::host::HostHandle;
+pub use tasks::worker::host::supervision::AttemptTerms;
+#[doc(hidden)]
 pub use tasks::worker::outcome::HandlerOutcome;
 pub use tasks::worker::worker::Worker;
-pub use tasks::worker::worker::details::AttemptDetails;
-pub use tasks::worker::worker::supervision::AttemptTerms;

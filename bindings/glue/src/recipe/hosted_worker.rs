@@ -18,7 +18,7 @@ use futures::future::BoxFuture;
 use futures::stream::{FuturesOrdered, StreamExt};
 use pinfold_client as core;
 use pinfold_recipes::{
-    Assignment, AttemptDetails, FailedAttempt, OFFER_TIMEOUT, TaskId, Worker, WorkerEvent,
+    Assignment, AttemptDetails, FailedAttempt, HostHandle, OFFER_TIMEOUT, TaskId, Worker, WorkerEvent,
 };
 use rustc_hash::FxHashMap;
 use tokio::time::{Instant, sleep_until};
@@ -35,6 +35,7 @@ const MIN_FIRST_PATIENCE: Duration = Duration::from_millis(100);
 
 pub(super) struct HostedWorker {
     pub(super) worker: Worker,
+    pub(super) host: Arc<HostHandle>,
     inbox: Arc<Inbox>,
     /// Only the task that forwards the worker's events locks this field.
     pipeline: tokio::sync::Mutex<Pipeline>,
@@ -78,8 +79,8 @@ impl Recipe for HostedWorker {
                 Some((task, is_started)) = pipeline.starts.next() => {
                     self.on_start(task, is_started, pipeline)
                 }
-                failed = self.worker.next_failure() => Some(failure_event(failed)),
-                event = self.worker.next_offer() => self.on_event(event?, pipeline),
+                failed = self.host.next_failure() => Some(failure_event(failed)),
+                event = self.host.next_offer() => self.on_event(event?, pipeline),
                 () = self.inbox.probe_until_response(pipeline.responses),
                     if !pipeline.offers.is_empty() =>
                 {
@@ -114,7 +115,7 @@ impl Recipe for HostedWorker {
 impl HostedWorker {
     pub(super) fn new(worker: Worker, inbox: Arc<Inbox>) -> HostedWorker {
         let (pipeline, undelivered) = Default::default();
-        HostedWorker { worker, inbox, pipeline, undelivered }
+        HostedWorker { host: Arc::clone(worker.host()), worker, inbox, pipeline, undelivered }
     }
 
     /// Returns the details of the task of an `Assigned` event, if the host may run it now. The
@@ -123,7 +124,7 @@ impl HostedWorker {
         let mut undelivered = lock(&self.undelivered);
         let held = (undelivered.get(&token).filter(|entry| entry.is_queued)?.task.clone(), token);
         // A task that is refused stays in the table, until its revocation or deadline removes it.
-        let details = self.worker.holds(&held).then(|| self.worker.details(&held))??;
+        let details = self.host.holds(&held).then(|| self.host.details(&held))??;
         undelivered.remove(&token);
         Some(details)
     }
@@ -133,7 +134,7 @@ impl HostedWorker {
             WorkerEvent::Assigned(offer) => {
                 if pipeline.offers.is_empty() {
                     if self.inbox.has_just_finished_task()
-                        && self.worker.terms(&offer).is_some_and(|terms| terms.may_start_early)
+                        && self.host.terms(&offer).is_some_and(|terms| terms.may_start_early)
                     {
                         self.begin(offer, pipeline);
                         return None;
@@ -145,7 +146,7 @@ impl HostedWorker {
             }
             WorkerEvent::Revoked { task, token, cause, reason } => {
                 if lock(&self.undelivered).remove(&token).is_some() {
-                    self.worker.free_slot(&(task, token));
+                    self.host.free_slot(&(task, token));
                     return None;
                 }
                 let reason = revocation_reason(cause, &reason);
@@ -158,7 +159,7 @@ impl HostedWorker {
 
     /// Requests the start of an offer. The worker records consecutive starts in one write.
     fn begin(&self, offer: Assignment, pipeline: &mut Pipeline) {
-        let shortened = self.worker.delivery_timeout(&offer);
+        let shortened = self.host.delivery_timeout(&offer);
         let mut undelivered = lock(&self.undelivered);
         // If the host blocks, the task must be released before its time limit expires. The first
         // task waits longer, so that a host that is merely slow still receives some tasks.
@@ -169,7 +170,7 @@ impl HostedWorker {
         let entry = Undelivered { task: offer.task.clone(), is_queued: false, patience };
         undelivered.insert(offer.token, entry);
         drop(undelivered);
-        let start = self.worker.begin(&offer);
+        let start = self.host.begin(&offer);
         pipeline.starts.push_back(start.map(|started| (offer, started.is_ok())).boxed());
     }
 
@@ -181,7 +182,7 @@ impl HostedWorker {
         pipeline: &mut Pipeline,
     ) -> Option<RecipeEvent> {
         // If the worker has lost the task, `admit` refuses its event.
-        let assignment = self.worker.resolved(&assignment).unwrap_or(assignment);
+        let assignment = self.host.resolved(&assignment).unwrap_or(assignment);
         let Assignment { task, payload, attempt, token, name } = assignment;
         let mut undelivered = lock(&self.undelivered);
         if !is_started {
@@ -192,7 +193,7 @@ impl HostedWorker {
         entry.is_queued = true;
         pipeline.deadlines.insert((Instant::now() + entry.patience, token));
         let (worker, event) =
-            (self.worker.id().to_owned(), RecipeEvent::task(Kind::Assigned, task));
+            (self.host.worker_id().to_owned(), RecipeEvent::task(Kind::Assigned, task));
         Some(RecipeEvent { worker, payload, attempt, token, item: name, ..event })
     }
 
@@ -212,7 +213,7 @@ impl HostedWorker {
         entry.is_queued = false;
         // The first poll starts the release, which then continues in the background. If the release
         // fails at once, the task is already revoked, and the entry must hide that event.
-        let released = self.worker.release(&(entry.task.clone(), token)).now_or_never();
+        let released = self.host.release(&(entry.task.clone(), token)).now_or_never();
         if !matches!(released, Some(Err(_))) {
             undelivered.remove(&token);
         }

@@ -44,7 +44,7 @@ impl Recipes {
             }
             "outlast_outages" => {
                 let recipe = call.handle();
-                self.find::<HostedWorker>(recipe)?.borrow(recipe).await?.worker.outlast_outages();
+                self.find::<HostedWorker>(recipe)?.borrow(recipe).await?.host.outlast_outages();
                 Ok(Value::Done)
             }
             "drain" => {
@@ -82,7 +82,7 @@ impl Recipes {
         {
             return drained;
         }
-        let interrupt = |it: &HostedWorker| it.worker.interrupt_handlers("the worker is stopping");
+        let interrupt = |it: &HostedWorker| it.host.interrupt_handlers("the worker is stopping");
         if self.inspect_worker(recipe, interrupt) == Some(true) {
             if let Ok(drained) = timeout(CLEANUP_TIME, self.drain_worker(recipe)).await {
                 return drained;
@@ -107,7 +107,7 @@ impl Recipes {
     /// token.
     pub(crate) fn holds_task(&self, worker: u64, task: &str, token: i64) -> bool {
         let Ok(task) = task_id(task) else { return false };
-        self.inspect_worker(worker, |hosted| hosted.worker.holds(&(task, token))).unwrap_or(false)
+        self.inspect_worker(worker, |hosted| hosted.host.holds(&(task, token))).unwrap_or(false)
     }
 
     /// Returns the details of an assignment, or `None` if the worker no longer holds it.
@@ -118,7 +118,7 @@ impl Recipes {
         token: i64,
     ) -> Option<AttemptDetails> {
         let task = task_id(task).ok()?;
-        self.inspect_worker(worker, |hosted| hosted.worker.details(&(task, token)))?
+        self.inspect_worker(worker, |hosted| hosted.host.details(&(task, token)))?
     }
 
     /// Returns the details of the task of an `Assigned` event, if the host may run it now.
@@ -129,13 +129,13 @@ impl Recipes {
     /// Starts to commit the result of a task, unless the worker has lost the task or has stopped.
     pub(crate) fn complete_task(&self, worker: u64, task: &str, token: i64, result: Bytes) {
         let Ok(task) = task_id(task) else { return };
-        self.inspect_worker(worker, |hosted| hosted.worker.report_detached(&(task, token), result));
+        self.inspect_worker(worker, |hosted| hosted.host.report_detached(&(task, token), result));
     }
 
     /// Frees the slot of a revoked task for which the host reports no outcome.
     pub(crate) fn free_slot(&self, worker: u64, task: &str, token: i64) {
         let Ok(task) = task_id(task) else { return };
-        self.inspect_worker(worker, |hosted| hosted.worker.free_slot(&(task, token)));
+        self.inspect_worker(worker, |hosted| hosted.host.free_slot(&(task, token)));
     }
 
     /// Completes, fails or releases an assigned task, or reports its progress.
@@ -155,13 +155,13 @@ impl Recipes {
             // A report waits while the client is disconnected, which must not delay a stop.
             let data = call.bytes("data");
             running
-                .wait(recipe, async |hosted| hosted.worker.progress(&task, &data).await)
+                .wait(recipe, async |hosted| hosted.host.progress(&task, &data).await)
                 .await??;
             return Ok(Value::Done);
         }
         // The worker repeats a rejected outcome until it stops.
         let outcome = outcome(verb, &mut call)?;
-        running.write(recipe, async |hosted| hosted.worker.finish(task, outcome).await).await??;
+        running.write(recipe, async |hosted| hosted.host.finish(&task, outcome).await).await??;
         Ok(Value::Done)
     }
 }

@@ -1,12 +1,15 @@
 //! The worker, which runs the tasks that a master assigns to it.
 
 pub(crate) mod assignment;
+pub(crate) mod details;
 pub(crate) mod functions;
 pub(crate) mod handler;
 pub(crate) mod held_tasks;
+pub(crate) mod host;
 pub(crate) mod outcome;
 pub(crate) mod pause_marker;
 pub(crate) mod prefetch;
+mod released;
 mod settler;
 pub(crate) mod slots;
 pub(crate) mod table;

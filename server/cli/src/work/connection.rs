@@ -1,10 +1,10 @@
 //! The supervisor's place in the queue: its session, its master candidate and its worker.
 
-use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use pinfold_client::{Client, ClientBuilder, Error, ErrorCode, ErrorKind};
-use pinfold_recipes::{Master, MasterBuilder, MasterOptions, Schedules, Worker, WorkerOptions};
+use pinfold_recipes::{HostHandle, Master, MasterBuilder, MasterOptions, Schedules, Worker, WorkerOptions};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -24,7 +24,8 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// A registered worker and its master candidate. Both continue across sessions.
 pub(super) struct QueueConnection {
     client: Client,
-    pub(super) worker: Rc<Worker>,
+    worker: Worker,
+    pub(super) host: Arc<HostHandle>,
     /// Makes the master resign when it is dropped.
     candidacy: Option<oneshot::Sender<()>>,
     master: JoinHandle<Result<(), Error>>,
@@ -89,7 +90,8 @@ impl QueueConnection {
             }
             master.stop().await
         });
-        Ok(QueueConnection { client, worker: Rc::new(worker), candidacy: Some(candidacy), master })
+        let host = Arc::clone(worker.host());
+        Ok(QueueConnection { client, worker, host, candidacy: Some(candidacy), master })
     }
 
     pub(super) fn hosts(&self) -> &str {
@@ -109,12 +111,10 @@ impl QueueConnection {
     /// Unregisters and closes the session. Returns the error that had stopped the worker or the
     /// master, if any.
     pub(super) async fn leave(self) -> Result<(), Error> {
-        let QueueConnection { client, worker, candidacy, master } = self;
+        let QueueConnection { client, worker, candidacy, master, .. } = self;
         drop(candidacy);
         let stop = async {
-            if let Some(worker) = Rc::into_inner(worker) {
-                worker.stop().await?;
-            }
+            worker.stop().await?;
             master.await.unwrap_or(Ok(()))
         };
         let stopped = timeout(LEAVE_TIMEOUT, stop).await.unwrap_or(Ok(()));
@@ -159,8 +159,8 @@ async fn register(
         .with_functions(selected.iter().map(|task| task.name.as_str()));
     options.abilities.extend(app.abilities.iter().chain(&arguments.abilities).cloned());
     let worker = Worker::start(client, &app.root, options).await?;
-    worker.isolate_suspects();
-    worker.outlast_outages();
+    worker.host().isolate_suspects();
+    worker.host().outlast_outages();
     let period = |ms: Option<u64>| ms.filter(|ms| *ms > 0).map(Duration::from_millis);
     let (retention, dead_retention) = (period(app.keep_results_ms), period(app.keep_failed_ms));
     let options = MasterOptions { retention, dead_retention, ..MasterOptions::new(worker.id()) };

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use pinfold_client::{Error, ErrorKind};
-use pinfold_recipes::{Assignment, Cause, HandlerOutcome, Worker};
+use pinfold_recipes::{Assignment, Cause, HandlerOutcome, HostHandle};
 
 use super::attempt_log::AttemptLog;
 use super::pool::Ending;
@@ -14,10 +14,10 @@ const GIVE_BACK_DELAY: Duration = Duration::from_millis(100);
 
 /// Settles a task whose handler has ended. The log line follows the commit, so `done` means that
 /// the result is stored.
-pub(super) async fn record(worker: &Worker, task: &Assignment, ending: Ending, log: AttemptLog) {
+pub(super) async fn record(host: &HostHandle, task: &Assignment, ending: Ending, log: AttemptLog) {
     let (outcome, reason, trace, recorded) = match ending {
         Ending::Outcome(HandlerOutcome::Declined { reason, fallback }) => {
-            let declined = worker.decline(task, reason.clone(), fallback).await;
+            let declined = host.decline(task, reason.clone(), fallback).await;
             let outcome = if matches!(declined, Ok(false)) { "failed" } else { "declined" };
             (outcome, reason, String::new(), declined.map(drop))
         }
@@ -25,9 +25,9 @@ pub(super) async fn record(worker: &Worker, task: &Assignment, ending: Ending, l
             if ended == HandlerOutcome::GivenBack {
                 tokio::time::sleep(GIVE_BACK_DELAY).await;
             }
-            let (outcome, reason, trace) = describe(worker, task, &ended);
+            let (outcome, reason, trace) = describe(host, task, &ended);
             let has_result = matches!(ended, HandlerOutcome::Done(_));
-            match worker.finish(task.clone(), ended).await {
+            match host.finish(task, ended).await {
                 // The worker has failed the attempt, because the result is too large.
                 Err(error) if has_result && error.kind() == ErrorKind::InvalidArgument => {
                     ("failed", error.message().to_owned(), trace, Ok(()))
@@ -36,14 +36,14 @@ pub(super) async fn record(worker: &Worker, task: &Assignment, ending: Ending, l
             }
         }
         Ending::TimedOut(reason) => {
-            let recorded = worker.time_out(task, reason.clone()).await;
+            let recorded = host.time_out(task, reason.clone()).await;
             ("timed-out", reason, String::new(), recorded)
         }
         Ending::Interrupted(reason) => {
-            ("returned", reason, String::new(), worker.release(task).await)
+            ("returned", reason, String::new(), host.release(task).await)
         }
         Ending::Revoked(cause, reason) => {
-            worker.free_slot(task);
+            host.free_slot(task);
             let outcome = match cause {
                 Cause::Cancelled => "cancelled",
                 Cause::Deadline => "timed-out",
@@ -63,7 +63,7 @@ pub(super) async fn record(worker: &Worker, task: &Assignment, ending: Ending, l
 
 /// Returns the name, the reason and the stack trace under which a handler's outcome is reported.
 fn describe(
-    worker: &Worker,
+    host: &HostHandle,
     task: &Assignment,
     outcome: &HandlerOutcome,
 ) -> (&'static str, String, String) {
@@ -74,7 +74,7 @@ fn describe(
         }
         // Only `Retry` sets a delay. On the last attempt, it fails the job like any exception.
         HandlerOutcome::Failed { failure, delay: Some(_), .. }
-            if worker.terms(task).is_some_and(|it| !it.is_last) =>
+            if host.terms(task).is_some_and(|it| !it.is_last) =>
         {
             ("retry", &*failure.reason, "")
         }

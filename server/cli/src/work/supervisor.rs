@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::iter::{from_fn, once};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{FutureExt, LocalBoxFuture, OptionFuture};
@@ -116,7 +117,7 @@ impl<'a> Supervisor<'a> {
                 timer.as_mut().reset(self.pool.wake_at());
             }
             let listening = self.connection.as_ref().filter(|_| !self.has_worker_stopped);
-            let offer = OptionFuture::from(listening.map(|it| it.worker.next_offer()));
+            let offer = OptionFuture::from(listening.map(|it| it.host.next_offer()));
             // The branches that keep children busy come first, but a child that floods the loop
             // with progress reports must not delay anything else.
             tokio::select! {
@@ -181,7 +182,7 @@ impl<'a> Supervisor<'a> {
                 tracing::info!(
                     application,
                     hosts = connection.hosts(),
-                    worker = connection.worker.id(),
+                    worker = connection.host.worker_id(),
                     processes = settings.processes,
                     concurrency = settings.concurrency,
                     tasks = ?self.pool.task_names(),
@@ -201,17 +202,17 @@ impl<'a> Supervisor<'a> {
     fn on_worker_event(&mut self, event: Option<WorkerEvent>) {
         let (now, Some(connection)) = (Instant::now(), &self.connection) else { return };
         match event {
-            Some(WorkerEvent::Assigned(task)) => match connection.worker.terms(&task) {
+            Some(WorkerEvent::Assigned(task)) => match connection.host.terms(&task) {
                 Some(terms) => self.pool.on_offer(task, terms, now),
-                None => connection.worker.free_slot(&task),
+                None => connection.host.free_slot(&task),
             },
             Some(WorkerEvent::Revoked { task, token, cause, reason }) => {
-                let retry_at = match connection.worker.is_in_outage() {
-                    true => connection.worker.handler_deadline(),
+                let retry_at = match connection.host.is_in_outage() {
+                    true => connection.host.handler_deadline(),
                     false => now + LOST_TASK_TIME,
                 };
                 if !self.pool.on_revoked((&task, token), (cause, reason), retry_at, now) {
-                    connection.worker.free_slot(&(task, token));
+                    connection.host.free_slot(&(task, token));
                 }
             }
             Some(WorkerEvent::SessionLost) => tracing::warn!("lost the session; reconnecting"),
@@ -292,11 +293,11 @@ impl<'a> Supervisor<'a> {
     fn report(&mut self, child: ChildId, run: u64, progress: String) {
         let task = self.pool.on_progress(child, run, Instant::now());
         let Some((task, connection)) = task.zip(self.connection.as_ref()) else { return };
-        let worker = Rc::clone(&connection.worker);
+        let host = Arc::clone(&connection.host);
         self.writes.push(Box::pin(async move {
             // If the task is lost, its revocation follows.
-            if let Err(error) = worker.progress(&*task, progress.as_bytes()).await
-                && worker.holds(&*task)
+            if let Err(error) = host.progress(&*task, progress.as_bytes()).await
+                && host.holds(&*task)
             {
                 tracing::warn!(task = %task.task, %error, "cannot store a progress report");
             }
@@ -310,7 +311,7 @@ impl<'a> Supervisor<'a> {
             self.memory.check(&mut self.pool, &spawned.collect::<Vec<_>>(), now);
         }
         if let Some(connection) = &self.connection {
-            let deadline = connection.worker.handler_deadline();
+            let deadline = connection.host.handler_deadline();
             for (id, child) in &mut self.children {
                 child.handle.set_deadline(self.pool.needs_session(*id).then_some(deadline));
             }
@@ -329,7 +330,7 @@ impl<'a> Supervisor<'a> {
     fn publish_status(&self) {
         self.monitor.publish(|| WorkerStatus {
             usage: self.pool.usage(),
-            is_connected: self.connection.as_ref().is_some_and(|it| it.worker.is_connected()),
+            is_connected: self.connection.as_ref().is_some_and(|it| it.host.is_connected()),
             guards: self.children.values().filter_map(|it| Some(it.ids?.guard)).collect(),
         });
     }
@@ -341,7 +342,7 @@ impl<'a> Supervisor<'a> {
             && self.capacity != self.pool.capacity()
         {
             self.capacity = self.pool.capacity();
-            connection.worker.set_capacity(self.capacity);
+            connection.host.set_capacity(self.capacity);
         }
         for command in commands {
             self.execute(command);
@@ -379,10 +380,10 @@ impl<'a> Supervisor<'a> {
             }
             PoolCommand::RecordStart(run) => self.record_start(run),
             PoolCommand::FreeSlot(task) => {
-                self.connection.iter().for_each(|it| it.worker.free_slot(&*task));
+                self.connection.iter().for_each(|it| it.host.free_slot(&*task));
             }
             PoolCommand::Suspect(task) => {
-                self.connection.iter().for_each(|it| it.worker.suspect(&*task));
+                self.connection.iter().for_each(|it| it.host.suspect(&*task));
             }
             PoolCommand::Release(task) => self.settle(task, None),
             PoolCommand::Finish(task, ending, duration) => {
@@ -393,20 +394,20 @@ impl<'a> Supervisor<'a> {
 
     fn record_start(&mut self, Run { id, task }: Run) {
         let Some(connection) = &self.connection else { return };
-        let started = connection.worker.begin(&*task);
+        let started = connection.host.begin(&*task);
         self.starts.push(Box::pin(async move { (id, started.await.is_ok()) }));
     }
 
     fn start(&mut self, child: ChildId, Run { id, task }: &Run) {
-        let Some(QueueConnection { worker, .. }) = &self.connection else { return };
+        let Some(QueueConnection { host, .. }) = &self.connection else { return };
         let Some(Supervised { handle, .. }) = self.children.get_mut(&child) else { return };
-        let held = worker.resolved(task).zip(worker.details(&**task));
-        let Some((task, details)) = held.filter(|_| worker.holds(&**task)) else {
+        let held = host.resolved(task).zip(host.details(&**task));
+        let Some((task, details)) = held.filter(|_| host.holds(&**task)) else {
             // The worker has lost the task since its start was recorded. The revocation follows.
             return self.pool.on_start_recorded(*id, false, Instant::now());
         };
-        handle.set_deadline(self.pool.needs_session(child).then(|| worker.handler_deadline()));
-        self.monitor.record_start(&task.name, || worker.terms(&task).unwrap_or_default().waited);
+        handle.set_deadline(self.pool.needs_session(child).then(|| host.handler_deadline()));
+        self.monitor.record_start(&task.name, || host.terms(&task).unwrap_or_default().waited);
         self.trace_ids.extend(trace_id(&details).map(|id| ((task.task.clone(), task.token), id)));
         handle.send(&SupervisorMessage::start(*id, &task, details));
         self.pool.on_sent(child, *id, task.payload.len());
@@ -415,16 +416,16 @@ impl<'a> Supervisor<'a> {
     /// Records the ending of a task, or returns the task to the queue if it never ran.
     fn settle(&mut self, task: Rc<Assignment>, ending: Option<(Ending, Duration)>) {
         let trace_id = self.trace_ids.remove(&(task.task.clone(), task.token));
-        let Some(worker) = self.connection.as_ref().map(|it| Rc::clone(&it.worker)) else { return };
+        let Some(host) = self.connection.as_ref().map(|it| Arc::clone(&it.host)) else { return };
         let monitor = self.monitor.clone();
         self.writes.push(Box::pin(async move {
             match ending {
                 Some((ending, duration)) => {
                     let log = AttemptLog { monitor, duration, trace_id };
-                    outcome::record(&worker, &task, ending, log).await;
+                    outcome::record(&host, &task, ending, log).await;
                 }
                 // This fails if the worker has already lost the task, which has the same effect.
-                None => drop(worker.release(&*task).await),
+                None => drop(host.release(&*task).await),
             }
         }));
     }

@@ -24,7 +24,7 @@ use crate::tasks::operations::locate::revocation_reason;
 use crate::tasks::operations::reclaim::{log_missed_deadline, vanished_failure};
 use crate::tasks::operations::settlement::{AttemptFailure, Failure, HeldTask, Settlement};
 use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, MAX_PROGRESS, TaskId};
-use crate::tasks::worker::worker::details::AttemptDetails;
+use crate::tasks::worker::details::AttemptDetails;
 
 /// A task that a worker has claimed.
 ///

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use crate::tasks::record::needs::function_ability;
 use crate::tasks::record::{Cause, TaskId, WorkerHead};
 
 /// The configuration of a [`Worker`](crate::Worker).
@@ -32,6 +33,13 @@ impl WorkerOptions {
     /// Returns the options for a worker with the given ID that runs up to `capacity` tasks at once.
     pub fn new(id: impl Into<String>, capacity: u32) -> WorkerOptions {
         WorkerOptions { id: id.into(), capacity, abilities: Vec::new() }
+    }
+
+    /// Adds the abilities that a worker needs to receive the tasks with these names.
+    #[must_use]
+    pub fn with_functions<'a>(mut self, names: impl IntoIterator<Item = &'a str>) -> WorkerOptions {
+        self.abilities.extend(names.into_iter().map(function_ability));
+        self
     }
 
     /// Returns the worker's registration for the capacity that it advertises at the moment.
@@ -107,7 +115,7 @@ impl TaskRef for (TaskId, i64) {
     }
 }
 
-/// A failed attempt, returned by [`crate::Worker::next_failure`].
+/// A failed attempt, returned by [`crate::HostHandle::next_failure`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct FailedAttempt {

@@ -10,6 +10,7 @@ use tokio::task::{AbortHandle, Id, JoinError, JoinSet};
 
 use crate::tasks::operations::settlement::Failure;
 use crate::tasks::worker::assignment::{Assignment, WorkerEvent};
+use crate::tasks::worker::host::HostHandle;
 use crate::tasks::worker::worker::Worker;
 
 /// An asynchronous function that runs tasks. It may be called for several tasks concurrently.
@@ -34,13 +35,13 @@ where
 
 /// The slot of an assignment, which is freed on drop.
 struct TakenSlot<'a> {
-    worker: &'a Worker,
+    host: &'a HostHandle,
     assignment: Assignment,
 }
 
 impl Drop for TakenSlot<'_> {
     fn drop(&mut self) {
-        self.worker.free_slot(&self.assignment);
+        self.host.free_slot(&self.assignment);
     }
 }
 
@@ -74,16 +75,16 @@ impl Worker {
     /// # }
     /// ```
     pub async fn serve(&self, handler: impl Handler) {
-        let handler = Arc::new(handler);
+        let (host, handler) = (&**self.host(), Arc::new(handler));
         let (mut handlers, mut running) = (JoinSet::new(), HashMap::<Id, RunningTask<'_>>::new());
         let (mut starts, mut reports) = (FuturesUnordered::new(), FuturesUnordered::new());
         loop {
             tokio::select! {
-                event = self.next_offer() => match event {
+                event = host.next_offer() => match event {
                     None => return,
                     Some(WorkerEvent::Assigned(assignment)) => {
-                        let started = self.begin(&assignment);
-                        let slot = TakenSlot { worker: self, assignment };
+                        let started = host.begin(&assignment);
+                        let slot = TakenSlot { host, assignment };
                         starts.push(async move { started.await.ok().map(|()| slot) });
                     }
                     Some(WorkerEvent::Revoked { token, .. }) => {
@@ -95,7 +96,7 @@ impl Worker {
                 Some(started) = starts.next() => {
                     // The task may have been revoked since its start was recorded.
                     let Some(slot) = started else { continue };
-                    let Some(task) = self.resolved(&slot.assignment) else { continue };
+                    let Some(task) = host.resolved(&slot.assignment) else { continue };
                     let handler = Arc::clone(&handler);
                     // Call the handler inside the spawned task, so that a panic before its first
                     // `.await` is also caught.

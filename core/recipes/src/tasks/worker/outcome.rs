@@ -9,12 +9,11 @@ use crate::tasks::operations::settlement::{Failure, Settlement};
 use crate::tasks::record::TaskId;
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::worker::assignment::TaskRef;
-use crate::tasks::worker::worker::Worker;
+use crate::tasks::worker::host::HostHandle;
 
 /// The way in which a handler ended.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum HandlerOutcome {
     /// The handler returned this result.
     Done(Bytes),
@@ -32,7 +31,7 @@ pub enum HandlerOutcome {
     },
     /// The handler gave the task back, so the attempt does not count.
     GivenBack,
-    /// The handler did not run, because the payload does not fit it. See [`Worker::decline`].
+    /// The handler did not run, because the payload does not fit it. See [`HostHandle::decline`].
     Declined {
         /// The reason, which is stored if no other worker can run the task.
         reason: String,
@@ -41,28 +40,28 @@ pub enum HandlerOutcome {
     },
 }
 
-impl Worker {
+impl HostHandle {
     /// Completes, fails, retries or releases a task, depending on how its handler ended.
     ///
     /// # Errors
-    /// Returns the same errors as [`Worker::report`].
-    #[doc(hidden)]
-    pub async fn finish(&self, held: impl TaskRef, outcome: HandlerOutcome) -> Result<(), Error> {
+    /// Returns the same errors as [`crate::Worker::report`].
+    pub async fn finish(&self, held: &impl TaskRef, outcome: HandlerOutcome) -> Result<(), Error> {
         match outcome {
-            HandlerOutcome::Done(result) => self.report(held, Ok(result)).await,
+            HandlerOutcome::Done(result) => self.report(held, result).await,
             HandlerOutcome::Forwarded(task) => match CompactId::of(&task) {
-                Some(other) => self.settle(&held, Settlement::Forwarded(other)).await,
-                None => self.fail(&held, Failure::fatal(format!("invalid output {task}"))).await,
+                Some(other) => self.settle(held, Settlement::Forwarded(other)).await,
+                None => {
+                    let failure = Failure::fatal(format!("invalid output {task}"));
+                    self.fail(held, failure, String::new()).await
+                }
             },
             HandlerOutcome::Failed { failure, trace, delay: Some(delay) } if failure.retryable => {
-                self.retry_after(&held, delay, failure.reason, trace).await
+                self.retry_after(held, delay, failure.reason, trace).await
             }
-            HandlerOutcome::Failed { failure, trace, .. } => {
-                self.fail_traced(&held, failure, trace).await
-            }
-            HandlerOutcome::GivenBack => self.release(&held).await,
+            HandlerOutcome::Failed { failure, trace, .. } => self.fail(held, failure, trace).await,
+            HandlerOutcome::GivenBack => self.release(held).await,
             HandlerOutcome::Declined { reason, fallback } => {
-                self.decline(&held, reason, fallback).await.map(drop)
+                self.decline(held, reason, fallback).await.map(drop)
             }
         }
     }

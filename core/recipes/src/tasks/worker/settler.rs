@@ -1,22 +1,32 @@
-//! Runs a worker's settlements in the background, so that they finish if the caller stops waiting.
+//! Settles a worker's tasks.
 //!
-//! One Tokio task runs all of them. It ends when the worker is dropped and the last one is done.
+//! The settlements run in the background, so that they finish if the caller stops waiting. One
+//! Tokio task runs all of them. It ends when the [`HostHandle`] is dropped and the last one is
+//! done.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
 use pinfold_client::ErrorKind::ClaimLost;
 use pinfold_client::{Client, Error};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::coop::unconstrained;
 
-use crate::base::session::{ErrorClass, classify, wait_for_stop};
-use crate::tasks::operations::settlement::{Failure, HeldTask, Settlement};
+use crate::base::payload::check_payload;
+use crate::base::session::{ErrorClass, claim_lost, classify, wait_for_stop};
+use crate::tasks::operations::reclaim::vanished_failure;
+use crate::tasks::operations::settlement::{AttemptFailure, Failure, HeldTask, Settlement};
+use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS};
+use crate::tasks::worker::assignment::TaskRef;
 use crate::tasks::worker::held_tasks::HeldTasks;
+use crate::tasks::worker::host::HostHandle;
+use crate::tasks::worker::table::TaskTable;
 
 /// The action that a worker takes if the server permanently rejects a settlement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum OnRejection {
+enum OnRejection {
     /// The worker keeps the task, and the caller can settle it in another way.
     Keep,
     /// The attempt fails with the rejection as its reason.
@@ -24,17 +34,131 @@ pub(super) enum OnRejection {
 }
 
 /// The sender of a settlement's outcome.
-pub(super) type Reply = oneshot::Sender<Result<(), Error>>;
+type Reply = oneshot::Sender<Result<(), Error>>;
 
 /// A settlement of a task that the table has marked as being settled.
 #[derive(Debug)]
 pub(super) struct Request {
-    pub(super) held_task: Arc<HeldTask>,
+    held_task: Arc<HeldTask>,
     /// The session in which the worker received the task.
-    pub(super) client: Client,
-    pub(super) settlement: Settlement,
-    pub(super) on_rejection: OnRejection,
-    pub(super) reply: Option<Reply>,
+    client: Client,
+    settlement: Settlement,
+    on_rejection: OnRejection,
+    reply: Option<Reply>,
+}
+
+impl HostHandle {
+    /// Commits a result. If it is rejected, the worker keeps the task.
+    pub(super) async fn complete(&self, held: &impl TaskRef, result: Bytes) -> Result<(), Error> {
+        self.check_result(held, &result).inspect_err(|_| self.free_slot(held))?;
+        self.settle(held, Settlement::Done(result)).await
+    }
+
+    /// Commits a result. If it is rejected, the attempt fails with the rejection as its reason.
+    pub(super) async fn report(&self, held: &impl TaskRef, result: Bytes) -> Result<(), Error> {
+        match self.check_result(held, &result) {
+            Ok(()) => self.settle_or(held, Settlement::Done(result), OnRejection::Fail).await,
+            Err(rejection) => {
+                drop(self.settle(held, failure_for(&rejection)).await);
+                Err(rejection)
+            }
+        }
+    }
+
+    /// Starts to commit a result like [`crate::Worker::report`], for a caller that needs no
+    /// outcome.
+    pub fn report_detached(&self, held: &impl TaskRef, result: Bytes) {
+        let (settlement, on_rejection) = match self.check_result(held, &result) {
+            Ok(()) => (Settlement::Done(result), OnRejection::Fail),
+            Err(rejection) => (failure_for(&rejection), OnRejection::Keep),
+        };
+        self.begin_settlement(held, settlement, on_rejection, None);
+    }
+
+    pub(super) async fn fail(
+        &self,
+        held: &impl TaskRef,
+        failure: Failure,
+        trace: String,
+    ) -> Result<(), Error> {
+        self.settle(held, failure.into_settlement(trace)).await
+    }
+
+    pub(super) async fn retry_after(
+        &self,
+        held: &impl TaskRef,
+        delay: Duration,
+        reason: String,
+        trace: String,
+    ) -> Result<(), Error> {
+        let delay_ms = Some(u64::try_from(delay.as_millis()).unwrap_or(u64::MAX));
+        let failure = AttemptFailure::new(Cause::Failed, reason, DEFAULT_MAX_ATTEMPTS);
+        self.settle(held, Settlement::Failed(AttemptFailure { trace, delay_ms, ..failure })).await
+    }
+
+    /// Returns a task to the queue without counting the attempt.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`crate::Worker::release`].
+    pub async fn release(&self, held: &impl TaskRef) -> Result<(), Error> {
+        self.settle(held, Settlement::Declined).await
+    }
+
+    /// Starts to fail each running attempt as if the worker had vanished.
+    pub(crate) fn fail_running_tasks(&self) {
+        for task in self.held_tasks.read(TaskTable::running_tasks) {
+            let failure = vanished_failure(&self.id, DEFAULT_MAX_ATTEMPTS);
+            self.begin_settlement(&task, Settlement::Failed(failure), OnRejection::Keep, None);
+        }
+    }
+
+    fn check_result(&self, held: &impl TaskRef, result: &[u8]) -> Result<(), Error> {
+        let task = held.task();
+        check_payload(&self.current.borrow(), format_args!("the result of task {task}"), result)
+            .map_err(|error| error.with_path(self.layout.assignment(&self.id, task)))
+    }
+
+    pub(super) async fn settle(
+        &self,
+        held: &impl TaskRef,
+        settlement: Settlement,
+    ) -> Result<(), Error> {
+        self.settle_or(held, settlement, OnRejection::Keep).await
+    }
+
+    async fn settle_or(
+        &self,
+        held: &impl TaskRef,
+        settlement: Settlement,
+        on_rejection: OnRejection,
+    ) -> Result<(), Error> {
+        let (task, (reply, outcome)) = (held.task(), oneshot::channel());
+        if !self.begin_settlement(held, settlement, on_rejection, Some(reply)) {
+            return Err(self.not_held_error(task));
+        }
+        let interrupted = |_| Err(claim_lost(task.as_str(), "the runtime is shutting down"));
+        outcome.await.unwrap_or_else(interrupted)
+    }
+
+    /// Frees the task's slot and starts its settlement. Returns `false` if the task is not held.
+    fn begin_settlement(
+        &self,
+        held: &impl TaskRef,
+        settlement: Settlement,
+        on_rejection: OnRejection,
+        reply: Option<Reply>,
+    ) -> bool {
+        let (task, token) = (held.task(), held.token());
+        let begun = self.held_tasks.update(|table| {
+            table.free_slot(task, token);
+            table.begin_settlement(task, token).inspect(|_| table.record_outcome(&settlement))
+        });
+        let Some((held_task, client)) = begun else { return false };
+        self.held_tasks.announce_failure(&held_task, &settlement);
+        // The channel only closes if the runtime shuts down, which the reply then reports.
+        drop(self.settler.send(Request { held_task, client, settlement, on_rejection, reply }));
+        true
+    }
 }
 
 pub(super) struct Settler {
@@ -135,6 +259,6 @@ fn is_rejection(error: &Error) -> bool {
 }
 
 /// Returns the settlement of an attempt whose result has been rejected.
-pub(super) fn failure_for(rejection: &Error) -> Settlement {
+fn failure_for(rejection: &Error) -> Settlement {
     Failure::from_rejection(rejection).into_settlement(String::new())
 }

@@ -34,7 +34,8 @@ enum Stage {
     /// The application has not seen the task, which has no slot yet.
     Waiting,
     Offered,
-    /// The start is being recorded. The sender, if any, tells `Worker::begin` when it is durable.
+    /// The start is being recorded. The sender, if any, tells `HostHandle::begin` when it is
+    /// durable.
     Starting(Option<oneshot::Sender<()>>),
     /// The start is durable, and the results of the task's inputs are being read.
     Resolving(Option<oneshot::Sender<()>>),
@@ -49,7 +50,8 @@ enum Stage {
 }
 
 impl Stage {
-    /// Returns the stage of a task that is ready to run. `waiter` is set if `Worker::begin` waits.
+    /// Returns the stage of a task that is ready to run. `waiter` is set if `HostHandle::begin`
+    /// waits.
     fn after_start(waiter: &Option<oneshot::Sender<()>>) -> Stage {
         if waiter.is_some() { Stage::Running } else { Stage::Recorded }
     }

@@ -1,37 +1,26 @@
 //! The worker's public handle. It receives tasks and commits their results. A commit only succeeds
 //! while the worker holds the task.
 
-pub(crate) mod declining;
-pub(crate) mod details;
-pub(crate) mod settling;
-pub(crate) mod supervision;
-
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Client, Error};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use crate::base::events::EventQueue;
-use crate::base::guard::is_alive;
-use crate::base::payload::check_size_limit;
-use crate::base::session::{ErrorClass, claim_lost, classify};
 use crate::tasks::layout::Layout;
-use crate::tasks::model::offers::{OFFER_TIMEOUT, delivery_timeout};
 use crate::tasks::operations::identity::resolve_id;
-use crate::tasks::operations::reclaim::vanished_failure;
-use crate::tasks::operations::settlement::{AttemptFailure, Failure, HeldTask, Settlement};
-use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, MAX_PROGRESS, TaskId};
-use crate::tasks::worker::assignment::{
-    Assignment, FailedAttempt, TaskRef, WorkerEvent, WorkerOptions,
-};
+use crate::tasks::operations::settlement::Failure;
+use crate::tasks::worker::assignment::{TaskRef, WorkerEvent, WorkerOptions};
+use crate::tasks::worker::details::AttemptDetails;
 use crate::tasks::worker::held_tasks::HeldTasks;
+use crate::tasks::worker::host::HostHandle;
 use crate::tasks::worker::prefetch::Prefetch;
-use crate::tasks::worker::settler::{OnRejection, Request, Settler};
+use crate::tasks::worker::settler::Settler;
 use crate::tasks::worker::table::TaskTable;
 use crate::tasks::worker::worker_loop::{Demand, Intake, WorkerLoop, register};
 
@@ -45,12 +34,7 @@ const STOP_GRACE_PERIOD: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 #[must_use = "the worker stops when its handle is dropped"]
 pub struct Worker {
-    layout: Layout,
-    id: String,
-    events: Arc<EventQueue<WorkerEvent>>,
-    held_tasks: Arc<HeldTasks>,
-    settler: mpsc::UnboundedSender<Request>,
-    current: watch::Receiver<Client>,
+    host: Arc<HostHandle>,
     demand: watch::Sender<Demand>,
     /// The latest `Demand` that the worker loop has published. It tells the master whether the
     /// worker accepts new tasks.
@@ -103,27 +87,19 @@ impl Worker {
         let settler =
             Settler { held_tasks: Arc::clone(&held_tasks), current: current.clone(), stopped };
         let settler = settler.spawn();
-        Ok(Worker {
-            layout,
-            id,
-            events,
-            held_tasks,
-            settler,
-            current,
-            demand,
-            published,
-            stop,
-            task,
-        })
+        let host = Arc::new(HostHandle { layout, id, events, held_tasks, settler, current });
+        Ok(Worker { host, demand, published, stop, task })
     }
 
-    fn not_held_error(&self, task: &TaskId) -> Error {
-        not_held_error(&self.layout, &self.id, task)
+    /// Returns the handle with which a host runs the worker's tasks outside this runtime.
+    #[doc(hidden)]
+    pub fn host(&self) -> &Arc<HostHandle> {
+        &self.host
     }
 
     /// Returns the ID of the worker, which was either configured or generated.
     pub fn id(&self) -> &str {
-        &self.id
+        &self.host.id
     }
 
     /// Returns the next event, or `None` once the worker has stopped and all events have been
@@ -136,108 +112,22 @@ impl Worker {
     ///
     /// This method is cancel safe.
     pub async fn next(&self) -> Option<WorkerEvent> {
-        let event = self.next_event(TaskTable::next_started).await?;
+        let event = self.host.next_event(TaskTable::next_started).await?;
         if let WorkerEvent::Revoked { task, token, .. } = &event {
-            self.free_slot(&(task.clone(), *token));
+            self.host.free_slot(&(task.clone(), *token));
         }
         Some(event)
-    }
-
-    /// Returns the next event like [`Worker::next`], except that an assignment is only an offer.
-    ///
-    /// Use this method instead of [`Worker::next`] if handlers run elsewhere, for example in an
-    /// interpreter that can hang. Call [`Worker::begin`] when the handler is about to run.
-    ///
-    /// Each offer takes one of the worker's slots, and no offer is returned while all are taken.
-    /// The slot stays taken after a revocation. It is freed when [`Worker::begin`] fails, when a
-    /// call tries to settle the task, or by [`Worker::free_slot`].
-    ///
-    /// This method is cancel safe.
-    #[doc(hidden)]
-    pub async fn next_offer(&self) -> Option<WorkerEvent> {
-        self.next_event(TaskTable::next_offer).await
-    }
-
-    async fn next_event(
-        &self,
-        next_task: fn(&mut TaskTable) -> Option<Assignment>,
-    ) -> Option<WorkerEvent> {
-        tokio::select! {
-            biased;
-            event = self.events.next() => event,
-            task = self.held_tasks.wait_for(next_task) => Some(WorkerEvent::Assigned(task)),
-        }
-    }
-
-    /// Starts the attempt of a task from [`Worker::next_offer`], and waits until the start is
-    /// durable. Only then may the handler run, with the payload from [`Worker::resolved`].
-    ///
-    /// The start is queued before this method returns its future. Starts that are queued together
-    /// share one write.
-    ///
-    /// # Errors
-    /// Returns `CLAIM_LOST` if the task was cancelled or has gone to another worker. The handler
-    /// must not run, and no [`WorkerEvent::Revoked`] follows.
-    #[doc(hidden)]
-    pub fn begin(
-        &self,
-        held: &dyn TaskRef,
-    ) -> impl Future<Output = Result<(), Error>> + Send + use<> {
-        let (started, durable) = oneshot::channel();
-        self.held_tasks.update(|table| table.begin(held.task(), held.token(), started));
-        let (layout, id, task) = (self.layout.clone(), self.id.clone(), held.task().clone());
-        async move { durable.await.map_err(|_| not_held_error(&layout, &id, &task)) }
-    }
-
-    /// Frees the slot of a task from [`Worker::next_offer`], because its handler has returned or
-    /// will never run. An offer that was not started returns to the queue.
-    ///
-    /// Does nothing if the slot is already free.
-    #[doc(hidden)]
-    pub fn free_slot(&self, held: &impl TaskRef) {
-        self.held_tasks.update(|table| table.free_slot(held.task(), held.token()));
-    }
-
-    /// Waits for the next failed attempt of this worker.
-    ///
-    /// Failures are only queued after the first call to this method. They are always logged.
-    ///
-    /// This method is cancel safe.
-    #[doc(hidden)]
-    pub async fn next_failure(&self) -> FailedAttempt {
-        match self.held_tasks.failures.get_or_init(EventQueue::new).next().await {
-            Some(failed) => failed,
-            // The failure queue is never closed.
-            None => std::future::pending().await,
-        }
     }
 
     /// Returns `true` if the worker may continue to work on the task. The session is checked
     /// against the local monotonic clock, without sending a request.
     pub fn holds(&self, held: &impl TaskRef) -> bool {
-        self.inspect(held, |_, client| is_alive(client)).unwrap_or(false)
+        self.host.holds(held)
     }
 
-    /// Calls `inspect` with a task that is held and not being settled, and with its session.
-    fn inspect<T>(
-        &self,
-        held: &impl TaskRef,
-        inspect: impl FnOnce(&Arc<HeldTask>, &Client) -> T,
-    ) -> Option<T> {
-        self.held_tasks.read(|table| {
-            let (held_task, client) = table.find(held.task(), held.token())?;
-            Some(inspect(held_task, client))
-        })
-    }
-
-    /// Returns how long the handler of a task may be delayed after [`Worker::begin`].
-    ///
-    /// The task's time limits run during that delay. If the handler cannot run in time, call
-    /// [`Worker::release`], so that the task does not lose an attempt.
-    #[doc(hidden)]
-    pub fn delivery_timeout(&self, held: &impl TaskRef) -> Duration {
-        let limits = self.inspect(held, |held_task, _| held_task.head.options.limits);
-        limits.map_or(OFFER_TIMEOUT, delivery_timeout)
+    /// Returns the details of a task, or `None` if the worker does not hold it.
+    pub fn details(&self, held: &impl TaskRef) -> Option<AttemptDetails> {
+        self.host.details(held)
     }
 
     /// Commits the result of a task. The commit continues in the background if the future is
@@ -255,8 +145,26 @@ impl Worker {
     /// Returns `INVALID_ARGUMENT` if the result exceeds [`crate::max_payload`] bytes. The worker
     /// still holds the task.
     pub async fn complete(&self, held: &impl TaskRef, result: Bytes) -> Result<(), Error> {
-        self.check_result(held, &result).inspect_err(|_| self.free_slot(held))?;
-        self.settle(held, Settlement::Done(result)).await
+        self.host.complete(held, result).await
+    }
+
+    /// Completes or fails a task, depending on `outcome`.
+    ///
+    /// If [`Worker::complete`] rejects the result, for example because of its size, the attempt
+    /// fails with the rejection as its reason.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Worker::complete`] and [`Worker::fail`]. After `CLAIM_LOST`,
+    /// another worker runs the task.
+    pub async fn report(
+        &self,
+        held: impl TaskRef,
+        outcome: Result<Bytes, Failure>,
+    ) -> Result<(), Error> {
+        match outcome {
+            Ok(result) => self.host.report(&held, result).await,
+            Err(failure) => self.fail(&held, failure).await,
+        }
     }
 
     /// Fails the current attempt of a task.
@@ -285,7 +193,7 @@ impl Worker {
         failure: impl Into<Failure>,
         trace: impl Into<String>,
     ) -> Result<(), Error> {
-        self.settle(held, failure.into().into_settlement(trace.into())).await
+        self.host.fail(held, failure.into(), trace.into()).await
     }
 
     /// Fails the current attempt like [`Worker::fail_traced`], and delays the next attempt by
@@ -303,10 +211,7 @@ impl Worker {
         reason: impl Into<String>,
         trace: impl Into<String>,
     ) -> Result<(), Error> {
-        let delay_ms = Some(u64::try_from(delay.as_millis()).unwrap_or(u64::MAX));
-        let failure = AttemptFailure::new(Cause::Failed, reason.into(), DEFAULT_MAX_ATTEMPTS);
-        let failure = AttemptFailure { trace: trace.into(), delay_ms, ..failure };
-        self.settle(held, Settlement::Failed(failure)).await
+        self.host.retry_after(held, delay, reason.into(), trace.into()).await
     }
 
     /// Returns a task to the queue without counting the attempt. The master assigns it to a
@@ -315,7 +220,7 @@ impl Worker {
     /// # Errors
     /// Returns `CLAIM_LOST` under the same conditions as [`Worker::complete`].
     pub async fn release(&self, held: &impl TaskRef) -> Result<(), Error> {
-        self.settle(held, Settlement::Declined).await
+        self.host.release(held).await
     }
 
     /// Reports progress on a task.
@@ -331,16 +236,7 @@ impl Worker {
     /// Returns `CLAIM_LOST` if the worker has lost the task, in which case it must stop working on
     /// it. Returns `INVALID_ARGUMENT` if `data` exceeds [`MAX_PROGRESS`] bytes.
     pub async fn progress(&self, held: &impl TaskRef, data: &[u8]) -> Result<(), Error> {
-        let task = held.task();
-        check_size_limit(format_args!("the progress of task {task}"), data, MAX_PROGRESS)?;
-        let found = self.inspect(held, |held_task, client| (held_task.clone(), client.clone()));
-        let (held_task, client) = found.ok_or_else(|| self.not_held_error(task))?;
-        match held_task.progress(&client, data).await {
-            Err(error) if classify(&error) == ErrorClass::Session => {
-                Err(held_task.claim_lost_error())
-            }
-            outcome => outcome,
-        }
+        self.host.progress(held, data).await
     }
 
     /// Stops accepting new tasks until [`Worker::resume`] is called.
@@ -368,12 +264,6 @@ impl Worker {
         self.update_demand(|demand| demand.can_receive = is_responsive);
     }
 
-    /// An alias of [`Worker::set_responsive`].
-    #[doc(hidden)]
-    pub fn hears(&self, hears: bool) {
-        self.set_responsive(hears);
-    }
-
     fn update_demand(&self, change: impl FnOnce(&mut Demand)) {
         self.demand.send_if_modified(|current| {
             let mut demand = *current;
@@ -395,12 +285,6 @@ impl Worker {
         drop(published.wait_for(|published| published.number >= demand).await);
     }
 
-    /// An alias of [`Worker::wait_until_published`].
-    #[doc(hidden)]
-    pub async fn understood(&self) {
-        self.wait_until_published().await;
-    }
-
     /// Stops accepting new tasks, and waits until all held tasks are settled and the worker has
     /// unregistered.
     ///
@@ -411,7 +295,7 @@ impl Worker {
             demand.number += 1;
             demand.intake = Intake::Leaving;
         });
-        let mut current = self.current.clone();
+        let mut current = self.host.current.clone();
         while current.changed().await.is_ok() {}
     }
 
@@ -437,10 +321,7 @@ impl Worker {
     /// # Errors
     /// Returns the same errors as [`Worker::stop`].
     pub async fn abandon(self) -> Result<(), Error> {
-        for task in self.held_tasks.read(TaskTable::running_tasks) {
-            let failure = vanished_failure(&self.id, DEFAULT_MAX_ATTEMPTS);
-            self.begin_settlement(&task, Settlement::Failed(failure), OnRejection::Keep, None);
-        }
+        self.host.fail_running_tasks();
         self.stop().await
     }
 
@@ -466,8 +347,4 @@ impl Drop for Worker {
     fn drop(&mut self) {
         self.stop.send_replace(true);
     }
-}
-
-fn not_held_error(layout: &Layout, worker: &str, task: &TaskId) -> Error {
-    claim_lost(&layout.assignment(worker, task), format!("task {task} is not held by this worker"))
 }

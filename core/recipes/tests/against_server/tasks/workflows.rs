@@ -75,7 +75,7 @@ impl Flow {
 
     async fn forward(&self, held: Assignment, other: &TaskId) {
         let outcome = HandlerOutcome::Forwarded(other.clone());
-        self.worker.finish(held, outcome).await.expect("return an output");
+        self.worker.host().finish(&held, outcome).await.expect("return an output");
     }
 
     async fn outcome(&self, task: &TaskId) -> Result<Bytes, String> {

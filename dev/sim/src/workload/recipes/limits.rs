@@ -128,7 +128,7 @@ async fn work(user: &User, is_calm: bool, random: &mut Random) -> Result<(), Err
     let mut running = JoinSet::new();
     loop {
         let event = tokio::select! {
-            event = worker.next_offer() => event,
+            event = worker.host().next_offer() => event,
             () = user.phase.reached(Phase::Closing) => None,
         };
         match event {
@@ -154,11 +154,11 @@ async fn run_offer(
     mut random: Random,
 ) {
     match random.below(12) {
-        0 => return worker.free_slot(&offer),
+        0 => return worker.host().free_slot(&offer),
         1 | 2 => sleep(Duration::from_millis(random.below(2_500))).await,
         _ => {}
     }
-    if worker.begin(&offer).await.is_err() {
+    if worker.host().begin(&offer).await.is_err() {
         return;
     }
     // A worker that a fault has cut off cannot report its handlers.

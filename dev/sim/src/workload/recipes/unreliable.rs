@@ -195,7 +195,7 @@ impl WorkerProcess {
         let mut running = JoinSet::new();
         loop {
             let event = tokio::select! {
-                event = worker.next_offer() => event,
+                event = worker.host().next_offer() => event,
                 () = self.user.phase.reached(Phase::Closing) => None,
             };
             match event {
@@ -225,7 +225,7 @@ impl WorkerProcess {
         }
         let (attempt, asked) = ((serial(&offer.payload), offer.token), Instant::now());
         self.set_fate(attempt, Some(Fate::Open));
-        if worker.begin(&offer).await.is_err() {
+        if worker.host().begin(&offer).await.is_err() {
             return self
                 .set_fate(attempt, (asked.elapsed() > PROMPT_REFUSAL).then_some(Fate::Lost));
         }

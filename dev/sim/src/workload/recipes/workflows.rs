@@ -185,7 +185,7 @@ async fn run_assignment(user: User, worker: Arc<Worker>, task: Assignment, mut r
     let outcome = handle(&user, (&task.task, &task.payload), &mut random).await;
     // An error means that the task was revoked, which the checks of the log cover.
     drop(match pick_recent(&user, &mut random).filter(|_| random.one_in(10)) {
-        Some(other) => worker.finish(task, HandlerOutcome::Forwarded(other)).await,
+        Some(other) => worker.host().finish(&task, HandlerOutcome::Forwarded(other)).await,
         None => worker.report(task, outcome).await,
     });
 }

@@ -1,4 +1,4 @@
-//! Carries a worker's tasks through an outage. See `Worker::outlast_outages`.
+//! Carries a worker's tasks through an outage. See `HostHandle::outlast_outages`.
 //!
 //! A worker that hears nothing cannot tell whether the servers are down or have expired its
 //! session. It therefore stops every handler that another attempt could overlap, but keeps the

@@ -63,11 +63,11 @@ async fn interrupted_task_stays_assigned_until_its_handler_has_returned() {
     let (client, root) = (fixture.client().await, fixture.root("interrupted"));
     let _master = start_master(&client, &root, "m").await;
     let worker = start_worker(&client, &root, "w", 2).await;
-    worker.outlast_outages();
+    worker.host().outlast_outages();
     let queue = TaskQueue::new(client.clone(), &root);
     let id = queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
     let first = next_assignment(&worker).await;
-    assert!(worker.interrupt_handlers("stopping"));
+    assert!(worker.host().interrupt_handlers("stopping"));
     let event = worker.next_offer().await;
     assert!(matches!(event, Some(WorkerEvent::Revoked { token, .. }) if token == first.token));
 
@@ -89,7 +89,7 @@ async fn last_attempt_is_revoked_only_when_a_server_reports_the_expiry() {
     let _master = start_master(&client, &root, "m").await;
     let worker =
         start_worker(&connect_with_short_session(proxy.address()).await, &root, "w", 2).await;
-    worker.outlast_outages();
+    worker.host().outlast_outages();
     let queue = TaskQueue::new(client.clone(), &root);
     let once = SubmitOptions { max_attempts: Some(1), ..SubmitOptions::default() };
     queue.submit(Bytes::new(), once).await.expect("submit");
@@ -102,7 +102,7 @@ async fn last_attempt_is_revoked_only_when_a_server_reports_the_expiry() {
     assert!(matches!(event, Some(WorkerEvent::Revoked { task, .. }) if task == first.task));
     let (_, cause) = queue.result_with_cause(&last.task).await.expect("dead letter");
     assert_eq!(cause, Some(Cause::Vanished));
-    assert!(worker.is_in_outage() && worker.terms(&last).is_some());
+    assert!(worker.host().is_in_outage() && worker.terms(&last).is_some());
     proxy.open();
     let event = worker.next().await;
     assert!(matches!(event, Some(WorkerEvent::Revoked { task, .. }) if task == last.task));

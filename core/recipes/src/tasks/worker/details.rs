@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::Worker;
 use crate::tasks::record::{DEFAULT_MAX_ATTEMPTS, TaskHead};
-use crate::tasks::worker::assignment::{Assignment, TaskRef};
 
-/// The details of a running task. [`Worker::details`] and [`crate::Claim::details`] return them.
+/// The details of a running task. [`crate::Worker::details`] and [`crate::Claim::details`] return
+/// them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct AttemptDetails {
@@ -28,21 +27,5 @@ impl AttemptDetails {
             max_attempts: head.options.max.unwrap_or(DEFAULT_MAX_ATTEMPTS),
             submitted_at_ms: head.history.submitted,
         }
-    }
-}
-
-impl Worker {
-    /// Returns an offer with the payload that its handler must receive. Call it after
-    /// [`Worker::begin`], which inserts the results of the task's inputs.
-    ///
-    /// Returns `None` if the worker has lost the task. The handler must not run then.
-    #[doc(hidden)]
-    pub fn resolved(&self, offer: &Assignment) -> Option<Assignment> {
-        self.held_tasks.read(|table| table.assignment(&offer.task, offer.token))
-    }
-
-    /// Returns the details of a task, or `None` if the worker does not hold it.
-    pub fn details(&self, held: &impl TaskRef) -> Option<AttemptDetails> {
-        self.inspect(held, |held_task, _| AttemptDetails::of(&held_task.head))
     }
 }

@@ -11,7 +11,7 @@ use futures::future::join_all;
 use pinfold_client::ErrorCode::NoAuth;
 use pinfold_client::{Client, Error};
 
-use super::Worker;
+use super::HostHandle;
 use crate::base::bulk::window;
 use crate::base::payload::max_payload;
 use crate::base::retry::retry_on_disconnect;
@@ -27,15 +27,14 @@ const MAX_LIST_BYTES: usize = 12 << 10;
 /// The maximum number of registrations that are read concurrently.
 const MAX_IN_FLIGHT: usize = 16;
 
-impl Worker {
+impl HostHandle {
     /// Leaves a task to the other workers that have its function, without using an attempt.
     ///
     /// If all of them have declined the task, it continues with the payload `fallback`. Without a
     /// fallback, it becomes a dead letter with `reason`, and this method returns `false`.
     ///
     /// # Errors
-    /// Returns the same errors as [`Worker::fail`].
-    #[doc(hidden)]
+    /// Returns the same errors as [`crate::Worker::fail`].
     pub async fn decline(
         &self,
         held: &impl TaskRef,
@@ -57,7 +56,9 @@ impl Worker {
                 (task.head.history.declined_by.clone(), None, true)
             }
             (_, Some(fallback)) => (BTreeMap::new(), Some(fallback), false),
-            (_, None) => return self.fail(held, Failure::fatal(reason)).await.map(|()| false),
+            (_, None) => {
+                return self.fail(held, Failure::fatal(reason), String::new()).await.map(|()| false);
+            }
         };
         let misfit = Misfit { declined_by, payload, is_delayed };
         self.settle(held, Settlement::Unfit(Box::new(misfit))).await.map(|()| true)

@@ -6,14 +6,13 @@ use std::time::Duration;
 use pinfold_client::{Error, SessionState};
 use tokio::time::Instant;
 
-use super::Worker;
+use super::HostHandle;
 use crate::base::guard::{deadline, is_alive, safety_margin};
 use crate::base::session::has_ended;
 use crate::tasks::model::offers::{OFFER_TIMEOUT, delivery_timeout};
 use crate::tasks::operations::settlement::{AttemptFailure, Settlement};
-use crate::tasks::record::needs::function_ability;
 use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, TaskHead};
-use crate::tasks::worker::assignment::{TaskRef, WorkerOptions};
+use crate::tasks::worker::assignment::TaskRef;
 use crate::tasks::worker::worker_loop::outage::may_run_through_outage;
 
 /// The conditions under which one attempt of a task runs.
@@ -29,7 +28,7 @@ pub struct AttemptTerms {
     pub is_last: bool,
     /// Whether the task has only one attempt, so that its handler must not be called again.
     pub runs_once: bool,
-    /// Whether the handler may continue after [`Worker::handler_deadline`].
+    /// Whether the handler may continue after [`HostHandle::handler_deadline`].
     pub may_run_through_outage: bool,
     /// Whether the task may have crashed or blocked a process in an earlier run.
     pub is_suspect: bool,
@@ -69,17 +68,7 @@ impl AttemptTerms {
     }
 }
 
-impl WorkerOptions {
-    /// Adds the abilities that a worker needs to receive the tasks with these names.
-    #[must_use]
-    pub fn with_functions<'a>(mut self, names: impl IntoIterator<Item = &'a str>) -> WorkerOptions {
-        self.abilities.extend(names.into_iter().map(function_ability));
-        self
-    }
-}
-
-#[doc(hidden)]
-impl Worker {
+impl HostHandle {
     /// Changes the number of tasks that the worker holds at once. With 0, it receives no tasks.
     ///
     /// The worker keeps the tasks that the application has received. If the master assigns more
@@ -111,7 +100,7 @@ impl Worker {
     }
 
     /// Reports all running tasks as revoked, and returns each to the queue once its slot is free.
-    /// Returns `false` if no task is running, or if [`Worker::outlast_outages`] was not called.
+    /// Returns `false` if no task is running, or if [`HostHandle::outlast_outages`] was not called.
     pub fn interrupt_handlers(&self, reason: &str) -> bool {
         self.held_tasks.outlasts_outages.load(Ordering::Relaxed)
             && self.held_tasks.interrupt(&self.events, reason, |_| Some(Settlement::Returned)) > 0
@@ -149,10 +138,10 @@ impl Worker {
     }
 
     /// Fails the current attempt with [`Cause::Deadline`], because its handler has exceeded
-    /// [`AttemptTerms::time_limit`]. This also marks the task as [`Worker::suspect`] does.
+    /// [`AttemptTerms::time_limit`]. This also marks the task as [`HostHandle::suspect`] does.
     ///
     /// # Errors
-    /// Returns the same errors as [`Worker::fail`].
+    /// Returns the same errors as [`crate::Worker::fail`].
     pub async fn time_out(&self, held: &impl TaskRef, reason: String) -> Result<(), Error> {
         self.suspect(held);
         let failure = AttemptFailure::new(Cause::Deadline, reason, DEFAULT_MAX_ATTEMPTS);

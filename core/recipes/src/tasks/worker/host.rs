@@ -1,0 +1,175 @@
+//! The tasks that a worker holds, as a host sees them.
+//!
+//! A host runs handlers where the worker cannot observe them: in another language or process. It
+//! therefore takes each step of an attempt itself, from the offer to the outcome. The methods of
+//! [`Worker`](crate::Worker) combine the same steps.
+
+mod declining;
+pub(crate) mod supervision;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use pinfold_client::{Client, Error};
+use tokio::sync::{mpsc, oneshot, watch};
+
+use crate::base::events::EventQueue;
+use crate::base::guard::is_alive;
+use crate::base::payload::check_size_limit;
+use crate::base::session::{ErrorClass, claim_lost, classify};
+use crate::tasks::layout::Layout;
+use crate::tasks::model::offers::{OFFER_TIMEOUT, delivery_timeout};
+use crate::tasks::operations::settlement::HeldTask;
+use crate::tasks::record::{MAX_PROGRESS, TaskId};
+use crate::tasks::worker::assignment::{Assignment, FailedAttempt, TaskRef, WorkerEvent};
+use crate::tasks::worker::details::AttemptDetails;
+use crate::tasks::worker::held_tasks::HeldTasks;
+use crate::tasks::worker::settler::Request;
+use crate::tasks::worker::table::TaskTable;
+
+/// A host's handle to the tasks of a worker. It does not keep the worker running.
+#[derive(Debug)]
+#[doc(hidden)]
+pub struct HostHandle {
+    pub(super) layout: Layout,
+    pub(super) id: String,
+    pub(super) events: Arc<EventQueue<WorkerEvent>>,
+    pub(super) held_tasks: Arc<HeldTasks>,
+    pub(super) settler: mpsc::UnboundedSender<Request>,
+    /// The client of the worker's current session.
+    pub(super) current: watch::Receiver<Client>,
+}
+
+impl HostHandle {
+    /// Returns the ID of the worker.
+    pub fn worker_id(&self) -> &str {
+        &self.id
+    }
+
+    /// Returns the next event like [`crate::Worker::next`], except that an assignment is only an
+    /// offer. Call [`HostHandle::begin`] when the handler is about to run.
+    ///
+    /// Each offer takes one of the worker's slots, and no offer is returned while all are taken.
+    /// The slot stays taken after a revocation. It is freed when [`HostHandle::begin`] fails, when
+    /// a call tries to settle the task, or by [`HostHandle::free_slot`].
+    ///
+    /// This method is cancel safe.
+    pub async fn next_offer(&self) -> Option<WorkerEvent> {
+        self.next_event(TaskTable::next_offer).await
+    }
+
+    pub(super) async fn next_event(
+        &self,
+        next_task: fn(&mut TaskTable) -> Option<Assignment>,
+    ) -> Option<WorkerEvent> {
+        tokio::select! {
+            biased;
+            event = self.events.next() => event,
+            task = self.held_tasks.wait_for(next_task) => Some(WorkerEvent::Assigned(task)),
+        }
+    }
+
+    /// Starts the attempt of a task from [`HostHandle::next_offer`], and waits until the start is
+    /// durable. Only then may the handler run, with the payload from [`HostHandle::resolved`].
+    ///
+    /// The start is queued before this method returns its future. Starts that are queued together
+    /// share one write.
+    ///
+    /// # Errors
+    /// Returns `CLAIM_LOST` if the task was cancelled or has gone to another worker. The handler
+    /// must not run, and no [`WorkerEvent::Revoked`] follows.
+    pub fn begin(
+        &self,
+        held: &dyn TaskRef,
+    ) -> impl Future<Output = Result<(), Error>> + Send + use<> {
+        let (started, durable) = oneshot::channel();
+        self.held_tasks.update(|table| table.begin(held.task(), held.token(), started));
+        let (layout, id, task) = (self.layout.clone(), self.id.clone(), held.task().clone());
+        async move { durable.await.map_err(|_| not_held_error(&layout, &id, &task)) }
+    }
+
+    /// Returns an offer with the payload that its handler must receive. Call it after
+    /// [`HostHandle::begin`], which inserts the results of the task's inputs.
+    ///
+    /// Returns `None` if the worker has lost the task. The handler must not run then.
+    pub fn resolved(&self, offer: &Assignment) -> Option<Assignment> {
+        self.held_tasks.read(|table| table.assignment(&offer.task, offer.token))
+    }
+
+    /// Frees the slot of a task from [`HostHandle::next_offer`], because its handler has returned
+    /// or will never run. An offer that was not started returns to the queue.
+    ///
+    /// Does nothing if the slot is already free.
+    pub fn free_slot(&self, held: &impl TaskRef) {
+        self.held_tasks.update(|table| table.free_slot(held.task(), held.token()));
+    }
+
+    /// Waits for the next failed attempt of this worker.
+    ///
+    /// Failures are only queued after the first call to this method. They are always logged.
+    ///
+    /// This method is cancel safe.
+    pub async fn next_failure(&self) -> FailedAttempt {
+        match self.held_tasks.failures.get_or_init(EventQueue::new).next().await {
+            Some(failed) => failed,
+            // The failure queue is never closed.
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Returns `true` if the worker may continue to work on the task, judging by the local clock.
+    pub fn holds(&self, held: &impl TaskRef) -> bool {
+        self.inspect(held, |_, client| is_alive(client)).unwrap_or(false)
+    }
+
+    /// Returns the details of a task, or `None` if the worker does not hold it.
+    pub fn details(&self, held: &impl TaskRef) -> Option<AttemptDetails> {
+        self.inspect(held, |held_task, _| AttemptDetails::of(&held_task.head))
+    }
+
+    /// Calls `inspect` with a task that is held and not being settled, and with its session.
+    fn inspect<T>(
+        &self,
+        held: &impl TaskRef,
+        inspect: impl FnOnce(&Arc<HeldTask>, &Client) -> T,
+    ) -> Option<T> {
+        self.held_tasks.read(|table| {
+            let (held_task, client) = table.find(held.task(), held.token())?;
+            Some(inspect(held_task, client))
+        })
+    }
+
+    /// Returns how long the handler of a task may be delayed after [`HostHandle::begin`].
+    ///
+    /// The task's time limits run during that delay. If the handler cannot run in time, call
+    /// [`HostHandle::release`], so that the task does not lose an attempt.
+    pub fn delivery_timeout(&self, held: &impl TaskRef) -> Duration {
+        let limits = self.inspect(held, |held_task, _| held_task.head.options.limits);
+        limits.map_or(OFFER_TIMEOUT, delivery_timeout)
+    }
+
+    /// Reports progress on a task.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`crate::Worker::progress`].
+    pub async fn progress(&self, held: &impl TaskRef, data: &[u8]) -> Result<(), Error> {
+        let task = held.task();
+        check_size_limit(format_args!("the progress of task {task}"), data, MAX_PROGRESS)?;
+        let found = self.inspect(held, |held_task, client| (held_task.clone(), client.clone()));
+        let (held_task, client) = found.ok_or_else(|| self.not_held_error(task))?;
+        match held_task.progress(&client, data).await {
+            Err(error) if classify(&error) == ErrorClass::Session => {
+                Err(held_task.claim_lost_error())
+            }
+            outcome => outcome,
+        }
+    }
+
+    pub(super) fn not_held_error(&self, task: &TaskId) -> Error {
+        not_held_error(&self.layout, &self.id, task)
+    }
+}
+
+fn not_held_error(layout: &Layout, worker: &str, task: &TaskId) -> Error {
+    claim_lost(&layout.assignment(worker, task), format!("task {task} is not held by this worker"))
+}
