@@ -50,8 +50,8 @@ def test_every_operation_of_a_recipe_is_offered() -> None:
     sources = Path(pinfold.__file__).parent.rglob("*.py")
     text = "".join(source.read_text() for source in sources)
     operations = [one["name"] for recipe in API["recipes"] for one in recipe["operations"]]
-    # The worker reaches these four through `worker_serve` and `worker_settle`.
-    indirect = ["worker_start", "worker_fail", "worker_retry", "worker_release"]
+    # The worker reaches these through `worker_serve`, `worker_serve_app` and `worker_settle`.
+    indirect = ["schedule_declare", "worker_start", "worker_fail", "worker_retry", "worker_release"]
     assert [name for name in operations if f'"{name}"' not in text] == indirect
 
 

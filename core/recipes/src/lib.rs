@@ -92,6 +92,10 @@ pub use lock::terms::Terms;
 pub use queue::items::{DEFAULT_PRIORITY, LAST_PRIORITY, QueueItem};
 pub use queue::locking_queue::{Consumption, LockingQueue};
 pub use queue::queue::{PriorityQueue, Queue};
+#[doc(hidden)]
+pub use tasks::app::App;
+#[doc(hidden)]
+pub use tasks::app::worker::{AppWorker, AppWorkerBuilder};
 pub use tasks::claim::claim::Claim;
 pub use tasks::handles::progress::{Progress, TaskProgress};
 pub use tasks::handles::queue::purge::PurgeOptions;

@@ -15,7 +15,9 @@
 //! 4. `master`, `worker` and `claim` are the actors, which run in the background. A claiming worker
 //!    does the work of both a master and a worker.
 //! 5. `handles` is the public interface to a queue and its schedules.
+//! 6. `app` runs an application's schedules, master and worker together.
 
+pub(crate) mod app;
 pub(crate) mod claim;
 pub(crate) mod handles;
 pub(crate) mod layout;

@@ -12,10 +12,10 @@ export interface RetentionOptions {
   readonly maxResults?: number | undefined;
 }
 
-/** @internal The limits that an App's masters enforce, as options of `Master.start`. */
+/** @internal The limits that an App's masters enforce. 0 means no limit. */
 export interface Retention {
   readonly keepResultsMs: number;
-  readonly keepDeadMs: number;
+  readonly keepFailedMs: number;
   readonly maxResults: number;
 }
 
@@ -26,7 +26,7 @@ export function checkRetention(options: RetentionOptions): Retention {
   const { keepResultsMs = DAY_MS, keepFailedMs = 0, maxResults = 0 } = options;
   return {
     keepResultsMs: period("options.keepResultsMs", keepResultsMs),
-    keepDeadMs: period("options.keepFailedMs", keepFailedMs),
+    keepFailedMs: period("options.keepFailedMs", keepFailedMs),
     maxResults: argument.uint32("options.maxResults", maxResults),
   };
 }

@@ -1,12 +1,11 @@
 // Runs the tasks of an App inside the calling process.
 
 import { performance } from "node:perf_hooks";
+import * as argument from "../argument";
 import type { Client } from "../client";
 import { runUntilSignal } from "../host/signals";
 import { EndingError, GiveBackError } from "../recipes/tasks/failure";
-import { Master } from "../recipes/tasks/master";
 import { type AttemptFunction, Worker } from "../recipes/tasks/worker";
-import * as record from "../record";
 import { runAttempt } from "./attempt";
 import type { Definition } from "./definition";
 import { type Hooks, stopper } from "./hooks";
@@ -37,8 +36,8 @@ export async function startWorker(
   const { hooks } = manifest;
   const leave = await (handlesSignals ? enterUntilSignal(hooks) : hooks.enterLifespans());
   try {
-    const { worker, ended } = await register(client, manifest, options);
-    return { worker, ended: ended.finally(leave) };
+    const worker = await register(client, manifest, options);
+    return { worker, ended: worker.ended.finally(leave) };
   } catch (error) {
     await leave();
     throw error;
@@ -57,37 +56,19 @@ async function enterUntilSignal(hooks: Hooks): Promise<() => Promise<void>> {
   return entering;
 }
 
-/**
- * Stores the App's schedules, and starts a master candidate and a worker. `ended` settles once both
- * have stopped. If either of them stops, so does the other.
- */
-async function register(
+/** Starts the App's worker. The core stores the schedules and runs the master candidate. */
+function register(
   client: Client,
   { root, retention, abilities, definitions, hooks }: Manifest,
   options: Options,
-): Promise<Started> {
-  const names = definitions.map(({ name }) => name);
-  const schedules = JSON.stringify(definitions.flatMap((definition) => definition.schedules));
-  await client.inbox.recipe("schedule_declare", () => [root, names, schedules], record.done);
+): Promise<Worker> {
   const functions = new Map(definitions.map((one) => [one.name, asFunction(one, hooks)]));
-  const master = await Master.start(client, root, retention);
-  try {
-    const worker = await Worker.serve(client, root, { ...options, abilities }, () => functions);
-    await worker.outlastOutages();
-    return { worker, ended: stopTogether(worker, master) };
-  } catch (error) {
-    await master.stop();
-    throw error;
-  }
-}
-
-async function stopTogether(worker: Worker, master: Master): Promise<void> {
-  try {
-    await Promise.race([worker.ended, master.ended]);
-  } finally {
-    await worker.stop();
-    await master.stop();
-  }
+  return Worker.serve(client, root, { ...options, abilities }, () => functions, [
+    JSON.stringify(definitions.flatMap((definition) => definition.schedules)),
+    argument.int64("keepResultsMs", retention.keepResultsMs),
+    argument.int64("keepFailedMs", retention.keepFailedMs),
+    retention.maxResults,
+  ]);
 }
 
 /** A running attempt. If its job has been assigned again, `deadline` ends the wait for it. */

@@ -1,8 +1,9 @@
-"""Tests how `app.worker()` stops its handlers at shutdown and during an outage."""
+"""Tests how `app.worker()` stops its handlers at shutdown, in an outage and without a master."""
 
 from __future__ import annotations
 
 import asyncio
+import json
 import queue
 import threading
 import time
@@ -13,6 +14,7 @@ import pinfold
 from pinfold._app import local_worker
 
 PATIENCE = 60.0
+READ_AND_DELETE = 1 + 8
 
 
 def test_handler_cleans_up_before_its_job_returns_to_the_queue(hosts: str) -> None:
@@ -33,6 +35,50 @@ def test_handler_cleans_up_before_its_job_returns_to_the_queue(hosts: str) -> No
         worker.stop(0.01)
         assert places == ["assigned"]
     assert (job.status().place, job.status().attempt) == ("waiting", 1)
+    app.close()
+
+
+@pytest.mark.parametrize("hangs", [False, True])
+def test_failed_master_stops_the_worker(hosts: str, hangs: bool) -> None:
+    app, started, released = pinfold.App("/app", hosts), threading.Event(), threading.Event()
+    errors: queue.SimpleQueue[pinfold.Error] = queue.SimpleQueue()
+
+    @app.task
+    def export() -> str:
+        started.set()
+        released.wait(2 * PATIENCE)
+        return "exported"
+
+    def work() -> None:
+        try:
+            app.work()
+        except pinfold.Error as error:
+            errors.put(error)
+
+    job = export.submit()
+    threading.Thread(target=work, daemon=True).start()
+    assert started.wait(PATIENCE)
+    with pinfold.Client(hosts) as client:
+        [candidate] = client.get_children("/app/master").names
+        [worker] = client.get_children("/app/workers").names
+        # The master loses its znode, and may not create another.
+        client.set_acl("/app/master", [pinfold.Acl(READ_AND_DELETE, "world", "anyone")])
+        client.delete(f"/app/master/{candidate}")
+        deadline = time.monotonic() + PATIENCE
+        while json.loads(client.get(f"/app/workers/{worker}")[0])["capacity"] > 0:
+            assert time.monotonic() < deadline, "the worker still accepts jobs"
+            time.sleep(0.01)
+        if not hangs:
+            released.set()
+        error = errors.get(timeout=PATIENCE)
+        assert isinstance(error, pinfold.ClosedError)
+        assert "NO_AUTH" in str(error)
+        assert client.get_children("/app/workers").names == []
+    if hangs:
+        assert (job.status().place, job.status().attempt) == ("waiting", 1)
+    else:
+        assert job.result(PATIENCE) == "exported"
+    released.set()
     app.close()
 
 

@@ -18,7 +18,8 @@ use futures::future::BoxFuture;
 use futures::stream::{FuturesOrdered, StreamExt};
 use pinfold_client as core;
 use pinfold_recipes::{
-    Assignment, AttemptDetails, FailedAttempt, HostHandle, OFFER_TIMEOUT, TaskId, Worker, WorkerEvent,
+    AppWorker, Assignment, AttemptDetails, FailedAttempt, HostHandle, OFFER_TIMEOUT, TaskId,
+    Worker, WorkerEvent,
 };
 use rustc_hash::FxHashMap;
 use tokio::time::{Instant, sleep_until};
@@ -33,8 +34,23 @@ use crate::{RecipeEvent, RecipeEventKind as Kind};
 /// would otherwise return to the queue for ever.
 const MIN_FIRST_PATIENCE: Duration = Duration::from_millis(100);
 
+/// The handle that keeps a worker running.
+pub(super) enum WorkerKind {
+    Plain(Worker),
+    App(AppWorker),
+}
+
+impl WorkerKind {
+    pub(super) fn worker(&self) -> &Worker {
+        match self {
+            WorkerKind::Plain(worker) => worker,
+            WorkerKind::App(app) => app.worker(),
+        }
+    }
+}
+
 pub(super) struct HostedWorker {
-    pub(super) worker: Worker,
+    pub(super) kind: WorkerKind,
     pub(super) host: Arc<HostHandle>,
     inbox: Arc<Inbox>,
     /// Only the task that forwards the worker's events locks this field.
@@ -101,21 +117,27 @@ impl Recipe for HostedWorker {
     }
 
     async fn end(self) -> Result<(), core::Error> {
-        self.worker.stop().await
+        match self.kind {
+            WorkerKind::Plain(worker) => worker.stop().await,
+            WorkerKind::App(app) => app.stop().await,
+        }
     }
 
     async fn abandon(self) -> Result<(), core::Error> {
         // No handler has run for these tasks, so they must not use an attempt.
         let tokens: Vec<i64> = lock(&self.undelivered).keys().copied().collect();
         tokens.into_iter().for_each(|token| self.retract(token));
-        self.worker.abandon().await
+        match self.kind {
+            WorkerKind::Plain(worker) => worker.abandon().await,
+            WorkerKind::App(app) => app.abandon().await,
+        }
     }
 }
 
 impl HostedWorker {
-    pub(super) fn new(worker: Worker, inbox: Arc<Inbox>) -> HostedWorker {
+    pub(super) fn new(kind: WorkerKind, inbox: Arc<Inbox>) -> HostedWorker {
         let (pipeline, undelivered) = Default::default();
-        HostedWorker { host: Arc::clone(worker.host()), worker, inbox, pipeline, undelivered }
+        HostedWorker { host: Arc::clone(kind.worker().host()), kind, inbox, pipeline, undelivered }
     }
 
     /// Returns the details of the task of an `Assigned` event, if the host may run it now. The

@@ -82,7 +82,7 @@ impl Recipes {
 }
 
 /// Converts a retention period in milliseconds to a `Duration`. 0 means forever and returns `None`.
-fn retention_period(milliseconds: u64) -> Option<Duration> {
+pub(super) fn retention_period(milliseconds: u64) -> Option<Duration> {
     (milliseconds > 0).then(|| Duration::from_millis(milliseconds))
 }
 

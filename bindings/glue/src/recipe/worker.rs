@@ -3,18 +3,19 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use pinfold_recipes::{AttemptDetails, HandlerOutcome, TaskId, Worker, WorkerOptions};
+use pinfold_recipes::{
+    App, AttemptDetails, HandlerOutcome, ScheduleDefinition, TaskId, Worker, WorkerOptions,
+    from_json,
+};
 use tokio::time::timeout;
 
 use super::claim::failure;
-use super::hosted_worker::HostedWorker;
+use super::hosted_worker::{HostedWorker, WorkerKind};
+use super::master::retention_period;
 use super::task_queue::task_id;
 use super::{Recipes, not_implemented};
 use crate::argument::RecipeCall;
 use crate::{Error, Value};
-
-/// How long the handlers of an App have for their clean-up after the grace period.
-const CLEANUP_TIME: Duration = Duration::from_secs(1);
 
 impl Recipes {
     pub(super) async fn run_worker(
@@ -33,19 +34,18 @@ impl Recipes {
                     options = options.with_functions(handlers.iter().map(String::as_str));
                 }
                 let worker = Worker::start(&self.session, &call.text("root"), options).await?;
-                self.services.add::<HostedWorker>(ticket);
-                self.register(ticket, HostedWorker::new(worker, self.inbox.clone()));
-                Ok(Value::Recipe(ticket))
+                Ok(self.register_worker(ticket, WorkerKind::Plain(worker)))
+            }
+            "serve_app" => {
+                let app = app(&mut call)?;
+                let builder = app.worker().id(call.text("id")).capacity(call.u32("capacity"));
+                let worker = builder.start(&self.session).await?;
+                Ok(self.register_worker(ticket, WorkerKind::App(worker)))
             }
             "stop" => {
                 let (recipe, grace) = (call.handle(), call.milliseconds("grace_ms")?);
                 let stop = self.stop_worker(recipe, Duration::from_millis(grace));
                 self.services.stop::<HostedWorker>(recipe, stop).await
-            }
-            "outlast_outages" => {
-                let recipe = call.handle();
-                self.find::<HostedWorker>(recipe)?.borrow(recipe).await?.host.outlast_outages();
-                Ok(Value::Done)
             }
             "drain" => {
                 let recipe = call.handle();
@@ -58,8 +58,8 @@ impl Recipes {
                 // ignore the error, because a stopped worker does not accept tasks.
                 let _ = worker
                     .wait(recipe, async |hosted| match verb {
-                        "pause" => hosted.worker.pause().await,
-                        _ => hosted.worker.resume().await,
+                        "pause" => hosted.kind.worker().pause().await,
+                        _ => hosted.kind.worker().resume().await,
                     })
                     .await;
                 Ok(Value::Done)
@@ -68,29 +68,35 @@ impl Recipes {
         }
     }
 
+    fn register_worker(&self, ticket: u64, kind: WorkerKind) -> Value {
+        self.services.add::<HostedWorker>(ticket);
+        self.register(ticket, HostedWorker::new(kind, self.inbox.clone()));
+        Value::Recipe(ticket)
+    }
+
     /// Waits until a worker has finished its tasks and has unregistered.
     async fn drain_worker(&self, recipe: u64) -> Result<Value, Error> {
         let worker = self.find::<HostedWorker>(recipe)?;
-        worker.wait(recipe, async |hosted| hosted.worker.drain().await).await?;
+        worker.wait(recipe, async |hosted| hosted.kind.worker().drain().await).await?;
         Ok(Value::Done)
     }
 
     /// Stops a worker, after giving it up to `grace` to finish its tasks.
     async fn stop_worker(&self, recipe: u64, grace: Duration) -> Result<Value, Error> {
-        if !grace.is_zero()
-            && let Ok(drained) = timeout(grace, self.drain_worker(recipe)).await
-        {
-            return drained;
-        }
-        let interrupt = |it: &HostedWorker| it.host.interrupt_handlers("the worker is stopping");
-        if self.inspect_worker(recipe, interrupt) == Some(true) {
-            if let Ok(drained) = timeout(CLEANUP_TIME, self.drain_worker(recipe)).await {
-                return drained;
+        let drain = async |hosted: &HostedWorker| match &hosted.kind {
+            WorkerKind::Plain(worker) => {
+                !grace.is_zero() && timeout(grace, worker.drain()).await.is_ok()
             }
-        } else if grace.is_zero() {
-            return self.stop::<HostedWorker>(recipe).await;
+            WorkerKind::App(app) => app.drain_within(grace).await,
+        };
+        if self.find::<HostedWorker>(recipe)?.wait(recipe, drain).await? {
+            return Ok(Value::Done);
         }
-        let stop = async |hosted: HostedWorker| hosted.worker.stop_within(Duration::ZERO).await;
+        let stop = async |hosted: HostedWorker| match hosted.kind {
+            WorkerKind::Plain(worker) if grace.is_zero() => worker.stop().await,
+            WorkerKind::Plain(worker) => worker.stop_within(Duration::ZERO).await,
+            WorkerKind::App(app) => app.stop().await,
+        };
         self.stop_with(recipe, stop).await
     }
 
@@ -154,9 +160,7 @@ impl Recipes {
         if verb == "progress" {
             // A report waits while the client is disconnected, which must not delay a stop.
             let data = call.bytes("data");
-            running
-                .wait(recipe, async |hosted| hosted.host.progress(&task, &data).await)
-                .await??;
+            running.wait(recipe, async |hosted| hosted.host.progress(&task, &data).await).await??;
             return Ok(Value::Done);
         }
         // The worker repeats a rejected outcome until it stops.
@@ -164,6 +168,18 @@ impl Recipes {
         running.write(recipe, async |hosted| hosted.host.finish(&task, outcome).await).await??;
         Ok(Value::Done)
     }
+}
+
+/// Reads the description of an App from the arguments of `worker_serve_app`.
+fn app(call: &mut RecipeCall) -> Result<App, Error> {
+    let schedules: Vec<ScheduleDefinition> = from_json(call.text("schedules").as_bytes())?;
+    Ok(App::new(call.text("root"))
+        .tasks(call.strings("tasks"))
+        .schedules(schedules)
+        .abilities(call.strings("abilities"))
+        .keep_results(retention_period(call.milliseconds("keep_results_ms")?))
+        .keep_failed(retention_period(call.milliseconds("keep_failed_ms")?))
+        .max_results(call.u32("max_results").into()))
 }
 
 /// Reads how a handler ended from the arguments of the operation that reports it.

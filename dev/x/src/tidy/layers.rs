@@ -14,7 +14,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("core/recipes/src", &["base", "lock", "data", "queue", "tasks", "inspect"]),
     (
         "core/recipes/src/tasks",
-        &["record", "layout", "model", "operations", "master", "worker", "claim", "handles"],
+        &["record", "layout", "model", "operations", "master", "worker", "claim", "handles", "app"],
     ),
     (
         "server/src",

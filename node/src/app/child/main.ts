@@ -104,7 +104,7 @@ function describeApp(app: App): Record<string, unknown> {
     root,
     ...app.connection.describe(),
     keep_results_ms: retention.keepResultsMs,
-    keep_failed_ms: retention.keepDeadMs,
+    keep_failed_ms: retention.keepFailedMs,
     max_results: retention.maxResults,
     abilities,
     tasks: definitions.map(({ name, isExclusive, aliasOf }) => ({

@@ -147,18 +147,22 @@ export class Worker extends Recipe {
     return Worker.serve(client, root, options, () => byName(given));
   }
 
-  /** @internal Starts a worker. If `getFunctions` throws, the promise rejects. */
+  /**
+   * @internal Starts a worker. If `getFunctions` throws, the promise rejects. The worker of an App
+   * passes the further arguments of `worker_serve_app` in `app`.
+   */
   static serve(
     client: Client,
     root: string,
     options: WorkerOptions,
     getFunctions: () => ReadonlyMap<string, AttemptFunction>,
+    app?: readonly unknown[],
   ): Promise<Worker> {
     const inbox = Inbox.of(client);
     let id: string;
     let functions: ReadonlyMap<string, AttemptFunction>;
     return inbox.recipe(
-      "worker_serve",
+      app ? "worker_serve_app" : "worker_serve",
       ({ capacity = 1, abilities = [], ...rest }) => {
         id = argument.text("id", rest.id ?? native.defaultId());
         functions = getFunctions();
@@ -168,6 +172,7 @@ export class Worker extends Recipe {
           argument.uint32("capacity", capacity),
           argument.texts("abilities", abilities),
           [...functions.keys()],
+          ...(app ?? []),
         ];
       },
       (value) => {
@@ -208,11 +213,6 @@ export class Worker extends Recipe {
     const stop = (isRepeated: boolean): Promise<void> =>
       this.stop({ timeoutMs: isRepeated ? 0 : timeoutMs });
     await runUntilSignal(this.ended, stop);
-  }
-
-  /** @internal Keeps the tasks while the servers are down. The worker needs a client of its own. */
-  outlastOutages(): Promise<void> {
-    return this.#inbox.recipe("worker_outlast_outages", () => [this.#recipe], record.done);
   }
 
   /** Takes no new tasks until it is resumed, and goes on with those in hand. */

@@ -11,6 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
+from .. import _conversion as to
 from .._client.limit import seconds
 from .._dispatcher import logger
 from .._native import Op
@@ -20,7 +21,7 @@ from .._recipes.tasks.signals import on_signal
 from .._vocabulary import ClosedError, InvalidHandleError
 from ..client import Client
 from ..errors import Error
-from ..recipes import Assignment, Master, Worker
+from ..recipes import Assignment, Worker
 from . import attempt
 from .attempt import RunningTask
 from .event_loop import (
@@ -41,6 +42,9 @@ class LocalWorker:
 
     Each ``def`` handler runs on its own thread. The ``async def`` handlers share one event loop:
     the caller's in an ``async with`` block, and otherwise a loop on a background thread.
+
+    If the master fails, for example because an ACL denies its requests, the error is logged and the
+    worker stops.
     """
 
     def __init__(self, app: App, concurrency: int, abilities: Sequence[str]) -> None:
@@ -69,19 +73,8 @@ class LocalWorker:
             context.run(lifespans.enter_context, app._hooks.during_lifespans(run))
             resources.callback(context.run, lifespans.close)
             client = resources.enter_context(app._connection.open())
-            schedules = dump(list(app._schedules.values())).decode()
-            client._submit(Op.recipe("schedule_declare", app.root, list(app._tasks), schedules))
-            master = Master(
-                client,
-                app.root,
-                keep_results_ms=app._retention.keep_results_ms,
-                keep_dead_ms=app._retention.keep_failed_ms,
-                max_results=app._retention.max_results,
-            )
-            resources.enter_context(master)
             worker = context.run(_Runner, client, app, self._concurrency, self._abilities, run)
             worker.start()
-            client._submit(Op.recipe("worker_outlast_outages", worker._recipe))
             self._worker, self._resources = worker, resources.pop_all()
         return self
 
@@ -140,7 +133,7 @@ class LocalWorker:
 
 
 class _Runner(Worker):
-    """A worker whose handlers are the tasks of an application."""
+    """The worker of an application. The core starts and stops its master candidate."""
 
     def __init__(
         self,
@@ -151,12 +144,27 @@ class _Runner(Worker):
         run_coroutine: RunCoroutine,
     ) -> None:
         super().__init__(client, app.root, capacity=capacity, abilities=tuple(abilities))
-        self._run_coroutine = run_coroutine
+        self._app, self._run_coroutine = app, run_coroutine
         self._running: dict[Assignment, RunningTask] = {}
         # For a running attempt whose job has been assigned again, the end of the wait for it.
         self._deadlines: WeakKeyDictionary[RunningTask, float] = WeakKeyDictionary()
         for name, task in app._tasks.items():
             self.task(name=name)(partial(self._attempt, task))
+
+    def _start_op(self) -> Op:
+        app, retention = self._app, self._app._retention
+        return Op.recipe(
+            "worker_serve_app",
+            self.root,
+            self.id,
+            self.capacity,
+            to.words("abilities", self.abilities),
+            list(self._named_handlers),
+            dump(list(app._schedules.values())).decode(),
+            retention.keep_results_ms,
+            retention.keep_failed_ms,
+            retention.max_results,
+        )
 
     def _attempt(self, task: DefinedTask[..., Any], it: Assignment) -> bytes:
         details = self._client._native.task_details(self._recipe, it.task, it.token)

@@ -1,12 +1,10 @@
-//! The supervisor's place in the queue: its session, its master candidate and its worker.
+//! The supervisor's place in the queue: its session and the worker of its application.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use pinfold_client::{Client, ClientBuilder, Error, ErrorCode, ErrorKind};
-use pinfold_recipes::{HostHandle, Master, MasterBuilder, MasterOptions, Schedules, Worker, WorkerOptions};
-use tokio::sync::oneshot;
-use tokio::task::JoinHandle;
+use pinfold_recipes::{App, AppWorker, HostHandle};
 use tokio::time::{sleep, timeout};
 
 use super::arguments::WorkArgs;
@@ -18,17 +16,12 @@ use crate::commands::{Failure, close};
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// How long to wait for the servers before the first warning.
 const WARNING_DELAY: Duration = Duration::from_secs(2);
-/// How long to try to unregister. After that, the end of the session has the same effect.
-const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A registered worker and its master candidate. Both continue across sessions.
+/// A registered worker and its client. Both continue across sessions.
 pub(super) struct QueueConnection {
     client: Client,
-    worker: Worker,
+    pub(super) worker: AppWorker,
     pub(super) host: Arc<HostHandle>,
-    /// Makes the master resign when it is dropped.
-    candidacy: Option<oneshot::Sender<()>>,
-    master: JoinHandle<Result<(), Error>>,
 }
 
 impl QueueConnection {
@@ -75,50 +68,27 @@ impl QueueConnection {
         arguments: &WorkArgs,
         app: &AppDefinition,
     ) -> Result<QueueConnection, Error> {
-        let (master, worker) = match register(&client, arguments, app).await {
-            Ok(both) => both,
+        match start_worker(&client, arguments, app).await {
+            Ok(worker) => {
+                let host = Arc::clone(worker.worker().host());
+                Ok(QueueConnection { client, worker, host })
+            }
             Err(error) => {
                 close(&client).await;
-                return Err(error);
+                Err(error)
             }
-        };
-        let (candidacy, resigned) = oneshot::channel();
-        let master = tokio::spawn(async move {
-            tokio::select! {
-                _ = resigned => {}
-                () = async { while master.next().await.is_some() {} } => {}
-            }
-            master.stop().await
-        });
-        let host = Arc::clone(worker.host());
-        Ok(QueueConnection { client, worker, host, candidacy: Some(candidacy), master })
+        }
     }
 
     pub(super) fn hosts(&self) -> &str {
         &self.client.options().hosts
     }
 
-    /// Stops the master candidate in the background, so that another one can take over.
-    pub(super) fn resign(&mut self) {
-        self.candidacy = None;
-    }
-
-    /// Returns `true` if the master candidate has stopped on its own, because of an error.
-    pub(super) fn has_master_failed(&self) -> bool {
-        self.candidacy.is_some() && self.master.is_finished()
-    }
-
     /// Unregisters and closes the session. Returns the error that had stopped the worker or the
     /// master, if any.
     pub(super) async fn leave(self) -> Result<(), Error> {
-        let QueueConnection { client, worker, candidacy, master, .. } = self;
-        drop(candidacy);
-        let stop = async {
-            worker.stop().await?;
-            master.await.unwrap_or(Ok(()))
-        };
-        let stopped = timeout(LEAVE_TIMEOUT, stop).await.unwrap_or(Ok(()));
-        close(&client).await;
+        let stopped = self.worker.stop().await;
+        close(&self.client).await;
         stopped
     }
 }
@@ -145,29 +115,28 @@ async fn connect(options: ClientBuilder) -> Result<Client, Error> {
     }
 }
 
-/// Stores the application's schedules, and starts a master candidate and a worker.
-async fn register(
+async fn start_worker(
     client: &Client,
     arguments: &WorkArgs,
-    app: &AppDefinition,
-) -> Result<(Master, Worker), Error> {
-    let names: Vec<String> = app.tasks.iter().map(|task| task.name.clone()).collect();
-    Schedules::new(client.clone(), &app.root).declare_definitions(&names, &app.schedules).await?;
-    // The supervisor has already rejected an invalid selection.
-    let selected = arguments.selection.apply(&app.tasks).unwrap_or_default();
-    let mut options = WorkerOptions::new(arguments.id.clone().unwrap_or_default(), 0)
-        .with_functions(selected.iter().map(|task| task.name.as_str()));
-    options.abilities.extend(app.abilities.iter().chain(&arguments.abilities).cloned());
-    let worker = Worker::start(client, &app.root, options).await?;
-    worker.host().isolate_suspects();
-    worker.host().outlast_outages();
+    definition: &AppDefinition,
+) -> Result<AppWorker, Error> {
     let period = |ms: Option<u64>| ms.filter(|ms| *ms > 0).map(Duration::from_millis);
-    let (retention, dead_retention) = (period(app.keep_results_ms), period(app.keep_failed_ms));
-    let options = MasterOptions { retention, dead_retention, ..MasterOptions::new(worker.id()) };
-    let master = MasterBuilder::from(options).max_results(app.max_results.unwrap_or(0));
-    let master = master.start(client, &app.root).await?;
-    master.mute_task_events(true);
-    Ok((master, worker))
+    let app = App::new(&definition.root)
+        .tasks(definition.tasks.iter().map(|task| &task.name))
+        .schedules(definition.schedules.iter().cloned())
+        .abilities(definition.abilities.iter().chain(&arguments.abilities))
+        .keep_results(period(definition.keep_results_ms))
+        .keep_failed(period(definition.keep_failed_ms))
+        .max_results(definition.max_results.unwrap_or(0));
+    // The supervisor has already rejected an invalid selection.
+    let selected = arguments.selection.apply(&definition.tasks).unwrap_or_default();
+    app.worker()
+        .id(arguments.id.as_deref().unwrap_or_default())
+        .only(selected.iter().map(|task| &task.name))
+        .capacity(0)
+        .supervised()
+        .start(client)
+        .await
 }
 
 fn is_transient(error: &Error) -> bool {

@@ -316,7 +316,8 @@ impl<'a> Supervisor<'a> {
                 child.handle.set_deadline(self.pool.needs_session(*id).then_some(deadline));
             }
         }
-        if self.connection.as_ref().is_some_and(QueueConnection::has_master_failed) {
+        // The worker drains by itself if its master has failed.
+        if self.connection.as_ref().is_some_and(|it| it.worker.is_draining()) {
             self.pool.stop(PoolEnd::Stopped, now);
         }
         if self.npm.take_if(|npm| npm.has_exited()).is_some() {
@@ -371,7 +372,7 @@ impl<'a> Supervisor<'a> {
             }
             PoolCommand::Resign => {
                 self.connecting = None;
-                self.connection.iter_mut().for_each(QueueConnection::resign);
+                self.connection.iter_mut().for_each(|it| it.worker.resign());
             }
             PoolCommand::ReportLoadError(report) => {
                 let (reason, trace) = report.split_once('\n').unwrap_or((&report, ""));

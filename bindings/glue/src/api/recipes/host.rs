@@ -5,7 +5,7 @@
 
 use super::claim::{RETRYABLE, TOKEN, TRACE};
 use super::task_queue::{SUBMIT_OPTIONS, with_options};
-use super::{Default, Kind, Operation, RECIPE, ROOT, TASK, arg, opt};
+use super::{Arg, Default, Kind, Operation, RECIPE, ROOT, TASK, arg, opt};
 
 /// Returns the private operations of a recipe.
 pub(in crate::api) fn operations(recipe: &str) -> &'static [Operation] {
@@ -98,15 +98,22 @@ static TASK_QUEUE: &[Operation] = &[
     },
 ];
 
+const WORKER_ID: Arg =
+    arg("id", Kind::Text, "The ID of this worker. If empty, a unique ID is generated.");
+const CAPACITY: Arg =
+    arg("capacity", Kind::U32, "The maximum number of tasks that run at the same time.");
+const ABILITIES: Arg =
+    arg("abilities", Kind::TextList, "The abilities that the application declares.");
+
 static WORKER: &[Operation] = &[
     Operation {
         name: "worker_serve",
         doc: "Registers a worker like `worker_start`, and derives abilities from its handlers.",
         args: &[
             ROOT,
-            arg("id", Kind::Text, "The ID of this worker. If empty, a unique ID is generated."),
-            arg("capacity", Kind::U32, "The maximum number of tasks that run at the same time."),
-            arg("abilities", Kind::TextList, "The abilities that the application declares."),
+            WORKER_ID,
+            CAPACITY,
+            ABILITIES,
             arg(
                 "handlers",
                 Kind::TextList,
@@ -117,11 +124,22 @@ static WORKER: &[Operation] = &[
         errors: &["INVALID_ARGUMENT"],
     },
     Operation {
-        name: "worker_outlast_outages",
-        doc: "Makes a worker with a client of its own keep its tasks while the servers are down.",
-        args: &[RECIPE],
-        result: "done",
-        errors: &["INVALID_HANDLE"],
+        name: "worker_serve_app",
+        doc: "Stores an App's schedules, and starts its worker with a master candidate. The worker \
+              needs a client of its own.",
+        args: &[
+            ROOT,
+            WORKER_ID,
+            CAPACITY,
+            ABILITIES,
+            arg("tasks", Kind::TextList, "The names of the App's tasks."),
+            arg("schedules", Kind::Text, "The App's schedules, as for `schedule_declare`."),
+            arg("keep_results_ms", Kind::I64, "How long results are kept, or 0 for no limit."),
+            arg("keep_failed_ms", Kind::I64, "How long failed jobs are kept, or 0 for no limit."),
+            arg("max_results", Kind::U32, "The maximum number of results, or 0 for no limit."),
+        ],
+        result: "recipe",
+        errors: &["INVALID_ARGUMENT"],
     },
     Operation {
         name: "worker_settle",

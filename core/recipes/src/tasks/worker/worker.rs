@@ -291,10 +291,24 @@ impl Worker {
     /// The call also returns if the session is lost, which revokes the held tasks. Events are still
     /// delivered while the worker drains, and the event stream ends afterwards.
     pub async fn drain(&self) {
+        self.request_drain();
+        self.wait_for_end().await;
+    }
+
+    /// Starts to [`drain`](Worker::drain) the worker, without waiting.
+    pub(crate) fn request_drain(&self) {
         self.demand.send_modify(|demand| {
             demand.number += 1;
             demand.intake = Intake::Leaving;
         });
+    }
+
+    pub(crate) fn is_draining(&self) -> bool {
+        self.demand.borrow().intake == Intake::Leaving
+    }
+
+    /// Waits until the worker has ended, for any reason.
+    pub(crate) async fn wait_for_end(&self) {
         let mut current = self.host.current.clone();
         while current.changed().await.is_ok() {}
     }
@@ -335,16 +349,21 @@ impl Worker {
     /// If the worker had already stopped because the server rejected a request or its credentials,
     /// returns that error.
     pub async fn stop(mut self) -> Result<(), Error> {
-        self.stop.send_replace(true);
+        self.request_stop();
         match self.task.take() {
             Some(task) => task.await.unwrap_or(Ok(())),
             None => Ok(()),
         }
     }
+
+    /// Starts to [`stop`](Worker::stop) the worker, without waiting.
+    pub(crate) fn request_stop(&self) {
+        self.stop.send_replace(true);
+    }
 }
 
 impl Drop for Worker {
     fn drop(&mut self) {
-        self.stop.send_replace(true);
+        self.request_stop();
     }
 }

@@ -6,7 +6,7 @@ mod stopping;
 use std::time::Duration;
 
 use bytes::Bytes;
-use pinfold_recipes::{HandlerOutcome, Assignment, AttemptTerms, Cause, TaskId};
+use pinfold_recipes::{Assignment, AttemptTerms, Cause, HandlerOutcome, TaskId};
 use tokio::time::Instant;
 
 use super::offers::OFFER_PATIENCE;

@@ -57,7 +57,10 @@ impl HostHandle {
             }
             (_, Some(fallback)) => (BTreeMap::new(), Some(fallback), false),
             (_, None) => {
-                return self.fail(held, Failure::fatal(reason), String::new()).await.map(|()| false);
+                return self
+                    .fail(held, Failure::fatal(reason), String::new())
+                    .await
+                    .map(|()| false);
             }
         };
         let misfit = Misfit { declined_by, payload, is_delayed };

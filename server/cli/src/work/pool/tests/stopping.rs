@@ -3,9 +3,9 @@
 use pinfold_recipes::{AttemptTerms, Cause, HandlerOutcome};
 
 use super::{NOTHING, SECOND, Scene, settings, terms};
+use crate::work::pool::PoolSettings;
 use crate::work::pool::children::{BLOCKED_TIMEOUT, CONFIRMATION_TIMEOUT, FAULT_TIMEOUT};
 use crate::work::pool::runs::CLEANUP_TIME;
-use crate::work::pool::PoolSettings;
 
 fn limited() -> AttemptTerms {
     terms(|it| it.time_limit = Some(SECOND))
