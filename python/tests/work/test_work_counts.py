@@ -24,7 +24,8 @@ STATES = ("due", "delayed", "blocked", "running")
 @pytest.fixture
 def server(tmp_path: Path) -> Iterator[tuple[str, int, int]]:
     """Yields the address of a new server, the port of its console and that of its metrics."""
-    with socket.create_server(("127.0.0.1", 0)) as one, socket.create_server(("127.0.0.1", 0)) as two:
+    any_port = ("127.0.0.1", 0)
+    with socket.create_server(any_port) as one, socket.create_server(any_port) as two:
         console, metrics = one.getsockname()[1], two.getsockname()[1]
     settings = [
         "-DtickTime=200",
@@ -63,8 +64,10 @@ def assert_counts(app: pinfold.App, server: tuple[str, int, int], **expected: in
     page = json.loads(fetch(console_port, "/console/api/queue?path=/hazards"))
     seen["console"] = {it: (page["summary"] | page["states"])[it] for it in expected}
 
-    samples = dict(re.findall(r"(?m)^pinfold_queue_(\w+)\S* (\S+)", fetch(metrics_port, "/metrics")))
-    names = {it: f"{it}_jobs" for it in STATES} | {"done": "completions_total", "dead": "failed_jobs"}
+    scrape = fetch(metrics_port, "/metrics")
+    samples = dict(re.findall(r"(?m)^pinfold_queue_(\w+)\S* (\S+)", scrape))
+    names = {it: f"{it}_jobs" for it in STATES}
+    names |= {"done": "completions_total", "dead": "failed_jobs"}
     seen["prometheus"] = {it: float(samples[name]) for it, name in names.items()}
 
     assert seen == dict.fromkeys(seen, expected)

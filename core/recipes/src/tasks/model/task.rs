@@ -15,7 +15,7 @@ use crate::tasks::record::{Cause, DeadHead, LastFailure, ResultHead, TaskHead, T
 pub enum TaskState {
     /// The task is waiting for a worker or is not due yet.
     Waiting,
-    /// The task is assigned to a worker. [`crate::TaskStatus::waits_for`] is empty if it has started.
+    /// The task is held by a worker. [`crate::TaskStatus::waits_for`] is empty if it is running.
     Assigned,
     /// The task has a committed result.
     Done,

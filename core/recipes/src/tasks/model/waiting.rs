@@ -41,7 +41,7 @@ impl WaitReason {
         WaitReason { is_unserved: true, ..WaitReason::expected(reason) }
     }
 
-    /// Returns the reason that a status shows, which is empty for a task that only waits for a slot.
+    /// Returns the reason that a status shows. It is empty if the task only waits for a slot.
     pub(crate) fn obstacle(wait: Option<WaitReason>) -> String {
         wait.filter(|wait| !wait.is_queued).map(|wait| wait.reason).unwrap_or_default()
     }
