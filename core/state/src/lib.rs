@@ -15,6 +15,7 @@ pub mod initial;
 mod machine;
 mod node;
 mod principal;
+mod queues;
 mod quota;
 mod read;
 mod reconfiguration;

@@ -1,7 +1,6 @@
 //! Read operations. Checks run in the same order as in ZooKeeper, so that clients see the same
 //! errors.
 
-use std::ops::Bound;
 use std::sync::Arc;
 
 use arcstr::ArcStr;
@@ -148,12 +147,6 @@ impl StateMachine {
             })
             .cloned()
             .collect()
-    }
-
-    /// Returns the paths after `bound` that may be the root of a task queue, in sorted order. They
-    /// come from an index, so the cost does not depend on the size of the tree.
-    pub fn queue_candidates_after(&self, bound: &str) -> impl Iterator<Item = &ArcStr> {
-        self.tree.queue_candidates().range::<str, _>((Bound::Excluded(bound), Bound::Unbounded))
     }
 
     /// Returns `true` if the ACL of any znode has an entry for exactly this identity.

@@ -9,15 +9,12 @@ use arcstr::ArcStr;
 
 use crate::children::Children;
 use crate::fingerprint::{self, HashedFields};
-use crate::initial::ROOT;
 use crate::node::{Node, Owner};
+use crate::queues::QueueCandidates;
 use crate::quota::Quotas;
 use crate::shards::Shards;
 use footprint::Meter;
 pub use footprint::{Footprint, Growth};
-
-/// The last component of a path that every task queue has directly under its root.
-const QUEUE_MARKER: &str = "/assign";
 
 /// An undo log record, which holds the information needed to revert one change.
 #[derive(Debug)]
@@ -93,8 +90,7 @@ pub(crate) struct Tree {
     meter: Meter,
     ephemerals: BTreeMap<i64, BTreeSet<ArcStr>>,
     collectable: BTreeSet<ArcStr>,
-    /// The paths of the znodes that have a child named like [`QUEUE_MARKER`].
-    queue_candidates: BTreeSet<ArcStr>,
+    queue_candidates: QueueCandidates,
     quotas: Quotas,
     // The wrapping sum of the hashes of all znodes.
     fingerprint: u64,
@@ -131,7 +127,7 @@ impl Tree {
         &self.collectable
     }
 
-    pub(crate) fn queue_candidates(&self) -> &BTreeSet<ArcStr> {
+    pub(crate) fn queue_candidates(&self) -> &QueueCandidates {
         &self.queue_candidates
     }
 
@@ -285,13 +281,7 @@ impl Tree {
         if new.is_some() != old.is_some() {
             self.quotas.track(path, new.is_some());
             self.quotas.count_path(path, if new.is_some() { 1 } else { -1 });
-            if let Some(parent) = path.strip_suffix(QUEUE_MARKER) {
-                let parent = if parent.is_empty() { ROOT } else { parent };
-                match new {
-                    Some(_) => self.queue_candidates.insert(parent.into()),
-                    None => self.queue_candidates.remove(parent),
-                };
-            }
+            self.queue_candidates.track(path, new.is_some());
         }
         let (before, after) = (old.map_or(0, |n| n.owner), new.map_or(0, |n| n.owner));
         if before == after {

@@ -1,7 +1,7 @@
 //! The counter that numbers a znode's sequential children.
 //!
-//! As in ZooKeeper, a counter stops at 2^31 - 1. Task queues outlive that, so the leader *widens*
-//! the counters of their parent znodes with a log entry shortly before the end.
+//! As in ZooKeeper, a counter stops at 2^31 - 1. The leader can *widen* it with a log entry
+//! shortly before that, and does so for the znodes of [task queues](crate::queues).
 //!
 //! A wide counter needs no field of its own, so every snapshot format preserves it. The sign bit of
 //! `creations` marks it, the other 31 bits wrap around, and `version` counts the laps, starting at
@@ -12,8 +12,6 @@ use pinfold_proto::error::ErrorCode;
 use crate::machine::{OpOutcome, Outcome, StateMachine};
 use crate::node::Node;
 
-/// The children of a queue's root whose counters advance with every task.
-const QUEUE_PARENTS: [&str; 3] = ["tasks", "results", "dead"];
 /// The value at which a counter is widened. Clients stop submitting 9 million numbers later.
 const WIDEN_AT: i32 = i32::MAX - 10_000_000;
 /// The digits that a wide counter assumes if a requested name ends in none. They make every wide
@@ -27,6 +25,11 @@ impl Node {
     /// Returns `true` if the counter continues past 2^31 - 1.
     pub(crate) fn has_wide_counter(&self) -> bool {
         self.creations < 0 && self.version > 0 && self.mzxid == self.czxid
+    }
+
+    /// Returns `true` if the counter is not wide yet, and is high enough to be widened.
+    pub(crate) fn is_counter_near_end(&self) -> bool {
+        self.creations >= WIDEN_AT
     }
 
     /// Returns the path of the next sequential child for the requested path `prefix`.
@@ -63,20 +66,9 @@ impl Node {
 }
 
 impl StateMachine {
-    /// Returns the parent znodes of the task queue at `root` whose counters are due to be widened.
-    pub fn counters_to_widen(&self, root: &str) -> Vec<String> {
-        let paths = QUEUE_PARENTS.map(|name| format!("{}/{name}", root.trim_end_matches('/')));
-        let nodes = paths.each_ref().map(|path| self.tree.get(path));
-        if nodes.iter().any(Option::is_none) {
-            return Vec::new();
-        }
-        let is_due = |node: Option<&Node>| node.is_some_and(|node| node.creations >= WIDEN_AT);
-        paths.iter().zip(nodes).filter(|(_, node)| is_due(*node)).map(|it| it.0.clone()).collect()
-    }
-
     /// Widens the counter of the znode at `path`, unless that is already done or no longer due.
     pub(crate) fn widen_counter(&mut self, path: &str) -> Outcome {
-        if self.tree.get(path).is_none_or(|node| node.creations < WIDEN_AT) {
+        if !self.tree.get(path).is_some_and(Node::is_counter_near_end) {
             return Outcome::Failed(ErrorCode::BadVersion);
         }
         self.tree.update(path, |node| {

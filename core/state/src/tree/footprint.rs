@@ -11,12 +11,10 @@ use crate::acl;
 use crate::entry::Op;
 use crate::machine::StateMachine;
 use crate::node::{Node, Owner};
+use crate::queues;
 
 /// The number of digits that a sequential create appends to the path.
 const SEQUENCE_DIGITS: usize = 10;
-/// The bytes that an unfinished task counts in advance for its result or dead letter. Without them,
-/// the outcomes of a backlog of small tasks would outgrow the server's reserve and stop the queue.
-const OUTCOME_BYTES: usize = 512;
 
 /// An estimate of memory in bytes, or a change to it. The estimate consists of the paths, the data,
 /// each distinct ACL, and the [overhead](Footprint::overhead) of each znode.
@@ -38,10 +36,7 @@ impl Footprint {
     /// Returns the bytes that a znode at `path` counts in addition to its path and its data. The
     /// path may lack its sequence number.
     pub fn overhead(path: &str) -> usize {
-        let mut names = path.as_bytes().rsplit(|byte| *byte == b'/');
-        let is_unfinished_task = matches!(names.next(), Some([b't', b'-', ..]))
-            && (matches!(names.next(), Some(b"tasks")) || matches!(names.next(), Some(b"assign")));
-        Footprint::ZNODE_BYTES + if is_unfinished_task { OUTCOME_BYTES } else { 0 }
+        Footprint::ZNODE_BYTES + queues::outcome_bytes(path)
     }
 
     /// Returns the sum of all parts.
@@ -255,16 +250,6 @@ mod tests {
             }
             let restored = StateMachine::restore(machine.snapshot().blocks()).unwrap();
             prop_assert_eq!(restored.footprint(), machine.footprint());
-        }
-    }
-
-    #[test]
-    fn only_unfinished_tasks_count_their_outcome() {
-        for path in ["/tasks/t-", "/q/tasks/t-0000000001", "/q/assign/w/t-0000000001"] {
-            assert_eq!(Footprint::overhead(path), Footprint::ZNODE_BYTES + OUTCOME_BYTES, "{path}");
-        }
-        for path in ["", "/", "/t-1", "/q/tasks/other", "/q/assign/t-1", "/tasks/results/t-1"] {
-            assert_eq!(Footprint::overhead(path), Footprint::ZNODE_BYTES, "{path}");
         }
     }
 
