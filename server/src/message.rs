@@ -1,5 +1,6 @@
 //! The messages that connection tasks, peers and background threads send to the pipeline.
 
+mod capability;
 mod frame;
 
 use std::fmt;
@@ -16,6 +17,7 @@ use tokio::time::Instant;
 
 use crate::connection::Connection;
 use crate::connection::request::Ordered;
+pub(crate) use capability::{Capabilities, Capability};
 pub(crate) use frame::{Checkpoint, Forward, Frame, SnapshotOffer};
 
 /// A message in the pipeline's inbox.
@@ -30,11 +32,7 @@ pub(crate) enum Message {
     /// A frame was received from another server.
     Peer { from: NodeId, frame: Frame },
     /// The link to a peer was established or reestablished.
-    LinkUp {
-        peer: NodeId,
-        /// Whether the peer understands [`Frame::ConfiguredMembers`].
-        accepts_member_list: bool,
-    },
+    LinkUp { peer: NodeId, capabilities: Capabilities },
     /// The link to a peer was lost.
     LinkBroken(NodeId),
     /// The server at a peer's configured address belongs to a different ensemble, according to its

@@ -36,7 +36,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::error::ServerError;
 use crate::log_store::DiskLog;
-use crate::message::{Frame, Message};
+use crate::message::{Capability, Frame, Message};
 use crate::peers::Transport;
 use crate::shared::Shared;
 use crate::statistics::RepeatedWarning;
@@ -219,9 +219,7 @@ impl Pipeline {
             Message::SnapshotSent { to, delivered } => {
                 self.consensus.report_snapshot(to, delivered)
             }
-            Message::LinkUp { peer, accepts_member_list } => {
-                self.handle_link_up(peer, accepts_member_list)
-            }
+            Message::LinkUp { peer, capabilities } => self.handle_link_up(peer, capabilities),
             Message::LinkBroken(peer) => self.handle_link_down(peer),
             Message::ForeignPeer(peer) => self.handle_foreign_peer(peer),
             Message::PeerExited(peer) => self.handle_peer_exit(peer),
@@ -265,8 +263,13 @@ impl Pipeline {
                 }
             }
             Frame::Forward(forward) => self.handle_forward(from, forward),
-            Frame::ActiveSessions(sessions) => {
-                self.sessions.record_report(from, &sessions, self.shared.clock.now_ms());
+            Frame::ConnectedSessions(sessions) => {
+                self.sessions.record_report(&sessions, true, self.shared.clock.now_ms());
+                Ok(())
+            }
+            Frame::ActiveSessions { sessions, has_wide_counters } => {
+                self.members.record_capability(from, Capability::WideCounters, has_wide_counters);
+                self.sessions.record_report(&sessions, false, self.shared.clock.now_ms());
                 Ok(())
             }
             Frame::Digest(checkpoint) => self.compare_other(from, checkpoint),

@@ -24,6 +24,7 @@ const SNAPSHOT_END: u8 = 6;
 const DIGEST: u8 = 7;
 const MEMBERS: u8 = 8;
 const CONFIGURED_MEMBERS: u8 = 9;
+const CONNECTED_SESSIONS: u8 = 10;
 
 /// A message from one server to another.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,9 +33,17 @@ pub(crate) enum Frame {
     Raft(Bytes),
     /// Entries that a follower forwards to the leader.
     Forward(Forward),
-    /// The IDs of the sessions that are connected to the sender. Releases up to 4478510d only list
-    /// the sessions that were active since their previous report.
-    ActiveSessions(Vec<i64>),
+    /// The IDs of all sessions that the sender may answer under its next lease.
+    ConnectedSessions(Vec<i64>),
+    /// The report that is exchanged with releases up to 4478510d instead of
+    /// [`Frame::ConnectedSessions`].
+    ActiveSessions {
+        /// The IDs of at least those sessions that were active since the previous report.
+        sessions: Vec<i64>,
+        /// Whether the sender has [`Capability::WideCounters`](super::Capability::WideCounters).
+        /// 4478510d announces this with a final ID of 0, which no session has.
+        has_wide_counters: bool,
+    },
     /// The start of a snapshot transfer.
     SnapshotStart(SnapshotOffer),
     /// The next block of the snapshot being transferred.
@@ -45,8 +54,7 @@ pub(crate) enum Frame {
     Digest(Checkpoint),
     /// The sender's view of the replicated membership, in the format of `/zookeeper/config`.
     Members(Configuration),
-    /// The members listed in the sender's configuration file. Older releases do not accept this
-    /// frame.
+    /// The members listed in the sender's configuration file.
     ConfiguredMembers(Configuration),
 }
 
@@ -101,9 +109,16 @@ impl Frame {
                     out.put_slice(entry);
                 }
             }
-            Frame::ActiveSessions(sessions) => {
+            Frame::ConnectedSessions(sessions) => {
+                out.put_u8(CONNECTED_SESSIONS);
+                sessions.iter().for_each(|id| out.put_i64_le(*id));
+            }
+            Frame::ActiveSessions { sessions, has_wide_counters } => {
                 out.put_u8(ACTIVE_SESSIONS);
                 sessions.iter().for_each(|id| out.put_i64_le(*id));
+                if *has_wide_counters {
+                    out.put_i64_le(0);
+                }
             }
             Frame::SnapshotStart(SnapshotOffer { index, term, note }) => {
                 out.put_u8(SNAPSHOT_START);
@@ -147,7 +162,9 @@ impl Frame {
             }
             Frame::SnapshotStart(offer) => offer.note.len(),
             Frame::Forward(forward) => forward.entries.iter().map(|entry| entry.len() + 4).sum(),
-            Frame::ActiveSessions(sessions) => sessions.len() * 8,
+            Frame::ConnectedSessions(sessions) | Frame::ActiveSessions { sessions, .. } => {
+                sessions.len() * 8
+            }
             Frame::Digest(_) => 16,
             Frame::Members(configuration) | Frame::ConfiguredMembers(configuration) => {
                 configuration.members.len() * 64
@@ -194,12 +211,11 @@ impl Frame {
                 }
                 Ok(Frame::Forward(Forward { term, oldest, entries }))
             }
+            CONNECTED_SESSIONS => session_ids(&body).map(Frame::ConnectedSessions),
             ACTIVE_SESSIONS => {
-                let mut sessions = Vec::with_capacity(body.len() / 8);
-                while body.has_remaining() {
-                    sessions.push(body.try_get_i64_le().map_err(truncated)?);
-                }
-                Ok(Frame::ActiveSessions(sessions))
+                let mut sessions = session_ids(&body)?;
+                let has_wide_counters = sessions.pop_if(|id| *id == 0).is_some();
+                Ok(Frame::ActiveSessions { sessions, has_wide_counters })
             }
             SNAPSHOT_START => {
                 let index = body.try_get_u64_le().map_err(truncated)?;
@@ -223,6 +239,13 @@ impl Frame {
     }
 }
 
+fn session_ids(body: &[u8]) -> Result<Vec<i64>, InvalidFrame> {
+    match body.as_chunks() {
+        (ids, []) => Ok(ids.iter().map(|id| i64::from_le_bytes(*id)).collect()),
+        _ => Err(InvalidFrame("truncated body")),
+    }
+}
+
 /// Decodes a member list, which must be in canonical form.
 fn configuration(body: &[u8]) -> Result<Configuration, InvalidFrame> {
     let text = str::from_utf8(body).ok();
@@ -240,8 +263,9 @@ mod tests {
         vec![
             Frame::Raft(Bytes::from_static(b"message")),
             Frame::Forward(Forward { term: 3, oldest: 9, entries }),
-            Frame::ActiveSessions(vec![1, -1]),
-            Frame::ActiveSessions(Vec::new()),
+            Frame::ConnectedSessions(vec![1, -1]),
+            Frame::ActiveSessions { sessions: vec![1, -1], has_wide_counters: true },
+            Frame::ActiveSessions { sessions: Vec::new(), has_wide_counters: false },
             Frame::SnapshotStart(SnapshotOffer {
                 index: 7,
                 term: 2,
@@ -268,6 +292,13 @@ mod tests {
         }
         assert_eq!(decoded, frames());
         assert!(input.is_empty());
+    }
+
+    #[test]
+    fn earlier_release_announces_wide_counters_with_a_final_zero() {
+        let body = [&[ACTIVE_SESSIONS][..], &7_i64.to_le_bytes(), &[0; 8]].concat();
+        let expected = Frame::ActiveSessions { sessions: vec![7], has_wide_counters: true };
+        assert_eq!(Frame::body(body.into()), Ok(expected));
     }
 
     #[test]

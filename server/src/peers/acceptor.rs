@@ -18,8 +18,7 @@ use tokio::time::timeout;
 use crate::config::Member;
 use crate::connection::{Port, max_peer_handshakes};
 use crate::environment::Socket;
-use crate::message::Frame;
-use crate::message::Message;
+use crate::message::{Capabilities, Frame, Message};
 use crate::peers::cluster_status::ClusterStatus;
 use crate::peers::connector::Connector;
 use crate::peers::hello::{Hello, HelloResponse};
@@ -103,7 +102,7 @@ impl Acceptor {
         }
         let Some(response) = self.cluster_status.respond(hello) else { return Ok(()) };
         response.send(&mut socket).await?;
-        if !matches!(response, HelloResponse::Welcome { .. }) {
+        if !matches!(response, HelloResponse::Welcome(_)) {
             return Ok(());
         }
         let mut input = BytesMut::with_capacity(64 << 10);
@@ -166,7 +165,7 @@ async fn divert(
     from: NodeId,
     inbox: &UnboundedSender<Message>,
 ) -> std::io::Result<()> {
-    HelloResponse::Welcome { accepts_member_list: false }.send(&mut socket).await?;
+    HelloResponse::Welcome(Capabilities::default()).send(&mut socket).await?;
     let mut input = BytesMut::new();
     while socket.read_buf(&mut input).await? > 0 {
         while let Some(frame) = Frame::decode(&mut input).map_err(std::io::Error::other)? {

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use crate::lock::lock;
 use crate::log_store::ClusterInfo;
-use crate::message::Message;
+use crate::message::{Capabilities, Message};
 use crate::peers::hello::{Caller, Hello, HelloResponse};
 
 /// The time for which a server's consent to bootstrap an ensemble is valid. The candidate must
@@ -116,7 +116,7 @@ impl ClusterStatus {
         };
         let run_id = match hello.caller {
             Caller::Member(cluster) if cluster == cluster_info.cluster => {
-                return Some(HelloResponse::Welcome { accepts_member_list: true });
+                return Some(HelloResponse::Welcome(Capabilities::all()));
             }
             Caller::Member(_) => 0,
             Caller::New { run_id, .. } => run_id,

@@ -137,7 +137,7 @@ impl Discovery<'_> {
                 Ok(Ok(HelloResponse::Recovering)) => round.has_data = true,
                 Ok(Ok(HelloResponse::WrongId { actual_id })) => self.log_wrong_id(peer, actual_id),
                 // A server only welcomes the members of its own ensemble.
-                Ok(Ok(HelloResponse::Welcome { .. })) => round.has_silent_peer = true,
+                Ok(Ok(HelloResponse::Welcome(_))) => round.has_silent_peer = true,
                 Ok(Err(error)) => {
                     round.has_silent_peer = true;
                     self.log_unreachable(peer, &error);

@@ -2,22 +2,27 @@
 //!
 //! ```text
 //! hello:    magic 8 | version u16 | cluster u64 | from u64 | to u64 | checksum u32
-//! response: magic 8 | version u16 | kind u8 | cluster u64 | length u32 | members | checksum u32
+//! response: magic 8 | version u16 | kind u8 | number u64 | length u32 | body | checksum u32
 //! ```
+//!
+//! The body holds the responder's capabilities in a welcome, and otherwise its cluster's initial
+//! members, if any. Releases up to 4478510d send a welcome without a body and ignore the body of
+//! ours. They use its number to announce [`Capability::ConfiguredMembers`].
 
 use std::io;
 
-use bytes::{Buf, BufMut, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use pinfold_replication::{Membership, NodeId};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::log_store::ClusterInfo;
+use crate::message::{Capabilities, Capability};
 
 const MAGIC: &[u8; 8] = b"PINFPEER";
 const VERSION: u16 = 1;
 pub(crate) const HELLO: usize = 8 + 2 + 3 * 8 + 4;
 const RESPONSE_BYTES: usize = 8 + 2 + 1 + 8 + 4;
-const MAX_MEMBERS_BYTES: usize = 1 << 16;
+const MAX_BODY_BYTES: usize = 1 << 16;
 
 /// The bit that marks a request for consent to bootstrap.
 ///
@@ -52,12 +57,8 @@ pub(crate) enum Caller {
 /// The response to a [`Hello`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum HelloResponse {
-    /// The connection is accepted, and frames may follow.
-    Welcome {
-        /// Whether the responder understands
-        /// [`Frame::ConfiguredMembers`](crate::message::Frame::ConfiguredMembers).
-        accepts_member_list: bool,
-    },
+    /// The connection is accepted, and frames may follow. Contains the responder's capabilities.
+    Welcome(Capabilities),
     /// The responder has not joined a cluster yet.
     New {
         /// `true` if the responder allows the caller to bootstrap a cluster.
@@ -124,25 +125,25 @@ impl HelloResponse {
         let mut out = BytesMut::with_capacity(RESPONSE_BYTES + 64);
         out.put_slice(MAGIC);
         out.put_u16_le(VERSION);
-        let (kind, number, initial_members) = match self {
-            HelloResponse::Welcome { accepts_member_list } => {
-                (1, u64::from(*accepts_member_list), None)
+        let (kind, number, body) = match self {
+            HelloResponse::Welcome(capabilities) => {
+                let number = u64::from(capabilities.has(Capability::ConfiguredMembers));
+                (1, number, capabilities.encode())
             }
-            HelloResponse::New { consents } => (2, u64::from(*consents), None),
+            HelloResponse::New { consents } => (2, u64::from(*consents), Bytes::new()),
             HelloResponse::Member(ClusterInfo { cluster, initial_members, joined_late }) => {
-                (if *joined_late { 3 } else { 5 }, *cluster, Some(initial_members))
+                (if *joined_late { 3 } else { 5 }, *cluster, initial_members.encode())
             }
             HelloResponse::Invited(ClusterInfo { cluster, initial_members, .. }) => {
-                (6, *cluster, Some(initial_members))
+                (6, *cluster, initial_members.encode())
             }
-            HelloResponse::Recovering => (7, 0, None),
-            HelloResponse::WrongId { actual_id } => (4, *actual_id, None),
+            HelloResponse::Recovering => (7, 0, Bytes::new()),
+            HelloResponse::WrongId { actual_id } => (4, *actual_id, Bytes::new()),
         };
         out.put_u8(kind);
         out.put_u64_le(number);
-        let initial_members = initial_members.map(Membership::encode).unwrap_or_default();
-        out.put_u32_le(initial_members.len() as u32);
-        out.put_slice(&initial_members);
+        out.put_u32_le(body.len() as u32);
+        out.put_slice(&body);
         append_checksum(&mut out);
         socket.write_all(&out).await?;
         socket.flush().await
@@ -157,20 +158,23 @@ impl HelloResponse {
         version(&mut input)?;
         let (kind, number) = (input.get_u8(), input.get_u64_le());
         let length = input.get_u32_le() as usize;
-        if length > MAX_MEMBERS_BYTES {
+        if length > MAX_BODY_BYTES {
             return Err(invalid("the peer's hello response is too long".to_owned()));
         }
         bytes.resize(RESPONSE_BYTES + length + 4, 0);
         socket.read_exact(&mut bytes[RESPONSE_BYTES..]).await?;
         verify_checksum(&bytes)?;
+        let body = &bytes[RESPONSE_BYTES..RESPONSE_BYTES + length];
         match kind {
-            1 => Ok(HelloResponse::Welcome { accepts_member_list: number > 0 }),
+            1 => {
+                let mut capabilities = Capabilities::decode(body);
+                capabilities.set(Capability::ConfiguredMembers, number > 0);
+                Ok(HelloResponse::Welcome(capabilities))
+            }
             2 => Ok(HelloResponse::New { consents: number > 0 }),
             3 | 5 | 6 => {
-                let initial_members =
-                    Membership::decode(&bytes[RESPONSE_BYTES..RESPONSE_BYTES + length]);
-                let initial_members =
-                    initial_members.ok_or_else(|| invalid("invalid initial members".to_owned()))?;
+                let initial_members = Membership::decode(body)
+                    .ok_or_else(|| invalid("invalid initial members".to_owned()))?;
                 let cluster_info =
                     ClusterInfo { cluster: number, initial_members, joined_late: kind == 3 };
                 Ok(match kind {
@@ -232,6 +236,36 @@ mod tests {
             new_callers.into_iter().chain([Caller::Member(1 << 33), Caller::Member(u64::MAX)])
         {
             assert_eq!(Caller::from_number(caller.number()), caller);
+        }
+    }
+
+    /// Returns the bytes of a welcome with this number and body.
+    fn welcome(number: u64, body: &str) -> BytesMut {
+        let mut out = BytesMut::from(&b"PINFPEER\x01\x00\x01"[..]);
+        out.put_u64_le(number);
+        out.put_u32_le(body.len() as u32);
+        out.put_slice(body.as_bytes());
+        append_checksum(&mut out);
+        out
+    }
+
+    #[tokio::test]
+    async fn welcome_names_the_capabilities_and_keeps_the_number_of_earlier_releases() {
+        let mut sent = Vec::new();
+        HelloResponse::Welcome(Capabilities::all()).send(&mut sent).await.unwrap();
+        assert_eq!(sent, welcome(1, "configured-members,connected-sessions,wide-counters"));
+    }
+
+    #[tokio::test]
+    async fn welcomes_of_earlier_and_later_releases_are_understood() {
+        for (number, body, expected) in [
+            (0, "", ""),
+            (1, "", "configured-members"),
+            (1, "configured-members,unknown,wide-counters", "configured-members,wide-counters"),
+        ] {
+            let response = HelloResponse::receive(&mut &welcome(number, body)[..]).await.unwrap();
+            let HelloResponse::Welcome(capabilities) = response else { panic!("{response:?}") };
+            assert_eq!(capabilities.encode(), expected.as_bytes());
         }
     }
 

@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 use crate::config::Member;
 use crate::environment::Socket;
 use crate::lock::lock;
-use crate::message::Message;
+use crate::message::{Capabilities, Message};
 use crate::peers::connector::Connector;
 use crate::peers::frame_queue::{FrameReceiver, FrameSender, frame_queue};
 use crate::peers::hello::{Hello, HelloResponse};
@@ -133,7 +133,7 @@ impl FailedAttempt {
 struct Connected {
     control: Socket,
     data: Socket,
-    accepts_member_list: bool,
+    capabilities: Capabilities,
 }
 
 struct LinkTask {
@@ -157,7 +157,7 @@ impl LinkTask {
         let mut last_error = String::new();
         loop {
             match self.connect().await {
-                Ok(Connected { control, data, accepts_member_list }) => {
+                Ok(Connected { control, data, capabilities }) => {
                     tracing::info!(peer, "connected to peer");
                     last_error.clear();
                     // Discard the frames that were queued while the link was down, since they are
@@ -165,7 +165,7 @@ impl LinkTask {
                     // still needed.
                     self.discard_queued();
                     self.was_up = true;
-                    if self.pipeline.send(Message::LinkUp { peer, accepts_member_list }).is_err() {
+                    if self.pipeline.send(Message::LinkUp { peer, capabilities }).is_err() {
                         return;
                     }
                     tokio::select! {
@@ -241,23 +241,23 @@ impl LinkTask {
         // A follower must be able to both send to and receive from the leader. It should therefore
         // detect a send failure as quickly as a receive failure.
         let ack_timeout = self.connector.leader_timeout;
-        let ((control, accepts_member_list), (data, _)) = tokio::try_join!(
+        let ((control, capabilities), (data, _)) = tokio::try_join!(
             biased;
             self.connect_to(endpoint, ack_timeout),
             self.connect_to(endpoint, self.connector.data_timeout()),
         )?;
-        Ok(Connected { control, data, accepts_member_list })
+        Ok(Connected { control, data, capabilities })
     }
 
     async fn connect_to(
         &self,
         endpoint: &Member,
         ack_timeout: Duration,
-    ) -> Result<(Socket, bool), ConnectError> {
+    ) -> Result<(Socket, Capabilities), ConnectError> {
         let mut socket = self.connector.connect(endpoint, Some(ack_timeout)).await?;
         self.hello.send(&mut socket).await?;
         match HelloResponse::receive(&mut socket).await? {
-            HelloResponse::Welcome { accepts_member_list } => Ok((socket, accepts_member_list)),
+            HelloResponse::Welcome(capabilities) => Ok((socket, capabilities)),
             HelloResponse::New { .. } => Err(ConnectError::NotJoined),
             HelloResponse::Recovering => Err(ConnectError::Recovering),
             HelloResponse::Member(remote) | HelloResponse::Invited(remote) => {

@@ -41,7 +41,7 @@ pub(crate) async fn send(
     let mut socket = connector.connect(&peer, None).await?;
     hello.send(&mut socket).await?;
     let response = timeout(STALL_TIMEOUT, HelloResponse::receive(&mut socket)).await??;
-    if !matches!(response, HelloResponse::Welcome { .. }) {
+    if !matches!(response, HelloResponse::Welcome(_)) {
         return Err(io::Error::other("the peer rejected the snapshot connection"));
     }
     let mut out = BytesMut::new();
@@ -65,7 +65,7 @@ pub(crate) async fn send(
         HelloResponse::receive(&mut socket).await
     };
     match timeout(STALL_TIMEOUT, finish).await?? {
-        HelloResponse::Welcome { .. } => Ok(()),
+        HelloResponse::Welcome(_) => Ok(()),
         other => Err(io::Error::other(format!("unexpected response to a snapshot: {other:?}"))),
     }
 }

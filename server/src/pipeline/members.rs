@@ -29,7 +29,7 @@ use crate::config::dynamic;
 use crate::connection::reply::ReplyForm;
 use crate::error::ServerError;
 use crate::lock::lock;
-use crate::message::{Frame, Submission};
+use crate::message::{Capabilities, Capability, Frame, Submission};
 use crate::pipeline::Pipeline;
 use crate::pipeline::queue::Owner;
 use crate::pipeline::static_members::{Mismatch, REVIEW_INTERVAL};
@@ -59,6 +59,8 @@ pub(super) struct Members {
     is_at_recorded_place: bool,
     /// The members that each peer has in its configuration file.
     lists: BTreeMap<NodeId, Configuration>,
+    /// What each peer announced on its latest link, which may have closed since.
+    capabilities: BTreeMap<NodeId, Capabilities>,
     /// The members currently in this server's configuration file, which may have been edited since
     /// startup.
     edited: Configuration,
@@ -86,6 +88,7 @@ impl Members {
             reported: Configuration::default(),
             is_at_recorded_place: false,
             lists: BTreeMap::new(),
+            capabilities: BTreeMap::new(),
             edited: Configuration::default(),
             disconnected: BTreeMap::new(),
             foreign_peers: BTreeSet::new(),
@@ -103,6 +106,16 @@ impl Members {
     /// Returns the members that `peer` has in its configuration file, if it has sent them.
     pub(super) fn list_of(&self, peer: NodeId) -> Option<&Configuration> {
         self.lists.get(&peer)
+    }
+
+    /// Returns `true` if `peer` has announced `capability`.
+    pub(super) fn supports(&self, peer: NodeId, capability: Capability) -> bool {
+        self.capabilities.get(&peer).is_some_and(|announced| announced.has(capability))
+    }
+
+    /// Records a capability of a peer whose release does not name it in the handshake.
+    pub(super) fn record_capability(&mut self, peer: NodeId, capability: Capability, has: bool) {
+        self.capabilities.entry(peer).or_default().set(capability, has);
     }
 
     /// Returns `true` if the data of `peer` belongs to a different ensemble.
@@ -186,14 +199,14 @@ impl Pipeline {
 
     /// Handles a new link to a peer, and resends the information that the previous link may have
     /// lost.
-    pub(super) fn handle_link_up(&mut self, peer: NodeId, accepts_member_list: bool) {
+    pub(super) fn handle_link_up(&mut self, peer: NodeId, capabilities: Capabilities) {
         self.handle_link_down(peer);
         lock(&self.shared.reachable).insert(peer);
         self.members.disconnected.remove(&peer);
         self.members.foreign_peers.remove(&peer);
-        self.sessions.forget_support(peer);
+        self.members.capabilities.insert(peer, capabilities);
         self.send_members(peer);
-        if accepts_member_list {
+        if self.members.supports(peer, Capability::ConfiguredMembers) {
             let list = self.shared.config.ensemble.configuration();
             self.transport.send(peer, Frame::ConfiguredMembers(list));
         }

@@ -15,17 +15,14 @@ use tokio::sync::oneshot;
 use crate::connection::{AttachedSession, Connection, LEASE, SessionClock, reply};
 use crate::environment::Fault;
 use crate::error::ServerError;
-use crate::message::{Frame, Message, OperatorWrite, PendingHandshake};
+use crate::message::{Capability, Frame, Message, OperatorWrite, PendingHandshake};
 use crate::pipeline::Pipeline;
 use crate::pipeline::propose::Route;
 use crate::pipeline::queue::Owner;
 use crate::shared::Shared;
 use crate::statistics::ResponseInfo;
-use queue_counters::{QueueCounters, SUPPORT_MARK};
+use queue_counters::QueueCounters;
 
-/// The end of a report that lists all connected sessions. Earlier releases ignore these IDs, and
-/// send at most one of them.
-const COMPLETE_REPORT: [i64; 2] = [SUPPORT_MARK; 2];
 /// The lateness of a check from which the server counts as having stood still.
 const MIN_STALL_MS: i64 = 250;
 /// The age up to which a handshake is repeated if this server did not know the latest move of its
@@ -83,15 +80,9 @@ impl Sessions {
         self.clock.deadlines().map(|(id, at_ms)| (id, round_up(at_ms))).collect()
     }
 
-    /// Records a follower's report of its sessions.
-    pub(super) fn record_report(&mut self, follower: NodeId, connected: &[i64], now_ms: i64) {
-        self.counters.record_support(follower, connected.last() == Some(&SUPPORT_MARK));
-        self.clock.record_report(connected, connected.ends_with(&COMPLETE_REPORT), now_ms);
-    }
-
-    /// Handles a new link to a peer, which may have restarted with another release.
-    pub(super) fn forget_support(&mut self, peer: NodeId) {
-        self.counters.record_support(peer, false);
+    /// Records a follower's report of its sessions, as [`SessionClock::record_report`] describes.
+    pub(super) fn record_report(&self, sessions: &[i64], is_complete: bool, now_ms: i64) {
+        self.clock.record_report(sessions, is_complete, now_ms);
     }
 
     /// Restarts the timeouts of the connected sessions, whose clients are about to be disconnected
@@ -365,7 +356,11 @@ impl Pipeline {
         let Sessions { attached, detached, clock, .. } = &mut self.sessions;
         let recent = attached.keys().copied().chain(detached.drain(..));
         let sessions = recent.filter(|id| clock.is_local(*id)).chain(opening.map(|(id, _)| id));
-        let report = sessions.chain(COMPLETE_REPORT).collect();
-        self.transport.send(leader, Frame::ActiveSessions(report));
+        let sessions = sessions.collect();
+        let report = match self.members.supports(leader, Capability::ConnectedSessions) {
+            true => Frame::ConnectedSessions(sessions),
+            false => Frame::ActiveSessions { sessions, has_wide_counters: true },
+        };
+        self.transport.send(leader, report);
     }
 }

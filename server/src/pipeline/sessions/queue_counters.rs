@@ -1,18 +1,14 @@
 //! Widens the sequence counters of task queues before they run out.
 //!
 //! A server of an earlier release cannot apply the entry that does this. The leader therefore waits
-//! until every member has announced its support, which it does in its reports of its sessions.
-
-use std::collections::BTreeSet;
+//! until every member has announced [`Capability::WideCounters`].
 
 use pinfold_replication::{Consensus, NodeId};
 use pinfold_state::{Body, Entry};
 
+use crate::message::Capability;
 use crate::pipeline::Pipeline;
 
-/// The ID that a server adds to its reports to announce its support. No session has this ID, so
-/// earlier releases ignore it.
-pub(super) const SUPPORT_MARK: i64 = 0;
 /// The maximum number of queues that one check visits.
 const QUEUES_PER_CHECK: usize = 256;
 /// The number of blocked checks between two warnings.
@@ -21,20 +17,9 @@ const CHECKS_PER_WARNING: u64 = 60;
 /// The leader's progress through the queues.
 #[derive(Debug, Default)]
 pub(super) struct QueueCounters {
-    /// The servers whose latest report had the mark.
-    supporters: BTreeSet<NodeId>,
     /// The root of the last queue that was visited, or empty to start with the first one.
     position: String,
     blocked_checks: u64,
-}
-
-impl QueueCounters {
-    pub(super) fn record_support(&mut self, server: NodeId, has_support: bool) {
-        match has_support {
-            true => self.supporters.insert(server),
-            false => self.supporters.remove(&server),
-        };
-    }
 }
 
 impl Pipeline {
@@ -52,7 +37,9 @@ impl Pipeline {
         let Some(first) = due.first() else { return };
         let members = self.consensus.membership();
         let ids = members.voters.iter().chain(&members.voters_outgoing).chain(&members.learners);
-        let is_unknown = |id: &&NodeId| **id != self.shared.id && !counters.supporters.contains(id);
+        let is_unknown = |id: &&NodeId| {
+            **id != self.shared.id && !self.members.supports(**id, Capability::WideCounters)
+        };
         let servers: Vec<_> = ids.filter(is_unknown).collect();
         if !servers.is_empty() {
             counters.blocked_checks += 1;

@@ -258,7 +258,7 @@ fn state_with_old_queue() -> StateMachine {
 }
 
 #[test]
-fn queue_counter_is_widened_once_every_member_has_reported() {
+fn queue_counter_is_widened_once_every_member_has_announced_support() {
     let mut ensemble = Ensemble::prepared(3, 0, "tickTime=100\n");
     adopt(claim(ensemble.folders[0].path()), 1, &state_with_old_queue()).unwrap();
     (0..2).for_each(|index| ensemble.start(index));

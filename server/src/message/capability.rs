@@ -1,0 +1,62 @@
+//! The optional features that a server announces to its peers.
+//!
+//! A server lists its capabilities by name when it accepts a link, and the peer ignores the names
+//! that it does not know. To add a frame or a log entry that an earlier release would reject, add a
+//! capability, and use the feature only with peers that have announced it. Names never change.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+/// A feature that some releases lack.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Capability {
+    /// The server accepts [`Frame::ConfiguredMembers`](super::Frame::ConfiguredMembers).
+    ConfiguredMembers,
+    /// The server accepts [`Frame::ConnectedSessions`](super::Frame::ConnectedSessions).
+    ConnectedSessions,
+    /// The server can apply [`Body::WidenCounter`](pinfold_state::Body::WidenCounter).
+    WideCounters,
+}
+
+const NAMES: [(Capability, &str); 3] = [
+    (Capability::ConfiguredMembers, "configured-members"),
+    (Capability::ConnectedSessions, "connected-sessions"),
+    (Capability::WideCounters, "wide-counters"),
+];
+
+/// The capabilities of one server.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Capabilities(BTreeSet<Capability>);
+
+impl Capabilities {
+    /// Returns the capabilities of this release.
+    pub(crate) fn all() -> Capabilities {
+        Capabilities(NAMES.iter().map(|(capability, _)| *capability).collect())
+    }
+
+    pub(crate) fn has(&self, capability: Capability) -> bool {
+        self.0.contains(&capability)
+    }
+
+    pub(crate) fn set(&mut self, capability: Capability, is_present: bool) {
+        if is_present {
+            self.0.insert(capability);
+        } else {
+            self.0.remove(&capability);
+        }
+    }
+
+    /// Returns the names, separated by commas.
+    pub(crate) fn encode(&self) -> Bytes {
+        let present = NAMES.iter().filter(|(capability, _)| self.has(*capability));
+        present.map(|(_, name)| *name).collect::<Vec<_>>().join(",").into()
+    }
+
+    /// Decodes a list of names, and skips those of later releases.
+    pub(crate) fn decode(list: &[u8]) -> Capabilities {
+        let find = |name: &[u8]| NAMES.iter().find(|(_, known)| known.as_bytes() == name);
+        let known = list.split(|byte| *byte == b',').filter_map(find);
+        Capabilities(known.map(|(capability, _)| *capability).collect())
+    }
+}
