@@ -32,9 +32,6 @@ EXECUTABLE_CRATE = "server/cli"
 # generated in other crates.
 COMMAND_LINE_CRATES = ["pinfold", "clap_builder", "notify", "rustyline"]
 
-# Link-time optimisation would generate the code of the server twice, for the executable and for the
-# module. Without it, the two builds share that work.
-os.environ.setdefault("CARGO_PROFILE_RELEASE_LTO", "false")
 # Each codegen unit compiles its own copy of the futures that it awaits, so more units than the
 # cores can use only add work. Two of the large crates are compiled at a time.
 CODEGEN_UNITS = min(max((os.cpu_count() or 1) // 2, 1), 16)

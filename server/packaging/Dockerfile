@@ -7,7 +7,7 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/* \
     && python3 -m venv /opt/zig \
     && /opt/zig/bin/pip install --no-cache-dir cargo-zigbuild==0.24.0 ziglang==0.17.0
-ENV PATH=/opt/zig/bin:$PATH CARGO_PROFILE_RELEASE_STRIP=symbols
+ENV PATH=/opt/zig/bin:$PATH CARGO_PROFILE_RELEASE_LTO=thin CARGO_PROFILE_RELEASE_STRIP=symbols
 WORKDIR /source
 COPY . .
 ARG TARGETARCH

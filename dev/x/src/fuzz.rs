@@ -65,8 +65,7 @@ fn build(targets: &[String], target_dir: &Path) -> Result<PathBuf> {
     for target in targets {
         let mut build = workspace::cargo(&["fuzz", "build", "--features", "libfuzzer"]);
         build.args(["--fuzz-dir", "dev/fuzz", "--target-dir"]).arg(target_dir).arg(target);
-        // Link-time optimisation costs more time than it saves in a run of one minute.
-        build.env("CARGO_PROFILE_RELEASE_LTO", "false").env("RUSTC_BOOTSTRAP", "1");
+        build.env("RUSTC_BOOTSTRAP", "1");
         step::run(step::prepend_path(&mut build, &cargo_fuzz.with_file_name("")))?;
     }
     let host = step::output(Command::new("rustc").args(["--print", "host-tuple"]))?;

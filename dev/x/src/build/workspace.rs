@@ -31,8 +31,12 @@ pub(crate) const HARNESSES: [&str; 7] = [
 const SIMULATED: [&str; 7] =
     ["client", "proto", "replication", "server", "sim", "state", "storage"];
 
-/// The packages that every optimised build of a test harness or benchmark selects, so that these
-/// builds share their dependencies.
+/// The environment that adds link-time optimisation to a release build. It is for the builds that
+/// are published or measured, because it takes much longer.
+pub(crate) const LINK_TIME_OPTIMISATION: [(&str, &str); 1] =
+    [("CARGO_PROFILE_RELEASE_LTO", "thin")];
+
+/// The packages that every build for a benchmark selects, so that they share their dependencies.
 const BENCHMARK_PACKAGES: [&str; 4] =
     ["pinfold", "pinfold-bench", "pinfold-python", "pinfold-node"];
 
@@ -150,35 +154,40 @@ pub fn server_binary() -> Result<PathBuf> {
     step::once(&BINARY, || binary("pinfold"))
 }
 
-/// Builds `binaries` from `packages` in the release profile and returns the output directory. If
-/// `binaries` is empty, builds the default targets of the packages.
-fn build_release(packages: &[&str], binaries: &[&str]) -> Result<PathBuf> {
-    let mut build = cargo(&["build", "--release"]);
-    build.args(packages.iter().flat_map(|package| ["-p", package]));
-    step::run(build.args(binaries.iter().flat_map(|binary| ["--bin", binary])))?;
+/// Returns a cargo command for a release build of `packages`.
+fn release(packages: &[&str]) -> Command {
+    let mut command = cargo(&["build", "--release"]);
+    command.args(packages.iter().flat_map(|package| ["-p", package]));
+    command
+}
+
+/// Runs a command from [`release`] and returns the output directory.
+fn build_release(command: &mut Command) -> Result<PathBuf> {
+    step::run(command)?;
     Ok(target_dir()?.join("release"))
 }
 
 /// Builds `packages` in the release profile and returns the output directory.
 pub fn release_packages(packages: &[&str]) -> Result<PathBuf> {
-    build_release(packages, &[])
+    build_release(&mut release(packages))
 }
 
-/// Builds the server, the load generators, the Python and Node modules and the `extra` packages in
-/// the release profile. Returns the output directory.
+/// Builds the server, the load generators, the Python and Node modules and the `extra` packages
+/// with the optimisations of the published packages. Returns the output directory.
 pub fn release_for_benchmarks(extra: &[&str]) -> Result<PathBuf> {
-    build_release(&[&BENCHMARK_PACKAGES[..], extra].concat(), &[])
+    build_release(release(&[&BENCHMARK_PACKAGES[..], extra].concat()).envs(LINK_TIME_OPTIMISATION))
 }
 
-/// Builds `pinfold-crowd`, which runs a server with many clients, in the release profile. Returns
-/// the output directory.
+/// Builds `pinfold-crowd`, which runs a server with many clients, with the optimisations of the
+/// published packages. Returns the output directory.
 pub fn release_crowd() -> Result<PathBuf> {
-    build_release(&["pinfold-sim"], &["pinfold-crowd"])
+    let mut command = release(&["pinfold-sim"]);
+    build_release(command.args(["--bin", "pinfold-crowd"]).envs(LINK_TIME_OPTIMISATION))
 }
 
 /// Builds the `pinfold` program in the release profile and returns its path.
 pub fn release_server() -> Result<PathBuf> {
-    Ok(build_release(&BENCHMARK_PACKAGES, &["pinfold"])?.join("pinfold"))
+    Ok(release_packages(&["pinfold"])?.join("pinfold"))
 }
 
 /// Returns all files that git tracks or does not ignore, sorted and relative to [`root`].

@@ -57,6 +57,7 @@ fn build_full(job: &Job) -> Result<()> {
 fn build_client(job: &Job) -> Result<()> {
     archive::pack(job, &archive_name(job, CLIENT), |prefix| {
         let mut command = Command::new(workspace::debug_dir()?.join("xtask"));
+        command.envs(workspace::LINK_TIME_OPTIMISATION);
         command.args(["capi", "--without", CLIENT_OMITS, "--prefix"]).arg(prefix);
         step::run(command.arg(if job.build == Build::Portable { "--release" } else { "--debug" }))
     })

@@ -17,6 +17,7 @@ pub(super) const STEPS: &[Step] = &[
 fn jar(job: &Job) -> Result<()> {
     step::require(kotlin::TOOLS)?;
     let mut command = Command::new(workspace::debug_dir()?.join("xtask"));
+    command.envs(workspace::LINK_TIME_OPTIMISATION);
     step::run(command.arg("kotlin").args((job.build == Build::Portable).then_some("--release")))
 }
 

@@ -144,6 +144,8 @@ impl Job {
         cargo.arg("--config").arg(format!("build.rustflags={}", serde_json::to_string(&flags)?));
         if self.build == Build::Unoptimised {
             cargo.envs(sources::FAST_PROFILE.iter().copied());
+        } else {
+            cargo.envs(workspace::LINK_TIME_OPTIMISATION);
         }
         cargo.env("MACOSX_DEPLOYMENT_TARGET", format!("{}.{}", MACOS.0, MACOS.1));
         cargo.env("PYO3_CROSS_PYTHON_VERSION", python.version());
