@@ -37,10 +37,12 @@ fn table(figures: &[Figure]) -> String {
     for figure in figures {
         let mut cells = format!("{} | {}", figure.title, figure.metric.format(figure.ours));
         for ratio in &figure.ratios {
-            let [median, min, max] = [ratio.ratio, ratio.min, ratio.max].map(|x| significant(x, 2));
+            // The median of the rounds' ratios could contradict the two values beside it.
+            let shown = [figure.ours / ratio.theirs, ratio.min, ratio.max];
+            let [quotient, min, max] = shown.map(|x| significant(x, 2));
             let range = if min == max { String::new() } else { format!(" ({min} to {max})") };
             let (against, theirs) = (ratio.against, figure.metric.format(ratio.theirs));
-            table.push_str(&format!("| {cells} | {against} | {theirs} | {median}{range} |\n"));
+            table.push_str(&format!("| {cells} | {against} | {theirs} | {quotient}{range} |\n"));
             cells = "|".to_owned();
         }
         for against in &figure.outcome.missing {
@@ -104,6 +106,8 @@ mod tests {
         outcomes[0].day = "Tuesday".to_owned();
         outcomes[0].ratios.retain(|ratio| ratio.against != "etcd");
         outcomes[0].missing.push("etcd");
+        // The table shows the quotient of its two values, not the median of the rounds' ratios.
+        outcomes.iter_mut().flat_map(|each| &mut each.ratios).for_each(|each| each.ratio = 9.0);
         let table = table(&figures(&outcomes).unwrap());
         let drain = "\
             | Drain a backlog, Node | 3,000/s | BullMQ, Redis in memory | 1,000/s | 3.0 |\n\
