@@ -37,7 +37,7 @@
 //!
 //! # Design rules
 //!
-//! The recipes use only the public API of the client, and they all follow these rules:
+//! The recipes reach the servers only through the client, and they all follow these rules:
 //!
 //! 1. Every write is pinned to the session that acquired the claim. A change of session is reported
 //!    as an error or an event, and is never hidden by a retry.
