@@ -60,8 +60,8 @@
 //!
 //! # Module layers
 //!
-//! The modules are layered in the order `base`, `lock`, `data`, `queue`, `tasks`, `inspect`. A
-//! module may import only from the modules that precede it in this list.
+//! The modules are layered in the order `base`, `lock`, `data`, `queue`, `tasks`, `inspect`,
+//! `testing`. A module may import only from the modules that precede it in this list.
 
 mod base;
 mod data;
@@ -70,6 +70,8 @@ pub mod inspect;
 mod lock;
 mod queue;
 mod tasks;
+#[doc(hidden)]
+pub mod testing;
 
 #[doc(hidden)]
 pub use base::guard::wait_for_safety_margin;
@@ -97,6 +99,8 @@ pub use tasks::app::App;
 #[doc(hidden)]
 pub use tasks::app::worker::{AppWorker, AppWorkerBuilder};
 pub use tasks::claim::claim::Claim;
+#[doc(hidden)]
+pub use tasks::handles::batch::{JobBatch, job_key};
 pub use tasks::handles::progress::{Progress, TaskProgress};
 pub use tasks::handles::queue::purge::PurgeOptions;
 pub use tasks::handles::queue::{TaskQueue, submit};

@@ -13,7 +13,7 @@ use crate::base::session::invalid_argument;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::handles::queue::TaskQueue;
 use crate::tasks::layout::listing::Listing;
-use crate::tasks::model::state::{JobState, Standing};
+use crate::tasks::model::state::{JobState, STATES, Standing};
 use crate::tasks::model::task::{FoundTask, TaskState};
 use crate::tasks::model::waiting::WaitReason;
 use crate::tasks::operations::metrics::counts;
@@ -54,7 +54,7 @@ pub struct JobView {
 }
 
 impl JobView {
-    fn new(found: FoundTask, standing: Standing) -> JobView {
+    pub(crate) fn new(found: FoundTask, standing: Standing) -> JobView {
         let (state, attempts) = (standing.state(), standing.attempts(&found));
         let (name, due_ms) = (found.function().to_owned(), found.due_ms().unwrap_or(0));
         let inputs = found.dependencies().iter().map(|it| it.expand().to_string()).collect();
@@ -81,6 +81,10 @@ impl JobView {
             metadata: head.options.metadata,
         }
     }
+
+    pub(crate) fn waiting_for(self, wait: Option<WaitReason>) -> JobView {
+        JobView { waits_for: WaitReason::obstacle(wait), ..self }
+    }
 }
 
 /// Selects a page of jobs.
@@ -98,6 +102,31 @@ pub struct JobFilter {
     pub limit: u32,
 }
 
+impl JobFilter {
+    /// Returns the limit, or `INVALID_ARGUMENT` if it is out of range.
+    pub(crate) fn page_len(&self) -> Result<usize, Error> {
+        let limit = self.limit as usize;
+        if !(1..=MAX_PAGE.into()).contains(&limit) {
+            let message = format!("limit is {limit}, but must be between 1 and {MAX_PAGE}");
+            return Err(invalid_argument(message));
+        }
+        Ok(limit)
+    }
+
+    /// Returns a number that ascends in the order of the listing.
+    pub(crate) fn rank(&self, id: &TaskId) -> u64 {
+        if self.is_descending { u64::MAX - id.sequence() } else { id.sequence() }
+    }
+
+    pub(crate) fn has_name(&self, name: &str) -> bool {
+        self.names.is_empty() || self.names.iter().any(|wanted| wanted == name)
+    }
+
+    pub(crate) fn has_state(&self, state: JobState) -> bool {
+        self.state.is_none_or(|wanted| wanted == state)
+    }
+}
+
 /// The number of jobs in each state.
 #[derive(Debug, Serialize)]
 pub struct JobCounts {
@@ -107,6 +136,15 @@ pub struct JobCounts {
     is_paused: bool,
     /// Whether some counts are extrapolated from a sample.
     is_estimate: bool,
+}
+
+impl JobCounts {
+    /// Counts `jobs` for a queue without workers.
+    pub(crate) fn of(jobs: impl Iterator<Item = JobState>, is_paused: bool) -> JobCounts {
+        let mut states = BTreeMap::from(STATES.map(|(state, _)| (state, 0)));
+        jobs.for_each(|state| *states.entry(state).or_default() += 1);
+        JobCounts { states, workers: 0, is_paused, is_estimate: false }
+    }
 }
 
 /// Reads the jobs of one queue. An instance serves one call, because it caches what it has read.
@@ -133,8 +171,7 @@ impl JobReader {
     pub async fn job(mut self, id: &TaskId) -> Result<Option<JobView>, Error> {
         let Some(found) = self.0.find(id).await? else { return Ok(None) };
         let (standing, wait) = self.0.explain(&found).await?;
-        let waits_for = WaitReason::obstacle(wait);
-        Ok(Some(JobView { waits_for, ..JobView::new(found, standing) }))
+        Ok(Some(JobView::new(found, standing).waiting_for(wait)))
     }
 
     /// Returns the jobs that match `filter` in the order of their IDs. Only the last page is short.
@@ -142,22 +179,16 @@ impl JobReader {
     /// # Errors
     /// Returns `INVALID_ARGUMENT` if the limit is out of range. Also see [`JobReader`].
     pub async fn jobs(mut self, filter: &JobFilter) -> Result<Vec<JobView>, Error> {
-        let limit = filter.limit as usize;
-        if !(1..=MAX_PAGE.into()).contains(&limit) {
-            let message = format!("limit is {limit}, but must be between 1 and {MAX_PAGE}");
-            return Err(invalid_argument(message));
-        }
+        let limit = filter.page_len()?;
         let (mut jobs, mut after) = (Vec::new(), filter.after.clone());
         loop {
             let candidates = self.candidates(filter, after.as_ref()).await?;
             for batch in candidates.chunks(window(&self.0.client, MAX_IN_FLIGHT.min(limit.max(16))))
             {
                 for found in self.read(batch).await? {
-                    if filter.names.is_empty()
-                        || filter.names.iter().any(|name| name == found.function())
-                    {
+                    if filter.has_name(found.function()) {
                         let standing = self.0.standing(&found).await?;
-                        if filter.state.is_none_or(|wanted| wanted == standing.state()) {
+                        if filter.has_state(standing.state()) {
                             jobs.push(JobView::new(found, standing));
                         }
                     }
@@ -196,10 +227,6 @@ impl JobReader {
         filter: &JobFilter,
         after: Option<&TaskId>,
     ) -> Result<Vec<(TaskId, Place)>, Error> {
-        let rank = |id: &TaskId| match filter.is_descending {
-            true => u64::MAX - id.sequence(),
-            false => id.sequence(),
-        };
         let mut merged = BTreeMap::new();
         // Jobs move through the places in this order, so only one that moves back can be missed.
         for place in [TaskState::Waiting, TaskState::Assigned, TaskState::Done, TaskState::Dead] {
@@ -224,9 +251,9 @@ impl JobReader {
                 }
                 ids.into_iter().map(|id| (id, (place, String::new()))).collect()
             };
-            merged.extend(listed.into_iter().map(|entry| (rank(&entry.0), entry)));
+            merged.extend(listed.into_iter().map(|entry| (filter.rank(&entry.0), entry)));
         }
-        merged.retain(|at, _| after.is_none_or(|after| *at > rank(after)));
+        merged.retain(|at, _| after.is_none_or(|after| *at > filter.rank(after)));
         Ok(merged.into_values().take(MAX_PAGE.into()).collect())
     }
 

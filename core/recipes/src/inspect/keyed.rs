@@ -34,15 +34,18 @@ impl KeyedTask {
     /// # Errors
     /// Returns an error if the session ends or the server rejects a request.
     pub async fn find(queue: &TaskQueue, key: &str) -> Result<Option<KeyedTask>, Error> {
-        let Some((id, location)) = queue.locate_by_key(key).await? else { return Ok(None) };
-        let found = location.decode(id);
+        let found = queue.locate_by_key(key).await?;
+        Ok(found.map(|(id, location)| KeyedTask::new(location.decode(id))))
+    }
+
+    pub(crate) fn new(found: FoundTask) -> KeyedTask {
         let name = found.function().to_owned();
         let FoundTask { place, head, worker, payload, result, ended_ms, .. } = found;
         // The header of a task that no worker holds or has finished counts the next attempt.
         let is_counted = place != TaskState::Waiting && !worker.is_empty();
         let (reason, trace) =
             head.history.last.map(|last| (last.reason, last.trace)).unwrap_or_default();
-        Ok(Some(KeyedTask {
+        KeyedTask {
             data: result.or(payload.map(|(data, _)| data)).unwrap_or_default(),
             state: place.as_str(),
             name,
@@ -54,6 +57,6 @@ impl KeyedTask {
             reason,
             trace,
             metadata: head.options.metadata,
-        }))
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! The public handles through which applications submit, follow and manage tasks and schedules.
 
+pub(crate) mod batch;
 pub(crate) mod progress;
 pub(crate) mod queue;
 pub(crate) mod results;

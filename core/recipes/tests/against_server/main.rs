@@ -41,6 +41,7 @@ mod tasks {
     mod idempotence;
     mod limits;
     mod master_worker;
+    mod memory_queue;
     mod options;
     mod pause;
     mod progress;

@@ -20,9 +20,9 @@ use crate::base::packed_map::PackedMap;
 use crate::tasks::layout::QueueNode;
 use crate::tasks::master::backlog::{Backlog, Ready};
 use crate::tasks::model::options::millis;
-use crate::tasks::record::TaskId;
 use crate::tasks::record::compact::{CompactId, Moment};
 use crate::tasks::record::links::Links;
+use crate::tasks::record::{TaskHead, TaskId};
 
 /// The maximum number of steps in flight.
 const MAX_STEPS: usize = 64;
@@ -111,12 +111,29 @@ impl Graph {
         }
     }
 
-    /// Records the inputs of a waiting task, and returns `true` if it may be assigned.
+    /// Tracks a waiting task, and returns `true` if it may be assigned.
     fn admit(&mut self, ready: &mut Ready, now: Moment) -> bool {
         let Some(task) = CompactId::of(&ready.task) else { return true };
-        let (role, inputs) = match ready.head.awaited() {
-            awaited if ready.head.options.links.forward().is_some() => (Role::Forwards, awaited),
-            awaited if awaited.is_empty() => (Role::Reads, ready.head.options.links.outputs()),
+        let is_ready = self.track(task, &ready.head, now);
+        if let Some(Dependent { role: Role::Waits, pending: 0, ready_at, .. }) =
+            self.dependents.get(task)
+        {
+            // The task's waiting time and its start deadline count from the last input.
+            let waited = now.since(*ready_at).min(ready.waited);
+            let due_ms =
+                ready.head.history.submitted.max(ready.due_time.map_or(0, |due| due.at_ms));
+            let due_ms = due_ms.saturating_add_unsigned(millis(ready.waited - waited));
+            ready.head.history.due = ready.head.history.due.max(due_ms);
+            (ready.age, ready.waited) = (ready.age.min(now.since(*ready_at)), waited);
+        }
+        is_ready
+    }
+
+    /// Records the inputs of a waiting task, and returns `true` if it waits for none of them.
+    pub(crate) fn track(&mut self, task: CompactId, head: &TaskHead, now: Moment) -> bool {
+        let (role, inputs) = match head.awaited() {
+            awaited if head.options.links.forward().is_some() => (Role::Forwards, awaited),
+            awaited if awaited.is_empty() => (Role::Reads, head.options.links.outputs()),
             awaited => (Role::Waits, awaited),
         };
         if self.dependents.get(task).is_none_or(|it| it.role != role || *it.inputs != *inputs) {
@@ -124,18 +141,8 @@ impl Graph {
             self.insert(task, role, inputs, now);
         }
         match self.dependents.get(task) {
-            Some(Dependent { role: Role::Waits, pending: 0, ready_at, .. }) => {
-                // The task's waiting time and its start deadline count from the last input.
-                let waited = now.since(*ready_at).min(ready.waited);
-                let due_ms =
-                    ready.head.history.submitted.max(ready.due_time.map_or(0, |due| due.at_ms));
-                let due_ms = due_ms.saturating_add_unsigned(millis(ready.waited - waited));
-                ready.head.history.due = ready.head.history.due.max(due_ms);
-                (ready.age, ready.waited) = (ready.age.min(now.since(*ready_at)), waited);
-                true
-            }
             Some(Dependent { role: Role::Reads, .. }) | None => true,
-            Some(Dependent { role: Role::Waits, .. }) => false,
+            Some(Dependent { role: Role::Waits, pending, .. }) => *pending == 0,
             Some(_) => {
                 self.mark_due(task);
                 false
@@ -275,7 +282,7 @@ impl Graph {
         is_assigned: impl Fn(&TaskId) -> bool,
         now: Instant,
     ) -> Vec<Step> {
-        for task in std::mem::take(&mut self.unblocked) {
+        for task in self.take_unblocked() {
             if let Some(ready) = backlog.unblock(task, now) {
                 self.on_task_read(backlog, (&task.expand(), ready.generation), Some(ready), now);
             }
@@ -286,17 +293,26 @@ impl Graph {
             self.postponed.pop_first();
             self.mark_due(task);
         }
+        self.take_steps(|task| backlog.contains(task) || is_assigned(task))
+    }
+
+    /// Returns the tasks whose last input has been done since the previous call.
+    pub(crate) fn take_unblocked(&mut self) -> Vec<CompactId> {
+        std::mem::take(&mut self.unblocked)
+    }
+
+    /// Returns the steps that are due. A task that `is_unfinished` need not be looked up.
+    pub(crate) fn take_steps(&mut self, is_unfinished: impl Fn(&TaskId) -> bool) -> Vec<Step> {
         let mut steps = std::mem::take(&mut self.follow_ups);
         while self.in_flight.len() < MAX_STEPS
             && let Some((task, ())) = self.due.pop_first()
         {
-            let is_unfinished = |task: TaskId| backlog.contains(&task) || is_assigned(&task);
             let work = match self.dependents.get(task) {
                 Some(it) if it.role == Role::ClosesCycle => Work::BreakCycle(it.inputs[0]),
                 Some(it) if it.role == Role::Forwards && it.pending == 0 => {
                     Work::Forward(it.inputs[0])
                 }
-                _ if !self.is_tracked(task) || is_unfinished(task.expand()) => continue,
+                _ if !self.is_tracked(task) || is_unfinished(&task.expand()) => continue,
                 _ => Work::LookUp,
             };
             self.in_flight.insert(task, false);

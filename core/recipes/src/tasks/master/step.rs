@@ -32,11 +32,11 @@ const MAX_IN_FLIGHT: usize = 32;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Step {
     pub(crate) task: CompactId,
-    pub(super) work: Work,
+    pub(crate) work: Work,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Work {
+pub(crate) enum Work {
     /// Finds out whether the task has finished.
     LookUp,
     /// Completes the task with the result of this other task.
@@ -70,19 +70,88 @@ pub(crate) enum Finding {
 
 /// The failure of a waiting task that is due to another task.
 #[derive(Clone, Default)]
-struct Consequence {
+pub(crate) struct Consequence {
     reason: String,
     trace: String,
     /// The version and the cause of the other task's dead letter, if it has one.
     dead_input: Option<(i32, Cause)>,
 }
 
+impl Consequence {
+    fn new(reason: String) -> Consequence {
+        Consequence { reason, ..Consequence::default() }
+    }
+
+    pub(crate) fn of_missing(input: CompactId) -> Consequence {
+        Consequence::new(missing_input(input))
+    }
+
+    /// Returns the failure of `task`, which has returned the output of its own dependent `input`.
+    pub(crate) fn of_cycle(task: CompactId, input: CompactId) -> Consequence {
+        let (task, input) = (task.expand(), input.expand());
+        Consequence::new(format!(
+            "the returned output of {input} would close a cycle, because it depends on {task}"
+        ))
+    }
+
+    /// Returns the failure of the dependents of `input`, whose dead letter has `version`.
+    pub(crate) fn of_dead_letter(input: CompactId, letter: DeadHead, version: i32) -> Consequence {
+        let (reason, dead_input) = (failure_reason(input, &letter), Some((version, letter.cause)));
+        Consequence { reason, trace: letter.trace, dead_input }
+    }
+}
+
 /// A waiting task that has just been read.
-struct WaitingRecord {
-    task: TaskId,
+pub(crate) struct WaitingRecord {
+    pub(crate) task: TaskId,
     head: TaskHead,
     payload: Bytes,
     stat: Stat,
+}
+
+impl WaitingRecord {
+    /// Decodes the znode of `task`. Returns `None` unless the task is waiting for `input`.
+    pub(crate) fn waiting_for(
+        input: CompactId,
+        task: TaskId,
+        data: &Bytes,
+        stat: Stat,
+    ) -> Option<WaitingRecord> {
+        let (head, payload) = decode::<TaskHead>(data).ok()?;
+        head.awaited().contains(&input).then_some(WaitingRecord { task, head, payload, stat })
+    }
+
+    /// Returns the operations that store `result` for a task that has returned an output.
+    pub(crate) fn forward_ops(&self, layout: &Layout, result: Bytes, now_ms: i64) -> Vec<MultiOp> {
+        let WaitingRecord { task, head, payload, stat } = self;
+        let (worker, record) =
+            (head.options.links.forwarding_worker(), (head.clone(), payload.clone()));
+        let held_task = HeldTask::new(layout, worker, task, record, stat);
+        held_task.destination_ops(&Settlement::Done(result), head.scheduling.progress, now_ms)
+    }
+
+    /// Returns the operations that create the dead letter of a task that fails because of `input`.
+    pub(crate) fn failure_ops(
+        &self,
+        layout: &Layout,
+        input: CompactId,
+        Consequence { reason, trace, dead_input }: &Consequence,
+        now_ms: i64,
+    ) -> Vec<MultiOp> {
+        let WaitingRecord { task, head, payload, .. } = self;
+        let cause = match dead_input {
+            Some((_, cause)) if head.options.links.forward().is_some() => *cause,
+            _ => Cause::Failed,
+        };
+        let by = String::new();
+        let letter =
+            NewDeadLetter { task, head, payload, worker: "", cause, reason, trace, by, now_ms };
+        let mut ops = letter.ops_with_input(layout, dead_input.map(|_| input));
+        // If the input is retried first, the task must stay waiting.
+        let path = layout.dead_letter(&input.expand());
+        ops.extend(dead_input.map(|(version, _)| MultiOp::Check { path, version }));
+        ops
+    }
 }
 
 /// Runs steps on one queue.
@@ -109,13 +178,7 @@ impl StepRunner {
                 if matches!(work, Work::Forward(_)) {
                     self.forward(waiting, *input).await?;
                 } else {
-                    let reason = format!(
-                        "the returned output of {} would close a cycle, because it depends on {}",
-                        input.expand(),
-                        waiting.task
-                    );
-                    self.fail(waiting, *input, &Consequence { reason, ..Default::default() })
-                        .await?;
+                    self.fail(waiting, *input, &Consequence::of_cycle(*task, *input)).await?;
                 }
                 Ok(Finding::Written)
             }
@@ -160,10 +223,7 @@ impl StepRunner {
     ) -> Result<Option<WaitingRecord>, Error> {
         let task = task.expand();
         let found = none_if_missing(self.client.get(&self.layout.task(&task)).await)?;
-        Ok(found.and_then(|(data, stat)| {
-            let (head, payload) = decode::<TaskHead>(&data).ok()?;
-            head.awaited().contains(&input).then_some(WaitingRecord { task, head, payload, stat })
-        }))
+        Ok(found.and_then(|(data, stat)| WaitingRecord::waiting_for(input, task, &data, stat)))
     }
 
     async fn forward(&self, waiting: WaitingRecord, input: CompactId) -> Result<(), Error> {
@@ -174,20 +234,12 @@ impl StepRunner {
             read => match decode::<ResultHead>(&read?.0) {
                 Err(problem) => format!("cannot read input {}: {problem}", input.expand()),
                 Ok((_, result)) => {
-                    let WaitingRecord { task, head, payload, stat } = &waiting;
-                    let (worker, record) =
-                        (head.options.links.forwarding_worker(), (head.clone(), payload.clone()));
-                    let held_task = HeldTask::new(layout, worker, task, record, stat);
-                    let ops = held_task.destination_ops(
-                        &Settlement::Done(result),
-                        head.scheduling.progress,
-                        now(client),
-                    );
+                    let ops = waiting.forward_ops(layout, result, now(client));
                     return self.replace(&waiting, ops).await;
                 }
             },
         };
-        self.fail(waiting, input, &Consequence { reason, ..Default::default() }).await
+        self.fail(waiting, input, &Consequence::new(reason)).await
     }
 
     async fn fail_dependents(
@@ -198,10 +250,8 @@ impl StepRunner {
     ) -> Result<(), Error> {
         self.keep_ids().await?;
         let consequence = match ending {
-            Ending::Missing => Consequence { reason: missing_input(input), ..Default::default() },
-            Ending::Unreadable => {
-                Consequence { reason: unreadable_input(input), ..Default::default() }
-            }
+            Ending::Missing => Consequence::of_missing(input),
+            Ending::Unreadable => Consequence::new(unreadable_input(input)),
             Ending::Dead => match self.record_dependents(input, dependents).await? {
                 Some(consequence) => consequence,
                 None => return Ok(()),
@@ -255,7 +305,7 @@ impl StepRunner {
         };
         let Ok((mut letter, payload)) = decode::<DeadHead>(&data) else {
             let reason = format!("input {} failed", input.expand());
-            return Ok(Some(Consequence { reason, ..Default::default() }));
+            return Ok(Some(Consequence::new(reason)));
         };
         let all = dependents.iter().copied().chain(letter.dependents.into_iter().flatten());
         let range = all.clone().min().zip(all.max()).map(<[CompactId; 2]>::from);
@@ -268,28 +318,16 @@ impl StepRunner {
             }
             version = version.wrapping_add(1);
         }
-        let (reason, dead_input) = (failure_reason(input, &letter), Some((version, letter.cause)));
-        Ok(Some(Consequence { reason, trace: letter.trace, dead_input }))
+        Ok(Some(Consequence::of_dead_letter(input, letter, version)))
     }
 
     async fn fail(
         &self,
         waiting: WaitingRecord,
         input: CompactId,
-        Consequence { reason, trace, dead_input }: &Consequence,
+        consequence: &Consequence,
     ) -> Result<(), Error> {
-        let WaitingRecord { task, head, payload, .. } = &waiting;
-        let cause = match dead_input {
-            Some((_, cause)) if head.options.links.forward().is_some() => *cause,
-            _ => Cause::Failed,
-        };
-        let (by, now_ms) = (String::new(), now(&self.client));
-        let letter =
-            NewDeadLetter { task, head, payload, worker: "", cause, reason, trace, by, now_ms };
-        let mut ops = letter.ops_with_input(&self.layout, dead_input.map(|_| input));
-        // If the input is retried first, the task must stay waiting.
-        let path = self.layout.dead_letter(&input.expand());
-        ops.extend(dead_input.map(|(version, _)| MultiOp::Check { path, version }));
+        let ops = waiting.failure_ops(&self.layout, input, consequence, now(&self.client));
         self.replace(&waiting, ops).await
     }
 

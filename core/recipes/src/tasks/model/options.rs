@@ -56,7 +56,7 @@ pub struct TaskOptions {
     #[serde(deserialize_with = "none_if_default")]
     pub(crate) key: Option<String>,
     key_until: String,
-    replace: bool,
+    pub(crate) replace: bool,
     needs: Vec<String>,
     priority: i32,
     pub(crate) delay_ms: u64,
@@ -290,6 +290,38 @@ impl TaskOptions {
         self.checked_limit().map(drop)
     }
 
+    /// Checks the options of a function, which each of its tasks can still complete or override.
+    ///
+    /// # Errors
+    /// Returns `INVALID_ARGUMENT` with the name of the invalid option.
+    #[doc(hidden)]
+    pub fn validate_definition(&self, is_scheduled: bool) -> Result<(), Error> {
+        if is_scheduled {
+            self.check_schedulable()?;
+        }
+        self.check()?;
+        self.key_lifetime()?;
+        match self.key_limit() {
+            limit if limit == KeyLimit::default() => Ok(()),
+            limit => limit.check_terms(),
+        }
+    }
+
+    /// Rejects the options that only apply to a single submission.
+    pub(crate) fn check_schedulable(&self) -> Result<(), Error> {
+        if self.key.is_some() || self.delay_ms > 0 || self.not_before_ms.is_some() {
+            let message = "a schedule cannot set key, delay_ms or not_before_ms: each of its \
+                           tasks is submitted once, when it is due";
+            return Err(invalid_argument(message));
+        }
+        if self.has_inputs() {
+            let message =
+                "a schedule cannot set after or inputs: its jobs cannot depend on another job";
+            return Err(invalid_argument(message));
+        }
+        Ok(())
+    }
+
     /// Recovers the options from a task's header. The delay is omitted, because it has already
     /// elapsed.
     pub(crate) fn from_head(head: &TaskHead) -> TaskOptions {
@@ -371,14 +403,7 @@ impl TaskOptions {
 
     /// Validates and returns the options that apply if the key exists.
     pub(crate) fn key_policy(&self) -> Result<KeyPolicy, Error> {
-        let until = match self.key_until.as_str() {
-            "" if self.replace => KeyUntil::Started,
-            "" => KeyUntil::default(),
-            name => KeyUntil::parse(name).ok_or_else(|| {
-                let valid = "started, finished or deleted";
-                invalid_argument(format!("key_until is {name:?}, but must be {valid}"))
-            })?,
-        };
+        let until = self.key_lifetime()?;
         if self.replace && self.key.is_none() {
             return Err(invalid_argument("replace needs a key, which names the task to replace"));
         }
@@ -389,7 +414,18 @@ impl TaskOptions {
         Ok(KeyPolicy { until, replaces: self.replace })
     }
 
-    pub(crate) fn has_inputs(&self) -> bool {
+    fn key_lifetime(&self) -> Result<KeyUntil, Error> {
+        match self.key_until.as_str() {
+            "" if self.replace => Ok(KeyUntil::Started),
+            "" => Ok(KeyUntil::default()),
+            name => KeyUntil::parse(name).ok_or_else(|| {
+                let valid = "started, finished or deleted";
+                invalid_argument(format!("key_until is {name:?}, but must be {valid}"))
+            }),
+        }
+    }
+
+    fn has_inputs(&self) -> bool {
         !self.after.is_empty() || !self.inputs.is_empty()
     }
 

@@ -33,7 +33,7 @@ pub(crate) struct WaitReason {
 }
 
 impl WaitReason {
-    fn expected(reason: impl Into<String>) -> WaitReason {
+    pub(crate) fn expected(reason: impl Into<String>) -> WaitReason {
         WaitReason { reason: reason.into(), is_unserved: false, is_queued: false }
     }
 

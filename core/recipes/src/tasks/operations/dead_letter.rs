@@ -65,7 +65,7 @@ pub(crate) struct DeadTask {
 }
 
 impl DeadTask {
-    fn decode(task: TaskId, data: Bytes, stat: Stat) -> DeadTask {
+    pub(crate) fn decode(task: TaskId, data: Bytes, stat: Stat) -> DeadTask {
         let (head, payload) = match decode::<DeadHead>(&data) {
             Ok(record) => record,
             // The znode was not written by the task queue.
@@ -79,7 +79,7 @@ impl DeadTask {
 
     /// Returns the header for a replay of this task. The header records why the original task
     /// failed.
-    pub(crate) fn replay_head(&self, client: &Client) -> TaskHead {
+    pub(crate) fn replay_head(&self, submitted: i64) -> TaskHead {
         let DeadHead { cause, reason, trace, .. } = self.head.clone();
         let last = Some(LastFailure { cause, reason, trace });
         // If the original was not a task record, its deadlines are unknown, so set none.
@@ -91,12 +91,12 @@ impl DeadTask {
             id: format!("replay-{:x}", self.stat.czxid),
             options,
             scheduling: Scheduling { turn: 0, not_before: 0, delay: 0, apart: 0, ..scheduling },
-            history: History { submitted: now(client), last, ..History::default() },
+            history: History { submitted, last, ..History::default() },
             unknown,
         }
     }
 
-    fn into_letter(self) -> DeadLetter {
+    pub(crate) fn into_letter(self) -> DeadLetter {
         let options = self.head.task.as_deref().map(TaskOptions::from_head).unwrap_or_default();
         let options = options.into_submit_options();
         let DeadTask { task, head, payload, .. } = self;

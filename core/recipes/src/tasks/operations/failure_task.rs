@@ -1,5 +1,6 @@
 //! The task that `on_failure` submits, in the multi that creates the dead letter.
 
+use bytes::Bytes;
 use pinfold_client::{Client, Error, ErrorKind, MultiOp};
 use serde_json::json;
 
@@ -17,10 +18,7 @@ pub(crate) async fn failure_task_op(
     task: &TaskId,
     letter: &DeadHead,
 ) -> Result<Option<MultiOp>, Error> {
-    let Some(failed) = letter.task.as_ref().filter(|it| !it.options.links.on_failure().is_empty())
-    else {
-        return Ok(None);
-    };
+    let Some((mut head, payload)) = failure_task(task, letter) else { return Ok(None) };
     if is_planted(client, Failpoint::SkipFailureTask) {
         return Ok(None);
     }
@@ -32,7 +30,14 @@ pub(crate) async fn failure_task_op(
         }
         path => path?,
     };
-    let mut head = TaskHead { attempt: 1, id: unique_id(client), ..TaskHead::without_deadlines() };
+    head.id = unique_id(client);
+    Ok(Some(new_task_op(path, &head, &payload)))
+}
+
+/// Returns the header and the payload of the `on_failure` task of `task`, if it has one.
+pub(crate) fn failure_task(task: &TaskId, letter: &DeadHead) -> Option<(TaskHead, Bytes)> {
+    let failed = letter.task.as_ref().filter(|it| !it.options.links.on_failure().is_empty())?;
+    let mut head = TaskHead { attempt: 1, ..TaskHead::without_deadlines() };
     head.options.priority = failed.options.priority;
     head.options.needs = Needs::new(failed.options.links.on_failure(), &[]);
     head.options.metadata.clone_from(&failed.options.metadata);
@@ -45,5 +50,5 @@ pub(crate) async fn failure_task_op(
         // A task that was never assigned has used no attempt.
         "attempts": if failed.scheduling.turn == 0 { 0 } else { letter.attempt },
     });
-    Ok(Some(new_task_op(path, &head, json!({ "args": [failure] }).to_string().as_bytes())))
+    Some((head, json!({ "args": [failure] }).to_string().into()))
 }

@@ -19,6 +19,7 @@ use crate::tasks::operations::locate::locate;
 use crate::tasks::operations::settlement::{Failure, HeldTask};
 use crate::tasks::record::TaskHead;
 use crate::tasks::record::compact::CompactId;
+use crate::tasks::record::links::Placeholder;
 use crate::tasks::record::pointers::PLACEHOLDER;
 
 /// The maximum size of a payload together with the results of its inputs, in bytes. It keeps one
@@ -118,12 +119,41 @@ pub(crate) enum Unresolved {
     Interrupted(Error),
 }
 
-fn fatal(reason: String) -> Unresolved {
-    Unresolved::Failure(Failure::fatal(reason))
+impl From<Failure> for Unresolved {
+    fn from(failure: Failure) -> Unresolved {
+        Unresolved::Failure(failure)
+    }
 }
 
-fn too_large() -> Unresolved {
-    fatal(format!("the results of the inputs exceed the limit of {MAX_RESOLVED_BYTES} bytes"))
+fn too_large() -> Failure {
+    Failure::fatal(format!(
+        "the results of the inputs exceed the limit of {MAX_RESOLVED_BYTES} bytes"
+    ))
+}
+
+/// Returns `payload` with each placeholder replaced by the result of its input.
+pub(crate) fn insert_results(
+    payload: &[u8],
+    placeholders: &[Placeholder],
+    results: &FxHashMap<CompactId, Bytes>,
+) -> Result<Bytes, Failure> {
+    let inserted: usize = placeholders.iter().map(|(_, input)| results[input].len()).sum();
+    if payload.len() + inserted > MAX_RESOLVED_BYTES {
+        return Err(too_large());
+    }
+    let (mut resolved, mut copied) = (Vec::with_capacity(payload.len() + inserted), 0);
+    for &(at, input) in placeholders {
+        let rest = payload.get(at..).filter(|_| at >= copied);
+        if !rest.is_some_and(|rest| rest.starts_with(PLACEHOLDER)) {
+            let reason = format!("the payload has no place for input {}", input.expand());
+            return Err(Failure::fatal(reason));
+        }
+        resolved.extend_from_slice(&payload[copied..at]);
+        resolved.extend_from_slice(&results[&input]);
+        copied = at + PLACEHOLDER.len();
+    }
+    resolved.extend_from_slice(&payload[copied..]);
+    Ok(resolved.into())
 }
 
 impl HeldTask {
@@ -141,25 +171,7 @@ impl HeldTask {
             inputs.sort_unstable();
             placeholders.iter_mut().zip(inputs).for_each(|(it, input)| it.1 = input);
         }
-        let inserted: usize = placeholders.iter().map(|(_, input)| results[input].len()).sum();
-        if self.payload.len() + inserted > MAX_RESOLVED_BYTES {
-            return Err(too_large());
-        }
-        let (mut resolved, mut copied) = (Vec::with_capacity(self.payload.len() + inserted), 0);
-        for (at, input) in placeholders {
-            let rest = self.payload.get(at..).filter(|_| at >= copied);
-            if !rest.is_some_and(|rest| rest.starts_with(PLACEHOLDER)) {
-                return Err(fatal(format!(
-                    "the payload has no place for input {}",
-                    input.expand()
-                )));
-            }
-            resolved.extend_from_slice(&self.payload[copied..at]);
-            resolved.extend_from_slice(&results[&input]);
-            copied = at + PLACEHOLDER.len();
-        }
-        resolved.extend_from_slice(&self.payload[copied..]);
-        Ok(resolved.into())
+        Ok(insert_results(&self.payload, &placeholders, &results)?)
     }
 
     async fn read_results(
@@ -189,7 +201,7 @@ impl HeldTask {
                 let result = json_result(input, &record)?;
                 bytes += result.len();
                 if bytes > MAX_RESOLVED_BYTES {
-                    return Err(too_large());
+                    return Err(too_large().into());
                 }
                 results.insert(input, result);
             }
@@ -199,7 +211,7 @@ impl HeldTask {
 
 fn unreadable(input: CompactId, error: Error) -> Unresolved {
     match classify(&error) {
-        _ if error.is(NoNode) => fatal(missing_input(input)),
+        _ if error.is(NoNode) => Failure::fatal(missing_input(input)).into(),
         ErrorClass::Rejected => {
             Unresolved::Failure(format!("cannot read input {}: {error}", input.expand()).into())
         }
@@ -209,13 +221,13 @@ fn unreadable(input: CompactId, error: Error) -> Unresolved {
 
 /// Returns the result in a record. It must be one JSON value, because any other text could change
 /// the meaning of the payload around it.
-fn json_result(input: CompactId, record: &Bytes) -> Result<Bytes, Unresolved> {
+pub(crate) fn json_result(input: CompactId, record: &Bytes) -> Result<Bytes, Failure> {
     let checked = split(record).and_then(|(_, result)| {
         let text = str::from_utf8(&result).map_err(|error| error.to_string())?;
         serde_json::from_str::<IgnoredAny>(text).map_err(|error| error.to_string())?;
         Ok(result)
     });
     checked.map_err(|problem| {
-        fatal(format!("the result of input {} is not JSON: {problem}", input.expand()))
+        Failure::fatal(format!("the result of input {} is not JSON: {problem}", input.expand()))
     })
 }

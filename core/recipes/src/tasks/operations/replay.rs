@@ -14,6 +14,7 @@ use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, after_partial_write, classify, wait_for_connection};
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
+use crate::tasks::operations::clock::now;
 use crate::tasks::operations::dead_letter::{DeadTask, read_dead};
 use crate::tasks::operations::retry::Retry;
 use crate::tasks::operations::submission::{Key, created_task, find, new_task_op, new_task_path};
@@ -83,7 +84,7 @@ impl Replay<'_> {
     }
 
     async fn plan_for(&self, dead: DeadTask) -> Result<ReplayPlan, Error> {
-        let head = dead.replay_head(self.client);
+        let head = dead.replay_head(now(self.client));
         let (key, head) = retry_on_disconnect(self.client, || self.key_of(&dead, &head)).await?;
         let path =
             retry_on_disconnect(self.client, || new_task_path(self.client, self.layout)).await?;

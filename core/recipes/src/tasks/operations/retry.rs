@@ -131,7 +131,7 @@ impl Retry<'_> {
                 // The retried task itself can be reached again if it has failed within a cycle.
                 let is_first = batch.members.contains(&(task, None));
                 if let Some(letter) = letter.filter(|it| is_new && !is_first && is_caused(it)) {
-                    let ops = self.ops(&letter, input.is_some());
+                    let ops = letter.retry_ops(self.layout, input.is_some(), now(self.client));
                     batch.bytes +=
                         ops.iter().map(|op| self.client.multi_op_size(op)).sum::<usize>();
                     if batch.first.is_some() && batch.bytes > max_batch_bytes(self.client) {
@@ -173,24 +173,30 @@ impl Retry<'_> {
         tasks.retain(|task| *task <= last && !self.revived.contains(&(*task, Some(input))));
         Ok(tasks.into_iter().map(|task| (task, Some(input))).collect())
     }
+}
 
+impl DeadTask {
     /// Returns the operations that move a task from its dead letter back to the queue. A dependent
     /// that had returned an output waits for it again, whereas the retried task runs again.
-    fn ops(&self, letter: &DeadTask, is_dependent: bool) -> Vec<MultiOp> {
-        let mut head = letter.replay_head(self.client);
-        if let Some(task) = &letter.head.task {
-            if is_dependent || (letter.head.failed_input.is_some() && task.scheduling.turn == 0) {
+    pub(crate) fn retry_ops(
+        &self,
+        layout: &Layout,
+        is_dependent: bool,
+        now_ms: i64,
+    ) -> Vec<MultiOp> {
+        let mut head = self.replay_head(now_ms);
+        if let Some(task) = &self.head.task {
+            if is_dependent || (self.head.failed_input.is_some() && task.scheduling.turn == 0) {
                 // The task has not failed for reasons of its own, so its delay still applies.
                 head = (**task).clone();
             }
             // Retention relies on submission times that ascend with the IDs.
             head.history.submitted = task.history.submitted;
-            head.history.due = now(self.client);
+            head.history.due = now_ms;
             (head.id, head.scheduling.turn) = (task.id.clone(), task.scheduling.turn);
         }
-        let mut ops =
-            vec![MultiOp::delete(self.layout.dead_letter(&letter.task), letter.stat.version)];
-        ops.extend(create_task_ops(self.layout.task(&letter.task), &head, &letter.payload));
+        let mut ops = vec![MultiOp::delete(layout.dead_letter(&self.task), self.stat.version)];
+        ops.extend(create_task_ops(layout.task(&self.task), &head, &self.payload));
         ops
     }
 }

@@ -22,7 +22,7 @@ use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, MultiResult, Outcome};
 
 use crate::base::bulk::{read_each, window};
-use crate::base::payload::{check_payload, encode};
+use crate::base::payload::{check_size_limit, encode, max_payload};
 use crate::base::retry::Backoff;
 use crate::base::session::{
     ErrorClass, classify, has_ended, invalid_argument, session_ended_error, unique_id,
@@ -37,6 +37,7 @@ use admission::explain_refusal;
 use checkpoint::Checkpoint;
 pub(crate) use key::{Key, check_distinct_keys, task_of};
 use numbering::{LAST_SEQUENCE, numbers_exhausted};
+pub(crate) use reuse::is_first_attempt;
 use reuse::{Duplicate, Resolution, is_outdated};
 pub(crate) use search::find;
 use search::{Scan, scan};
@@ -104,13 +105,7 @@ impl<'a> Submission<'a> {
         let guid = unique_id(client);
         let count = items.len();
         for (index, (head, payload)) in items.iter_mut().enumerate() {
-            let checked = match count {
-                1 => check_payload(client, "the payload", payload),
-                _ => {
-                    check_payload(client, format_args!("payload {} of {count}", index + 1), payload)
-                }
-            };
-            checked.map_err(|error| error.with_path(layout.tasks()))?;
+            check_payload_of_batch(layout, (index, count), payload, max_payload(client))?;
             head.id = format!("{guid}-{index}");
             // If the servers' time is unknown, readers use the creation time of the task's znode.
             head.history.submitted = client.server_ms().unwrap_or(0);
@@ -432,6 +427,20 @@ impl<'a> Submission<'a> {
         }
         Ok(())
     }
+}
+
+/// Returns `INVALID_ARGUMENT` if the payload at `index` among `count` exceeds `limit` bytes.
+pub(crate) fn check_payload_of_batch(
+    layout: &Layout,
+    (index, count): (usize, usize),
+    payload: &[u8],
+    limit: usize,
+) -> Result<(), Error> {
+    let checked = match count {
+        1 => check_size_limit("the payload", payload, limit),
+        _ => check_size_limit(format_args!("payload {} of {count}", index + 1), payload, limit),
+    };
+    checked.map_err(|error| error.with_path(layout.tasks()))
 }
 
 /// Returns `true` if a create that failed with `error` may have been applied.

@@ -43,15 +43,26 @@ pub struct KeyLimit {
 }
 
 impl KeyLimit {
-    pub(crate) fn check(&self) -> Result<(), Error> {
+    /// Checks that the terms of the limit are complete.
+    pub(crate) fn check_terms(&self) -> Result<(), Error> {
+        const PAIR: &str = "max_starts and period must be set together";
         let &KeyLimit { ref key, max_running, max_starts, period_ms } = self;
         let problem = if max_starts > 0 && period_ms == 0 {
-            format!("max_starts is {max_starts}, but no period is set")
+            format!("max_starts is {max_starts}, but no period is set: {PAIR}")
         } else if max_starts == 0 && period_ms > 0 {
-            format!("the period is {period_ms} ms, but max_starts is not set")
+            format!("the period is {period_ms} ms, but max_starts is not set: {PAIR}")
         } else if max_starts == 0 && max_running == 0 {
             format!("limit_key is {key:?}, but neither max_running nor max_starts is set")
-        } else if period_ms > MAX_PERIOD_MS {
+        } else {
+            return Ok(());
+        };
+        Err(invalid_argument(problem))
+    }
+
+    pub(crate) fn check(&self) -> Result<(), Error> {
+        self.check_terms()?;
+        let &KeyLimit { ref key, period_ms, .. } = self;
+        let problem = if period_ms > MAX_PERIOD_MS {
             format!("the period is {period_ms} ms, but must be at most {MAX_PERIOD_MS} (366 days)")
         } else if key.is_empty() {
             "max_running and max_starts need a limit_key, or a task name to use as the key".into()

@@ -34,3 +34,34 @@ pub(crate) struct KeyPolicy {
     pub(crate) until: KeyUntil,
     pub(crate) replaces: bool,
 }
+
+/// How far the task that has a key has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum HolderStage {
+    /// No attempt has counted yet.
+    Unstarted,
+    Started,
+    Finished,
+}
+
+/// What a submission does with the task that has its key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum KeyDecision {
+    /// It returns that task unchanged.
+    Keep,
+    /// It overwrites that task, which keeps its ID.
+    Replace,
+    /// It creates a new task, which then has the key.
+    TakeOver,
+}
+
+impl KeyPolicy {
+    pub(crate) fn decide(self, holder: HolderStage) -> KeyDecision {
+        match (holder, self.until) {
+            (HolderStage::Unstarted, _) if self.replaces => KeyDecision::Replace,
+            (HolderStage::Started | HolderStage::Finished, KeyUntil::Started)
+            | (HolderStage::Finished, KeyUntil::Finished) => KeyDecision::TakeOver,
+            _ => KeyDecision::Keep,
+        }
+    }
+}

@@ -6,7 +6,6 @@ use pinfold_client::{Error, Stat};
 use serde::{Deserialize, Serialize};
 
 use crate::base::payload::{check_size_limit, decode, encode};
-use crate::base::session::invalid_argument;
 use crate::tasks::model::options::TaskOptions;
 use crate::tasks::model::schedule::definition::{
     MAX_SCHEDULED_PAYLOAD, Overlap, Schedule, ScheduleDefinition,
@@ -83,14 +82,7 @@ impl ScheduleRecord {
     pub(crate) fn new(definition: &ScheduleDefinition, now_ms: i64) -> Result<Self, Error> {
         let ScheduleDefinition { timing, missed, overlap, payload, options, .. } =
             definition.clone();
-        if options.key.is_some() || options.delay_ms > 0 || options.not_before_ms.is_some() {
-            let message = "a schedule cannot set key, delay_ms or not_before_ms: each of its \
-                           tasks is submitted once, when it is due";
-            return Err(invalid_argument(message));
-        }
-        if options.has_inputs() {
-            return Err(invalid_argument("a schedule cannot set after or inputs"));
-        }
+        options.check_schedulable()?;
         check_size_limit("the payload of a schedule", &payload, MAX_SCHEDULED_PAYLOAD)?;
         timing.check(now_ms)?;
         let id = if overlap == Overlap::Skip { SKIP_OVERLAP } else { "" }.to_owned();

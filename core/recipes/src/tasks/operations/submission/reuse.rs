@@ -15,7 +15,7 @@ use pinfold_client::{Client, Error, MultiOp, Stat};
 use super::key::{Key, holder_of};
 use crate::base::payload::{decode, encode};
 use crate::tasks::layout::Layout;
-use crate::tasks::model::options::key_policy::{KeyPolicy, KeyUntil};
+use crate::tasks::model::options::key_policy::{HolderStage, KeyDecision, KeyPolicy};
 use crate::tasks::operations::locate::{Location, locate};
 use crate::tasks::record::starts::StartRecord;
 use crate::tasks::record::{IdHead, TaskHead, TaskId, create_task_ops};
@@ -63,15 +63,22 @@ impl Duplicate<'_> {
         if decode::<IdHead>(data).is_ok_and(|(stored, _)| stored.id == head.id) {
             return Ok(Resolution::Existing(task));
         }
-        let is_finished = matches!(found, Location::Done(..) | Location::Dead(..));
-        Ok(match (self.replacement(&task, &found).await?, policy.until) {
-            (Some(mut ops), _) if policy.replaces => {
-                ops.push(key.update_op(task.as_str(), version));
-                Resolution::Replace(task, ops)
+        let replacement = self.replacement(&task, &found).await?;
+        let stage = match (&replacement, &found) {
+            (Some(_), _) => HolderStage::Unstarted,
+            (None, Location::Done(..) | Location::Dead(..)) => HolderStage::Finished,
+            (None, _) => HolderStage::Started,
+        };
+        Ok(match policy.decide(stage) {
+            KeyDecision::Keep => Resolution::Existing(task),
+            KeyDecision::TakeOver => Resolution::Expired(version),
+            KeyDecision::Replace => {
+                let update = key.update_op(task.as_str(), version);
+                Resolution::Replace(
+                    task,
+                    replacement.into_iter().flatten().chain([update]).collect(),
+                )
             }
-            (None, KeyUntil::Started) => Resolution::Expired(version),
-            (None, KeyUntil::Finished) if is_finished => Resolution::Expired(version),
-            _ => Resolution::Existing(task),
         })
     }
 
@@ -124,7 +131,8 @@ impl Duplicate<'_> {
     }
 }
 
-fn is_first_attempt(head: &TaskHead) -> bool {
+/// Returns `true` if no attempt of the task has ended in a way that counts.
+pub(crate) fn is_first_attempt(head: &TaskHead) -> bool {
     head.attempt == 1 && head.options.links.forward().is_none()
 }
 

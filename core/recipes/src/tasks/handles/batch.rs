@@ -1,0 +1,84 @@
+//! The keys of an App's jobs, and batches in which several calls share a key.
+
+use std::collections::HashMap;
+
+use bytes::Bytes;
+use pinfold_client::Error;
+
+use crate::tasks::handles::queue::TaskQueue;
+use crate::tasks::model::options::TaskOptions;
+use crate::tasks::operations::submission::check_distinct_keys;
+use crate::tasks::record::TaskId;
+
+/// Returns the idempotence key for a job of the App's task `name`.
+///
+/// All tasks of a queue share its keys, but may use the same value, such as an order ID.
+pub fn job_key(name: &str, key: &str) -> String {
+    format!("{name}:{key}")
+}
+
+/// The calls that an App submits together. Calls with the same key become one task.
+#[derive(Debug)]
+pub struct JobBatch {
+    pub(crate) tasks: Vec<(Bytes, TaskOptions)>,
+    pub(crate) order: CallOrder,
+}
+
+/// Relates the calls of a batch to its tasks, both by position.
+#[derive(Debug, Default)]
+pub(crate) struct CallOrder {
+    task_of_call: Vec<usize>,
+    /// The call whose payload and options each task has.
+    call_of_task: Vec<usize>,
+}
+
+impl JobBatch {
+    /// Merges the calls that share a key. As with separate submissions, the last of them counts if
+    /// it sets [`TaskOptions::replace`], and otherwise the first.
+    ///
+    /// # Errors
+    /// Returns `INVALID_ARGUMENT` if that would drop a different payload without `replace`, unless
+    /// `keeps_first` allows it.
+    pub fn new(calls: Vec<(Bytes, TaskOptions)>, keeps_first: bool) -> Result<JobBatch, Error> {
+        if !keeps_first && !calls.iter().any(|(_, options)| options.replace) {
+            check_distinct_keys(&calls)?;
+        }
+        let (mut tasks, mut order) = (Vec::with_capacity(calls.len()), CallOrder::default());
+        let mut task_of_key = HashMap::new();
+        for (call, (payload, options)) in calls.into_iter().enumerate() {
+            let next = tasks.len();
+            let task =
+                options.key.clone().map_or(next, |it| *task_of_key.entry(it).or_insert(next));
+            order.task_of_call.push(task);
+            if task == next {
+                tasks.push((payload, options));
+                order.call_of_task.push(call);
+            } else if options.replace {
+                (tasks[task], order.call_of_task[task]) = ((payload, options), call);
+            }
+        }
+        Ok(JobBatch { tasks, order })
+    }
+
+    /// Submits the batch, and returns the task of each call.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::submit_batch_with`].
+    pub async fn submit(self, queue: &TaskQueue) -> Result<Vec<TaskId>, Error> {
+        let tasks = queue.submit_batch_with(self.tasks).await?;
+        Ok(self.order.task_of_each_call(&tasks).cloned().collect())
+    }
+}
+
+impl CallOrder {
+    pub(crate) fn call_of(&self, task: usize) -> usize {
+        self.call_of_task[task]
+    }
+
+    pub(crate) fn task_of_each_call<'a>(
+        &self,
+        tasks: &'a [TaskId],
+    ) -> impl Iterator<Item = &'a TaskId> {
+        self.task_of_call.iter().map(|task| &tasks[*task])
+    }
+}
