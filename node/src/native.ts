@@ -174,12 +174,25 @@ export interface NativeLog {
   next(): [number, string, string] | null;
 }
 
+/** @internal The queue of a test mode. `readValue` decodes the buffers. */
+export interface NativeMemoryQueue {
+  /** Returns a handle to the same queue, with steps of its own. */
+  forCaller(): NativeMemoryQueue;
+  call(nowMs: number, name: string, args: unknown[]): Buffer | NativeError;
+  nextStep(nowMs: number): Buffer | NativeError;
+  start(nowMs: number, task: string): Buffer | NativeError;
+  skip(task: string, reason: string): Buffer | NativeError;
+}
+
 interface NativeModule {
   /** `options` are in the order of the API table. `env` fills in those that an App leaves out. */
   open(options: unknown[], env: object | null, wake: () => void): NativeClient | NativeError;
   checkMetadata(entries: [string, string][]): NativeError | null;
   /** Takes the arguments of `task_queue_submit`. */
-  checkTaskOptions(args: unknown[]): NativeError | null;
+  checkTaskDefinition(isScheduled: boolean, args: unknown[]): NativeError | null;
+  /** Returns the key under which the queue stores a job of the task `name`. */
+  jobKey(name: string, key: string): string;
+  NativeMemoryQueue: new (root: string, isEager: boolean) => NativeMemoryQueue;
   /** Returns the fields `hosts` and `client` that a child reports to `pinfold work`, as JSON. */
   describeOptions(options: unknown[], env: object): string | NativeError;
   startServer(

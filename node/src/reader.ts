@@ -2,7 +2,7 @@
 // it here, because a call between native code and JavaScript for each field would cost more than
 // all the rest of an operation.
 
-import type { NativeClient, NativeItem } from "./native";
+import type { NativeClient, NativeItem, NativeValue } from "./native";
 import { Stat } from "./stat";
 
 /** What a value begins with. Numbers are little-endian, lengths and counts have 32 bits. */
@@ -144,4 +144,9 @@ export function drain(native: NativeClient): NativeItem[] {
   if (length >= 0) return READER.items(length);
   const room = Buffer.allocUnsafeSlow(-length);
   return new Reader(room).items(native.drain(room));
+}
+
+/** @internal Returns the one value that `buffer` holds. */
+export function readValue(buffer: Buffer): NativeValue {
+  return new Reader(buffer).items(buffer.length)[0] as NativeValue;
 }

@@ -1,7 +1,7 @@
 /// <reference types="node" preserve="true" />
 
 import { App, type AppWorker } from "./app/app";
-import { type SubmittedJob, TestQueue } from "./app/testing/queue";
+import { type SubmittedJob, TestQueue } from "./app/test-queue";
 import * as argument from "./argument";
 import { Client } from "./client";
 import { Server } from "./server";

@@ -44,7 +44,9 @@ pub use pinfold_client::{
 };
 pub use pinfold_recipes::AttemptDetails;
 #[doc(hidden)]
-pub use pinfold_recipes::default_id;
+pub use pinfold_recipes::{default_id, job_key};
+#[doc(hidden)]
+pub use recipe::memory_queue::MemoryQueue;
 pub use server::{Server, ServerOptions};
 pub use value::{Field, Item, RecipeEvent, RecipeEventKind, Record, Value};
 pub use waker::Waker;
@@ -58,13 +60,16 @@ pub fn check_metadata(entries: Vec<(String, String)>) -> Result<(), Error> {
     Ok(pinfold_recipes::TaskOptions::new().metadata(entries).validate()?)
 }
 
-/// Checks the task options among the `arguments` of `task_queue_submit`, without a client.
+/// Checks the options of a task's definition or of its schedule, which are given as the `arguments`
+/// of `task_queue_submit`.
 ///
 /// # Errors
 ///
-/// Returns `INVALID_ARGUMENT` if a submission would reject the options.
+/// Returns `INVALID_ARGUMENT` for a mistake that does not depend on the individual job.
 #[doc(hidden)]
-pub fn check_task_options(arguments: Vec<Argument>) -> Result<(), Error> {
+pub fn check_task_definition(is_scheduled: bool, arguments: Vec<Argument>) -> Result<(), Error> {
     let mut call = RecipeCall::new("task_queue_submit", arguments)?;
-    Ok(recipe::task_queue::task_options(&mut call)?.validate()?)
+    let checked = recipe::task_queue::task_options(&mut call)?.validate_definition(is_scheduled);
+    // The bindings embed the message in one of their own, so it omits the code.
+    checked.map_err(|error| Error::invalid_argument(error.message()))
 }

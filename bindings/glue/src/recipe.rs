@@ -12,6 +12,7 @@ mod group;
 mod hosted_worker;
 mod lock;
 mod master;
+pub(crate) mod memory_queue;
 mod partitioner;
 mod path_cache;
 mod persistent_node;

@@ -15,6 +15,7 @@ mod client;
 mod error;
 mod item;
 mod log;
+mod memory_queue;
 mod options;
 mod recipe;
 mod server;
@@ -38,4 +39,10 @@ pub fn api() -> String {
 #[napi]
 pub fn default_id() -> String {
     pinfold_glue::default_id()
+}
+
+/// Returns the key under which the queue stores a job of the task `name`.
+#[napi]
+pub fn job_key(name: String, key: String) -> String {
+    pinfold_glue::job_key(&name, &key)
 }

@@ -46,9 +46,14 @@ pub(crate) fn check_metadata(entries: Vec<(String, String)>) -> Option<ErrorFiel
     catch_panic(|| pinfold_glue::check_metadata(entries)).err().map(to_fields)
 }
 
-/// Checks the options among the arguments of `task_queue_submit`. Returns the error, if any.
+/// Checks the options of a task's definition, given as the arguments of `task_queue_submit`.
+/// Returns the error, if there is one.
 #[napi]
-pub(crate) fn check_task_options(arguments: Vec<Unknown<'_>>) -> napi::Result<Option<ErrorFields>> {
+pub(crate) fn check_task_definition(
+    is_scheduled: bool,
+    arguments: Vec<Unknown<'_>>,
+) -> napi::Result<Option<ErrorFields>> {
     let arguments = convert_arguments("task_queue_submit", arguments)?;
-    Ok(catch_panic(|| pinfold_glue::check_task_options(arguments?)).err().map(to_fields))
+    let checked = catch_panic(|| pinfold_glue::check_task_definition(is_scheduled, arguments?));
+    Ok(checked.err().map(to_fields))
 }

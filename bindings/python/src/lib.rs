@@ -16,6 +16,7 @@ mod error;
 mod guarded;
 mod item;
 mod log;
+mod memory_queue;
 mod multi;
 mod op;
 mod options;
@@ -36,6 +37,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<client::Call>()?;
     module.add_class::<client::Client>()?;
     module.add_class::<guarded::Guarded>()?;
+    module.add_class::<memory_queue::MemoryQueue>()?;
     module.add_class::<multi::MultiOp>()?;
     module.add_class::<multi::ReadOp>()?;
     module.add_class::<op::Op>()?;
@@ -45,7 +47,8 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(log::next_log_record, module)?)?;
     module.add_function(wrap_pyfunction!(log::end_log, module)?)?;
     module.add_function(wrap_pyfunction!(check_metadata, module)?)?;
-    module.add_function(wrap_pyfunction!(op::check_task_options, module)?)?;
+    module.add_function(wrap_pyfunction!(op::check_task_definition, module)?)?;
+    module.add_function(wrap_pyfunction!(job_key, module)?)?;
     module.add_function(wrap_pyfunction!(default_id, module)?)?;
     module.add("VERSION", env!("CARGO_PKG_VERSION"))?;
     item::add_constants(module)
@@ -69,4 +72,10 @@ fn check_metadata(metadata: &Bound<'_, PyAny>) -> PyResult<()> {
 #[pyfunction]
 fn default_id() -> String {
     pinfold_glue::default_id()
+}
+
+/// Returns the key under which the queue stores a job of the task `name`.
+#[pyfunction]
+fn job_key(name: &str, key: &str) -> String {
+    pinfold_glue::job_key(name, key)
 }

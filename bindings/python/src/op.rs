@@ -151,11 +151,14 @@ impl Op {
     }
 }
 
-/// Checks the options among the arguments of `task_queue_submit` as a submission does.
+/// Checks the options of a task's definition, given as the arguments of `task_queue_submit`.
 #[pyfunction]
-#[pyo3(signature = (*arguments))]
-pub(crate) fn check_task_options(arguments: &Bound<'_, PyTuple>) -> PyResult<()> {
-    glue::check_task_options(recipe_arguments("task_queue_submit", arguments)?)
+#[pyo3(signature = (is_scheduled, *arguments))]
+pub(crate) fn check_task_definition(
+    is_scheduled: bool,
+    arguments: &Bound<'_, PyTuple>,
+) -> PyResult<()> {
+    glue::check_task_definition(is_scheduled, recipe_arguments("task_queue_submit", arguments)?)
         .map_err(|error| error::to_py_err(arguments.py(), &error))
 }
 

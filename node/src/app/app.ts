@@ -247,10 +247,7 @@ export class App {
     const [page, conversions] = [this.#toPage(filter), this.#conversions];
     const decode = (value: NativeValue): JobInfo[] =>
       (value[1] as NativeValue[]).map((job) => toJobInfo(job[1] as string, job[2], conversions));
-    return (
-      this.connection.testQueue?.jobs(page, conversions) ??
-      this.connection.request("task_queue_jobs", page, decode, { signal })
-    );
+    return this.connection.endpoint.request("task_queue_jobs", page, decode, { signal });
   }
 
   /** Resolves to the number of jobs in each state. This reads the unfinished and failed jobs. */
@@ -259,26 +256,17 @@ export class App {
       const { is_paused, is_estimate, ...counts } = JSON.parse(value[1] as string);
       return { ...counts, isPaused: is_paused, isEstimate: is_estimate };
     };
-    return (
-      this.connection.testQueue?.counts() ??
-      this.connection.request("task_queue_job_counts", [], decode, options)
-    );
+    return this.connection.endpoint.request("task_queue_job_counts", [], decode, options);
   }
 
   /** Stops giving jobs to all workers. Running jobs continue, and new jobs are accepted. */
   pause(options?: WaitOptions): Promise<void> {
-    return (
-      this.connection.testQueue?.setPaused(true) ??
-      this.connection.request("task_queue_pause", [], record.done, options)
-    );
+    return this.connection.endpoint.request("task_queue_pause", [], record.done, options);
   }
 
   /** Gives jobs to workers again after `pause`. */
   resume(options?: WaitOptions): Promise<void> {
-    return (
-      this.connection.testQueue?.setPaused(false) ??
-      this.connection.request("task_queue_resume", [], record.done, options)
-    );
+    return this.connection.endpoint.request("task_queue_resume", [], record.done, options);
   }
 
   /**

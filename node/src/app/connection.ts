@@ -6,7 +6,7 @@ import { SIGNAL } from "../inbox";
 import { type NativeValue, native } from "../native";
 import type { WaitOptions } from "../recipes/hold";
 import type { ClientOptions } from "../vocabulary";
-import type { TestQueue } from "./testing/queue";
+import type { TestQueue } from "./test-queue";
 
 /** The servers to connect to, and the options of the client. */
 export interface Target {
@@ -19,6 +19,9 @@ interface Session {
   readonly client: Client;
   users: number;
 }
+
+/** Runs the operations of a queue: a `Connection`, or the queue of a test mode. */
+export type Endpoint = Pick<Connection, "root" | "request" | "identify">;
 
 export class Connection {
   /** The root znode of the App's queue. */
@@ -34,6 +37,11 @@ export class Connection {
   constructor(root: string, configured: Target) {
     this.root = root;
     this.configured = configured;
+  }
+
+  /** The queue that currently receives the App's calls. */
+  get endpoint(): Endpoint {
+    return this.testQueue ?? this;
   }
 
   /** Calls `operation` with the client, and keeps the process alive until it has settled. */

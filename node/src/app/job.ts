@@ -4,7 +4,7 @@ import type { NativeValue } from "../native";
 import type { WaitOptions } from "../recipes/hold";
 import * as record from "../record";
 import type { DeadLetter, RecipeEvent, TaskStatus } from "../vocabulary";
-import type { Connection } from "./connection";
+import { Connection, type Endpoint } from "./connection";
 import { errorTypeOf, type JobInfo, toJobInfo } from "./info";
 import { refuseWhileLoading } from "./loading";
 import { roundUp } from "./options";
@@ -56,7 +56,7 @@ export class Job<Result = unknown> {
    * user may see or cancel the job.
    */
   readonly id: string;
-  readonly #connection: Connection;
+  readonly #connection: Endpoint;
   readonly #conversions: Conversions;
   /** The name and aliases of the task that the job must belong to, until that is verified. */
   #uncheckedNames: readonly string[];
@@ -64,7 +64,7 @@ export class Job<Result = unknown> {
 
   /** @internal */
   constructor(
-    connection: Connection,
+    connection: Endpoint,
     id: string,
     conversions: Conversions,
     names: readonly string[] = [],
@@ -94,7 +94,7 @@ export class Job<Result = unknown> {
    * NO_NODE if it does not exist or has expired, and with TIMEOUT after `timeoutMs`.
    */
   async result(options?: ResultOptions): Promise<Result> {
-    refuseWhileLoading("job.result()");
+    if (this.#connection instanceof Connection) refuseWhileLoading("job.result()");
     const given = argument.options("options", options, { timeoutMs: 1, signal: 1 });
     const signal = argument.signal("options.signal", given.signal);
     if (given.timeoutMs === undefined) return this.#read(signal);
@@ -194,11 +194,8 @@ export class Job<Result = unknown> {
   }
 
   /** @internal Returns whether the job's ID is valid in the queue of `connection`. */
-  isIn(connection: Connection): boolean {
-    const own = this.#connection;
-    return (
-      !connection.testQueue && (connection === own || connection.identify() === own.identify())
-    );
+  isIn({ endpoint }: Connection): boolean {
+    return endpoint === this.#connection || endpoint.identify() === this.#connection.identify();
   }
 
   /** @internal Whether `checkTask` has yet to verify the job's task. */

@@ -2,6 +2,9 @@
 
 import { types } from "node:util";
 import * as argument from "../argument";
+import { PinfoldError } from "../error";
+import { native } from "../native";
+import { submitOptions } from "../recipes/tasks/queue";
 import { SUBMIT_OPTIONS, type SubmitOptions } from "../vocabulary";
 import type { JobFailure } from "./info";
 import type { Job } from "./job";
@@ -64,6 +67,16 @@ export interface DatedCallOptions<Args extends unknown[] = unknown[]>
 const { name: _name, startToCloseMs: TIME_LIMIT, ...SHARED_OPTIONS } = SUBMIT_OPTIONS;
 const JOB_OPTIONS = { ...SHARED_OPTIONS, timeLimitMs: TIME_LIMIT, submitTimeoutMs: TIME_LIMIT };
 
+/** The options whose values are checked where they are given. `submit` checks the others. */
+const CHECKED_EARLY = ["keyUntil", "backoffJitter"] as const;
+
+/** @internal Returns why the core accepts no job with these options, if that is the case. */
+export function findProblem(options: SubmitOptions, isScheduled: boolean): string | undefined {
+  const args = ["/", Buffer.alloc(0), ...submitOptions(options)];
+  const error = native.checkTaskDefinition(isScheduled, args);
+  return error ? PinfoldError.fromNative(error).message : undefined;
+}
+
 /** @internal Rounds milliseconds up to an integer. The caller checks invalid values. */
 export function roundUp(value: unknown): unknown {
   return typeof value === "number" && value > 0 ? Math.ceil(value) : value;
@@ -104,14 +117,10 @@ export function checkJobOptions<Options extends object>(
     { ...plain, keepResultMs, ...toLinks(`${subject}.`, plain) },
     JOB_OPTIONS,
   );
-  if (![undefined, "started", "finished", "deleted"].includes(plain.keyUntil)) {
-    throw argument.invalid(`${subject}.keyUntil must be "started", "finished" or "deleted"`);
-  }
-  if (
-    plain.backoffJitter !== undefined &&
-    !(plain.backoffJitter >= 0 && plain.backoffJitter <= 1)
-  ) {
-    throw argument.invalid(`${subject}.backoffJitter must be from 0 to 1`);
+  for (const name of CHECKED_EARLY) {
+    const problem = plain[name] !== undefined && findProblem({ [name]: plain[name] }, false);
+    // The core's message starts with its own name for the option.
+    if (problem) throw argument.invalid(problem.replace(/^\w+/, () => `${subject}.${name}`));
   }
   if ((plain.timeLimitMs ?? 0) < 0) {
     throw argument.invalid(`${subject}.timeLimitMs must not be negative`);
@@ -162,8 +171,10 @@ export function toSubmitOptions<Args extends unknown[]>(
     return computed;
   };
   const ownKey = compute("key", key);
-  // All tasks of a queue share its keys, so two tasks could otherwise return each other's jobs.
-  const keys = { key: ownKey && `${name}:${ownKey}`, limitKey: compute("limitKey", limitKey) };
+  const keys = {
+    key: ownKey && native.jobKey(name, ownKey),
+    limitKey: compute("limitKey", limitKey),
+  };
   const keepResultMs = toKeepResultMs("keepResultMs", keep);
   const own = { ...keys, ...toLinks("", shared), keepResultMs, name, startToCloseMs: timeLimitMs };
   return { ...shared, ...own } as SubmitOptions;

@@ -2,7 +2,7 @@
 
 import * as argument from "../argument";
 import { MISSED_TIMES_VALUES, type MissedTimes } from "../vocabulary";
-import { type JobOptions, roundUp, toSubmitOptions } from "./options";
+import { findProblem, type JobOptions, roundUp, toSubmitOptions } from "./options";
 import type { Conversions } from "./serializer";
 import { encodeCall } from "./values";
 
@@ -55,10 +55,12 @@ export function declare<Args extends unknown[]>(
   }
   argument.member(`${subject}.missed`, missed, MISSED_TIMES_VALUES);
   const args = argument.list(`${subject}.args`, given.args ?? []) as Args;
-  if (options.after?.length) throw argument.invalid(`${subject} cannot depend on another job`);
   // These options describe a single submission, so they do not apply to scheduled jobs.
   const { key: _key, keyUntil: _until, replace: _replace, ...timed } = options;
   const { delayMs: _delay, notBeforeMs: _notBefore, ...recurring } = timed;
+  const submitted = toSubmitOptions(task, recurring, args);
+  const problem = findProblem({ after: submitted.after }, true);
+  if (problem) throw argument.invalid(`${subject}: ${problem}`);
   return {
     ...toTableNames({ cron, everyMs, missed }),
     name: argument.text(`${subject}.name`, name),
@@ -67,7 +69,7 @@ export function declare<Args extends unknown[]>(
     task,
     former_names: name === task ? aliases : [],
     payload: encodeCall(task, args, conversions),
-    options: toTableNames(toSubmitOptions(task, recurring, args)),
+    options: toTableNames(submitted),
   };
 }
 

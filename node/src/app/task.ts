@@ -101,6 +101,11 @@ export function submitter<Args extends unknown[], Result>(
     const metadata = hooks.metadataOf(name, options.metadata);
     return { payload, inputs, options: { ...options, metadata } };
   };
+  // The queue does not say which task has the invalid option or the oversized payload.
+  const rethrow = (error: unknown): never => {
+    if (!(error instanceof PinfoldError) || error.codeName !== "INVALID_ARGUMENT") throw error;
+    throw argument.invalid(`cannot submit ${subject}: ${error.message}`);
+  };
   const store = async (
     calls: readonly Call[],
     awaited: ReadonlySet<Job>,
@@ -113,9 +118,7 @@ export function submitter<Args extends unknown[], Result>(
       );
       return ids.map((id) => new Job(connection, id, conversions));
     } catch (error) {
-      // The queue does not say which task has the invalid option or the oversized payload.
-      if (!(error instanceof PinfoldError) || error.codeName !== "INVALID_ARGUMENT") throw error;
-      throw argument.invalid(`cannot submit ${subject}: ${error.message}`);
+      return rethrow(error);
     }
   };
   const send = async (calls: readonly Call[]): Promise<Job<Result>[]> => {
@@ -127,7 +130,9 @@ export function submitter<Args extends unknown[], Result>(
     for (const { inputs } of calls) for (const { job } of inputs) awaited.add(job);
     for (const job of awaited) checkOrigin(subject, job, connection);
     const { testQueue } = connection;
-    if (testQueue) return testQueue.submit(calls, defaults, conversions);
+    if (testQueue) {
+      return testQueue.submit<Result>({ calls, given: defaults, conversions }).catch(rethrow);
+    }
     if (timeoutMs === undefined) return store(calls, awaited, defaults.signal);
     const stored = await within(Number(timeoutMs), defaults.signal, (signal) =>
       store(calls, awaited, signal),
@@ -148,16 +153,7 @@ export function submitter<Args extends unknown[], Result>(
           (Array.isArray(args) ? args : argument.list(`${subject}: calls[${index}]`, args)) as Args,
         ),
       );
-      if (prepared.length === 0) return [];
-      if (!defaults.key) return send(prepared);
-      // A batch cannot have two payloads for a key. Separate submits would keep the same one.
-      const byKey = new Map<unknown, Call>();
-      for (const call of prepared) {
-        if (defaults.replace || !byKey.has(call.options.key)) byKey.set(call.options.key, call);
-      }
-      const jobs = await send([...byKey.values()]);
-      const jobOfKey = new Map([...byKey.keys()].map((key, index) => [key, jobs[index]]));
-      return prepared.map((call) => jobOfKey.get(call.options.key) as Job<Result>);
+      return prepared.length === 0 ? [] : send(prepared);
     },
     job: (id) =>
       connection.testQueue?.job(id, conversions, names) ??
@@ -183,17 +179,24 @@ async function submitCalls(
   if (calls.length === 1 && inputs.length === 0) {
     return [await new TaskQueue(client, root).submit(payload, { ...options, signal })];
   }
+  const args = (): unknown[] => batchArguments(root, calls);
+  return client.inbox.recipe("task_queue_submit_each", args, record.paths, { signal }, SIGNAL);
+}
+
+/** @internal Returns the arguments of `task_queue_submit_each` for calls of one task. */
+export function batchArguments(root: string, calls: readonly Call[]): unknown[] {
+  const { options } = calls[0] as Call;
   const hasInputs = calls.some((call) => call.inputs.length > 0);
   // Building the text is several times faster than an object with thousands of keys.
   const place = ({ pointer, job }: Input): string => `${JSON.stringify(pointer)}:"${job.id}"`;
-  const args = (): unknown[] => [
+  return [
     root,
     calls.map((call) => Buffer.from(call.payload)),
     options.key ? calls.map((call) => call.options.key) : [],
     options.metadata ? calls.map((call) => JSON.stringify(call.options.metadata)) : [],
     options.limitKey ? calls.map((call) => call.options.limitKey) : [],
     hasInputs ? calls.map((call) => `{${call.inputs.map(place).join(",")}}`) : [],
+    true, // keeps_first
     ...submitOptions({ ...options, key: undefined }),
   ];
-  return client.inbox.recipe("task_queue_submit_each", args, record.paths, { signal }, SIGNAL);
 }

@@ -103,3 +103,23 @@ test("eager mode records the jobs of an App that has only remote tasks", async (
     assert.deepEqual(jobs[0].args, [7]);
   })(t);
 });
+
+test("a running eager job reports progress and is cancelled", async (t) => {
+  const [own, seen] = [new App("/offline", { hosts: "127.0.0.1:1" }), []];
+  const work = own.task("work", async () => {
+    const { id, signal, report } = currentTask();
+    await report({ step: 1 });
+    seen.push(await own.job(id).progress(), await own.job(id).cancel("enough"), signal.aborted);
+    return "discarded";
+  });
+  await withEager(own, async () => {
+    await assert.rejects((await work.submit()).result(), { cause: "cancelled", reason: "enough" });
+  })(t);
+  assert.deepEqual(seen, [{ step: 1 }, true, true]);
+});
+
+test("the core's checks of a definition name the option as Node does", () => {
+  const define = (options) => () => app.remote("send", options);
+  assert.throws(define({ keyUntil: "start" }), /options\.keyUntil is "start", but must be started/);
+  assert.throws(define({ backoffJitter: 2 }), /options\.backoffJitter is 2, but must be between/);
+});

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import sqlite3
 import threading
 from collections.abc import AsyncIterator, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from contextvars import ContextVar
 from datetime import date
@@ -220,3 +222,91 @@ def test_invalid_job_rejects_its_whole_batch(app: pinfold.App) -> None:
     with recording(app) as jobs, pytest.raises(pinfold.InvalidArgumentError, match="key has"):
         task.submit_many([("a",), ("k" * 300,)])
     assert not jobs
+
+
+def test_handlers_of_several_threads_run_at_once(app: pinfold.App) -> None:
+    everyone = threading.Barrier(4, timeout=30)
+    shared = app.task(lambda: 0, name="shared", key="one")
+
+    @app.task
+    def meet() -> tuple[int, str]:
+        everyone.wait()
+        return threading.get_ident(), shared.submit().id
+
+    def submit(_: int) -> str:
+        thread, id = meet.submit().result()
+        assert thread == threading.get_ident()
+        return id
+
+    with eager(app) as jobs, ThreadPoolExecutor(4) as threads:
+        assert len(set(threads.map(submit, range(4)))) == 1
+    assert len(jobs) == 5
+
+
+@pytest.mark.filterwarnings("ignore:.*fork.*:DeprecationWarning")
+def test_forked_child_continues_with_a_copy_of_the_queue(app: pinfold.App) -> None:
+    double, has_forked = app.task(lambda x: 2 * x, name="double"), threading.Event()
+
+    def keep_the_queue_busy() -> None:
+        while not has_forked.is_set():
+            app.counts()
+
+    with eager(app) as jobs, ThreadPoolExecutor(1) as threads:
+        first, busy = double.submit(1), threads.submit(keep_the_queue_busy)
+        if (child := os.fork()) == 0:
+            status = 0
+            try:
+                status = double.submit(first.output).result()
+            finally:
+                os._exit(status)
+        has_forked.set()
+        busy.result()
+        assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 4
+        assert len(jobs) == len(app.jobs()) == 1
+
+
+def test_running_eager_job_reports_progress_and_is_cancelled(app: pinfold.App) -> None:
+    seen = []
+
+    @app.task
+    def work() -> str:
+        running = pinfold.current_task()
+        job = app.job(running.id)
+        running.report({"step": 1})
+        seen.extend([job.progress(), job.cancel("enough"), running.is_cancelled])
+        return "discarded"
+
+    with eager(app), pytest.raises(pinfold.JobFailedError, match="was cancelled: enough"):
+        work.submit().result()
+    assert seen == [{"step": 1}, True, True]
+
+
+def test_input_that_does_not_fit_fails_the_job_and_not_its_submission(app: pinfold.App) -> None:
+    error = ValueError("broken")
+
+    @app.task
+    def double(number: int) -> int:
+        raise error
+
+    with eager(app) as jobs:
+        unfit = double.submit(app.task(lambda: "text", name="text").submit().output)
+        assert (unfit.info().state, jobs[1].args) == ("failed", ("text",))
+        with pytest.raises(pinfold.JobFailedError, match=r"input .* failed") as failed:
+            double.submit(double.submit(1).output).result()
+    assert failed.value.__cause__ is error
+
+
+def test_each_job_of_an_eager_batch_ends_before_the_next_is_stored(app: pinfold.App) -> None:
+    attempts = []
+
+    @app.task(max_attempts=2)
+    def flaky(name: str) -> None:
+        attempts.append((name, len(jobs)))
+        raise ConnectionError
+
+    with eager(app) as jobs:
+        flaky.submit_many([("a",), ("b",)])
+        app.pause()
+        flaky.submit_many([("c",), ("d",)])
+        app.resume()
+    assert attempts == [*zip("aabbccdd", [1, 1, 2, 2, 4, 4, 4, 4], strict=True)]

@@ -1,7 +1,7 @@
 //! Operations for submitting, inspecting and administering the tasks of a task queue.
 
-mod jobs;
-mod subscription;
+pub(super) mod jobs;
+pub(super) mod subscription;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use pinfold_recipes::inspect::KeyedTask;
 use pinfold_recipes::{
-    Cause, Latency, QueueCounts, QueueReport, TaskId, TaskOptions, TaskQueue, TaskResult,
+    Cause, JobBatch, Latency, QueueCounts, QueueReport, TaskId, TaskOptions, TaskQueue, TaskResult,
     TaskStatus,
 };
 use rustc_hash::FxHashMap;
@@ -45,11 +45,8 @@ impl Recipes {
                 Ok(task_ids(&queue.submit_batch_with(batch).await?))
             }
             "submit_each" => {
-                let (queue, payloads) = (self.task_queue(&mut call), call.payloads("payloads"));
-                let keys = Some(call.strings("keys")).filter(|keys| !keys.is_empty());
-                let batch = batch(payloads, keys, &mut call)?;
-                let batch = with_own_options(batch, &mut call)?;
-                Ok(task_ids(&queue.submit_batch_with(batch).await?))
+                let queue = self.task_queue(&mut call);
+                Ok(task_ids(&job_batch(&mut call)?.submit(&queue).await?))
             }
             "results" => {
                 let results = self.task_queue(&mut call).results();
@@ -164,11 +161,11 @@ fn batch(
     Ok(payloads.into_iter().zip(keys.into_iter().map(keyed)).collect())
 }
 
-/// Gives each task of a batch its own limit key, inputs and metadata, if the call lists them.
-fn with_own_options(
-    batch: Vec<(Bytes, TaskOptions)>,
-    call: &mut RecipeCall,
-) -> Result<Vec<(Bytes, TaskOptions)>, Error> {
+/// Takes the arguments of `task_queue_submit_each`. Each task gets its own key, limit key, inputs
+/// and metadata, if the call lists them.
+pub(super) fn job_batch(call: &mut RecipeCall) -> Result<JobBatch, Error> {
+    let keys = Some(call.strings("keys")).filter(|keys| !keys.is_empty());
+    let batch = batch(call.payloads("payloads"), keys, call)?;
     let mut limit_keys = call.strings("limit_keys").into_iter();
     let mut objects = call.strings("each_metadata").into_iter();
     let mut inputs = call.strings("each_inputs").into_iter();
@@ -183,7 +180,7 @@ fn with_own_options(
             .map_err(|error| Error::invalid_argument(format!("invalid metadata: {error}")))?;
         Ok((payload, options.metadata(metadata)))
     });
-    each.collect()
+    Ok(JobBatch::new(each.collect::<Result<_, Error>>()?, call.boolean("keeps_first"))?)
 }
 
 fn parse_inputs(object: &str) -> Result<Vec<(String, TaskId)>, Error> {
@@ -192,7 +189,10 @@ fn parse_inputs(object: &str) -> Result<Vec<(String, TaskId)>, Error> {
     inputs.into_iter().map(|(pointer, task)| Ok((pointer, task_id(&task)?))).collect()
 }
 
-fn result(root: &str, (done, cause): (TaskResult, Option<Cause>)) -> Result<Value, Error> {
+pub(super) fn result(
+    root: &str,
+    (done, cause): (TaskResult, Option<Cause>),
+) -> Result<Value, Error> {
     let task = done.task.to_string();
     match done.result {
         Ok(result) => Ok(Value::Record(Record::new([
@@ -209,13 +209,13 @@ fn result(root: &str, (done, cause): (TaskResult, Option<Cause>)) -> Result<Valu
     }
 }
 
-fn keyed_task(task: KeyedTask) -> Value {
+pub(super) fn keyed_task(task: KeyedTask) -> Value {
     let description = serde_json::json!(task).to_string();
     let fields = [("description", Field::Text(description)), ("data", Field::Bytes(task.data))];
     Value::Record(Record::new(fields))
 }
 
-fn status(status: TaskStatus) -> Record {
+pub(super) fn status(status: TaskStatus) -> Record {
     let TaskStatus { task, place, attempt, worker, setback, waits_for } = status;
     let (cause, reason) =
         setback.map(|(cause, reason)| (cause.as_str(), reason)).unwrap_or_default();

@@ -183,7 +183,7 @@ fn app(call: &mut RecipeCall) -> Result<App, Error> {
 }
 
 /// Reads how a handler ended from the arguments of the operation that reports it.
-fn outcome(verb: &str, call: &mut RecipeCall) -> Result<HandlerOutcome, Error> {
+pub(super) fn outcome(verb: &str, call: &mut RecipeCall) -> Result<HandlerOutcome, Error> {
     let ((failure, trace), delay_ms) = match verb {
         "complete" => return Ok(HandlerOutcome::Done(call.bytes("result"))),
         "release" => return Ok(HandlerOutcome::GivenBack),

@@ -278,7 +278,7 @@ class App(Management):
     @property
     def _origin(self) -> object:
         """Identifies the queue in which the IDs of this application's jobs are valid."""
-        return self._test_queue or self._connection.identify(self.root)
+        return self._endpoint.identify(self.root)
 
     @property
     def _needs_event_loop(self) -> bool:

@@ -12,7 +12,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from contextlib import suppress
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any, Protocol, TypeVar
 
 from .._client.limit import LATE, seconds
 from .._client.table import ClientOptions
@@ -36,6 +36,19 @@ TimedCall = Callable[[Op], Awaitable[Any]]
 _Reply = asyncio.Future[tuple[bool, Any]]
 
 _FINAL_STATES = (SessionState.AUTH_FAILED, SessionState.CLOSED)
+
+
+class Endpoint(Protocol):
+    """Runs the operations of a queue: a :class:`Connection`, or the queue of a test mode."""
+
+    def identify(self, root: str) -> object:
+        """Returns a value that is equal for all endpoints with the same queue at ``root``."""
+
+    async def call_blocking(self, op: Op, timeout: float | None) -> Any:
+        """Runs an operation by blocking the thread. The coroutine never suspends."""
+
+    async def call_async(self, op: Op, timeout: float | None) -> Any:
+        """Runs an operation without blocking the event loop."""
 
 
 class Connection:

@@ -23,7 +23,7 @@ from .._vocabulary import (
     TaskStatus,
 )
 from ..errors import Error
-from .connection import Call, Connection, TimedCall, complete, in_any_session, within
+from .connection import Call, Endpoint, TimedCall, complete, in_any_session, within
 from .importing import refuse_during_import
 from .job_info import JobInfo, error_type_of, to_job_info
 from .json_form.output import Output
@@ -75,7 +75,7 @@ class Job(Generic[R_co]):
 
     def __init__(
         self,
-        connection: Connection,
+        connection: Endpoint,
         root: str,
         id: str,
         signature: Signature,

@@ -6,7 +6,7 @@ import json
 from typing import TYPE_CHECKING, Any, NamedTuple, get_args
 
 from .._native import Op
-from .connection import Call, Connection, complete, in_any_session, within
+from .connection import Call, Connection, Endpoint, complete, in_any_session, within
 from .job import check_id
 from .job_info import JobCounts, JobInfo, JobState, to_job_info
 from .task import RemoteTask
@@ -54,7 +54,7 @@ class Management:
         :param newest_first: Whether to reverse the order.
         """
         query = _query(state, task, after, limit, newest_first)
-        return complete(self._jobs(self._connection.call_blocking, query, timeout))
+        return complete(self._jobs(self._endpoint.call_blocking, query, timeout))
 
     async def jobs_async(
         self,
@@ -68,51 +68,48 @@ class Management:
     ) -> list[JobInfo]:
         """Returns a page of jobs. See :meth:`jobs`."""
         query = _query(state, task, after, limit, newest_first)
-        return await self._jobs(self._connection.call_async, query, timeout)
+        return await self._jobs(self._endpoint.call_async, query, timeout)
 
     def counts(self, timeout: float | None = None) -> JobCounts:
         """Returns the number of jobs in each state. This reads the unfinished and failed jobs."""
-        return complete(self._counts(self._connection.call_blocking, timeout))
+        return complete(self._counts(self._endpoint.call_blocking, timeout))
 
     async def counts_async(self, timeout: float | None = None) -> JobCounts:
         """Returns the number of jobs in each state. See :meth:`counts`."""
-        return await self._counts(self._connection.call_async, timeout)
+        return await self._counts(self._endpoint.call_async, timeout)
 
     def pause(self, timeout: float | None = None) -> None:
         """Stops giving jobs to all workers. Running jobs continue, and new jobs are accepted."""
-        complete(self._set_paused(self._connection.call_blocking, True, timeout))
+        complete(self._set_paused(self._endpoint.call_blocking, True, timeout))
 
     async def pause_async(self, timeout: float | None = None) -> None:
         """Pauses the application. See :meth:`pause`."""
-        await self._set_paused(self._connection.call_async, True, timeout)
+        await self._set_paused(self._endpoint.call_async, True, timeout)
 
     def resume(self, timeout: float | None = None) -> None:
         """Gives jobs to workers again after :meth:`pause`."""
-        complete(self._set_paused(self._connection.call_blocking, False, timeout))
+        complete(self._set_paused(self._endpoint.call_blocking, False, timeout))
 
     async def resume_async(self, timeout: float | None = None) -> None:
         """Resumes the application. See :meth:`resume`."""
-        await self._set_paused(self._connection.call_async, False, timeout)
+        await self._set_paused(self._endpoint.call_async, False, timeout)
+
+    @property
+    def _endpoint(self) -> Endpoint:
+        return self._test_queue or self._connection
 
     async def _run(self, call: Call, timeout: float | None, verb: str, *arguments: Any) -> Any:
         return await in_any_session(within(call, timeout), Op.recipe(verb, self.root, *arguments))
 
     async def _jobs(self, call: Call, query: Query, timeout: float | None) -> list[JobInfo]:
-        if self._test_queue is not None:
-            return self._test_queue.jobs(query)
         return [to_job_info(it) for it in await self._run(call, timeout, "task_queue_jobs", *query)]
 
     async def _counts(self, call: Call, timeout: float | None) -> JobCounts:
-        if self._test_queue is not None:
-            return self._test_queue.counts()
         [description] = await self._run(call, timeout, "task_queue_job_counts")
         return JobCounts(**json.loads(description))
 
     async def _set_paused(self, call: Call, is_paused: bool, timeout: float | None) -> None:
-        if self._test_queue is not None:
-            await self._test_queue.set_paused(call, is_paused)
-        else:
-            await self._run(call, timeout, "task_queue_pause" if is_paused else "task_queue_resume")
+        await self._run(call, timeout, "task_queue_pause" if is_paused else "task_queue_resume")
 
 
 def _query(state: Any, task: object, after: str | None, limit: int, newest_first: bool) -> Query:

@@ -11,6 +11,9 @@ from typing import TYPE_CHECKING, Any, Literal, SupportsIndex
 from .. import _conversion as to
 from .._client.duration import Duration, to_milliseconds
 from .._client.table import PLAIN_TASK_OPTIONS, PlainTaskOptions
+from .._native import check_task_definition
+from .._recipes.tasks.queue import submit_options
+from .._vocabulary import InvalidArgumentError
 from .job import Job, check_id
 from .retention import keep_result_ms
 
@@ -74,11 +77,19 @@ def queue_options(task: str, options: Mapping[str, Any]) -> dict[str, Any]:
         if value is not None:
             queue_name, convert = _OPTIONS[name]
             converted[queue_name] = convert(f"task {task}: {name}", value)
-    if "limit_key" in converted and not converted.keys() & {"max_running", "max_starts"}:
-        raise ValueError(f"task {task}: limit_key needs max_running or max_starts")
-    if ("max_starts" in converted) != ("period_ms" in converted):
-        raise ValueError(f"task {task}: max_starts and period must be set together")
+    if early := {name: converted[name] for name in converted.keys() & _CHECKED_EARLY}:
+        if callable(function := early.get("limit_key")):
+            early["limit_key"] = repr(function)
+        check_definition(f"task {task}", early)
     return converted
+
+
+def check_definition(subject: str, options: dict[str, Any], is_scheduled: bool = False) -> None:
+    """Raises :class:`ValueError` if the core accepts no job with these options of the queue."""
+    try:
+        check_task_definition(is_scheduled, "/", b"", *submit_options(options))
+    except InvalidArgumentError as error:
+        raise ValueError(f"{subject}: {error}") from None
 
 
 def timeout_seconds(name: str, timeout: Duration | None) -> float | None:
@@ -111,20 +122,10 @@ def _integer(minimum: int, name: str, value: object) -> int:
     return number
 
 
-def _factor(name: str, value: object) -> float:
+def _number(name: str, value: object) -> float:
     if not isinstance(value, (int, float)):
         raise TypeError(f"{name} must be a number, not {type(value).__name__}")
-    if not 1 <= value < math.inf:
-        raise ValueError(f"{name} is {value}, but must be finite and at least 1")
     return value
-
-
-def _fraction(name: str, value: object) -> float:
-    if not isinstance(value, (int, float)):
-        raise TypeError(f"{name} must be a number, not {type(value).__name__}")
-    if not 0 <= value <= 1:
-        raise ValueError(f"{name} is {value}, but must be between 0 and 1")
-    return float(value)
 
 
 def _flag(name: str, value: object) -> bool:
@@ -133,10 +134,9 @@ def _flag(name: str, value: object) -> bool:
     return value
 
 
-def _lifetime(name: str, value: object) -> object:
-    if value not in ("started", "finished", "deleted"):
-        raise ValueError(f"{name} is {value!r}, but must be 'started', 'finished' or 'deleted'")
-    return value
+def _word(_name: str, value: object) -> str:
+    """Returns a string for the core to check. It would take an empty one for the default."""
+    return value if isinstance(value, str) and value else repr(value)
 
 
 def _jobs(name: str, value: object) -> list[Job[Any] | str]:
@@ -169,11 +169,17 @@ def _key(name: str, value: Any) -> object:
     return value
 
 
+# The options of the queue that are checked where they are given. `submit` checks the others.
+_CHECKED_EARLY = {
+    *("backoff_factor", "backoff_jitter", "key_until"),
+    *("limit_key", "max_running", "max_starts", "period_ms"),
+}
+
 # The function that checks and converts each type. The native module checks any other type.
 _CONVERTERS: dict[str, Callable[[str, Any], object]] = {
     "count": partial(_integer, 1),
     "int": partial(_integer, -(2**31)),
-    "float": _factor,
+    "float": _number,
     "Duration": to_milliseconds,
     "list[str]": to.words,
 }
@@ -184,9 +190,9 @@ _OPTIONS: dict[str, tuple[str, Callable[[str, Any], object]]] = {
     "time_limit": ("start_to_close_ms", to_milliseconds),
     "not_before": ("not_before_ms", _instant),
     "key": ("key", _key),
-    "key_until": ("key_until", _lifetime),
+    "key_until": ("key_until", _word),
     "replace": ("replace", _flag),
-    "backoff_jitter": ("backoff_jitter", _fraction),
+    "backoff_jitter": ("backoff_jitter", _number),
     "after": ("after", _jobs),
     "on_failure": ("on_failure", _task_name),
     "limit_key": ("limit_key", _key),

@@ -8,7 +8,7 @@ from datetime import tzinfo
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar
 
 from .._client.duration import Duration, to_milliseconds
-from .._native import Op, check_metadata
+from .._native import Op, check_metadata, job_key
 from .._recipes.tasks.queue import submit_options
 from .._vocabulary import MissedTimes
 from .connection import Call, complete, within
@@ -16,7 +16,7 @@ from .job import Job
 from .json_form.output import Output
 from .json_form.signature import Signature
 from .json_form.values import dump
-from .options import TaskOptions, queue_options, timeout_seconds, zone_name
+from .options import TaskOptions, check_definition, queue_options, timeout_seconds, zone_name
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -78,11 +78,11 @@ class RemoteTask(Generic[P, R]):
         signature or JSON. A lost response never causes a duplicate job. If the arguments contain
         the :attr:`Job.output` of other jobs, the job waits for those.
         """
-        return complete(self._submit(self._app._connection.call_blocking, args, kwargs))
+        return complete(self._submit(self._app._endpoint.call_blocking, args, kwargs))
 
     async def submit_async(self, /, *args: P.args, **kwargs: P.kwargs) -> Job[R]:
         """Submits a call like :meth:`submit`, without blocking the event loop."""
-        return await self._submit(self._app._connection.call_async, args, kwargs)
+        return await self._submit(self._app._endpoint.call_async, args, kwargs)
 
     def submit_many(self, calls: Iterable[tuple[Any, ...]]) -> list[Job[R]]:
         """Submits one job for each tuple of arguments, in batches, and returns the jobs in order.
@@ -90,11 +90,11 @@ class RemoteTask(Generic[P, R]):
         All arguments are checked before anything is sent. If sending fails, some of the jobs may
         exist. Set ``key`` to a function to make the call safe to repeat.
         """
-        return complete(self._submit_many(self._app._connection.call_blocking, calls))
+        return complete(self._submit_many(self._app._endpoint.call_blocking, calls))
 
     async def submit_many_async(self, calls: Iterable[tuple[Any, ...]]) -> list[Job[R]]:
         """Submits jobs like :meth:`submit_many`, without blocking the event loop."""
-        return await self._submit_many(self._app._connection.call_async, calls)
+        return await self._submit_many(self._app._endpoint.call_async, calls)
 
     def job(self, id: str) -> Job[R]:
         """Returns the job with this ID. Its result is converted to this task's return type.
@@ -127,8 +127,7 @@ class RemoteTask(Generic[P, R]):
                     raise ValueError(f"task {self.name}: the {name} function returned {key!r}")
                 options[name] = str(key)
         if options.get("key"):
-            # All tasks of a queue share its keys, but may use the same value, such as an order ID.
-            options["key"] = f"{self.name}:{options['key']}"
+            options["key"] = job_key(self.name, options["key"])
         return payload, options
 
     def _prepare_job(
@@ -144,9 +143,9 @@ class RemoteTask(Generic[P, R]):
     def _check_origin(self, jobs: Iterable[Job[Any]]) -> None:
         """Rejects a job of another queue, whose ID would name an unrelated job in this one."""
         app = self._app
-        own = None if app._test_queue else (Job, app._connection, app.root)
+        own = (app._endpoint, app.root)
         for job in jobs:
-            if (type(job), job._connection, job._root) != own and job._origin != app._origin:
+            if (job._connection, job._root) != own and job._origin != app._origin:
                 raise ValueError(
                     f"task {self.name}: job {job.id} in {job._root} belongs to another App's "
                     f"queue; a job can only depend on jobs in {app.root} on the same servers"
@@ -186,16 +185,7 @@ class RemoteTask(Generic[P, R]):
             payload, options = self._prepare_job(args, {})
             payloads.append(payload)
             each.append(options)
-        if not each:
-            return []
-        if not each[0].get("replace"):
-            return await self._send_many(call, payloads, each)
-        # A batch cannot have two payloads for a key. Separate submits would keep the last one.
-        keys = [options.get("key") for options in each]
-        last = {key: at for at, key in enumerate(keys)}
-        payloads, each = [payloads[at] for at in last.values()], [each[at] for at in last.values()]
-        jobs = dict(zip(last, await self._send_many(call, payloads, each), strict=True))
-        return [jobs[key] for key in keys]
+        return await self._send_many(call, payloads, each) if each else []
 
     async def _send_many(
         self, call: Call, payloads: list[bytes], each: list[dict[str, Any]]
@@ -203,15 +193,16 @@ class RemoteTask(Generic[P, R]):
         has_inputs = any("inputs" in options for options in each)
         if has_inputs or "after" in each[0]:
             await self._link(call, each)
-        if (queue := self._app._test_queue) is not None:
-            return await queue.submit(call, self, list(zip(payloads, each, strict=True)))
-        inputs = [_encode_inputs(options.pop("inputs", {})) for options in each if has_inputs]
+        outputs = [options.pop("inputs", {}) for options in each]
+        inputs = [_encode_inputs(it) for it in outputs if has_inputs]
         keys = [key for options in each if (key := options.pop("key", None))]
         limit_keys = [options["limit_key"] for options in each if "limit_key" in options]
         has_hooks = bool(self._app._hooks.on_submit)
         metadata = [dump(options["metadata"]).decode() for options in each if has_hooks]
-        arguments = (payloads, keys, metadata, limit_keys, inputs, *submit_options(each[0]))
+        arguments = (payloads, keys, metadata, limit_keys, inputs, False, *submit_options(each[0]))
         op = Op.recipe("task_queue_submit_each", self._app.root, *arguments)
+        if (queue := self._app._test_queue) is not None:
+            return await queue.submit(call, op, self, outputs)
         return [self._own_job(id) for id in await call(op, self._submit_timeout)]
 
     def __repr__(self) -> str:
@@ -282,8 +273,9 @@ class DefinedTask(RemoteTask[P, R]):
         if name in self._app._schedules:
             raise ValueError(f"schedule {name} is already declared; give this one another name")
         payload, options = self._prepare(tuple(args), kwargs or {})
-        if "inputs" in options or options.get("after"):
-            raise ValueError(f"schedule {name}: its jobs cannot depend on another job")
+        jobs = [*options.get("after", ()), *(it._job for it in options.get("inputs", {}).values())]
+        after = [it.id if isinstance(it, Job) else it for it in jobs]
+        check_definition(f"schedule {name}", {"after": after}, is_scheduled=True)
         # These options apply to a single submission.
         omitted = ("name", "key", "key_until", "replace", "delay_ms", "not_before_ms")
         self._app._schedules[name] = {

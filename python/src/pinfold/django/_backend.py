@@ -121,9 +121,9 @@ class Backend(BaseTaskBackend):
             metadata={**defined._options.get("metadata", {}), **metadata_of(result)},
         )
         payload, options = configured._prepare_job(tuple(result.args), result.kwargs)
-        call = self.app._connection.call_blocking
 
         def store() -> None:
+            call = self.app._endpoint.call_blocking
             complete(configured._send(call, payload, {**options, "key": result.id}))
             update(result, enqueued_at=timezone.now())
             task_enqueued.send(type(self), task_result=result)
@@ -140,11 +140,8 @@ class Backend(BaseTaskBackend):
         return from_job(_import_task(job["name"]), self.alias, job, data)
 
     def _find(self, key: str) -> tuple[dict[str, Any], bytes] | None:
-        if (queue := self.app._test_queue) is not None:
-            job = queue.find_by_key(key)
-            return None if job is None else job.describe()
         op = Op.recipe("task_queue_find", self.app.root, key)
-        found = complete(self.app._connection.call_blocking(op, None))
+        found = complete(self.app._endpoint.call_blocking(op, None))
         return None if found is None else (json.loads(found[0]), found[1])
 
 

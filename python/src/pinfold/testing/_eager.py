@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
@@ -13,7 +14,6 @@ from typing import Any
 from .._app import attempt
 from .._app.app import App
 from .._app.attempt import RunningTask
-from .._app.connection import Call
 from .._app.event_loop import (
     LoopThread,
     RunCoroutine,
@@ -22,20 +22,17 @@ from .._app.event_loop import (
     run_in_this_thread,
 )
 from .._app.hooks import using_variables
-from .._app.json_form.unset import dump_marked
 from .._app.task import AsyncTask, DefinedTask
 from .._dispatcher import logger
-from .._recipes.tasks.failure import Forward, ending_of, log_failure
-from ._job import StoredJob, now_ms
-from ._queue import RecordingQueue
-
-_DEFAULT_ATTEMPTS = 3
-_MAX_ATTEMPTS = 100
-"""The attempt after which a job stays waiting, so that endless retries cannot hang a test."""
+from .._native import MemoryQueue, Op
+from .._recipes.tasks.failure import ending_of, log_failure
+from ._queue import RecordingQueue, now_ms
 
 
 class EagerQueue(RecordingQueue):
     """Runs the jobs of an application as they are submitted."""
+
+    _is_eager = True
 
     def __init__(self, app: App) -> None:
         super().__init__(app)
@@ -67,36 +64,39 @@ class EagerQueue(RecordingQueue):
             run_in_this_thread(self._idle_loop, self._idle_loop.shutdown_asyncgens())
         self._idle_loop.close()
 
-    async def _process(self, call: Call, job: StoredJob) -> None:
-        if (task := self.app._tasks.get(job.name)) is None:
-            job.waits_for = f"the application has no task named {job.name}"
+    async def _run(self, caller: MemoryQueue, id: str, name: str, may_suspend: bool) -> None:
+        if (task := self.app._tasks.get(name)) is None:
+            caller.skip(id, f"the application has no task named {name}")
             return
-        may_suspend = call != self.app._connection.call_blocking
-        options = job.options
-        payload = dump_marked(job.fill_in()) if job.inputs else job.payload
-        limit = options.get("max_attempts", _DEFAULT_ATTEMPTS)
-        details = dict(options.get("metadata", {})), limit, job.submitted_ms
-        while job.state == "waiting" and job.attempt <= _MAX_ATTEMPTS:
-            running = RunningTask(job.id, job.name, job.attempt, job.attempt, job.report, *details)
-            job.state, job.running, job.waits_for = "assigned", running, "it is still running"
-            job.started_ms = now_ms()
-            try:
-                with using_variables(self._variables):
-                    job.result = await self._attempt(task, running, payload, may_suspend)
-            except (Exception, SystemExit, asyncio.CancelledError) as error:
-                if running._is_cancelled:
-                    return
-                # This cancellation is meant for the caller.
-                if may_suspend and isinstance(error, asyncio.CancelledError):
-                    raise
-                if isinstance(error, Forward):
-                    _forward(job, self._jobs.get(error.task), error.task)
-                    return
-                if not _prepare_retry(job, running, error):
-                    return
-            else:
-                job.state = "dead" if running._is_cancelled else "done"
-        job.waits_for = f"eager mode makes at most {_MAX_ATTEMPTS} attempts"
+        if (started := caller.start(now_ms(), id)) is None:
+            return
+        details, payload = json.loads(started[0]), started[1]
+        token = details["token"]
+
+        def report(verb: str, *arguments: object) -> None:
+            caller.call(now_ms(), Op.recipe(verb, 0, id, *arguments))
+
+        running = self._running[id] = RunningTask(
+            id, name, send=lambda data: report("worker_progress", data, token), **details
+        )
+        try:
+            with using_variables(self._variables):
+                result = await self._attempt(task, running, payload, may_suspend)
+        except (Exception, SystemExit, asyncio.CancelledError) as error:
+            if running._is_cancelled:
+                return
+            # This cancellation is meant for the caller.
+            if may_suspend and isinstance(error, asyncio.CancelledError):
+                raise
+            log_failure(logger, error, running.attempt, id, "in eager mode")
+            if (ending := ending_of(error))["type"] == "failed":
+                self.errors[id] = error
+            verb, arguments = "worker_settle", [token, *ending.values()]
+        else:
+            verb, arguments = "worker_complete", [result, token]
+        if self._running.get(id) is running:
+            del self._running[id]
+        report(verb, *arguments)
 
     async def _attempt(
         self, task: DefinedTask[..., Any], running: RunningTask, payload: bytes, may_suspend: bool
@@ -132,39 +132,6 @@ class EagerQueue(RecordingQueue):
         else:
             with LoopThread(None) as loop:
                 yield partial(run_in_other_thread, loop)
-
-
-def _forward(job: StoredJob, target: StoredJob | None, id: str) -> None:
-    """Makes a job wait for the job whose output its handler has returned."""
-    unfinished, todo = set(), [target] if target else []
-    while todo:
-        if (each := todo.pop()) not in unfinished and each.state != "done":
-            unfinished.add(each)
-            todo += each.awaited
-    if target and job not in unfinished:
-        job.state, job.forward = "waiting", target
-        target.dependents.append(job)
-        return
-    job.state, job.cause = "dead", "failed"
-    job.reason = f"input {id} does not exist or has expired"
-    if target:
-        job.reason = f"the returned output of {id} would close a cycle"
-
-
-def _prepare_retry(job: StoredJob, running: RunningTask, error: BaseException) -> bool:
-    """Records a failed attempt, and returns whether another one follows."""
-    log_failure(logger, error, running.attempt, job.id, "in eager mode")
-    ending = ending_of(error)
-    if ending["type"] != "failed":
-        job.state, job.waits_for = "waiting", "its handler gave it back"
-        return False
-    job.cause, job.error = "failed", error
-    job.reason, job.trace = str(ending["reason"]), str(ending["trace"])
-    if running.is_last_attempt or not ending["retryable"]:
-        job.state = "dead"
-        return False
-    job.state, job.attempt = "waiting", job.attempt + 1
-    return True
 
 
 def _changes(before: Context, after: Context) -> dict[ContextVar[Any], Any]:

@@ -77,7 +77,7 @@ static TASK_QUEUE: &[Operation] = &[
     Operation {
         name: "task_queue_submit_each",
         doc: "Submits tasks like `task_queue_submit_many_keyed`, with options for each task.",
-        args: &with_options::<6, { 6 + SUBMIT_OPTIONS.len() }>([
+        args: &with_options::<7, { 7 + SUBMIT_OPTIONS.len() }>([
             ROOT,
             arg("payloads", Kind::BytesList, "The payloads of the tasks."),
             arg("keys", Kind::TextList, "One idempotency key for each payload, or none at all."),
@@ -91,6 +91,12 @@ static TASK_QUEUE: &[Operation] = &[
                 "each_inputs",
                 Kind::TextList,
                 "For each payload, a JSON object from JSON pointers to task IDs, or none at all.",
+            ),
+            arg(
+                "keeps_first",
+                Kind::Bool,
+                "Whether the first of several payloads with one key counts. Otherwise they must be \
+                 equal. With `replace`, the last one counts in either case.",
             ),
         ]),
         result: "paths",

@@ -2,7 +2,7 @@
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
-use pinfold_recipes::inspect::{JobFilter, JobReader, JobView};
+use pinfold_recipes::inspect::{JobCounts, JobFilter, JobReader, JobView};
 use pinfold_recipes::{TaskProgress, TaskQueue};
 use serde_json::json;
 
@@ -26,21 +26,26 @@ pub(super) async fn run(
             Ok(found.map_or(Value::Null, |job| Value::Record(record(job))))
         }
         "jobs" => {
-            let (state, after) = (call.text("state"), call.text("after"));
-            let filter = JobFilter {
-                state: (!state.is_empty()).then(|| state.parse()).transpose()?,
-                names: call.strings("names"),
-                after: (!after.is_empty()).then(|| task_id(&after)).transpose()?,
-                is_descending: call.boolean("newest_first"),
-                limit: call.u32("limit"),
-            };
-            Ok(Value::Records(reader.jobs(&filter).await?.into_iter().map(record).collect()))
+            let jobs = reader.jobs(&filter(&mut call)?).await?;
+            Ok(Value::Records(jobs.into_iter().map(record).collect()))
         }
-        _ => {
-            let description = json!(reader.counts().await?).to_string();
-            Ok(Value::Record(Record::new([("description", Field::Text(description))])))
-        }
+        _ => Ok(counts(&reader.counts().await?)),
     }
+}
+
+pub(in crate::recipe) fn filter(call: &mut RecipeCall) -> Result<JobFilter, Error> {
+    let (state, after) = (call.text("state"), call.text("after"));
+    Ok(JobFilter {
+        state: (!state.is_empty()).then(|| state.parse()).transpose()?,
+        names: call.strings("names"),
+        after: (!after.is_empty()).then(|| task_id(&after)).transpose()?,
+        is_descending: call.boolean("newest_first"),
+        limit: call.u32("limit"),
+    })
+}
+
+pub(in crate::recipe) fn counts(counts: &JobCounts) -> Value {
+    Value::Record(Record::new([("description", Field::Text(json!(counts).to_string()))]))
 }
 
 /// Waits for a report other than the one that the caller has seen. An App's stream of progress is a
@@ -59,7 +64,7 @@ async fn next_progress(queue: &TaskQueue, mut call: RecipeCall) -> Result<Value,
     Ok(Value::Null)
 }
 
-fn record(job: JobView) -> Record {
+pub(in crate::recipe) fn record(job: JobView) -> Record {
     let description = Field::Text(json!(job).to_string());
     Record::new([
         ("description", description),

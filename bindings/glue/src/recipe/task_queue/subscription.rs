@@ -98,7 +98,7 @@ fn result_event(done: TaskResult) -> RecipeEvent {
     RecipeEvent { attempt, worker, payload, reason, ..RecipeEvent::task(kind, task) }
 }
 
-pub(super) fn progress_event(progress: TaskProgress) -> RecipeEvent {
+pub(in crate::recipe) fn progress_event(progress: TaskProgress) -> RecipeEvent {
     let TaskProgress { task, attempt, worker, data, .. } = progress;
     let kind = RecipeEventKind::TaskProgress;
     RecipeEvent { attempt, worker, payload: data, ..RecipeEvent::task(kind, task) }

@@ -1,0 +1,202 @@
+// Connects an App to the core's queue in memory, which replaces the servers during a test.
+
+import { randomUUID } from "node:crypto";
+import { lost, PinfoldError } from "../error";
+import { cancelled } from "../inbox";
+import { type NativeError, type NativeMemoryQueue, type NativeValue, native } from "../native";
+import { readValue } from "../reader";
+import type { App } from "./app";
+import { runAttempt } from "./attempt";
+import type { Endpoint } from "./connection";
+import { checkId, Job } from "./job";
+import type { CallOptions, JobOptions } from "./options";
+import { putAt } from "./output";
+import type { Conversions } from "./serializer";
+import { batchArguments, type Call } from "./task";
+import { revive } from "./values";
+
+/** One job that an App has submitted during a test. */
+export interface SubmittedJob {
+  /** The ID of the job, which `App.job` accepts during the test. */
+  readonly id: string;
+  /** The name of the task. */
+  readonly name: string;
+  /** The arguments, as the handler would receive them. An unfinished output stays as it is. */
+  readonly args: readonly unknown[];
+  /** The metadata, including what the `onSubmit` hooks have added. */
+  readonly metadata: Readonly<Record<string, string>>;
+  /** The options of the task's definition and of `Task.options`, such as `delayMs`. */
+  readonly options: Readonly<JobOptions<never>>;
+}
+
+/** The calls of one submission, and the user's own options. */
+interface Batch {
+  readonly calls: readonly Call[];
+  readonly given: Pick<CallOptions, "signal">;
+  readonly conversions: Conversions;
+}
+
+/** What the core asks a caller to do or to note. `Step` in the core describes the fields. */
+type Step =
+  | Stored
+  | Dead
+  | { step: "ready"; task: string; name: string }
+  | { step: "submitted"; tasks: string[] };
+
+interface Stored {
+  step: "stored";
+  task: string;
+  name: string;
+  call: number | null;
+  metadata: Record<string, string>;
+  pending: string[];
+}
+
+interface Dead {
+  step: "dead";
+  task: string;
+  name: string;
+  cause: string;
+  reason: string;
+  trace: string;
+  input: string | null;
+}
+
+/** @internal Keeps the jobs of an App. An eager queue also runs each job inside `submit`. */
+export class TestQueue implements Endpoint {
+  readonly root: string;
+  readonly submitted: SubmittedJob[] = [];
+  readonly #app: App;
+  readonly #native: NativeMemoryQueue;
+  readonly #identity = randomUUID();
+  readonly #records = new Map<string, SubmittedJob>();
+  readonly #running = new Map<string, AbortController>();
+
+  constructor(app: App, isEager: boolean) {
+    this.root = app.root;
+    this.#app = app;
+    this.#native = new native.NativeMemoryQueue(app.root, isEager);
+  }
+
+  identify(): string {
+    return this.#identity;
+  }
+
+  /** Runs an operation, and the jobs that it makes ready. */
+  async request<Value>(
+    operation: string,
+    args: readonly unknown[],
+    decode: (value: NativeValue) => Value,
+  ): Promise<Value> {
+    const caller = this.#native.forCaller();
+    const reply = call(caller, operation, [this.root, ...args]);
+    await this.#takeSteps(caller);
+    return decode(reply);
+  }
+
+  /** Submits a batch, and runs the jobs that it makes ready. */
+  async submit<Result>(batch: Batch): Promise<Job<Result>[]> {
+    const { calls, given, conversions } = batch;
+    if (given.signal?.aborted) throw cancelled(given.signal, "aborted before it was submitted");
+    const caller = this.#native.forCaller();
+    call(caller, "task_queue_submit_each", batchArguments(this.root, calls));
+    const ids = await this.#takeSteps(caller, batch);
+    return ids.map((id) => new Job(this, id, conversions));
+  }
+
+  /** Returns a job of this test, which must have one of `names` if they are given. */
+  job<Result>(id: string, conversions: Conversions, names?: readonly string[]): Job<Result> {
+    const [, name] = call(this.#native, "task_queue_name_of", [this.root, checkId(id)]);
+    if (name === null) {
+      throw new PinfoldError("NO_NODE", `job ${id} was not submitted during this test`);
+    }
+    if (names && !names.includes(name as string)) {
+      const task = JSON.stringify(names[0]);
+      throw new PinfoldError("NO_NODE", `job ${id} is not a job of task ${task}`);
+    }
+    return new Job(this, id, conversions);
+  }
+
+  /** Takes the steps that follow from a call, and resolves to the IDs that it has submitted. */
+  async #takeSteps(caller: NativeMemoryQueue, batch?: Batch): Promise<string[]> {
+    for (let ids: string[] = []; ; ) {
+      const [, description, payload] = unwrap(caller.nextStep(Date.now()));
+      if (description === null) return ids;
+      const step: Step = JSON.parse(description as string);
+      if (step.step === "stored") this.#record(step, String(payload), batch);
+      else if (step.step === "dead") this.#onDead(step);
+      else if (step.step === "submitted") ids = step.tasks;
+      // Eager jobs may share the caller's transaction, so they must not overlap.
+      else await this.#run(caller, step.task, step.name);
+    }
+  }
+
+  /** Lists a job that has been stored, in place of the one that it has replaced. */
+  #record(step: Stored, payload: string, batch: Batch | undefined): void {
+    const { task: id, name, metadata } = step;
+    const own = step.call === null ? undefined : batch;
+    const pending = new Set(step.pending);
+    let data: unknown = JSON.parse(payload);
+    for (const { pointer, job } of own?.calls[step.call ?? 0]?.inputs ?? []) {
+      if (pending.has(job.id)) putAt(data, pointer, job.output);
+    }
+    try {
+      if (own) data = revive(data, own.conversions);
+    } catch {
+      // An argument cannot be decoded. That fails the job, not its submission.
+    }
+    const { args } = data as { args: unknown[] };
+    const record = { id, name, args, metadata, options: { ...(own?.given as object) } };
+    const replaced = this.#records.get(id);
+    const at = replaced ? this.submitted.indexOf(replaced) : -1;
+    if (at >= 0) this.submitted.splice(at, 1);
+    this.#records.set(id, record);
+    this.submitted.push(record);
+  }
+
+  #onDead({ task: id, name, cause, reason, trace, input }: Dead): void {
+    this.#running.get(id)?.abort(lost(reason));
+    if (cause === "cancelled" || input !== null) return;
+    // A test that never reads the result would otherwise not show why nothing has happened.
+    console.error(`pinfold: job ${id} (${name}) failed in eager mode: ${trace || reason}`);
+  }
+
+  /** Runs one attempt of a job. */
+  async #run(caller: NativeMemoryQueue, id: string, name: string): Promise<void> {
+    const { definitions, hooks } = this.#app.manifest({ mayBeEmpty: true });
+    const definition = definitions.find((one) => one.name === name);
+    if (!definition) {
+      unwrap(caller.skip(id, `the App has no task named ${JSON.stringify(name)}`));
+      return;
+    }
+    const [, description, payload] = unwrap(caller.start(Date.now(), id));
+    if (description === null) return;
+    const details = JSON.parse(description as string);
+    const { attempt, metadata = {}, max_attempts: maxAttempts } = details;
+    const [token, source] = [BigInt(details.token), new AbortController()];
+    const report = (operation: string, ...args: unknown[]): void =>
+      void call(caller, operation, [0, id, ...args]);
+    const publish = (progress: Buffer): void => report("worker_progress", progress, token);
+    const submittedAtMs = details.submitted_at_ms;
+    const context = { id, name, attempt, token, source, metadata, maxAttempts, submittedAtMs };
+    this.#running.set(id, source);
+    const outcome = await runAttempt(definition, hooks, String(payload), context, publish);
+    if (this.#running.get(id) === source) this.#running.delete(id);
+    if (outcome.type === "done") {
+      report("worker_complete", Buffer.from(outcome.result), token);
+    } else {
+      const { type, reason, trace, retryable, delay_ms, declined } = outcome;
+      report("worker_settle", token, type, reason, trace, retryable, delay_ms, declined);
+    }
+  }
+}
+
+/** Applies an operation at the time that the test sees, which may have replaced the clock. */
+function call(queue: NativeMemoryQueue, operation: string, args: unknown[]): NativeValue {
+  return unwrap(queue.call(Date.now(), operation, args));
+}
+
+function unwrap(reply: Buffer | NativeError): NativeValue {
+  if (Array.isArray(reply)) throw PinfoldError.fromNative(reply);
+  return readValue(reply);
+}
