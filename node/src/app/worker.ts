@@ -1,10 +1,9 @@
 // Runs the tasks of an App inside the calling process.
 
-import { performance } from "node:perf_hooks";
 import * as argument from "../argument";
 import type { Client } from "../client";
 import { runUntilSignal } from "../host/signals";
-import { EndingError, GiveBackError } from "../recipes/tasks/failure";
+import { EndingError } from "../recipes/tasks/failure";
 import { type AttemptFunction, Worker } from "../recipes/tasks/worker";
 import { runAttempt } from "./attempt";
 import type { Definition } from "./definition";
@@ -19,9 +18,6 @@ export interface Manifest {
   readonly definitions: readonly Definition[];
   readonly hooks: Hooks;
 }
-
-/** How long a retry waits for the handler of an earlier attempt, which cannot be killed. */
-const RETURN_TIMEOUT_MS = 8_000;
 
 type Options = { readonly id: string | undefined; readonly capacity: number };
 type Started = { readonly worker: Worker; readonly ended: Promise<void> };
@@ -71,31 +67,14 @@ function register(
   ]);
 }
 
-/** A running attempt. If its job has been assigned again, `deadline` ends the wait for it. */
-type Running = { deadline?: number };
-
-/** Returns whether `earlier` still has time to return. A job that hangs must be retried too. */
-function mustWait(id: string, earlier: Running | undefined): boolean {
-  if (!earlier) return false;
-  earlier.deadline ??= performance.now() + RETURN_TIMEOUT_MS;
-  if (performance.now() < earlier.deadline) return true;
-  console.error(`pinfold: job ${id} starts again, although its stopped handler has not returned`);
-  return false;
-}
-
 function asFunction(definition: Definition, hooks: Hooks): AttemptFunction {
-  const running = new Map<string, Running>();
   return (source) => {
     const { task: id, item: name, attempt, token, payload } = source.event;
-    if (mustWait(id, running.get(id))) throw new GiveBackError();
-    const own: Running = {};
-    running.set(id, own);
     const [entries, maxAttempts, submittedAtMs] = source.details;
     const metadata = entries.length === 0 ? {} : Object.fromEntries(entries);
     const context = { id, name, attempt, token, source, metadata, maxAttempts, submittedAtMs };
     const publish = (progress: Buffer): void => void source.progress(progress);
     return runAttempt(definition, hooks, payload.toString(), context, publish).then((outcome) => {
-      if (running.get(id) === own) running.delete(id);
       if (outcome.type === "done") return outcome.result;
       throw new EndingError(outcome);
     });

@@ -56,12 +56,10 @@ test("an outage uses no attempt, and does not stop a last attempt", async (t) =>
 test("a retry waits for the handler that timed out, but not forever", async (t) => {
   const app = new App(`/overlap-${process.pid}`, { hosts });
   t.after(() => app.close({ graceMs: 0 }));
-  const logged = t.mock.method(console, "error", () => {});
   const handler = async (hangs) => {
     const { attempt, signal } = currentTask();
     if (attempt > 1) return hasReturned;
     await once(signal, "abort");
-    if (hangs) t.mock.method(performance, "now", () => Date.now() * 100);
     await (hangs ? once(t.signal, "abort") : sleep(500));
     hasReturned = true;
   };
@@ -72,7 +70,6 @@ test("a retry waits for the handler that timed out, but not forever", async (t) 
     hasReturned = false;
     assert.equal(await (await task.submit(hangs)).result(), !hangs);
   }
-  assert.match(logged.mock.calls.at(-1).arguments[0], /stopped handler has not returned/);
 });
 
 const dir = project({

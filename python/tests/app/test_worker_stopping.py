@@ -11,7 +11,6 @@ import time
 import pytest
 
 import pinfold
-from pinfold._app import local_worker
 
 PATIENCE = 60.0
 READ_AND_DELETE = 1 + 8
@@ -114,11 +113,8 @@ def test_outage_uses_no_attempt_and_does_not_stop_a_last_attempt() -> None:
 
 
 @pytest.mark.parametrize("hangs", [False, True])
-def test_retry_waits_for_the_handler_that_timed_out(
-    hosts: str, monkeypatch: pytest.MonkeyPatch, hangs: bool
-) -> None:
+def test_retry_waits_for_the_handler_that_timed_out(hosts: str, hangs: bool) -> None:
     app, released, returned = pinfold.App("/overlap", hosts), threading.Event(), []
-    monkeypatch.setattr(local_worker, "SHUTDOWN_GRACE_SECONDS", 0.1 if hangs else PATIENCE)
 
     @app.task(time_limit=0.3, initial_backoff=0)
     def export() -> list[int]:

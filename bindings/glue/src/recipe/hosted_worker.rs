@@ -203,6 +203,13 @@ impl HostedWorker {
         is_started: bool,
         pipeline: &mut Pipeline,
     ) -> Option<RecipeEvent> {
+        if is_started
+            && matches!(self.kind, WorkerKind::App(_))
+            && self.host.must_wait(&assignment.task)
+        {
+            self.retract(assignment.token);
+            return None;
+        }
         // If the worker has lost the task, `admit` refuses its event.
         let assignment = self.host.resolved(&assignment).unwrap_or(assignment);
         let Assignment { task, payload, attempt, token, name } = assignment;

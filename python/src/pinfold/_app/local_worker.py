@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from contextvars import copy_context
 from functools import partial
 from typing import TYPE_CHECKING, Any
-from weakref import WeakKeyDictionary
 
 from .. import _conversion as to
 from .._client.limit import seconds
-from .._dispatcher import logger
 from .._native import Op
 from .._recipes.tasks.failure import GiveBack
 from .._recipes.tasks.shutdown import SHUTDOWN_GRACE_SECONDS
@@ -146,8 +143,6 @@ class _Runner(Worker):
         super().__init__(client, app.root, capacity=capacity, abilities=tuple(abilities))
         self._app, self._run_coroutine = app, run_coroutine
         self._running: dict[Assignment, RunningTask] = {}
-        # For a running attempt whose job has been assigned again, the end of the wait for it.
-        self._deadlines: WeakKeyDictionary[RunningTask, float] = WeakKeyDictionary()
         for name, task in app._tasks.items():
             self.task(name=name)(partial(self._attempt, task))
 
@@ -168,7 +163,7 @@ class _Runner(Worker):
 
     def _attempt(self, task: DefinedTask[..., Any], it: Assignment) -> bytes:
         details = self._client._native.task_details(self._recipe, it.task, it.token)
-        if details is None or self._must_wait(it.task):
+        if details is None:
             raise GiveBack
         send = partial(self._progress, it)
         running = RunningTask(it.task, it.name, it.attempt, it.token, send, *details)
@@ -182,20 +177,6 @@ class _Runner(Worker):
             return result
         finally:
             del self._running[it]
-
-    def _must_wait(self, job: str) -> bool:
-        """Returns whether an earlier attempt of ``job`` still has time to return.
-
-        Its handler cannot be killed. The wait is limited, so that a job that hangs is retried.
-        """
-        earlier = [each for each in self._running.copy().values() if each.id == job]
-        if not earlier:
-            return False
-        now = time.monotonic()
-        if now < self._deadlines.setdefault(earlier[-1], now + SHUTDOWN_GRACE_SECONDS):
-            return True
-        logger.warning("job %s starts again, although its stopped handler has not returned", job)
-        return False
 
     def _progress(self, it: Assignment, data: bytes) -> None:
         """Reports progress without blocking an event loop. The core coalesces the reports."""

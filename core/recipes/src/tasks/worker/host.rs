@@ -27,6 +27,9 @@ use crate::tasks::worker::held_tasks::HeldTasks;
 use crate::tasks::worker::settler::Request;
 use crate::tasks::worker::table::TaskTable;
 
+/// How long an attempt waits for the handler of an earlier one. A task that hangs must be retried.
+const RETURN_TIMEOUT: Duration = Duration::from_secs(8);
+
 /// A host's handle to the tasks of a worker. It does not keep the worker running.
 #[derive(Debug)]
 #[doc(hidden)]
@@ -94,6 +97,22 @@ impl HostHandle {
     /// Returns `None` if the worker has lost the task. The handler must not run then.
     pub fn resolved(&self, offer: &Assignment) -> Option<Assignment> {
         self.held_tasks.read(|table| table.assignment(&offer.task, offer.token))
+    }
+
+    /// Returns `true` if the handler of an earlier attempt of `task` still has time to return. A
+    /// host that cannot kill handlers then releases the task, so that the two do not overlap.
+    pub fn must_wait(&self, task: &TaskId) -> bool {
+        if !self.held_tasks.read(TaskTable::has_revoked_handlers) {
+            return false;
+        }
+        let waited = self.held_tasks.update(|table| table.await_revoked_handler(task));
+        if waited >= Some(RETURN_TIMEOUT) {
+            tracing::warn!(
+                %task,
+                "a job starts again, although its stopped handler has not returned"
+            );
+        }
+        waited.is_some_and(|waited| waited < RETURN_TIMEOUT)
     }
 
     /// Frees the slot of a task from [`HostHandle::next_offer`], because its handler has returned

@@ -36,6 +36,8 @@ pub(crate) struct Slots {
     taken: BTreeMap<AssignmentKey, Occupant>,
     /// The limit key of each revoked handler that has one.
     limit_keys: BTreeMap<AssignmentKey, String>,
+    /// For each revoked handler, the time since which a later attempt of its task has waited.
+    awaited_since: BTreeMap<AssignmentKey, Option<Instant>>,
     lingering_handlers: usize,
     /// Whether the master may have assigned more tasks than `capacity`. This is set when the worker
     /// reduces its capacity or starts to prefetch, and is never cleared.
@@ -48,6 +50,7 @@ impl Slots {
             capacity: capacity as usize,
             taken: BTreeMap::new(),
             limit_keys: BTreeMap::new(),
+            awaited_since: BTreeMap::new(),
             lingering_handlers: 0,
             may_be_exceeded: false,
         }
@@ -113,8 +116,24 @@ impl Slots {
     pub(crate) fn revoke(&mut self, key: &AssignmentKey, limit_key: Option<String>, now: Instant) {
         if let Some(occupant @ Occupant::Handler) = self.taken.get_mut(key) {
             *occupant = Occupant::RevokedHandler(now);
+            self.awaited_since.insert(key.clone(), None);
             self.limit_keys.extend(limit_key.map(|limit_key| (key.clone(), limit_key)));
         }
+    }
+
+    pub(crate) fn has_revoked_handlers(&self) -> bool {
+        !self.awaited_since.is_empty()
+    }
+
+    /// Returns how long `task` has waited for its latest revoked handler, if that is still running.
+    /// The wait begins with the first call.
+    pub(crate) fn await_revoked_handler(
+        &mut self,
+        task: &TaskId,
+        now: Instant,
+    ) -> Option<Duration> {
+        let (_, since) = self.awaited_since.iter_mut().rfind(|((_, other), _)| other == task)?;
+        Some(now.duration_since(*since.get_or_insert(now)))
     }
 
     /// Returns the limit keys of the lingering handlers.
@@ -125,6 +144,7 @@ impl Slots {
 
     pub(crate) fn free(&mut self, key: &AssignmentKey) {
         self.limit_keys.remove(key);
+        self.awaited_since.remove(key);
         if self.taken.remove(key) == Some(Occupant::LingeringHandler) {
             self.lingering_handlers -= 1;
         }

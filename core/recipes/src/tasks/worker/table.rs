@@ -14,6 +14,7 @@ mod interruption;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::Client;
@@ -200,6 +201,16 @@ impl TaskTable {
     /// Returns the limit key of each handler that is still running long after its revocation.
     pub(crate) fn lingering_keys(&self) -> impl Iterator<Item = &String> {
         self.slots.lingering_keys()
+    }
+
+    /// Returns `true` if a handler is still running although its task has been revoked.
+    pub(crate) fn has_revoked_handlers(&self) -> bool {
+        self.slots.has_revoked_handlers()
+    }
+
+    /// See [`Slots::await_revoked_handler`].
+    pub(crate) fn await_revoked_handler(&mut self, task: &TaskId) -> Option<Duration> {
+        self.slots.await_revoked_handler(task, Instant::now())
     }
 
     /// Returns a task if it is held, matches `token` and is not being settled.
