@@ -19,6 +19,7 @@ use crate::base::session::{wait_for_connection, wait_for_watch};
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::{Layout, RecordKind};
 use crate::tasks::model::task::{FoundTask, TaskState};
+use crate::tasks::record::starts::StartRecord;
 use crate::tasks::record::{Cause, DeadHead, TaskHead, TaskId};
 
 /// How many times we repeat a search that does not find the task. A search can miss a task that
@@ -127,6 +128,24 @@ impl Location {
             Location::Dead(data, stat) => (TaskState::Dead, String::new(), data, stat),
         };
         FoundTask::new(id, place, worker, data, stat)
+    }
+}
+
+impl StartRecord {
+    /// Reads a worker's start record and the version of its znode. The record is empty if the
+    /// worker has not written one. The request is sent before this function returns.
+    pub(crate) fn read(
+        client: &Client,
+        layout: &Layout,
+        worker: &str,
+    ) -> impl Future<Output = Result<(StartRecord, i32), Error>> + Send + use<> {
+        let pending = client.get(&layout.assignments(worker));
+        async move {
+            let Some((data, stat)) = none_if_missing(pending.await)? else {
+                return Ok((StartRecord::default(), 0));
+            };
+            Ok((StartRecord::decode(&data, &stat), stat.version))
+        }
     }
 }
 

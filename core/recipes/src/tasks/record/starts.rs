@@ -11,12 +11,10 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use pinfold_client::{Client, Error, Stat};
+use pinfold_client::Stat;
 use serde::{Deserialize, Serialize};
 
 use crate::base::payload::decode;
-use crate::base::znode::none_if_missing;
-use crate::tasks::layout::Layout;
 use crate::tasks::record::TaskId;
 
 /// The set of assignments that a worker has started.
@@ -45,21 +43,5 @@ impl StartRecord {
         // A record that was copied from another ensemble can name a zxid in the future.
         record.through = record.through.min(stat.mzxid);
         record
-    }
-
-    /// Reads a worker's start record and the version of its znode. The record is empty if the
-    /// worker has not written one. The request is sent before this function returns.
-    pub(crate) fn read(
-        client: &Client,
-        layout: &Layout,
-        worker: &str,
-    ) -> impl Future<Output = Result<(StartRecord, i32), Error>> + Send + use<> {
-        let pending = client.get(&layout.assignments(worker));
-        async move {
-            let Some((data, stat)) = none_if_missing(pending.await)? else {
-                return Ok((StartRecord::default(), 0));
-            };
-            Ok((StartRecord::decode(&data, &stat), stat.version))
-        }
     }
 }
