@@ -70,7 +70,8 @@ impl RecordedDigest {
 #[derive(Clone, Debug)]
 pub struct History {
     nodes: HashMap<Box<str>, Stored>,
-    /// The paths of ephemeral znodes, keyed by the ID of the owning session.
+    /// The paths of the znodes that have an owner, keyed by that field. For an ephemeral znode, it
+    /// is the ID of the session.
     ephemerals: HashMap<i64, BTreeSet<Box<str>>>,
     /// The session timeouts in milliseconds, keyed by session ID.
     pub(super) sessions: BTreeMap<i64, i32>,
@@ -79,6 +80,12 @@ pub struct History {
     pub(super) digest: Option<RecordedDigest>,
     /// The newest transaction that is known to exist.
     known_zxid: i64,
+    /// The newest transaction in the logs so far, including those that the snapshot covers.
+    logged_zxid: Option<i64>,
+    /// The transactions on both sides of the latest change of epoch in the logs.
+    epoch_change: Option<(i64, i64)>,
+    /// `true` if a transaction has skipped a version of a znode.
+    has_skipped_version: bool,
     pub(super) is_from_pinfold: bool,
 }
 
@@ -152,6 +159,9 @@ impl History {
             last_zxid: 0,
             digest: None,
             known_zxid: 0,
+            logged_zxid: None,
+            epoch_change: None,
+            has_skipped_version: false,
             is_from_pinfold: false,
         }
     }
@@ -175,10 +185,27 @@ impl History {
         }
     }
 
-    /// Returns the zxid of the newest transaction that is known to exist but has not been applied.
-    /// A snapshot that was taken during writes contains traces of such transactions.
+    /// Returns the zxid of the newest transaction that is known to exist, if the logs end before
+    /// it. A snapshot that was taken during writes contains traces of later transactions.
     pub fn missing_zxid(&self) -> Option<i64> {
-        (self.known_zxid > self.last_zxid).then_some(self.known_zxid)
+        (self.known_zxid > self.logged_zxid()).then_some(self.known_zxid)
+    }
+
+    /// Returns the zxid at which the logs end, or that of the snapshot if there are no logs.
+    pub fn logged_zxid(&self) -> i64 {
+        self.logged_zxid.unwrap_or(self.last_zxid)
+    }
+
+    /// Returns the transactions on both sides of the latest change of epoch in the logs. An epoch
+    /// can end at any zxid, so only a digest proves that no transaction is missing between them.
+    pub fn epoch_change(&self) -> Option<(i64, i64)> {
+        self.epoch_change
+    }
+
+    /// Returns the open sessions whose IDs look like the owner field of a TTL znode, which only
+    /// ZooKeeper server 255 can issue. They get new IDs, so their clients cannot resume them.
+    pub fn renumbered_sessions(&self) -> Vec<i64> {
+        self.sessions.keys().copied().filter(|id| !is_session_owner(*id)).collect()
     }
 
     pub(super) fn insert(&mut self, path: &str, node: Stored) {
@@ -187,8 +214,8 @@ impl History {
         if *path != *CONFIG {
             self.expect_zxid(node.stat.mzxid.max(node.stat.pzxid));
         }
-        if let Owner::Session(id) = Owner::decode(node.stat.ephemeral_owner) {
-            self.ephemerals.entry(id).or_default().insert(path.clone());
+        if node.stat.ephemeral_owner != 0 {
+            self.ephemerals.entry(node.stat.ephemeral_owner).or_default().insert(path.clone());
         }
         self.nodes.insert(path, node);
     }
@@ -203,18 +230,26 @@ impl History {
         let (header, body): (Header, _) =
             jute::from_bytes_prefix(transaction).map_err(|error| error.to_string())?;
         let Header { session, zxid, time_ms, kind, .. } = header;
+        self.logged_zxid = self.logged_zxid.max(Some(zxid));
         if zxid <= self.last_zxid {
             return Ok(());
         }
         let starts_epoch = zxid >> 32 > self.last_zxid >> 32 && counter_of(zxid) <= 1;
+        let gap =
+            |(from, to)| format!("the transactions between {from:#x} and {to:#x} are missing");
         if zxid != self.last_zxid + 1 && !starts_epoch {
-            let last = self.last_zxid;
-            return Err(format!("the transactions between {last:#x} and {zxid:#x} are missing"));
+            return Err(gap((self.last_zxid, zxid)));
+        }
+        if starts_epoch && self.last_zxid > 0 {
+            self.epoch_change = Some((self.last_zxid, zxid));
         }
         let txn = TxnContext { session, zxid, time_ms };
         let rest = self
             .apply_body(txn, kind, body)
             .map_err(|error| format!("transaction {zxid:#x} of type {kind}: {error}"))?;
+        if let Some(change) = self.epoch_change.filter(|_| self.has_skipped_version) {
+            return Err(gap(change));
+        }
         self.last_zxid = zxid;
         if let Ok((version, digest)) = jute::from_bytes::<(i32, i64)>(rest) {
             self.digest = RecordedDigest::new(zxid, version, digest, false);
@@ -262,6 +297,11 @@ impl History {
                 if let Some(node) = self.nodes.get_mut(set.path) {
                     node.data = set.data.map(Arc::from);
                     let stat = &mut node.stat;
+                    // The snapshot may have a later znode with the same path.
+                    self.has_skipped_version |= self.epoch_change.is_some()
+                        && set.path != CONFIG
+                        && stat.czxid < txn.zxid
+                        && set.version > stat.version.max(0).saturating_add(1);
                     (stat.version, stat.mzxid, stat.mtime) = (set.version, txn.zxid, txn.time_ms);
                 }
                 rest
@@ -397,6 +437,15 @@ impl History {
     }
 
     fn adopt_with(self, allows_fuzzy: bool) -> Result<Adopted, String> {
+        let owned = |id| (id, self.ephemerals.get(&id).cloned().unwrap_or_default());
+        let renumbered: Vec<_> = self.renumbered_sessions().into_iter().map(owned).collect();
+        // ZooKeeper's digest covers the original IDs, so it is verified first.
+        let mut adopted = self.into_verified_state(allows_fuzzy)?;
+        renumbered.iter().for_each(|(id, paths)| renumber_session(&mut adopted.state, *id, paths));
+        Ok(adopted)
+    }
+
+    fn into_verified_state(self, allows_fuzzy: bool) -> Result<Adopted, String> {
         let History { mut nodes, ephemerals, sessions, last_zxid, digest, .. } = self;
         let mut machine = StateMachine::empty();
         // Drop ZooKeeper's membership, because Pinfold servers maintain their own.
@@ -440,7 +489,7 @@ impl History {
             open_session(&mut machine, *id, *timeout_ms);
         }
         let owners = ephemerals.iter().filter(|(_, paths)| !paths.is_empty()).map(|(id, _)| *id);
-        owners.filter(|id| !sessions.contains_key(id)).for_each(|id| {
+        owners.filter(|id| is_session_owner(*id) && !sessions.contains_key(id)).for_each(|id| {
             open_session(&mut machine, id, ORPHANED_SESSION_TIMEOUT_MS);
         });
         // Recompute quota usage, because ZooKeeper servers track it locally and never log it.
@@ -471,6 +520,32 @@ fn counter_of(zxid: i64) -> u32 {
 fn open_session(machine: &mut StateMachine, id: i64, timeout_ms: i32) {
     let session = Session { password: password(id), timeout_ms, attachment: 0 };
     machine.sessions.open(id, session);
+}
+
+/// Returns `true` if a znode with this owner field is ephemeral.
+fn is_session_owner(owner: i64) -> bool {
+    matches!(Owner::decode(owner), Owner::Session(_))
+}
+
+/// Moves the session `id` and its znodes at `paths` to an ID that marks those znodes as ephemeral.
+fn renumber_session(machine: &mut StateMachine, id: i64, paths: &BTreeSet<Box<str>>) {
+    let Some(timeout_ms) = machine.sessions.get(id).map(|session| session.timeout_ms) else {
+        return;
+    };
+    let mut new_id = id | 1 << 55;
+    while machine.sessions.get(new_id).is_some() {
+        new_id += 1;
+    }
+    machine.sessions.close(id);
+    open_session(machine, new_id, timeout_ms);
+    for path in paths {
+        if let Some(node) = machine.tree.get(path).cloned()
+            && machine.tree.remove(path, parent_of(path), |_| {}).is_some()
+        {
+            let node = Node { owner: new_id, ..node };
+            machine.tree.insert(&(&**path).into(), parent_of(path), node, |_| {});
+        }
+    }
 }
 
 fn parent_of(path: &str) -> &str {

@@ -19,7 +19,7 @@ use super::output::{OfflineError, Output, error_at, warn};
 use super::ranges::select;
 use super::target::NewDataDir;
 use super::times::{find_point, time_at};
-use super::zookeeper::load_snapshot;
+use super::zookeeper::{is_snapshot, load_snapshot};
 
 /// The procedure and the exit statuses of `restore`.
 pub(crate) const RESTORE_HELP: &str = "\
@@ -218,17 +218,17 @@ fn load_directory(
 
 /// Loads the state from a snapshot file in Pinfold's or ZooKeeper's format.
 fn load_snapshot_file(file: &Path) -> Result<(StateMachine, RestorePoint), OfflineError> {
-    /// The magic bytes at the start of a ZooKeeper snapshot.
-    const ZOOKEEPER_MAGIC: &[u8] = b"ZKSN";
+    /// The number of bytes that identify the format of a file.
+    const HEAD_BYTES: u64 = 8;
     let point = RestorePoint { from: file.display().to_string(), ..RestorePoint::default() };
     let failed = |error| error_at(file, error);
     let (mut input, mut bytes) = (fs::File::open(file).map_err(failed)?, Vec::new());
-    (&mut input).take(ZOOKEEPER_MAGIC.len() as u64).read_to_end(&mut bytes).map_err(failed)?;
-    if bytes != ZOOKEEPER_MAGIC {
+    (&mut input).take(HEAD_BYTES).read_to_end(&mut bytes).map_err(failed)?;
+    if !is_snapshot(&bytes) {
         let Image { state, index, .. } = Image::load(file, None)?;
         let from = format!("{} at record {index}", point.from);
         return Ok((state, RestorePoint { from, index: Some(index), ..point }));
     }
     input.read_to_end(&mut bytes).map_err(failed)?;
-    Ok((load_snapshot(file, &bytes)?, point))
+    Ok((load_snapshot(file, bytes)?, point))
 }

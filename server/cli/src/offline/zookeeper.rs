@@ -4,6 +4,8 @@
 mod compression;
 mod files;
 mod replay;
+mod requirements;
+mod running;
 
 use std::fs;
 use std::io::{BufWriter, Read};
@@ -18,6 +20,7 @@ use super::image::Image;
 use super::output::{OfflineError, error_at, other_error, warn};
 use super::target::{IDENTITY_FILE, LOCK_FILE, NewDataDir};
 use crate::output::print;
+pub(super) use compression::is_snapshot;
 use files::Files;
 
 const RANDOM_DEVICE: &str = "/dev/urandom";
@@ -61,10 +64,10 @@ pub(crate) fn import(
 ) -> Result<(), OfflineError> {
     let target = &transfer.data_dir;
     let files = Files::find(source, options.log_dir.as_deref())?;
-    if let Some(process) = files.find_process_using() {
+    if let Some(process) = running::find_server(&files) {
         let display_path = source.display();
         return Err(other_error(format!(
-            "process {process} has files open in {display_path}; stop that server first"
+            "process {process} is using {display_path}; stop that server first"
         )));
     }
     // Claim the target before the slow conversion, to fail early and to keep servers from starting
@@ -73,10 +76,23 @@ pub(crate) fn import(
     let history = replay::replay(&files, options.allow_missing_logs)?;
     // The clients of an exported session have a random password, which the snapshot does not store.
     let keeps_passwords = !options.expire_sessions && !replay::is_export(&files, &history);
+    let (epoch_change, renumbered) = (history.epoch_change(), history.renumbered_sessions());
     let adopted = history.adopt_fuzzy().map_err(|error| error_at(source, error));
     let Adopted { mut state, digest } = adopted?;
+    if let Some((from, to)) = epoch_change.filter(|_| digest.is_none()) {
+        warn(format_args!(
+            "the logs go from {from:#x} to {to:#x} in a new epoch, and have no digest to prove \
+             that no log is missing in between; compare the files with another server's"
+        ));
+    }
     if !keeps_passwords {
         randomize_passwords(&mut state)?;
+    } else if let Some(id) = renumbered.first() {
+        warn(format_args!(
+            "{} sessions of server 255, such as {id:#x}, cannot be resumed, because their IDs look \
+             like TTLs; their ephemeral znodes are deleted after the session timeout",
+            renumbered.len()
+        ));
     }
     new_dir.fill(source, &state)?;
     print_import_summary(target, &state, digest, json)
@@ -84,8 +100,9 @@ pub(crate) fn import(
 
 /// Loads a single snapshot in ZooKeeper's format, which may have been taken during writes. Its
 /// sessions cannot be resumed, and expire after their timeout.
-pub(super) fn load_snapshot(file: &Path, bytes: &[u8]) -> Result<StateMachine, OfflineError> {
-    let history = History::read_snapshot(bytes, None).map_err(|error| error_at(file, error))?;
+pub(super) fn load_snapshot(file: &Path, bytes: Vec<u8>) -> Result<StateMachine, OfflineError> {
+    let bytes = compression::decompress(bytes).map_err(|error| error_at(file, error))?;
+    let history = History::read_snapshot(&bytes, None).map_err(|error| error_at(file, error))?;
     let mut state = history.adopt_fuzzy().map_err(|error| error_at(file, error))?.state;
     randomize_passwords(&mut state)?;
     Ok(state)
@@ -166,6 +183,7 @@ pub(crate) fn export(
         fs::File::open(&version_dir)?.sync_all()
     });
     written.map_err(|error| error_at(&path, error))?;
+    requirements::warnings(&state).into_iter().for_each(warn);
     let is_resumable =
         |(id, session): &(i64, &pinfold_state::Session)| session.password == password(*id);
     let sessions = state.sessions().len();

@@ -1,26 +1,31 @@
 //! Reads ZooKeeper snapshots that are uncompressed or compressed with gzip or Snappy.
 
-use std::fs;
 use std::io::{self, Read};
-use std::path::Path;
 
+const PLAIN_MAGIC: &[u8] = b"ZKSN";
+const GZIP_MAGIC: &[u8] = b"\x1f\x8b";
 /// The magic bytes of a snappy-java stream. Two version numbers follow them in the header.
 const SNAPPY_MAGIC: &[u8] = b"\x82SNAPPY\0";
 const SNAPPY_HEADER: usize = 16;
 
-/// Reads the snapshot at `path` and decompresses it according to its file extension.
-pub(super) fn read(path: &Path) -> io::Result<Vec<u8>> {
-    let bytes = fs::read(path)?;
-    match path.extension().and_then(|extension| extension.to_str()) {
-        Some("gz") => {
-            let mut decompressed = Vec::new();
-            flate2::read::MultiGzDecoder::new(&bytes[..]).read_to_end(&mut decompressed)?;
-            Ok(decompressed)
-        }
-        Some("snappy") => decompress_snappy(&bytes).ok_or_else(|| {
+/// Returns `true` if a file that starts with `head` is a ZooKeeper snapshot, or is compressed like
+/// one.
+pub(in crate::offline) fn is_snapshot(head: &[u8]) -> bool {
+    [PLAIN_MAGIC, GZIP_MAGIC, SNAPPY_MAGIC].iter().any(|magic| head.starts_with(magic))
+}
+
+/// Decompresses the contents of a snapshot file if they are compressed.
+pub(super) fn decompress(bytes: Vec<u8>) -> io::Result<Vec<u8>> {
+    if bytes.starts_with(GZIP_MAGIC) {
+        let mut decompressed = Vec::new();
+        flate2::read::MultiGzDecoder::new(&bytes[..]).read_to_end(&mut decompressed)?;
+        Ok(decompressed)
+    } else if bytes.starts_with(SNAPPY_MAGIC) {
+        decompress_snappy(&bytes).ok_or_else(|| {
             io::Error::new(io::ErrorKind::InvalidData, "truncated or invalid snappy-java stream")
-        }),
-        _ => Ok(bytes),
+        })
+    } else {
+        Ok(bytes)
     }
 }
 

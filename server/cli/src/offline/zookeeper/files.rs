@@ -1,9 +1,7 @@
-//! Finds the snapshots and logs of a ZooKeeper server, and checks whether a process is using them.
+//! Finds the snapshots and logs of a ZooKeeper server.
 
 use std::fs;
 use std::path::{Path, PathBuf};
-
-use rustix::process::Pid;
 
 use crate::offline::output::{OfflineError, error_at, other_error};
 
@@ -31,13 +29,6 @@ impl Files {
         }
         let (data_dir, log_dir) = (data_dir.to_owned(), log_dir.unwrap_or(data_dir).to_owned());
         Ok(Files { data_dir, log_dir, snapshots, logs })
-    }
-
-    /// Returns the ID of a process that is using one of the snapshots or logs.
-    pub(super) fn find_process_using(&self) -> Option<Pid> {
-        let files = self.logs.iter().chain(&self.snapshots);
-        let paths: Vec<&Path> = files.map(|(_, path)| path.as_path()).collect();
-        pinfold_system::find_process_using(&paths)
     }
 }
 

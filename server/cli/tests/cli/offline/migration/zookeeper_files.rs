@@ -1,6 +1,7 @@
 //! Tests of `import --zookeeper` on files that ZooKeeper only leaves behind with rare timing.
 
 use std::fs;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use pinfold_proto::records::{GetAclRequest, GetAclResponse};
@@ -10,7 +11,7 @@ use serde::Serialize;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{accepts_derived_password, json_of, start, stderr_of};
+use super::{accepts_derived_password, json_of, pinfold, start, stderr_of};
 
 const SESSION: i64 = 0x0100_0000_0000_0001;
 const OPEN_ACL: i64 = -1;
@@ -18,7 +19,7 @@ const OPEN_ACL: i64 = -1;
 const LATER_ACL: i64 = 7;
 const DIGEST_VERSION: i32 = 2;
 
-fn encode(value: &impl Serialize) -> Vec<u8> {
+pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
     let mut out = bytes::BytesMut::new();
     jute::write(&mut out, value);
     out.to_vec()
@@ -31,6 +32,15 @@ fn adler32(bytes: &[u8]) -> i64 {
     };
     let (a, b) = bytes.iter().fold((1, 0), step);
     b << 16 | a
+}
+
+/// Appends the sections that follow the znodes of a snapshot, with a wrong digest.
+pub(super) fn finish_snapshot(mut bytes: Vec<u8>, zxid: i64) -> Vec<u8> {
+    for section in [encode(&"/"), encode(&(zxid, DIGEST_VERSION, 1_i64)), encode(&zxid)] {
+        bytes.extend(section);
+        bytes.extend(encode(&(adler32(&bytes), "/")));
+    }
+    bytes
 }
 
 /// The directories of a ZooKeeper server whose `dataLogDir` is separate.
@@ -59,22 +69,23 @@ impl ZooKeeperFiles {
             let stat = (czxid, czxid, 0_i64, 0_i64, 0, counter, 0, 0_i64, czxid);
             bytes.extend(encode(&(path, "", acl, stat)));
         }
-        for section in [encode(&"/"), encode(&(zxid, DIGEST_VERSION, 1_i64)), encode(&zxid)] {
-            bytes.extend(section);
-            bytes.extend(encode(&(adler32(&bytes), "/")));
-        }
         let file = self.path("data").join(format!("version-2/snapshot.{zxid:x}"));
-        fs::write(&file, bytes).unwrap();
+        fs::write(&file, finish_snapshot(bytes, zxid)).unwrap();
         file
     }
 
     /// Writes a log that starts at `first` and creates each path with a read-only ACL.
     fn log(&self, first: i64, paths: &[&str]) {
+        let create = |path| (OpCode::Create, encode(&(path, "", Acl::read_unsafe(), false, -1)));
+        self.log_of(first, paths.iter().map(create));
+    }
+
+    /// Writes a log that starts at `first`, from the types and bodies of its transactions.
+    fn log_of(&self, first: i64, transactions: impl IntoIterator<Item = (OpCode, Vec<u8>)>) {
         let mut bytes = b"ZKLG".to_vec();
         bytes.extend(encode(&(2, 0_i64)));
-        for (zxid, path) in (first..).zip(paths) {
-            let header = (SESSION, 0, zxid, 0_i64, OpCode::Create.code());
-            let record = encode(&(header, path, "", Acl::read_unsafe(), false, -1));
+        for (zxid, (kind, body)) in (first..).zip(transactions) {
+            let record = [encode(&(SESSION, 0, zxid, 0_i64, kind.code())), body].concat();
             bytes.extend(encode(&(adler32(&record), record.len() as i32)));
             bytes.extend(record);
             bytes.push(b'B');
@@ -158,4 +169,43 @@ fn zookeeper_sessions_are_resumed_unless_told_to_expire() {
     assert!(accepts_derived_password(&files.path("kept"), SESSION));
     files.import(json_of, &["--log-dir", "--expire-sessions"], "expired");
     assert!(!accepts_derived_password(&files.path("expired"), SESSION));
+}
+
+#[test]
+fn logs_must_reach_the_snapshot() {
+    let files = ZooKeeperFiles::new();
+    files.snapshot(3, &[]);
+    files.log(1, &["/a", "/b"]);
+    // An empty log is no evidence of the transactions before it.
+    files.log(4, &[]);
+    let error = files.rejected(&["--log-dir"]);
+    assert!(error.contains("the logs end at 0x2, but a snapshot has seen 0x3"), "{error}");
+    files.import(json_of, &["--log-dir", "--allow-missing-logs"], "forced");
+    files.log(1, &["/a", "/b", "/c"]);
+    assert_eq!(files.import(json_of, &["--log-dir"], "imported")["zxid"], "0x3");
+}
+
+#[test]
+fn change_of_epoch_without_a_digest_is_reported() {
+    const NEXT_EPOCH: i64 = 0x2_0000_0001;
+    let files = ZooKeeperFiles::new();
+    files.log(0x1_0000_0001, &["/a"]);
+    files.log_of(NEXT_EPOCH, [(OpCode::SetData, encode(&("/a", "", 2)))]);
+    let error = files.rejected(&["--log-dir"]);
+    assert!(error.contains("between 0x100000001 and 0x200000001 are missing"), "{error}");
+    files.log_of(NEXT_EPOCH, [(OpCode::SetData, encode(&("/a", "", 1)))]);
+    let imported = files.import(pinfold, &["--log-dir"], "imported");
+    assert!(imported.status == Some(0) && imported.err.contains("have no digest"), "{imported:?}");
+}
+
+#[test]
+fn compressed_snapshot_is_restored() {
+    let files = ZooKeeperFiles::new();
+    let snapshot = files.snapshot(5, &[("/old", OPEN_ACL, 3)]);
+    let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    gzip.write_all(&fs::read(&snapshot).unwrap()).unwrap();
+    fs::write(&snapshot, gzip.finish().unwrap()).unwrap();
+    json_of(&["restore", "--json"], &[&snapshot, &files.path("restored")]);
+    let server = start(&files.path("restored"));
+    assert_eq!(RawClient::connect(&server.address()).stat("/old").czxid, 3);
 }
