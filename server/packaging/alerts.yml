@@ -122,11 +122,14 @@ groups:
           summary: A certificate of the {{ $labels.port }} port of {{ $labels.instance }} expires soon.
           runbook_url: docs/servers/alerts.md#an-expiring-certificate
       - alert: PinfoldBackupOld
-        expr: time() - pinfold_backup_last_success_timestamp_seconds > 26 * 3600
+        # A backup that has never succeeded, or that an earlier release takes, has no time of its data.
+        expr: >-
+          time() - (pinfold_backup_data_timestamp_seconds
+          or pinfold_backup_last_success_timestamp_seconds) > 26 * 3600
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: The backup in {{ $labels.folder }} has not succeeded for more than a day.
+          summary: The data of the backup in {{ $labels.folder }} is more than a day old.
           runbook_url: docs/servers/alerts.md#an-old-backup
       - alert: PinfoldBackupMissing
         expr: absent(pinfold_backup_last_success_timestamp_seconds)

@@ -2,6 +2,7 @@
 //! small applications.
 
 mod controls;
+mod freshness;
 
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
@@ -310,6 +311,8 @@ impl Server {
         self.spawn_pipeline(recovered)?;
         let shared = self.shared.clone();
         runtime.spawn(async move { log_stalls(&shared).await });
+        let shared = self.shared.clone();
+        runtime.spawn(async move { freshness::record_freshness(&shared).await });
         // The runtime gets its own thread because it must not be dropped inside another runtime.
         let run = move || {
             runtime.block_on(async {

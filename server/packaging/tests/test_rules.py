@@ -94,6 +94,16 @@ TIMELINES: dict[str, list[tuple[dict[str, str], dict[str, list[str]]]]] = {
             {"69m": [], "75m": ["FilesRepaired"], "135m": []},
         ),
     ],
+    "BackupOld": [
+        # The backup succeeds every minute, but its source is cut off for 27 hours.
+        (
+            {
+                "pinfold_backup_last_success_timestamp_seconds": "0+60x1639",
+                "pinfold_backup_data_timestamp_seconds": "0+0x1619 97200+60x19",
+            },
+            {"25h": [], "1600m": ["BackupOld"], "1625m": []},
+        )
+    ],
     "BackupMissing": [
         (
             {"pinfold_backup_last_success_timestamp_seconds": "_x1570 94000+0x9"},

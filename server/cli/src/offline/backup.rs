@@ -5,7 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
-use pinfold_storage::{BackupReport, Inspection, OsFileSystem, RestorableRange, back_up};
+use jiff::{SignedDuration, Timestamp};
+use pinfold_storage::{
+    BackupOutcome, BackupReport, Inspection, OsFileSystem, RestorableRange, back_up,
+};
 use serde::Serialize;
 
 use super::backup_metrics::{MetricsFile, record_failure};
@@ -13,8 +16,13 @@ use super::completeness::{check_log, has_running_server, is_data_directory};
 use super::log::inspect;
 use super::output::{OfflineError, Output, error_at, other_error, warn};
 use super::ranges::{all_ranges, select};
-use super::target::{copy_id, reject_inside_data, resolve};
+use super::target::{IDENTITY_FILE, copy_id, reject_inside_data, resolve};
+use super::times::time_at;
 use crate::output::Progress;
+
+/// How long a running server may go without a sign that it is up to date. A server that serves
+/// writes gives one every second.
+const MAX_SILENCE: SignedDuration = SignedDuration::from_secs(5);
 
 /// The three forms of the command. `--list` and `--verify` are flags rather than subcommands, so
 /// that a data directory can have any name.
@@ -47,8 +55,9 @@ pub(crate) struct Backup {
     /// Reads and replays the whole backup, then prints the restorable ranges and any damage.
     #[arg(long, conflicts_with = "destination")]
     pub(super) verify: bool,
-    /// Replaces this file after a successful backup with its time and position, for the textfile
-    /// collector of Prometheus's node exporter. A failed backup only creates it, with the time 0.
+    /// Replaces this file after a successful backup with its time, position and freshness, for the
+    /// textfile collector of Prometheus's node exporter. A failed backup only creates it, with the
+    /// time 0.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "verify"])]
     metrics_file: Option<PathBuf>,
     /// Prints JSON, one object per line.
@@ -65,6 +74,8 @@ struct BackupSummary {
     copied_bytes: u64,
     range: usize,
     outcome: &'static str,
+    /// The time up to which the backup is known to have every write.
+    data_time: Option<String>,
 }
 
 impl fmt::Display for BackupSummary {
@@ -95,6 +106,8 @@ fn extend(
         _ => error,
     })?;
     reject_inside_data(folder)?;
+    // The copy starts after this time was read, so it has every write up to the time.
+    let (started, served) = (Timestamp::now(), last_served(&source));
     let checking = Progress::timing("checking the log");
     let ending = check_log(&select(&source, None, None)?.view)?;
     drop(checking);
@@ -113,13 +126,9 @@ fn extend(
     drop(copying);
     copy_id(directory, folder)?;
     ending.gaps.into_iter().chain(report.warnings).for_each(warn);
-    if is_running == Some(false) {
-        warn(format_args!(
-            "no server is running on {}, so the backup lacks the writes that other servers have \
-             accepted since it stopped",
-            directory.display()
-        ));
-    }
+    let written = time_at(&select(&inspect(folder)?, None, None)?.view, report.summary.last);
+    let data_time = served.max(written).map(|time| time.min(Timestamp::now()));
+    staleness(directory, is_running, data_time, started).into_iter().for_each(warn);
     if resolve(folder).starts_with(resolve(directory)) {
         let (folder, directory) = (folder.display(), directory.display());
         warn(format_args!("{folder} is inside {directory} and is lost with it"));
@@ -131,11 +140,46 @@ fn extend(
         copied_bytes: report.summary.copied,
         range: report.range,
         outcome: report.outcome.name(),
+        data_time: data_time.map(|time| format!("{time:.3}")),
     })?;
-    if let Some(path) = metrics_file {
-        MetricsFile { folder, last: report.summary.last, is_running }.write(path)?;
+    match metrics_file {
+        // Nothing was backed up, so this run does not count as a success.
+        Some(path) if report.outcome == BackupOutcome::SourceBehind => record_failure(folder, path),
+        Some(path) => {
+            MetricsFile { folder, last: report.summary.last, data_time, is_running }.write(path)?;
+        }
+        None => {}
     }
     Ok(true)
+}
+
+/// Returns when the running server of `source` last served writes, which it records as the
+/// modification time of its identity file. Without a server, that time may be the one of a copy.
+fn last_served(source: &Inspection) -> Option<Timestamp> {
+    let file = (is_data_directory(source) && has_running_server(source))
+        .then(|| source.path().join(IDENTITY_FILE))?;
+    file.metadata().and_then(|metadata| metadata.modified()).ok()?.try_into().ok()
+}
+
+/// Returns a warning if the server of `directory` was not up to date when the backup `started`.
+fn staleness(
+    directory: &Path,
+    is_running: Option<bool>,
+    data_time: Option<Timestamp>,
+    started: Timestamp,
+) -> Option<String> {
+    let directory = directory.display();
+    if !is_running? {
+        return Some(format!(
+            "no server is running on {directory}, so the backup lacks the writes that other \
+             servers have accepted since it stopped"
+        ));
+    }
+    let time = data_time.filter(|time| started.duration_since(*time) > MAX_SILENCE)?;
+    Some(format!(
+        "the server on {directory} has shown no contact with its ensemble since {time:.0}, so the \
+         backup may lack later writes; back up a server that serves clients"
+    ))
 }
 
 /// Shows the size of `folder` while the backup grows.

@@ -13,6 +13,10 @@ use super::target::resolve;
 
 const SUCCESS: Family =
     Family("pinfold_backup_last_success_timestamp_seconds", "Time of the last successful backup.");
+const DATA: Family = Family(
+    "pinfold_backup_data_timestamp_seconds",
+    "Time up to which the backup is known to have every write.",
+);
 const RECORD: Family = Family("pinfold_backup_last_record", "Index of the backup's last record.");
 const RUNNING: Family =
     Family("pinfold_backup_source_running", "Whether a server was running on the source.");
@@ -22,6 +26,8 @@ pub(super) struct MetricsFile<'a> {
     pub(super) folder: &'a Path,
     /// The index of the last record in the backup.
     pub(super) last: u64,
+    /// The time up to which the backup has every write, if that is known.
+    pub(super) data_time: Option<Timestamp>,
     /// Whether the source's server was running, or `None` if the source is a backup.
     pub(super) is_running: Option<bool>,
 }
@@ -32,6 +38,7 @@ impl MetricsFile<'_> {
         let (mut exposition, folder) = (Exposition::default(), resolve(self.folder));
         let labels = [("folder", &*folder.to_string_lossy())];
         exposition.gauge(SUCCESS, &labels, Timestamp::now().as_second());
+        exposition.gauge(DATA, &labels, self.data_time.map_or(0, Timestamp::as_second));
         exposition.gauge(RECORD, &labels, self.last);
         if let Some(is_running) = self.is_running {
             exposition.gauge(RUNNING, &labels, u8::from(is_running));

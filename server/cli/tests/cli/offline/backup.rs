@@ -17,6 +17,7 @@ use pinfold_server::Server;
 use pinfold_state::{Body, Entry};
 use pinfold_storage::{DataDir, LogOptions, OsFileSystem, Record};
 use pinfold_testkit::RawClient;
+use pinfold_testkit::ensemble::Ensemble;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -424,4 +425,53 @@ fn metrics_file_shows_the_last_success_and_a_stopped_source() {
     assert_eq!(metrics(), written, "a failed backup must leave the old time");
     let unwritable = scratch.run("backup data backup --metrics-file none/backup.prom");
     assert!(unwritable.status == Some(2) && unwritable.err.contains("none/backup.prom"));
+}
+
+#[test]
+fn data_time_advances_only_while_the_source_has_its_ensemble() {
+    let (scratch, mut ensemble) = (Scratch::new(), Ensemble::of(3));
+    ensemble.connect(0).create("/written", "");
+    let data = ensemble.config(0).data_dir;
+    let line = format!("backup {} backup --metrics-file backup.prom --json", data.display());
+    let back_up = || {
+        let result = scratch.run(&line);
+        let time: jiff::Timestamp =
+            result.lines()[0]["data_time"].as_str().unwrap().parse().unwrap();
+        (time, result.err)
+    };
+    let deadline = std::time::Instant::now() + pinfold_testkit::raw_client::PATIENCE;
+    let wait_until = |is_done: &dyn Fn() -> bool| {
+        while !is_done() {
+            assert!(std::time::Instant::now() < deadline, "{:?}", back_up());
+            std::thread::sleep(std::time::Duration::from_millis(200));
+        }
+    };
+    let idle_since = jiff::Timestamp::now();
+    wait_until(&|| back_up().0 > idle_since);
+    ensemble.stop(1);
+    ensemble.stop(2);
+    wait_until(&|| back_up().1.contains("has shown no contact with its ensemble"));
+    let (seconds, metrics) = (back_up().0.as_second(), scratch.path("backup.prom"));
+    let metrics = fs::read_to_string(metrics).unwrap();
+    let sample = metrics.lines().find(|line| line.starts_with("pinfold_backup_data_timestamp"));
+    assert!(sample.unwrap().ends_with(&format!(" {seconds}")), "{metrics}");
+}
+
+#[test]
+fn source_that_is_behind_does_not_count_as_a_success() {
+    let scratch = Scratch::populated();
+    assert!(
+        Command::new("cp")
+            .current_dir(&scratch.0)
+            .args(["-R", "data", "old"])
+            .status()
+            .unwrap()
+            .success()
+    );
+    scratch.create("data", "/later");
+    scratch.json("backup data backup --metrics-file backup.prom");
+    let written = scratch.path("backup.prom").metadata().unwrap().ino();
+    let behind = scratch.json("backup old backup --metrics-file backup.prom");
+    assert_eq!(behind["outcome"], "source_behind");
+    assert_eq!(scratch.path("backup.prom").metadata().unwrap().ino(), written);
 }
