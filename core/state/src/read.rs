@@ -64,6 +64,9 @@ impl StateMachine {
 
     /// Returns the names of the znode's children that are in `range`, along with the znode's stat.
     ///
+    /// Unlike any other, this stat includes the sequence numbers that a restore has skipped, which
+    /// a copy of the znode must skip too.
+    ///
     /// # Errors
     /// Returns the same errors as [`StateMachine::get_children`].
     pub fn get_child_range(
@@ -83,7 +86,9 @@ impl StateMachine {
         } else {
             node.children_after(&bound).take(limit).map(name).collect()
         };
-        Ok((names, node.stat()))
+        let mut stat = node.stat();
+        stat.cversion = stat.cversion.wrapping_add(node.skipped.wrapping_mul(2));
+        Ok((names, stat))
     }
 
     /// Returns a znode's ACL and stat. Password hashes are masked unless the caller has `ADMIN`

@@ -55,6 +55,9 @@ enum Command {
     ///
     /// To switch, stop all writes to the source and press Ctrl-C. pinfold then compares both trees
     /// once more, including their ACLs, and exits. From then on, clients must write to the copy.
+    ///
+    /// If the source loses data, or another client changes the copy, pinfold fails and leaves the
+    /// copy as it is.
     Follow(commands::Follow),
     /// Starts an interactive prompt for pinfold commands, with history and completion.
     ///

@@ -1,27 +1,34 @@
 //! `pinfold follow`, which mirrors a running ZooKeeper ensemble until its clients switch over.
 //!
 //! The command sets a recursive watch, copies the whole tree, and then copies each znode that the
-//! watch reports. When a signal arrives, it compares both trees until they are the same.
+//! watch reports. When a signal arrives, it compares both trees until they are the same. It stops
+//! without a write if the source loses data, or if another client changes the target.
 
-mod tree;
+mod changes;
+mod history;
+mod target;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::time::Duration;
 
 use clap::Args;
 use pinfold_client::{
-    Acl, AddWatchMode, Client, CreateMode, ErrorCode, ErrorKind, EventKind, Perms, Watch,
-    WatchEvent,
+    Acl, AddWatchMode, Client, CreateMode, ErrorCode, ErrorKind, Watch, WatchEvent,
 };
 
 use super::Failure;
 use super::session::{Session, close};
 use super::signals::{SHUTDOWN_SIGNALS, Signals, killed_by, propagate_status};
 use super::text::{self, write_stdout};
-use super::znodes::copy::{copy_sequences, is_system, parent, read_znodes, write_all};
+use super::znodes::child;
+use super::znodes::copy::{
+    Access, FoundTree, Tree, check_acls, chroot, include_skips, is_system, keep_copyable, read_tree,
+};
 use crate::output::Progress;
-use tree::{TargetTree, Tree, children_of, read_tree};
+use changes::{affected_paths, is_final, read_changes};
+use history::History;
+use target::Target;
 
 /// The warning printed at startup, which lists the state that the client protocol cannot copy.
 const NOT_COPIED_WARNING: &str = "\
@@ -49,8 +56,8 @@ pub(crate) struct Follow {
     /// meantime may be missing.
     #[arg(long)]
     once: bool,
-    /// Overwrites and deletes znodes that already exist on the target, for example from an earlier
-    /// run.
+    /// Overwrites and deletes the znodes that the target has at the start, for example from an
+    /// earlier run.
     #[arg(long)]
     overwrite: bool,
     #[command(flatten)]
@@ -68,16 +75,18 @@ pub(crate) async fn follow(arguments: &Follow) -> Result<u8, Failure> {
     options.hosts.clone_from(&arguments.source);
     options.unread_event_limit = MAX_UNREAD_EVENTS;
     let source = Client::connect(options).await?;
-    let mut mirror = Mirror { source, target, has_copied: false };
+    let target = Target::new(target, arguments.overwrite);
+    let mut mirror = Mirror { source, history: History::default(), target, has_copied: false };
     let result = mirror.run(arguments, &mut signals).await;
     close(&mirror.source).await;
-    close(&mirror.target).await;
+    close(&mirror.target.client).await;
     result
 }
 
 struct Mirror {
     source: Client,
-    target: Client,
+    history: History,
+    target: Target,
     /// `true` once the initial copy is complete.
     has_copied: bool,
 }
@@ -88,6 +97,7 @@ impl Mirror {
     async fn run(&mut self, arguments: &Follow, signals: &mut Signals) -> Result<u8, Failure> {
         let copying = async {
             self.check_servers(arguments.overwrite).await?;
+            self.target.access = Access::detect(&self.target.client, "/").await?;
             self.copy_across_disconnects(arguments.once).await
         };
         let signal = tokio::select! {
@@ -107,7 +117,7 @@ impl Mirror {
 
     /// Fails if copying would destroy data that the user probably wants to keep.
     async fn check_servers(&self, overwrites: bool) -> Result<(), Failure> {
-        let (source, target) = (&self.source, &self.target);
+        let (source, target) = (&self.source, &self.target.client);
         let (has_data, existing) = (first_child(source).await?, first_child(target).await?);
         if is_nested(source, target).await? || is_nested(target, source).await? {
             let reason = "one of the source and the target is a subtree of the other";
@@ -148,7 +158,7 @@ impl Mirror {
     }
 
     fn renew_sessions(&mut self) {
-        (self.source, self.target) = (self.source.living(), self.target.living());
+        (self.source, self.target.client) = (self.source.living(), self.target.client.living());
     }
 
     /// Copies the whole tree and then, unless `once` is set, each change. Returns `Continue` if the
@@ -161,83 +171,78 @@ impl Mirror {
             true => None,
             false => Some(self.source.add_watch("/", AddWatchMode::PersistentRecursive).await?),
         };
-        let (copy, _) = self.reconcile().await?;
+        self.reconcile().await?;
         if !std::mem::replace(&mut self.has_copied, true) {
-            write_stdout(&format!("the copy is complete: {} znodes\n", copy.len()))?;
+            write_stdout(&format!("the copy is complete: {} znodes\n", self.target.known.len()))?;
         }
         let Some(watch) = watch else { return Ok(ControlFlow::Break(())) };
+        // A new connection may lead to another history, which only `reconcile` can detect.
         tokio::select! {
+            biased;
             _ = states.changed() => {}
-            ended = self.copy_changes(watch, copy) => ended?,
+            ended = self.copy_changes(watch) => ended?,
         }
         Ok(ControlFlow::Continue(()))
     }
 
     /// Copies the current state of each znode that `watch` reports, until the watch ends.
-    async fn copy_changes(&self, mut watch: Watch, mut copy: TargetTree) -> Result<(), Failure> {
-        let mut previous = Tree::new();
-        loop {
-            // These znodes are open on the target, so we finish them without waiting for an event.
-            let open = copy.unsealed(&previous);
-            let mut events = Vec::new();
-            if open.is_empty() {
-                let Some(first) = watch.next().await else { return Ok(()) };
-                events.push(first);
-            }
+    async fn copy_changes(&mut self, mut watch: Watch) -> Result<(), Failure> {
+        let (mut postponed, mut next) = (BTreeMap::<String, u64>::new(), watch.next().await);
+        while let Some(first) = next {
+            let mut events = vec![first];
             events.extend(std::iter::from_fn(|| watch.try_next()));
             if events.iter().any(WatchEvent::is_overflow) {
-                return Ok(());
+                break;
             }
-            let mut paths = affected_paths(events);
-            // An emulated watch may report the children only later, when we can't create them.
-            paths.extend(children_of(&self.source, open.keys()).await?);
-            let paths = Vec::from_iter(paths);
-            let znodes = read_znodes(&self.source, &paths).await?;
-            let (mut current, mut deleted) = (Tree::new(), Vec::new());
-            for (path, found) in paths.into_iter().zip(znodes) {
-                match found {
-                    Some((znode, _)) => drop(current.insert(path, znode)),
-                    None => deleted.push(path),
+            let mut paths = affected_paths(&self.source, events);
+            paths.extend(postponed.keys().cloned());
+            let (Target { access, known, .. }, mut found) = (&self.target, FoundTree::new());
+            let read = read_changes(&self.source, access, known, &mut found, paths).await?;
+            let is_gone = |path: &&String| found.get(*path).is_none_or(|it| it.stat.is_ephemeral());
+            let deleted = self.target.subtrees(read.iter().filter(is_gone));
+            found.retain(|path, _| !deleted.contains(path));
+            keep_copyable(&mut found, |path| known.contains_key(path) && !deleted.contains(path))?;
+            self.history.update(&found, &deleted);
+            // If events are waiting, a counter may include children that we have yet to create.
+            // Creating them later would move the copy's counter too far, so we stay a round behind.
+            next = watch.try_next();
+            let due = std::mem::take(&mut postponed);
+            for (path, found) in &mut found {
+                let copied = known.get(path).map_or(0, |znode| znode.sequence);
+                let settled = due.get(path).copied().unwrap_or(copied);
+                if next.is_some() && found.znode.sequence > settled && !is_final(access, found) {
+                    postponed.insert(path.clone(), found.znode.sequence);
+                    found.znode.sequence = settled;
                 }
             }
-            current.iter().for_each(|(path, znode)| copy.put(path, znode));
-            deleted.iter().for_each(|path| copy.remove(path));
-            write_all(&self.target, "writing znodes", &copy.take_writes()).await?;
-            // A counter that we have just read may include children that we have yet to create.
-            // Creating them later would move the copy's counter too far, so we stay a round behind.
-            copy_sequences(&self.target, &previous).await?;
-            // A znode that has changed again is sealed in the next round.
-            let mut complete = open;
-            complete.retain(|path, old| {
-                current.get(path).is_none_or(|new| {
-                    new.acl == old.acl
-                        && (new.sequence == old.sequence || new.grants(Perms::CREATE))
-                })
-            });
-            copy.seal(&complete);
-            write_all(&self.target, "setting ACLs", &copy.take_writes()).await?;
-            previous = current;
+            self.target.update(without_stats(found), &deleted).await?;
+            if next.is_none() {
+                next = watch.next().await;
+            }
         }
+        Ok(())
     }
 
-    /// Reads both trees and makes the target match the source. Returns the target's tree, and
-    /// `true` if it already had the same znodes, data and ACLs.
-    async fn reconcile(&self) -> Result<(TargetTree, bool), Failure> {
-        let progress = Progress::counting("reading znodes", None);
-        let (source, target) = tokio::try_join!(
-            read_tree(&self.source, &progress),
-            read_tree(&self.target, &progress)
-        )?;
+    /// Reads both trees and makes the target match the source. Returns `true` if the target already
+    /// had the same znodes, data and ACLs.
+    async fn reconcile(&mut self) -> Result<bool, Failure> {
+        let progress = Progress::counting("listing and reading znodes", None);
+        let (mut source, target) =
+            tokio::try_join!(read_tree(&self.source, &progress), self.target.read_tree(&progress))?;
         drop(progress);
-        let mut copy = TargetTree::new(target);
-        copy.update(&source);
-        let writes = copy.take_writes();
-        write_all(&self.target, "writing znodes", &writes).await?;
-        copy_sequences(&self.target, &source).await?;
-        copy.seal(&source);
-        let seals = copy.take_writes();
-        write_all(&self.target, "setting ACLs", &seals).await?;
-        Ok((copy, writes.is_empty() && seals.is_empty()))
+        let access = &self.target.access;
+        let stale = source.iter().filter(|(_, it)| it.has_stale_listing && is_final(access, it));
+        let stale: BTreeSet<_> = stale.map(|(path, _)| path.clone()).collect();
+        read_changes(&self.source, access, &Tree::new(), &mut source, stale).await?;
+        keep_copyable(&mut source, |_| false)?;
+        self.history.replace(&self.source, &source).await?;
+        let mut source = without_stats(source);
+        let warning = include_skips(&mut source);
+        if self.target.known.is_empty() {
+            check_acls(&self.target.client, &source).await?;
+            warning.into_iter().for_each(crate::print_error);
+        }
+        self.target.replace(source, target).await
     }
 
     /// Compares both trees and updates the target until they are the same.
@@ -247,12 +252,12 @@ impl Mirror {
         for round in 1..=MAX_ROUNDS {
             self.renew_sessions();
             match self.reconcile().await {
-                Ok((copy, true)) => {
-                    let summary = format!("both are the same: {} znodes", copy.len());
+                Ok(true) => {
+                    let summary = format!("both are the same: {} znodes", self.target.known.len());
                     write_stdout(&format!("{summary}; clients can switch to the copy\n"))?;
                     return Ok(());
                 }
-                Ok((_, false)) => {}
+                Ok(false) => {}
                 Err(failure) if round < MAX_ROUNDS && is_disconnect(&failure) => {}
                 Err(failure) => return Err(failure),
             }
@@ -262,25 +267,16 @@ impl Mirror {
     }
 }
 
-/// Returns the paths of the znodes that `events` have changed. Creating or deleting a znode
-/// also changes the counter of its parent.
-fn affected_paths(events: Vec<WatchEvent>) -> BTreeSet<String> {
-    let mut paths = BTreeSet::new();
-    for event in events.into_iter().filter(|event| !is_system(&event.path)) {
-        if event.kind != EventKind::DataChanged {
-            paths.insert(parent(&event.path).to_owned());
-        }
-        paths.insert(event.path);
-    }
-    paths
+fn without_stats(tree: FoundTree) -> Tree {
+    tree.into_iter().map(|(path, found)| (path, found.znode)).collect()
 }
 
-/// Returns the name of a top-level znode other than `/zookeeper`, if there is one.
+/// Returns the name of a top-level znode that does not belong to the servers, if there is one.
 async fn first_child(client: &Client) -> Result<Option<String>, Failure> {
     let hosts = &client.options().hosts;
     client.sync("/").await?;
     match client.get_children("/").await {
-        Ok((names, _)) => Ok(names.into_iter().find(|name| name != "zookeeper")),
+        Ok((names, _)) => Ok(names.into_iter().find(|name| !is_system(client, &child("/", name)))),
         Err(error) if error.is(ErrorCode::NoNode) => {
             Err(Failure::System(format!("{hosts}: the chroot does not exist")))
         }
@@ -290,12 +286,7 @@ async fn first_child(client: &Client) -> Result<Option<String>, Failure> {
 
 /// Returns `true` if the root of `inner` is a descendant of the root of `outer`.
 async fn is_nested(inner: &Client, outer: &Client) -> Result<bool, Failure> {
-    let chroot = |client: &Client| {
-        let hosts = &client.options().hosts;
-        hosts.find('/').map_or("", |slash| hosts[slash..].trim_end_matches('/')).to_owned()
-    };
-    let inner_root = chroot(inner);
-    let Some(path) = inner_root.strip_prefix(&chroot(outer)).filter(|rest| rest.starts_with('/'))
+    let Some(path) = chroot(inner).strip_prefix(chroot(outer)).filter(|rest| rest.starts_with('/'))
     else {
         return Ok(false);
     };

@@ -8,7 +8,7 @@ mod transfer;
 mod write;
 
 use clap::{Args, Subcommand};
-use pinfold_client::{Acl, Client, ErrorCode};
+use pinfold_client::{Acl, Client, ErrorCode, Stat};
 
 use super::Failure;
 use super::session::{Session, add_path_context, parse_path};
@@ -54,7 +54,8 @@ pub(crate) enum ZnodeCommand {
     Export(transfer::Export),
     /// Recreates the output of `export` at any path.
     ///
-    /// The whole input is read before any znode is changed.
+    /// The whole input is read and checked before any znode is changed. The output of an export
+    /// that failed is rejected.
     ///
     /// With --zookeeper, converts an Apache ZooKeeper data directory into a Pinfold data directory.
     /// This preserves znodes, versions, zxids, ACLs, quotas and sessions, so clients can resume
@@ -127,16 +128,36 @@ pub(super) fn child(parent: &str, name: &str) -> String {
 /// Returns the paths of `root` and all its descendants in depth-first order, with siblings sorted
 /// by name.
 pub(super) async fn list_subtree(client: &Client, root: &str) -> Result<Vec<String>, Failure> {
-    let (mut all, mut next) = (Vec::new(), vec![root.to_owned()]);
     let progress = Progress::counting("listing znodes", None);
+    let listed = list_with_stats(client, root, |_| true, &progress).await?;
+    Ok(listed.into_iter().map(|(path, _)| path).collect())
+}
+
+/// Lists like [`list_subtree`], but only enters the descendants that are `is_included`. Each path
+/// comes with the stat of its listing, whose counter includes the numbers that a restore skipped.
+async fn list_with_stats(
+    client: &Client,
+    root: &str,
+    is_included: impl Fn(&str) -> bool,
+    progress: &Progress,
+) -> Result<Vec<(String, Stat)>, Failure> {
+    let (mut all, mut next) = (Vec::new(), vec![root.to_owned()]);
     while !next.is_empty() {
         let batch = next.split_off(next.len().saturating_sub(BATCH_SIZE));
-        let pending: Vec<_> = batch.iter().map(|path| client.get_children(path)).collect();
+        let list = |path: &String| client.get_children_after(path, "", u16::MAX);
+        let pending: Vec<_> = batch.iter().map(list).collect();
         for (path, response) in batch.into_iter().zip(pending) {
-            match response.await {
-                Ok((names, _)) => {
-                    next.extend(names.iter().map(|name| child(&path, name)));
-                    all.push(path);
+            let listed = match response.await {
+                Ok((names, stat)) if names.len() < stat.num_children.unsigned_abs() as usize => {
+                    client.get_children(&path).await.map(|(names, _)| (names, stat))
+                }
+                listed => listed,
+            };
+            match listed {
+                Ok((names, stat)) => {
+                    let children = names.iter().map(|name| child(&path, name));
+                    next.extend(children.filter(|path| is_included(path)));
+                    all.push((path, stat));
                     progress.add(1);
                 }
                 // The znode was deleted after its parent was listed.
@@ -145,7 +166,7 @@ pub(super) async fn list_subtree(client: &Client, root: &str) -> Result<Vec<Stri
             }
         }
     }
-    all.sort_by(|a, b| a.split('/').cmp(b.split('/')));
+    all.sort_by(|(a, _), (b, _)| a.split('/').cmp(b.split('/')));
     Ok(all)
 }
 
@@ -156,7 +177,7 @@ pub(super) fn reject_masked_acl(path: &str, acl: &[Acl]) -> Result<(), Failure> 
         false => Ok(()),
         true => {
             let reason = "cannot read the password hashes in its ACL without admin permission";
-            Err(Failure::System(format!("{path}: {reason}; see --auth")))
+            Err(copy::failure_at(path, &format!("{reason}; see --auth")))
         }
     }
 }

@@ -16,6 +16,7 @@ const PAGE: &str = "docs/compatibility.md";
 const CONSTANTS: &[(&str, &str, &str)] = &[
     ("data directory", "core/storage/src/datadir.rs", "FORMAT_VERSION"),
     ("backup directory", "core/storage/src/backup/manifest.rs", "FORMAT"),
+    ("export of a subtree", "server/cli/src/commands/znodes/export_format.rs", "FORMAT"),
     ("log", "core/storage/src/record.rs", "FORMAT"),
     ("log", "core/storage/src/segment.rs", "MAGIC"),
     ("snapshot file", "core/storage/src/snapshot.rs", "MAGIC"),

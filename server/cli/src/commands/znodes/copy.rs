@@ -1,140 +1,75 @@
-//! Reads and writes many znodes with pipelined requests.
+//! The steps that `export`, `import` and `follow` share: reading znodes, planning the writes that
+//! make a target match them, and applying those writes.
+
+mod access;
+mod counters;
+mod plan;
+mod read;
+mod write;
+
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use pinfold_client::{Acl, Client, CreateMode, Error, ErrorCode, Perms, Stat};
-use pinfold_recipes::{advance_sequences, next_sequence};
+use pinfold_client::{Acl, Client};
 
-use super::{BATCH_SIZE, reject_masked_acl, text};
+use super::{BATCH_SIZE, text};
 use crate::commands::Failure;
-use crate::output::Progress;
+pub(in crate::commands) use access::{Access, check_acls};
+pub(in crate::commands) use counters::{MAX_SEQUENCE, include_skips, too_large_counter};
+pub(in crate::commands) use plan::{Plan, ZnodeWrite};
+pub(in crate::commands) use read::{
+    Found, FoundTree, keep_copyable, list_tree, read_listed, read_paths, read_tree,
+};
+pub(in crate::commands) use write::write_all;
 
-/// The size at which we tell the user that a sequence counter may take long to copy.
-const LARGE_SEQUENCE: u32 = 1_000_000;
+/// The amount of data after which a batch of requests ends, in bytes.
+const BATCH_BYTES: usize = 4 << 20;
+/// The root of the subtree that belongs to the servers.
+const SYSTEM: &str = "/zookeeper";
+
+/// Znodes by their path. A parent sorts before its descendants.
+pub(in crate::commands) type Tree = BTreeMap<String, Znode>;
 
 /// The parts of a znode that are copied.
 #[derive(Clone, Debug)]
 pub(in crate::commands) struct Znode {
-    pub(in crate::commands) data: Bytes,
+    /// The data. `None` is null data, which clients can tell from empty data.
+    pub(in crate::commands) data: Option<Bytes>,
     pub(in crate::commands) acl: Vec<Acl>,
-    /// The number of the next sequential child.
-    pub(in crate::commands) sequence: u32,
+    /// The number of the next sequential child, according to the znode's `Stat`.
+    pub(in crate::commands) sequence: u64,
+    /// The numbers after `sequence` that a restore has skipped, which the `Stat` does not show.
+    pub(in crate::commands) skipped: u32,
 }
 
 impl Znode {
-    /// Returns `true` if the ACL grants `permission` to at least one identity.
-    pub(in crate::commands) fn grants(&self, permission: i32) -> bool {
-        self.acl.iter().any(|entry| entry.perms & permission != 0)
-    }
-
-    /// Returns the ACL that the copy has while its children and its counter are written.
-    ///
-    /// A public znode may have been made read-only after its children were created. Its copy is
-    /// open until it is complete. Any other ACL applies from the start, so that no secret is
-    /// exposed.
-    pub(in crate::commands) fn initial_acl(&self) -> Vec<Acl> {
-        let is_public = self.acl.iter().all(|entry| entry.id.scheme == "world");
-        let is_sealed = !self.grants(Perms::CREATE) || !self.grants(Perms::DELETE);
-        match self.sequence > 0 && is_public && self.grants(Perms::READ) && is_sealed {
-            true => Acl::open_unsafe(),
-            false => self.acl.clone(),
-        }
+    /// Returns the length of the data in bytes.
+    pub(in crate::commands) fn size(&self) -> usize {
+        self.data.as_ref().map_or(0, Bytes::len)
     }
 }
 
-/// Reads the znodes at `paths`. The result for a missing or ephemeral znode is `None`.
-pub(in crate::commands) async fn read_znodes(
-    client: &Client,
-    paths: &[String],
-) -> Result<Vec<Option<(Znode, Stat)>>, Failure> {
-    let mut znodes = Vec::with_capacity(paths.len());
-    for batch in paths.chunks(BATCH_SIZE) {
-        let request = |path: &String| (client.get(path), client.get_acl(path));
-        let pending: Vec<_> = batch.iter().map(request).collect();
-        for (path, (data, acl)) in batch.iter().zip(pending) {
-            znodes.push(match (data.await, acl.await) {
-                (Err(error), _) | (_, Err(error)) if error.is(ErrorCode::NoNode) => None,
-                (Err(error), _) | (_, Err(error)) => {
-                    return Err(Failure::AtPath(path.clone(), error));
-                }
-                (Ok((_, stat)), _) if stat.is_ephemeral() => None,
-                (Ok((data, stat)), Ok((acl, _))) => {
-                    reject_masked_acl(path, &acl)?;
-                    Some((Znode { data, acl, sequence: next_sequence(&stat) }, stat))
-                }
-            });
-        }
-    }
-    Ok(znodes)
+/// Returns `true` if both ACLs have the same entries. A server drops duplicate entries.
+pub(in crate::commands) fn is_same_acl(one: &[Acl], other: &[Acl]) -> bool {
+    one == other
+        || one.iter().all(|entry| other.contains(entry))
+            && other.iter().all(|entry| one.contains(entry))
 }
 
-/// One write to a znode.
-#[derive(Debug)]
-pub(in crate::commands) enum ZnodeWrite {
-    Create(Bytes, Vec<Acl>),
-    SetData(Bytes),
-    SetAcl(Vec<Acl>),
-    Delete,
-}
-
-type Response = std::pin::Pin<Box<dyn Future<Output = Result<(), Error>>>>;
-
-fn without_result<T>(pending: impl Future<Output = Result<T, Error>> + 'static) -> Response {
-    Box::pin(async { pending.await.map(drop) })
-}
-
-/// Applies `writes` in order. If one fails, later writes may already have been applied.
-/// `action` labels the progress line.
-pub(in crate::commands) async fn write_all(
-    client: &Client,
-    action: &'static str,
-    writes: &[(String, ZnodeWrite)],
-) -> Result<(), Failure> {
-    let progress = Progress::counting(action, Some(writes.len()));
-    let send = |(path, write): &(String, ZnodeWrite)| match write {
-        ZnodeWrite::Create(data, acl) => {
-            without_result(client.create(path, data.clone(), CreateMode::Persistent, acl))
-        }
-        ZnodeWrite::SetData(data) => without_result(client.set(path, data.clone(), -1)),
-        ZnodeWrite::SetAcl(acl) => without_result(client.set_acl(path, acl, -1)),
-        ZnodeWrite::Delete => without_result(client.delete(path, -1)),
-    };
-    for batch in writes.chunks(BATCH_SIZE) {
-        let pending: Vec<_> = batch.iter().map(send).collect();
-        for ((path, _), response) in batch.iter().zip(pending) {
-            response.await.map_err(|error| Failure::AtPath(path.clone(), error))?;
-            progress.add(1);
-        }
-    }
-    Ok(())
-}
-
-/// Advances the sequence counters of the copies of `znodes`, whose children have been written.
-pub(in crate::commands) async fn copy_sequences<'a>(
-    client: &Client,
-    znodes: impl IntoIterator<Item = (&'a String, &'a Znode)>,
-) -> Result<(), Failure> {
-    // The counter does not matter if no client may create children.
-    let is_needed = |znode: &Znode| {
-        znode.sequence > 0 && (znode.grants(Perms::CREATE) || znode.initial_acl() != znode.acl)
-    };
-    let needed = znodes.into_iter().filter(|(_, znode)| is_needed(znode));
-    let counters: Vec<_> = needed.map(|(path, znode)| (path.clone(), znode.sequence)).collect();
-    for (path, next) in counters.iter().filter(|(_, next)| *next >= LARGE_SEQUENCE) {
-        let current = client.exists(path).await?.as_ref().map_or(*next, next_sequence);
-        if next.saturating_sub(current) >= LARGE_SEQUENCE {
-            let path = text::line(path);
-            crate::print_error(format_args!(
-                "{path}: advancing the sequence counter from {current} to {next}"
-            ));
-        }
-    }
-    let _progress = Progress::timing("advancing sequence counters");
-    advance_sequences(client, &counters).await.map_err(|error| match error.is(ErrorCode::NoAuth) {
-        true => Failure::System(format!(
-            "cannot copy a sequence counter without permission to create and delete the znode's \
-             children; see --auth: {error}"
-        )),
-        false => error.into(),
+/// Splits `items` into batches that are limited both in number and in their total `size`.
+pub(in crate::commands) fn batches<T>(
+    mut items: &[T],
+    size: impl Fn(&T) -> usize,
+) -> impl Iterator<Item = &[T]> {
+    std::iter::from_fn(move || {
+        let mut bytes = 0;
+        let has_room = |item: &&T| {
+            let has_room = bytes < BATCH_BYTES;
+            bytes += size(item);
+            has_room
+        };
+        let count = items.iter().take(BATCH_SIZE).take_while(has_room).count();
+        items.split_off(..count).filter(|batch| !batch.is_empty())
     })
 }
 
@@ -143,7 +78,43 @@ pub(in crate::commands) fn parent(path: &str) -> &str {
     pinfold_client::path::parent(path).unwrap_or("/")
 }
 
-/// Returns `true` for the `/zookeeper` subtree, which belongs to the servers.
-pub(in crate::commands) fn is_system(path: &str) -> bool {
-    path == "/zookeeper" || path.starts_with("/zookeeper/")
+/// Returns the entries of `tree` that are descendants of `path`.
+pub(in crate::commands) fn descendants<'a, T>(
+    tree: &'a BTreeMap<String, T>,
+    path: &str,
+) -> impl Iterator<Item = &'a String> + use<'a, T> {
+    // The character `0` follows `/`, so this range holds the paths that start with `{path}/`.
+    let path = path.trim_end_matches('/');
+    tree.range(format!("{path}/")..format!("{path}0")).map(|(path, _)| path).filter(|it| *it != "/")
+}
+
+/// Returns the chroot of `client`, or an empty string if it has none.
+pub(in crate::commands) fn chroot(client: &Client) -> &str {
+    let hosts = &client.options().hosts;
+    hosts.find('/').map_or("", |slash| hosts[slash..].trim_end().trim_end_matches('/'))
+}
+
+/// Returns `true` if `path` is in the subtree that belongs to the servers. Under a chroot, a znode
+/// named `zookeeper` is the user's.
+pub(in crate::commands) fn is_system(client: &Client, path: &str) -> bool {
+    path.strip_prefix(SYSTEM).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        && chroot(client).is_empty()
+}
+
+/// Fails if `path` does not name the user's znode, because clients exempt it from their chroot.
+fn reject_unreachable(client: &Client, path: &str) -> Result<(), Failure> {
+    if path != "/zookeeper/config" || chroot(client).is_empty() {
+        return Ok(());
+    }
+    let reason = format!(
+        "under a chroot, this path names the servers' configuration; remove the chroot from the \
+         hosts, and export or import the path {}",
+        chroot(client)
+    );
+    Err(failure_at(path, &reason))
+}
+
+/// Returns an error about the znode at `path`.
+pub(in crate::commands) fn failure_at(path: &str, reason: &str) -> Failure {
+    Failure::System(format!("{}: {reason}", text::line(path)))
 }

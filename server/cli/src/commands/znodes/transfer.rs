@@ -1,22 +1,22 @@
 //! `pinfold export` and `pinfold import`, which convert a subtree to and from JSON Lines.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::Args;
 use pinfold_client::{Client, ErrorCode};
 
-use super::copy::{Znode, ZnodeWrite, copy_sequences, is_system, parent, read_znodes, write_all};
-use super::export_format::{format_line, read_export};
-use super::{BATCH_SIZE, child, list_subtree, run_at_path, text};
+use super::copy::{
+    Access, FoundTree, MAX_SEQUENCE, Plan, Tree, Znode, batches, check_acls, failure_at,
+    include_skips, list_tree, parent, read_listed, read_paths, too_large_counter,
+};
+use super::export_format::{Formatter, read_export};
+use super::{BATCH_SIZE, child, reject_masked_acl, run_at_path, text};
 use crate::commands::Failure;
 use crate::commands::session::Session;
 use crate::offline::OfflineError;
 use crate::offline::zookeeper::{self, ImportOptions, Transfer};
 use crate::output::Progress;
-
-/// The amount of data after which `export` prints what it has read, in bytes.
-const BATCH_BYTES: usize = 4 << 20;
 
 /// Arguments of `export`.
 #[derive(Debug, Args)]
@@ -61,53 +61,43 @@ pub(super) async fn export(arguments: &Export) -> Result<u8, Failure> {
     if let Some(directory) = &transfer.zookeeper {
         return offline_status(zookeeper::export(directory, transfer, *json));
     }
-    let work = async |client: &Client, root: &str| {
-        client.sync(root).await?;
-        let mut paths = list_subtree(client, root).await?;
-        paths.retain(|path| root != "/" || !is_system(path));
-        let mut skipped = BTreeSet::new();
-        let batches = split_by_size(client, &paths).await;
-        let progress = Progress::counting("exporting znodes", Some(paths.len()));
-        for batch in batches {
-            let mut lines = String::new();
-            for (path, found) in batch.iter().zip(read_znodes(client, batch).await?) {
-                // A znode may have been deleted since it was listed, and then recreated.
-                let Some((znode, _)) = found.filter(|_| !skipped.contains(parent(path))) else {
-                    skipped.insert(path.as_str());
-                    continue;
-                };
-                let relative = path.strip_prefix(root.trim_end_matches('/')).unwrap_or(path);
-                lines += &format_line(relative, &znode);
-            }
-            if !text::stream_stdout(lines).await? {
-                return Ok(());
-            }
-            progress.add(batch.len());
-        }
-        Ok(())
-    };
-    run_at_path(session, path.as_deref().unwrap_or_default(), work).await
+    run_at_path(session, path.as_deref().unwrap_or_default(), export_subtree).await
 }
 
-/// Splits `paths` into batches that are limited both in number and in the size of their data.
-async fn split_by_size<'a>(client: &Client, paths: &'a [String]) -> Vec<&'a [String]> {
-    let progress = Progress::counting("measuring znodes", Some(paths.len()));
-    let mut batches = Vec::new();
-    for chunk in paths.chunks(BATCH_SIZE) {
-        let pending: Vec<_> = chunk.iter().map(|path| client.exists(path)).collect();
-        let (mut start, mut bytes) = (0, 0);
-        for (end, response) in (1..).zip(pending) {
-            // If the znode is unreadable, the request for its data reports that.
-            let stat = response.await.ok().flatten();
-            bytes += stat.and_then(|stat| usize::try_from(stat.data_length).ok()).unwrap_or(0);
-            if bytes >= BATCH_BYTES || end == chunk.len() {
-                batches.push(&chunk[start..end]);
-                (start, bytes) = (end, 0);
+async fn export_subtree(client: &Client, root: &str) -> Result<(), Failure> {
+    let listed = list_tree(client, root, &Progress::counting("listing znodes", None)).await?;
+    let (mut formatter, mut skipped) = (Formatter::default(), BTreeSet::new());
+    let progress = Progress::counting("exporting znodes", Some(listed.len()));
+    let mut batches =
+        batches(&listed, |(_, stat)| stat.data_length.unsigned_abs() as usize).peekable();
+    while let Some(batch) = batches.next() {
+        let mut lines = String::new();
+        for ((path, _), found) in batch.iter().zip(read_listed(client, batch).await?) {
+            // A znode may have been deleted since it was listed, and then recreated.
+            let found =
+                found.filter(|it| !it.stat.is_ephemeral() && !skipped.contains(parent(path)));
+            let Some(znode) = found.map(|found| found.znode) else {
+                skipped.insert(path.as_str());
+                continue;
+            };
+            reject_masked_acl(path, &znode.acl)?;
+            if znode.sequence > MAX_SEQUENCE {
+                let (path, reason) = (text::line(path), too_large_counter(znode.sequence));
+                crate::print_error(format_args!("warning: {path}: {reason}"));
             }
+            let relative = path.strip_prefix(root.trim_end_matches('/')).unwrap_or(path);
+            lines += &formatter.push(relative, &znode);
         }
-        progress.add(chunk.len());
+        if batches.peek().is_none() {
+            let reason = "nothing to export, because the znode is ephemeral or was deleted";
+            lines += &formatter.finish().ok_or_else(|| failure_at(root, reason))?;
+        }
+        if !text::stream_stdout(lines).await? {
+            break;
+        }
+        progress.add(batch.len());
     }
-    batches
+    Ok(())
 }
 
 /// Converts the result of an offline conversion into the result of a client command.
@@ -126,63 +116,72 @@ pub(super) async fn import(arguments: &Import) -> Result<u8, Failure> {
             "" => (root.to_owned(), znode),
             relative => (child(root, relative), znode),
         };
-        let znodes: BTreeMap<_, _> = exported.into_iter().map(absolute).collect();
-        let existing = check_target(client, root, &znodes, *overwrite).await?;
-        let (mut writes, mut seals) = (Vec::new(), Vec::new());
-        for (path, znode) in &znodes {
-            let (data, acl) = (znode.data.clone(), znode.initial_acl());
-            if acl != znode.acl {
-                seals.push((path.clone(), ZnodeWrite::SetAcl(znode.acl.clone())));
-            }
-            if existing.contains(path.as_str()) {
-                writes.push((path.clone(), ZnodeWrite::SetData(data)));
-                writes.push((path.clone(), ZnodeWrite::SetAcl(acl)));
-            } else {
-                writes.push((path.clone(), ZnodeWrite::Create(data, acl)));
-            }
+        let mut znodes: Tree = exported.into_iter().map(absolute).collect();
+        include_skips(&mut znodes).into_iter().for_each(crate::print_error);
+        client.sync(root).await?;
+        let root_exists = exists(client, &[root]).await? == [true];
+        if root_exists && !overwrite {
+            let reason = "the znode already exists; pass --overwrite to update existing znodes";
+            return Err(failure_at(root, reason));
         }
-        write_all(client, "writing znodes", &writes).await?;
-        copy_sequences(client, &znodes).await?;
-        write_all(client, "setting ACLs", &seals).await
+        let mut existing = read_outside_parents(client, &znodes).await?;
+        check_acls(client, &znodes).await?;
+        let mut access =
+            Access::detect(client, if root_exists { root } else { parent(root) }).await?;
+        if root_exists {
+            existing.append(&mut read_overwritten(client, &mut access, &znodes).await?);
+        }
+        let plan = Plan::new(client, &access, &znodes, &existing, &BTreeSet::new())?;
+        plan.apply(client, &mut access).await
     };
     run_at_path(session, path.as_deref().unwrap_or_default(), work).await
 }
 
-/// Checks that `znodes` can be imported at `root`, and returns the paths that already exist.
-async fn check_target<'a>(
-    client: &Client,
-    root: &'a str,
-    znodes: &'a BTreeMap<String, Znode>,
-    overwrites: bool,
-) -> Result<BTreeSet<&'a str>, Failure> {
-    client.sync(root).await?;
+/// Returns for each of `paths` whether the znode exists.
+async fn exists(client: &Client, paths: &[&str]) -> Result<Vec<bool>, Failure> {
+    let mut found = Vec::new();
+    for response in Vec::from_iter(paths.iter().map(|path| client.exists(path))) {
+        found.push(match response.await {
+            Err(error) if error.is(ErrorCode::NoAuth) => true,
+            stat => stat?.is_some(),
+        });
+    }
+    Ok(found)
+}
+
+/// Reads the parents of `znodes` that the input lacks, and fails if one of them is missing.
+async fn read_outside_parents(client: &Client, znodes: &Tree) -> Result<FoundTree, Failure> {
     let parents = znodes.keys().map(|path| parent(path));
     let outside: BTreeSet<&str> = parents.filter(|path| !znodes.contains_key(*path)).collect();
-    let mut paths = Vec::from_iter(outside.iter().copied());
-    match overwrites {
-        true => paths.extend(znodes.keys().map(String::as_str)),
-        false => paths.push(root),
-    }
-    let mut existing = BTreeSet::new();
-    let progress = Progress::counting("checking the target", Some(paths.len()));
-    for batch in paths.chunks(BATCH_SIZE) {
-        let pending: Vec<_> = batch.iter().map(|path| client.exists(path)).collect();
-        for (path, response) in batch.iter().zip(pending) {
-            let exists = match response.await {
-                Err(error) if error.is(ErrorCode::NoAuth) => true,
-                stat => stat?.is_some(),
-            };
-            existing.extend(exists.then_some(*path));
-            progress.add(1);
+    let mut found = FoundTree::new();
+    for batch in Vec::from_iter(outside).chunks(BATCH_SIZE) {
+        if let Some(missing) = exists(client, batch).await?.iter().position(|exists| !exists) {
+            let reason = "this parent is neither in the input nor on the servers; create it first";
+            return Err(failure_at(batch[missing], &format!("NO_NODE: {reason}")));
+        }
+        let paths = Vec::from_iter(batch.iter().map(|path| ((*path).to_owned(), 0)));
+        match read_paths(client, &paths, None).await {
+            // A session may be allowed to create children of a znode that it cannot read.
+            Err(Failure::AtPath(_, error)) if error.is(ErrorCode::NoAuth) => {}
+            parents => found.append(&mut parents?),
         }
     }
-    if !overwrites && existing.contains(root) {
-        let reason = "the znode already exists; pass --overwrite to update existing znodes";
-        return Err(Failure::System(format!("{root}: {reason}")));
-    }
-    if let Some(missing) = outside.difference(&existing).next() {
-        let reason = "this parent is neither in the input nor on the servers; create it first";
-        return Err(Failure::System(format!("{}: NO_NODE: {reason}", text::line(missing))));
-    }
+    Ok(found)
+}
+
+/// Reads the znodes of the target that `znodes` replace.
+async fn read_overwritten(
+    client: &Client,
+    access: &mut Access,
+    znodes: &Tree,
+) -> Result<FoundTree, Failure> {
+    let paths = Vec::from_iter(znodes.iter().map(|(path, znode)| (path.clone(), znode.size())));
+    let read = async || {
+        let progress = Progress::counting("checking the target", Some(paths.len()));
+        read_paths(client, &paths, Some(&progress)).await
+    };
+    let mut existing = access.read_target(client, read).await?;
+    // The import also overwrites the changes that other clients make in the meantime.
+    existing.values_mut().for_each(|found| (found.stat.version, found.stat.aversion) = (-1, -1));
     Ok(existing)
 }

@@ -142,7 +142,7 @@ pub(super) async fn delete(arguments: &Delete) -> Result<u8, Failure> {
             ));
         }
         let children_first = list_subtree(client, path).await?.into_iter().rev();
-        let writes: Vec<_> = children_first.map(|path| (path, ZnodeWrite::Delete)).collect();
+        let writes: Vec<_> = children_first.map(|path| (path, ZnodeWrite::Delete(-1))).collect();
         write_all(client, "deleting znodes", &writes).await
     };
     arguments.target.run(work).await
@@ -164,7 +164,7 @@ pub(super) async fn acl(arguments: &AclArgs) -> Result<u8, Failure> {
             true => list_subtree(client, path).await?,
             false => vec![path.to_owned()],
         };
-        let set_acl = |path| (path, ZnodeWrite::SetAcl(acl.clone()));
+        let set_acl = |path| (path, ZnodeWrite::SetAcl(acl.clone(), -1));
         write_all(client, "setting ACLs", &Vec::from_iter(paths.into_iter().map(set_acl))).await
     };
     target.run(work).await

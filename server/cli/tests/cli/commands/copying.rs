@@ -1,5 +1,7 @@
 //! Tests that `follow`, `export` and `import` make complete copies.
 
+mod safety;
+
 use std::process::Stdio;
 use std::time::Instant;
 
@@ -155,10 +157,10 @@ fn follow_seals_a_new_read_only_znode_without_another_change() {
     wait_for(&new, "/app/sealed/child");
     // A change of an ACL triggers no watch event, so we poll.
     let deadline = Instant::now() + PATIENCE;
-    while stdout_of(&new, &["acl", "/app/sealed"]) != "world:anyone:r\n" {
-        assert!(Instant::now() < deadline, "the copy is still writable");
+    while stdout_of(&new, &["export", "/app"]) != stdout_of(&old, &["export", "/app"]) {
+        assert!(Instant::now() < deadline, "the copy still differs");
     }
-    assert_eq!(stdout_of(&new, &["export", "/app"]), stdout_of(&old, &["export", "/app"]));
+    assert_eq!(stdout_of(&new, &["acl", "/app/sealed"]), "world:anyone:r\n");
     finish(following);
 }
 

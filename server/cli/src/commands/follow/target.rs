@@ -1,0 +1,175 @@
+//! Writes to the target, and detects changes there that another client has made.
+
+use std::collections::{BTreeSet, HashMap};
+
+use pinfold_client::{Acl, Client, ErrorCode};
+
+use crate::commands::Failure;
+use crate::commands::znodes::copy::{
+    Access, FoundTree, Plan, Tree, Znode, ZnodeWrite, descendants, failure_at, is_same_acl,
+    read_paths, read_tree,
+};
+use crate::output::Progress;
+
+/// The target, with a record of what `follow` has written to it.
+pub(super) struct Target {
+    pub(super) client: Client,
+    pub(super) access: Access,
+    /// The persistent znodes of the target. This is empty until the target has been read.
+    pub(super) known: Tree,
+    /// The writes that an interruption has left with an unknown outcome.
+    unconfirmed: Plan,
+    /// `true` if the znodes that the target has at the start may be overwritten and deleted.
+    overwrites: bool,
+}
+
+impl Target {
+    pub(super) fn new(client: Client, overwrites: bool) -> Target {
+        let (access, known, unconfirmed) = Default::default();
+        Target { client, access, known, unconfirmed, overwrites }
+    }
+
+    pub(super) async fn read_tree(&mut self, progress: &Progress) -> Result<FoundTree, Failure> {
+        let client = &self.client;
+        self.access.read_target(client, async || read_tree(client, progress).await).await
+    }
+
+    /// Makes the whole target, which was read as `found`, match `source`. Returns `true` if it
+    /// already had the same znodes, data and ACLs.
+    pub(super) async fn replace(
+        &mut self,
+        source: Tree,
+        found: FoundTree,
+    ) -> Result<bool, Failure> {
+        let persistent = || found.iter().filter(|(_, found)| !found.stat.is_ephemeral());
+        if !self.known.is_empty() {
+            self.verify(self.known.keys().chain(found.keys()), &found)?;
+        } else if !self.overwrites {
+            let is_lost = |path: &str, old: &Znode| {
+                path != "/"
+                    || old.size() > 0 && source.get(path).is_some_and(|it| it.data != old.data)
+            };
+            if let Some((path, _)) = persistent().find(|(path, old)| is_lost(path, &old.znode)) {
+                let reason = "the target already has data here; pass --overwrite to replace it";
+                return Err(failure_at(path, reason));
+            }
+        }
+        self.known =
+            persistent().map(|(path, found)| (path.clone(), found.znode.clone())).collect();
+        self.unconfirmed = Plan::default();
+        let deleted = self.known.keys().filter(|path| !source.contains_key(*path));
+        let deleted = deleted.cloned().collect();
+        self.write(source, &deleted, &found).await
+    }
+
+    /// Returns the known znodes among `paths` and their descendants.
+    pub(super) fn subtrees<'a>(&self, paths: impl Iterator<Item = &'a String>) -> BTreeSet<String> {
+        let mut all = BTreeSet::new();
+        for path in paths.filter(|path| self.known.contains_key(*path)) {
+            if all.insert(path.clone()) {
+                all.extend(descendants(&self.known, path).cloned());
+            }
+        }
+        all
+    }
+
+    /// Creates or updates the znodes in `changed`, and deletes those in `deleted`.
+    pub(super) async fn update(
+        &mut self,
+        changed: Tree,
+        deleted: &BTreeSet<String>,
+    ) -> Result<(), Failure> {
+        // The create of a new znode fails if another client was first, so it needs no read.
+        let size = |path: &String| Some((path.clone(), self.known.get(path)?.size()));
+        let paths: Vec<_> = changed.keys().chain(deleted).filter_map(size).collect();
+        let found = read_paths(&self.client, &paths, None).await?;
+        self.verify(paths.iter().map(|(path, _)| path), &found)?;
+        self.write(changed, deleted, &found).await.map(drop)
+    }
+
+    /// Returns `true` if no znode, data or ACL had to be written.
+    async fn write(
+        &mut self,
+        source: Tree,
+        deleted: &BTreeSet<String>,
+        found: &FoundTree,
+    ) -> Result<bool, Failure> {
+        use ErrorCode::{BadVersion, NoNode, NodeExists, NotEmpty};
+        self.unconfirmed = Plan::new(&self.client, &self.access, &source, found, deleted)?;
+        match self.unconfirmed.apply(&self.client, &mut self.access).await {
+            Err(Failure::AtPath(path, error))
+                if [BadVersion, NoNode, NodeExists, NotEmpty].iter().any(|it| error.is(*it)) =>
+            {
+                return Err(foreign_change(&path, "changed"));
+            }
+            applied => applied?,
+        }
+        deleted.iter().for_each(|path| drop(self.known.remove(path)));
+        self.known.extend(source);
+        Ok(std::mem::take(&mut self.unconfirmed).writes().next().is_none())
+    }
+
+    /// Fails unless our own writes explain the state of each of `paths` in `found`.
+    fn verify<'a>(
+        &self,
+        paths: impl Iterator<Item = &'a String>,
+        found: &FoundTree,
+    ) -> Result<(), Failure> {
+        let mut unconfirmed = HashMap::<&str, Vec<&ZnodeWrite>>::new();
+        for (path, write) in self.unconfirmed.writes() {
+            unconfirmed.entry(path).or_default().push(write);
+        }
+        for path in paths {
+            let actual = found.get(path).filter(|found| !found.stat.is_ephemeral());
+            let writes = unconfirmed.get(path.as_str()).map_or(&[][..], Vec::as_slice);
+            if let Some(change) =
+                difference(self.known.get(path), writes, actual.map(|it| &it.znode))
+            {
+                return Err(foreign_change(path, change));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns what has happened to a znode, unless it is in the `known` state or some of `writes` have
+/// put it into the `actual` state.
+fn difference(
+    known: Option<&Znode>,
+    writes: &[&ZnodeWrite],
+    actual: Option<&Znode>,
+) -> Option<&'static str> {
+    use ZnodeWrite::{Create, Delete, SetAcl, SetData};
+    let Some(actual) = actual else {
+        let is_ours = known.is_none() || writes.iter().any(|write| matches!(write, Delete(_)));
+        return (!is_ours).then_some("deleted");
+    };
+    let has_our_data = known.is_some_and(|known| known.data == actual.data)
+        || writes
+            .iter()
+            .any(|it| matches!(it, Create(data, _) | SetData(data, _) if *data == actual.data));
+    let has_our_acl = known.is_some_and(|known| is_same_acl(&known.acl, &actual.acl))
+        || writes.iter().any(
+            |it| matches!(it, Create(_, acl) | SetAcl(acl, _) if is_stored_as(acl, &actual.acl)),
+        );
+    let change = if known.is_some() { "changed" } else { "created" };
+    (!has_our_data || !has_our_acl).then_some(change)
+}
+
+/// Returns `true` if a server can have stored the ACL `sent` as `stored`. It replaces an `auth`
+/// entry with the session's identities.
+fn is_stored_as(sent: &[Acl], stored: &[Acl]) -> bool {
+    let is_auth = |entry: &Acl| entry.id.scheme == "auth";
+    match sent.iter().any(is_auth) {
+        true => sent.iter().all(|entry| is_auth(entry) || stored.contains(entry)),
+        false => is_same_acl(sent, stored),
+    }
+}
+
+fn foreign_change(path: &str, change: &str) -> Failure {
+    let reason = format!(
+        "another client has {change} this znode on the target, so the copy is no longer updated; \
+         to discard all such changes, run follow again with --overwrite"
+    );
+    failure_at(path, &reason)
+}

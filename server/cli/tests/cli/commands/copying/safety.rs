@@ -1,0 +1,212 @@
+//! Tests that `follow` and `import` destroy nothing, and check a copy before they start it.
+
+use std::io::Read;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use pinfold_server::Server;
+use pinfold_testkit::RawClient;
+use pinfold_testkit::relay::Relay;
+
+use super::super::znodes::{stderr_of, stdout_of};
+use super::super::{Running, pinfold, server};
+use super::{OPEN, finish, import, populate, wait_for};
+
+fn follow(target: &Server, source: &str, flags: &[&str]) -> Running {
+    let mut command = pinfold(target, &["follow", source, "--session-timeout", "4s"]);
+    command.args(flags).stderr(Stdio::piped());
+    let mut following = Running::start(command);
+    assert!(following.line().starts_with("the copy is complete"));
+    following
+}
+
+/// Waits until `follow` fails, and checks its message.
+fn expect_failure(mut following: Running, reason: &str) {
+    let mut error = String::new();
+    following.child.stderr.take().unwrap().read_to_string(&mut error).unwrap();
+    assert!(following.status() == Some(125) && error.contains(reason), "{error}");
+}
+
+fn offline(directory: &Path, line: &str) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_pinfold"));
+    let output = command.current_dir(directory).args(line.split(' ')).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
+
+/// Follows a source that has the backup `backup` and one more znode. Then `replace` creates the
+/// directory `next`, on which the source returns.
+fn stops_when_the_source_returns_with(replace: fn(&Path), reason: &str) {
+    let (scratch, new) = (tempfile::tempdir().unwrap(), server());
+    let at = |name: &str| Server::builder().data_dir(scratch.path().join(name));
+    let old = at("data").start().unwrap();
+    populate(&old);
+    offline(scratch.path(), "backup data backup");
+    let (address, following) = (old.address(), follow(&new, &old.address(), &[]));
+    stdout_of(&old, &["create", "/app/late"]);
+    wait_for(&new, "/app/late");
+    let copied = stdout_of(&new, &["export", "/"]);
+    replace(scratch.path());
+    old.stop().unwrap();
+    let _returned = at("next").listen(&address).start().unwrap();
+    expect_failure(following, reason);
+    assert_eq!(stdout_of(&new, &["export", "/"]), copied);
+}
+
+#[test]
+fn follow_stops_when_the_source_returns_empty() {
+    stops_when_the_source_returns_with(|_| {}, "has lost data or was replaced");
+}
+
+#[test]
+fn follow_stops_when_a_new_source_has_a_higher_zxid() {
+    let replace = |scratch: &Path| {
+        let other = Server::builder().data_dir(scratch.join("next")).start().unwrap();
+        let mut client = RawClient::connect(&other.address());
+        (0..100).for_each(|_| _ = client.set("/", ""));
+        client.create("/app", "");
+    };
+    stops_when_the_source_returns_with(replace, "/ has lost a change of its children");
+}
+
+#[test]
+fn follow_stops_when_the_source_is_restored() {
+    let restore = |scratch: &Path| offline(scratch, "restore backup next");
+    stops_when_the_source_returns_with(restore, "was restored from a backup");
+}
+
+#[test]
+fn follow_copies_the_deletions_that_it_missed() {
+    let (old, new) = (server(), server());
+    for path in ["/a", "/a/b", "/c"] {
+        stdout_of(&old, &["create", path]);
+    }
+    let relay = Relay::to(&old.address()).unwrap();
+    let following = follow(&new, relay.address(), &[]);
+    relay.close();
+    for args in [&["delete", "-r", "/a"][..], &["delete", "/c"], &["create", "/c", "new"]] {
+        stdout_of(&old, args);
+    }
+    relay.open();
+    finish(following);
+    assert_eq!(stdout_of(&new, &["export", "/"]), stdout_of(&old, &["export", "/"]));
+}
+
+#[test]
+fn stopping_follow_keeps_the_changes_of_other_clients() {
+    let old = server();
+    populate(&old);
+    for (change, reason) in [
+        (&["set", "/app", "early"][..], "/app: another client has changed"),
+        (&["acl", "/app", "world:anyone:cdra"], "/app: another client has changed"),
+        (&["create", "/other"], "/other: another client has created"),
+        (&["delete", "/app/queue"], "/app/queue: another client has deleted"),
+    ] {
+        let new = server();
+        let following = follow(&new, &old.address(), &["--overwrite"]);
+        stdout_of(&new, change);
+        let changed = stdout_of(&new, &["export", "/"]);
+        following.signal("-TERM");
+        expect_failure(following, reason);
+        assert_eq!(stdout_of(&new, &["export", "/"]), changed);
+    }
+}
+
+#[test]
+fn follow_stops_before_it_overwrites_another_client() {
+    for (theirs, ours) in [
+        (&["set", "/app", "theirs"][..], &["set", "/app", "ours"][..]),
+        (&["set", "/app", "theirs"], &["delete", "/app"]),
+        (&["create", "/app/theirs"], &["delete", "/app"]),
+    ] {
+        let (old, new) = (server(), server());
+        stdout_of(&old, &["create", "/app"]);
+        let following = follow(&new, &old.address(), &[]);
+        stdout_of(&new, theirs);
+        let changed = stdout_of(&new, &["export", "/"]);
+        stdout_of(&old, ours);
+        expect_failure(following, "another client has");
+        assert_eq!(stdout_of(&new, &["export", "/"]), changed);
+    }
+}
+
+#[test]
+fn overwrite_updates_read_only_znodes() {
+    let (old, new) = (server(), server());
+    stdout_of(&old, &["create", "/locked", "one", "world:anyone:ra"]);
+    stdout_of(&old, &["create", "/fixed", "one", "world:anyone:r"]);
+    stdout_of(&new, &["follow", &old.address(), "--once"]);
+    for args in [
+        &["acl", "/locked", "world:anyone:cdrwa"][..],
+        &["set", "/locked", "two"],
+        &["create", "/locked/child"],
+        &["acl", "/locked", "world:anyone:ra"],
+        &["delete", "/fixed"],
+        &["create", "/fixed", "two", "world:anyone:r"],
+    ] {
+        stdout_of(&old, args);
+    }
+    finish(follow(&new, &old.address(), &["--overwrite"]));
+    assert_eq!(stdout_of(&new, &["export", "/"]), stdout_of(&old, &["export", "/"]));
+}
+
+#[test]
+fn interrupted_import_with_credentials_admits_only_their_owner() {
+    let server = Server::builder().property("enforceQuota", "true").unwrap().start().unwrap();
+    let lines = ["", "/a", "/b"].map(|it| format!(r#"{{"path":"{it}","acl":["world:anyone:r"]}}"#));
+    let (input, flags) = (lines.join("\n"), ["--overwrite", "--auth", "digest:alice:secret"]);
+    stdout_of(&server, &["create", "/to"]);
+    stdout_of(&server, &["quota", "/to", "-N", "2"]);
+    assert!(import(&server, &input, &flags).unwrap_err().contains("QUOTA_EXCEEDED"));
+    assert_eq!(stdout_of(&server, &["acl", "/to"]), "world:anyone:r\ndigest:alice:x:cdrwa\n");
+    stdout_of(&server, &["delete", "-r", "/zookeeper/quota/to"]);
+    import(&server, &input, &flags).unwrap();
+    assert_eq!(stdout_of(&server, &["acl", "/to"]), "world:anyone:r\n");
+    assert_eq!(stdout_of(&server, &["ls", "/to"]), "a\nb\n");
+}
+
+#[test]
+fn import_checks_the_target_before_it_changes_anything() {
+    let server = server();
+    stdout_of(&server, &["create", "/to", "old"]);
+    let mut holder = RawClient::connect(&server.address());
+    holder.create_mode("/to/held", 1);
+    let before = stdout_of(&server, &["export", "/"]);
+    let large = "x".repeat(1_048_560);
+    for (lines, reason) in [
+        (format!(r#"{{"path":"/held",{OPEN}}}"#), "/to/held: the target has an ephemeral znode"),
+        (format!(r#"{{"path":"/z","data":"{large}",{OPEN}}}"#), "/to/z: writing the data takes"),
+        (r#"{"path":"/z","acl":["ip:nowhere:r"]}"#.to_owned(), "/to/z: INVALID_ACL"),
+        (r#"{"path":"/z","acl":["ip:192.0.2.1:cdr"],"sequence":9}"#.to_owned(), "/to/z: NO_AUTH"),
+        (format!(r#"{{"path":"/z",{OPEN},"format":3}}"#), "line 2: the export has format 3"),
+    ] {
+        let input = format!("{{\"path\":\"\",\"data\":\"new\",{OPEN}}}\n{lines}");
+        let error = import(&server, input, &["--overwrite"]).unwrap_err();
+        assert!(error.contains(reason), "{error}");
+        assert_eq!(stdout_of(&server, &["export", "/"]), before);
+    }
+    assert!(stderr_of(&server, &["export", "/to/held"]).contains("nothing to export"));
+}
+
+#[test]
+fn filtered_export_is_imported() {
+    let server = server();
+    populate(&server);
+    let exported = stdout_of(&server, &["export", "/app"]);
+    let kept = Vec::from_iter(exported.lines().filter(|line| !line.contains("/queue")));
+    import(&server, kept.join("\n"), &[]).unwrap();
+    assert_eq!(stdout_of(&server, &["ls", "/to"]), "sealed\n");
+}
+
+#[test]
+fn follow_rejects_paths_that_belong_to_the_servers() {
+    let (old, new) = (server(), server());
+    for path in ["/services", "/services/zookeeper"] {
+        stdout_of(&old, &["create", path]);
+    }
+    let source = format!("{}/services", old.address());
+    let reserved = stderr_of(&new, &["follow", &source, "--once"]);
+    assert!(reserved.contains("/zookeeper: the target's servers reserve this path"), "{reserved}");
+    stdout_of(&old, &["create", "/services/zookeeper/config"]);
+    let hidden = stderr_of(&old, &["export", "/", "--hosts", &source]);
+    assert!(hidden.contains("/zookeeper/config: under a chroot"), "{hidden}");
+}
