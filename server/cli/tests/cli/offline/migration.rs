@@ -2,6 +2,7 @@
 //!
 //! `cargo x conformance migration` covers files written by a real ZooKeeper server.
 
+mod random_trees;
 mod zookeeper_files;
 
 use std::fs;
@@ -180,4 +181,17 @@ fn backup_under_load_restores_a_consistent_state() {
     let other = populated_directory();
     let mixed = stderr_of(&["backup"], &[other.path(), &backup]);
     assert!(mixed.contains("the backup of another data directory"), "{mixed}");
+}
+
+#[test]
+fn export_names_the_setting_that_ttl_znodes_need() {
+    let temp = tempfile::tempdir().unwrap();
+    let (data, exported) = (temp.path().join("data"), temp.path().join("exported"));
+    let builder = pinfold_server::Server::builder().property("extendedTypesEnabled", "true");
+    let server = builder.unwrap().data_dir(&data).start().unwrap();
+    let created = pinfold(&["create", "/lease", "--ttl", "24h", "--hosts", &server.address()], &[]);
+    assert_eq!(created.status, Some(0), "{created:?}");
+    let export = ["export", "--data-dir", data.to_str().unwrap(), "--zookeeper"];
+    let warning = pinfold(&export, &[&exported]).err;
+    assert!(warning.contains("/lease: ") && warning.contains("extendedTypesEnabled"), "{warning}");
 }
