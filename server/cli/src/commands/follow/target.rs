@@ -62,10 +62,11 @@ impl Target {
         self.write(source, &deleted, &found).await
     }
 
-    /// Returns the known znodes among `paths` and their descendants.
+    /// Returns the known znodes among `paths` and their descendants. The root is skipped, because
+    /// it stays even if the source's chroot is deleted.
     pub(super) fn subtrees<'a>(&self, paths: impl Iterator<Item = &'a String>) -> BTreeSet<String> {
         let mut all = BTreeSet::new();
-        for path in paths.filter(|path| self.known.contains_key(*path)) {
+        for path in paths.filter(|path| *path != "/" && self.known.contains_key(*path)) {
             if all.insert(path.clone()) {
                 all.extend(descendants(&self.known, path).cloned());
             }
