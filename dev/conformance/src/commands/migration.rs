@@ -72,6 +72,7 @@ async fn round_trip(version: &str) -> Result<String> {
         let copy = temp_dir()?;
         step::run(Command::new("cp").arg("-R").arg(&source_dir).arg(copy.path()))?;
         let restarted = zookeeper::start_in(copy, version, SETTINGS)?;
+        expect_refusal_while_running(restarted.folder.path())?;
         let tree = read_tree(&restarted.server).await?;
         copy_online(restarted.server.address())?;
         tree
@@ -94,6 +95,18 @@ async fn round_trip(version: &str) -> Result<String> {
     let digests_match = metrics.lines().any(|line| line == "zk_digest_mismatches_count\t0");
     ensure!(digests_match, "Apache ZooKeeper reports a digest mismatch in the exported data");
     Ok(format!("Apache ZooKeeper {version}: imported {imported}; exported {exported}"))
+}
+
+/// Checks that the import refuses the directory of a server that has just started in `folder`, and
+/// may have no file open. Only Linux reveals such a server.
+fn expect_refusal_while_running(folder: &Path) -> Result<()> {
+    if cfg!(target_os = "linux") {
+        let mut import = Command::new(workspace::server_binary()?);
+        import.current_dir(folder).args(["import", "--zookeeper", "data", "--data-dir", "refused"]);
+        let error = String::from_utf8(import.output()?.stderr)?;
+        ensure!(error.contains("stop that server first"), "imported a running server: {error}");
+    }
+    Ok(())
 }
 
 /// Copies a writer's subtree from ZooKeeper to Pinfold with `follow`, and back with `export` and
