@@ -44,7 +44,7 @@ pub use pinfold_client::{
 };
 pub use pinfold_recipes::AttemptDetails;
 #[doc(hidden)]
-pub use pinfold_recipes::{default_id, job_key};
+pub use pinfold_recipes::{default_id, error_type_of, job_key};
 #[doc(hidden)]
 pub use recipe::memory_queue::MemoryQueue;
 pub use server::{Server, ServerOptions};

@@ -26,6 +26,7 @@ mod stat;
 mod value;
 
 use pyo3::prelude::*;
+use pyo3::types::PyString;
 
 // The C library's allocator took a fifth of the I/O thread's CPU time in a task queue. This only
 // applies to the module's own allocations.
@@ -50,6 +51,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(op::check_task_definition, module)?)?;
     module.add_function(wrap_pyfunction!(job_key, module)?)?;
     module.add_function(wrap_pyfunction!(default_id, module)?)?;
+    module.add_function(wrap_pyfunction!(error_type_of, module)?)?;
     module.add("VERSION", env!("CARGO_PKG_VERSION"))?;
     item::add_constants(module)
 }
@@ -67,6 +69,13 @@ fn check_metadata(metadata: &Bound<'_, PyAny>) -> PyResult<()> {
     let entries = argument::properties(metadata)
         .map_err(|error| argument::with_argument_name(py, "metadata", error))?;
     pinfold_glue::check_metadata(entries).map_err(|error| error::to_py_err(py, &error))
+}
+
+/// Returns the type of a failure for which none is stored.
+#[pyfunction]
+fn error_type_of(cause: &str, reason: &Bound<'_, PyString>) -> String {
+    let Ok(cause) = cause.parse() else { return String::new() };
+    pinfold_glue::error_type_of(cause, &reason.to_string_lossy(), None).to_owned()
 }
 
 #[pyfunction]

@@ -1,9 +1,9 @@
 // Runs one attempt of a task. The in-process worker and the child of `pinfold work` share this
 // code, so that a task has the same outcome in both.
 
-import { inspect, types } from "node:util";
+import { inspect } from "node:util";
 import * as argument from "../argument";
-import { type Ending, endingOf, failed } from "../recipes/tasks/failure";
+import { type Ending, endingOf, errorType, failed, isError } from "../recipes/tasks/failure";
 import { type Attempt, runAs } from "./current";
 import type { Definition } from "./definition";
 import type { Hooks } from "./hooks";
@@ -73,16 +73,10 @@ function outcomeOf(definition: Definition, result: unknown): AttemptOutcome {
   throw argument.invalid(`${subject} has ${bytes} bytes, the limit is ${MAX_PAYLOAD_BYTES}`);
 }
 
-/** Returns the name of an error, or that of its class if the class does not set `name`. */
-export function errorType(error: Error): string {
-  return (error.name === "Error" && error.constructor?.name) || error.name;
-}
-
 /** Describes a thrown value as Node does in the first line of a stack trace. */
 export function describeThrown(thrown: unknown): string {
-  const isError = thrown instanceof Error || types.isNativeError(thrown);
   if (typeof thrown === "string") return thrown.toWellFormed();
-  if (isError) {
+  if (isError(thrown)) {
     return String(thrown)
       .replace(/^Error\b/, () => errorType(thrown))
       .toWellFormed();

@@ -96,21 +96,13 @@ export interface JobQuery extends WaitOptions {
 /** @internal The arguments of `task_queue_jobs` after the root. */
 export type Page = [state: string, names: string[], after: string, limit: number, newest: boolean];
 
-/** The reason of a job that failed because of an input ends with that of the first failure. */
-const ERROR_TYPE = /^(?:input t-\d+ failed(?: because |: ))*([\p{L}\d_$]+)(?: \[\w+\])?(?::|$)/u;
-
-/** @internal Returns the name of the exception with which a worker began a reason. */
-export function errorTypeOf(cause: string | null, reason: string): string {
-  return (cause === "failed" && ERROR_TYPE.exec(reason)?.[1]) || "";
-}
-
 /** @internal Converts the description and the payload that the core returns for a job. */
 export function toJobInfo(
   description: string,
   payload: unknown,
   conversions: Conversions,
 ): JobInfo {
-  const { submitted_ms, due_ms, started_ms, finished_ms, waits_for, ...job } =
+  const { submitted_ms, due_ms, started_ms, finished_ms, error_type, waits_for, ...job } =
     JSON.parse(description);
   const time = (ms: number): Date | null => (ms ? new Date(ms) : null);
   let args: unknown[] | null = null;
@@ -126,7 +118,7 @@ export function toJobInfo(
     dueAt: time(due_ms),
     startedAt: time(started_ms),
     finishedAt: time(finished_ms),
-    errorType: errorTypeOf(job.cause, job.reason),
+    errorType: error_type,
     waitsFor: waits_for,
   };
 }

@@ -5,7 +5,7 @@ import type { WaitOptions } from "../recipes/hold";
 import * as record from "../record";
 import type { DeadLetter, RecipeEvent, TaskStatus } from "../vocabulary";
 import { Connection, type Endpoint } from "./connection";
-import { errorTypeOf, type JobInfo, toJobInfo } from "./info";
+import { type JobInfo, toJobInfo } from "./info";
 import { refuseWhileLoading } from "./loading";
 import { roundUp } from "./options";
 import { createOutput } from "./output";
@@ -35,13 +35,13 @@ export class JobFailedError extends PinfoldError {
   readonly trace: string;
 
   /** @internal */
-  constructor(letter: DeadLetter, path: string | null) {
+  constructor(letter: DeadLetter, errorType: string, path: string | null) {
     const { task, name, attempt, cause, reason, trace } = letter;
     const what = cause === "cancelled" ? "was cancelled" : `failed in attempt ${attempt}`;
     const message = `job ${task}${name && ` (${name})`} ${what}${reason && `: ${reason}`}`;
     super("TASK_FAILED", message, { path }, { cause });
     this.reason = reason;
-    this.errorType = errorTypeOf(cause, reason);
+    this.errorType = errorType;
     // Not enumerable, because `console.log` would print the trace a second time.
     this.trace = trace;
     Object.defineProperty(this, "trace", { enumerable: false });
@@ -231,11 +231,13 @@ export class Job<Result = unknown> {
       if (hasCode(error, "NO_NODE")) throw this.#missing();
       if (!hasCode(error, "TASK_FAILED")) throw error;
       const [operation, args] = ["task_queue_dead_letters_of", [[this.id]]];
-      const [letter] = await this.#connection.request(operation, args, record.deadLetters, {
-        signal,
-      });
+      const [[letter], [, description]] = await Promise.all([
+        this.#connection.request(operation, args, record.deadLetters, { signal }),
+        this.#request("task_queue_job", fields, { signal }),
+      ]);
       // The dead letter may have been replayed or deleted in the meantime.
-      throw letter ? new JobFailedError(letter, error.path) : error;
+      if (!letter || description === null) throw error;
+      throw new JobFailedError(letter, JSON.parse(description as string).error_type, error.path);
     }
   }
 

@@ -15,9 +15,9 @@ import {
   trace,
 } from "@opentelemetry/api";
 import * as argument from "../argument";
-import { GiveBackError } from "../recipes/tasks/failure";
+import { errorType, GiveBackError } from "../recipes/tasks/failure";
 import type { App } from "./app";
-import { describeThrown, errorType } from "./attempt";
+import { describeThrown } from "./attempt";
 
 /** Options for `instrument`. */
 export interface InstrumentOptions {

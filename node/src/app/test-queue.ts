@@ -5,6 +5,7 @@ import { lost, PinfoldError } from "../error";
 import { cancelled } from "../inbox";
 import { type NativeError, type NativeMemoryQueue, type NativeValue, native } from "../native";
 import { readValue } from "../reader";
+import { settleArguments } from "../recipes/tasks/failure";
 import type { App } from "./app";
 import { runAttempt } from "./attempt";
 import type { Endpoint } from "./connection";
@@ -185,8 +186,7 @@ export class TestQueue implements Endpoint {
     if (outcome.type === "done") {
       report("worker_complete", Buffer.from(outcome.result), token);
     } else {
-      const { type, reason, trace, retryable, delay_ms, declined } = outcome;
-      report("worker_settle", token, type, reason, trace, retryable, delay_ms, declined);
+      report("worker_settle", token, ...settleArguments(outcome));
     }
   }
 }

@@ -111,7 +111,7 @@ test("a task that misbehaves fails alone, and the child ends with its socket", a
     assert.deepEqual(await next(), { type: "retire" });
     const { trace, ...frame } = await next();
     const failure = { type: "failed", run, reason, retryable: true, delay_ms: null };
-    assert.deepEqual(frame, { ...failure, is_running: true });
+    assert.deepEqual(frame, { ...failure, error_type: reason.split(":")[0], is_running: true });
     assert.match(trace, /tasks\.mjs:\d+/);
     // The handler of "throw" never returns.
     if (name !== "throw") assert.deepEqual(await next(), { type: "give_back", run });

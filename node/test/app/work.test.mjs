@@ -53,6 +53,22 @@ test("a task that exits, throws later or spins costs only its own attempt", asyn
   assert.equal(await (await app.remote("add").submit(text, "!")).result(), `${text}!`);
 });
 
+test("a child reports the type of an error, and none for a thrown string", async (t) => {
+  const root = `/types-${process.pid}`;
+  const dir = project({
+    "tasks.js": `
+      const app = new (require("pinfold").App)("${root}");
+      app.task("error", () => Promise.reject(Object.assign(new Error("no"), { name: "a.B" })));
+      app.task("string", () => Promise.reject("Foo: bar"));`,
+  });
+  const app = new App(root, { hosts });
+  t.after(() => app.close());
+  start(t, dir, program, ["work", "tasks.js", "--processes", "1"]);
+  const run = async (name) => (await app.remote(name, { maxAttempts: 1 }).submit()).result();
+  await assert.rejects(run("error"), { reason: "a.B: no", errorType: "a.B" });
+  await assert.rejects(run("string"), { reason: "Foo: bar", errorType: "" });
+});
+
 test("a worker runs the selected tasks with their aliases, and returns an output", async (t) => {
   const root = `/selected-${process.pid}`;
   const dir = project({

@@ -140,6 +140,20 @@ inBothModes("retry revives what failed because of the job", (app, echo) => {
   };
 });
 
+inBothModes("the type of an error does not depend on its reason", (app, echo) => {
+  const thrown = { "a.B": Object.assign(new Error("no"), { name: "a.B" }), "": "Foo: bar" };
+  const fail = app.task("fail", (type) => Promise.reject(thrown[type]), { maxAttempts: 1 });
+  return async () => {
+    for (const errorType of Object.keys(thrown)) {
+      const first = await fail.submit(errorType);
+      for (const job of [first, await echo.submit(first.output)]) {
+        await assert.rejects(job.result(), { errorType });
+        assert.equal((await job.info()).errorType, errorType);
+      }
+    }
+  };
+});
+
 inBothModes("bad inputs leave no job waiting", (app, echo, t) => {
   const foreign = newApp(t)[0].job("t-0000000000");
   const returns = {

@@ -43,6 +43,11 @@ def pid() -> int:
 
 
 @app.task
+def raise_named(name: str) -> None:
+    raise type(name, (Exception,), {})("no")
+
+
+@app.task
 def segfault() -> None:
     announce()
     ctypes.string_at(0)

@@ -52,6 +52,12 @@ def test_fault_costs_one_attempt_and_names_its_cause(pool: Pool, name: str, reas
     supervisor.wait_for(rf"pid {healthy.id} done in [\d.]+.?s attempt=1")
 
 
+def test_child_reports_the_type_of_an_exception(pool: Pool) -> None:
+    job = pool[1].remote("raise_named", max_attempts=1).submit("billing.Declined")
+    assert failure(job).endswith("billing.Declined: no")
+    assert job.info().error_type == "billing.Declined"
+
+
 def test_retry_uses_the_handlers_delay(pool: Pool) -> None:
     _, app = pool
     assert app.remote("retry_once", initial_backoff=1000).submit().result(PATIENCE) == 2

@@ -204,7 +204,9 @@ pub(super) fn outcome(verb: &str, call: &mut RecipeCall) -> Result<HandlerOutcom
         }
         _ => return Err(not_implemented(call)),
     };
-    Ok(HandlerOutcome::Failed { failure, trace, delay: delay_ms.map(Duration::from_millis) })
+    let error_type = (verb == "settle").then(|| call.text("error_type"));
+    let delay = delay_ms.map(Duration::from_millis);
+    Ok(HandlerOutcome::Failed { failure, trace, error_type, delay })
 }
 
 /// Returns `true` for the operations of [`Recipes::run_task_report`].

@@ -47,6 +47,7 @@ pub struct JobView {
     /// The last failure. A result does not keep it.
     cause: Option<Cause>,
     reason: String,
+    error_type: String,
     trace: String,
     /// Why the job has not started. A page of jobs leaves it empty.
     waits_for: String,
@@ -60,6 +61,7 @@ impl JobView {
         let inputs = found.dependencies().iter().map(|it| it.expand().to_string()).collect();
         let FoundTask { id, head, worker, payload, ended_ms, .. } = found;
         let cause = head.history.last.as_ref().map(|last| last.cause);
+        let error_type = head.history.error_type().to_owned();
         let (reason, trace) =
             head.history.last.map(|last| (last.reason, last.trace)).unwrap_or_default();
         JobView {
@@ -76,6 +78,7 @@ impl JobView {
             finished_ms: ended_ms.unwrap_or(0),
             cause,
             reason,
+            error_type,
             trace,
             waits_for: String::new(),
             metadata: head.options.metadata,

@@ -5,10 +5,11 @@
 //!
 //! Programs of different releases share a queue, so a header that is rewritten keeps the fields
 //! that this release does not know. That applies to its top level only. The nested objects
-//! (`backoff`, `limits` and `last`) are frozen and must not gain fields.
+//! (`backoff`, `limits`, `last` and `last_error_type`) are frozen and must not gain fields.
 
 pub(crate) mod arguments;
 pub(crate) mod compact;
+pub(crate) mod error_type;
 mod id;
 pub(crate) mod key_limit;
 pub(crate) mod links;
@@ -26,6 +27,7 @@ use bytes::Bytes;
 use pinfold_client::{CreateMode, MultiOp};
 use serde::{Deserialize, Serialize};
 
+use self::error_type::LastErrorType;
 pub use self::id::TaskId;
 use self::key_limit::KeyLimit;
 use self::links::Links;
@@ -175,6 +177,9 @@ pub(crate) struct History {
     /// The failure that ended the previous attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) last: Option<LastFailure>,
+    /// The type of that failure's exception. [`History::error_type`] reads it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) last_error_type: Option<LastErrorType>,
     /// The workers of the most recent attempts, oldest first. Each of them failed the task, missed
     /// its deadline or vanished while running it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -414,6 +419,9 @@ pub(crate) struct DeadHead {
     /// The stack trace of the handler's most recent exception.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) trace: String,
+    /// The type of the exception, if the writer knew it. [`DeadHead::error_type()`] reads it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) error_type: Option<String>,
     #[serde(default)]
     pub(crate) cause: Cause,
     #[serde(default, skip_serializing_if = "String::is_empty")]

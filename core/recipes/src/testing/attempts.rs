@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::{Agenda, MemoryQueue};
 use crate::base::payload::{MAX_PAYLOAD, check_size_limit, decode};
 use crate::tasks::operations::locate::Location;
-use crate::tasks::operations::settlement::{HeldTask, Misfit, Settlement};
+use crate::tasks::operations::settlement::{AttemptFailure, HeldTask, Misfit, Settlement};
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::{TaskHead, TaskId, assigned_head, create_assignment_ops};
 use crate::{AttemptDetails, Failure, HandlerOutcome, TaskProgress};
@@ -48,7 +48,7 @@ impl MemoryQueue {
         match self.with_results(&head, &payload) {
             Ok(payload) => Some(Attempt { attempt: head.attempt, token, payload, details }),
             Err(failure) => {
-                self.settle(agenda, task, token, &failed(failure, String::new()));
+                self.settle(agenda, task, token, &failure.without_exception());
                 None
             }
         }
@@ -78,25 +78,32 @@ impl MemoryQueue {
         token: i64,
         outcome: HandlerOutcome,
     ) {
-        let fatal = |reason| failed(Failure::fatal(reason), String::new());
         let settlement = match outcome {
             HandlerOutcome::Done(result) => {
                 let what = format_args!("the result of task {task}");
                 match check_size_limit(what, &result, MAX_PAYLOAD) {
                     Ok(()) => Settlement::Done(result),
-                    Err(error) => failed(Failure::from_rejection(&error), String::new()),
+                    Err(error) => Failure::from_rejection(&error).without_exception(),
                 }
             }
-            HandlerOutcome::Forwarded(other) => CompactId::of(&other)
-                .map_or_else(|| fatal(format!("invalid output {other}")), Settlement::Forwarded),
-            HandlerOutcome::Failed { failure, trace, .. } => failed(failure, trace),
+            HandlerOutcome::Forwarded(other) => CompactId::of(&other).map_or_else(
+                || Failure::fatal(format!("invalid output {other}")).without_exception(),
+                Settlement::Forwarded,
+            ),
+            HandlerOutcome::Failed { failure, trace, error_type, .. } => {
+                // The next attempt is due at once.
+                let delay_ms = Some(0);
+                Settlement::Failed(AttemptFailure { trace, error_type, delay_ms, ..failure.into() })
+            }
             HandlerOutcome::GivenBack => Settlement::Declined,
             // No other worker could accept the original payload.
             HandlerOutcome::Declined { fallback: Some(payload), .. } => {
                 let (declined_by, payload) = (BTreeMap::new(), Some(payload));
                 Settlement::Unfit(Box::new(Misfit { declined_by, payload, is_delayed: false }))
             }
-            HandlerOutcome::Declined { reason, fallback: None } => fatal(reason),
+            HandlerOutcome::Declined { reason, fallback: None } => {
+                Failure::fatal(reason).into_settlement(String::new())
+            }
         };
         self.settle(agenda, task, token, &settlement);
     }
@@ -134,13 +141,4 @@ impl MemoryQueue {
             self.tasks.get(task)?.skipped.clone()
         }
     }
-}
-
-/// Returns the settlement of a failed attempt whose next attempt is due at once.
-fn failed(failure: Failure, trace: String) -> Settlement {
-    let mut settlement = failure.into_settlement(trace);
-    if let Settlement::Failed(failure) = &mut settlement {
-        failure.delay_ms = Some(0);
-    }
-    settlement
 }

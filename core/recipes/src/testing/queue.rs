@@ -110,6 +110,7 @@ impl MemoryQueue {
             cause: Cause::Cancelled,
             reason,
             trace: last_trace(&head),
+            error_type: None,
             by: String::new(),
             now_ms: self.now_ms,
         };

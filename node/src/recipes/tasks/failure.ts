@@ -1,3 +1,4 @@
+import { types } from "node:util";
 import * as argument from "../../argument";
 import { recognizeAcrossCopies } from "../../error";
 
@@ -50,6 +51,8 @@ export interface Ending {
   readonly task?: string;
   readonly reason?: string;
   readonly trace?: string;
+  /** The name of the error's class, or an empty string if no error was thrown. */
+  readonly error_type?: string;
   readonly retryable?: boolean;
   /** The delay before the next attempt, or null for the task's backoff. */
   readonly delay_ms?: number | null;
@@ -76,6 +79,7 @@ export function endingOf(thrown: unknown, describe: (thrown: unknown) => string)
     return {
       ...failed(describe(cause), !(cause instanceof FatalError)),
       trace: trace(thrown),
+      error_type: isError(cause) ? String(errorType(cause)).toWellFormed() : "",
       delay_ms: cause instanceof RetryError ? cause.delayMs : null,
     };
   } catch {
@@ -104,9 +108,25 @@ function leaves(thrown: unknown, depth: number): unknown[] {
   return thrown.errors.flatMap((error) => leaves(error, depth - 1));
 }
 
-/** @internal Returns a failure without a stack trace. */
+/** @internal Returns whether `thrown` is an error, possibly of another realm. */
+export function isError(thrown: unknown): thrown is Error {
+  return thrown instanceof Error || types.isNativeError(thrown);
+}
+
+/** @internal Returns the name of an error, or that of its class if the class sets no `name`. */
+export function errorType(error: Error): string {
+  return (error.name === "Error" && error.constructor?.name) || error.name;
+}
+
+/** @internal Returns the arguments of `worker_settle` that follow the token. */
+export function settleArguments(ending: Ending): unknown[] {
+  const { type, reason, trace, retryable, delay_ms, declined, error_type } = ending;
+  return [type, reason, trace, retryable, delay_ms, declined, undefined, error_type];
+}
+
+/** @internal Returns a failure without an exception. */
 export function failed(reason: string, retryable: boolean): Ending {
-  return { type: "failed", reason, trace: "", retryable, delay_ms: null };
+  return { type: "failed", reason, trace: "", error_type: "", retryable, delay_ms: null };
 }
 
 /** The maximum number of nested `cause` errors to follow when formatting a stack trace. */

@@ -11,7 +11,7 @@ import { end, isOver } from "../followed";
 import type { WaitOptions } from "../hold";
 import { Recipe } from "../recipe";
 import { currentTask, refuseOwnEnd } from "./context";
-import { endingOf, failureReason, once } from "./failure";
+import { endingOf, failureReason, once, settleArguments } from "./failure";
 import { ProgressReports } from "./progress";
 import { Running } from "./running";
 
@@ -331,16 +331,8 @@ export class Worker extends Recipe {
       if (running.hasSignal) report = this.#tell("worker_complete", task, () => [result, token]);
       else this.#inbox.native.completeTask(this.#recipe, task, token, result);
     } catch (error) {
-      const { type, reason, trace, retryable, delay_ms, declined } = endingOf(error, failureReason);
-      report = this.#tell("worker_settle", task, () => [
-        token,
-        type,
-        reason,
-        trace,
-        retryable,
-        delay_ms,
-        declined,
-      ]);
+      const ending = endingOf(error, failureReason);
+      report = this.#tell("worker_settle", task, () => [token, ...settleArguments(ending)]);
     }
     try {
       if (report !== undefined) await report;

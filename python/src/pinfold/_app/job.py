@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import AsyncIterator, Iterator
 from contextlib import suppress
@@ -14,7 +15,6 @@ from .._router import recipe_event
 from .._vocabulary import (
     CallTimeoutError,
     ConnectionLossError,
-    DeadLetter,
     InvalidArgumentError,
     NoNodeError,
     SessionExpiredError,
@@ -25,7 +25,7 @@ from .._vocabulary import (
 from ..errors import Error
 from .connection import Call, Endpoint, TimedCall, complete, in_any_session, within
 from .importing import refuse_during_import
-from .job_info import JobInfo, error_type_of, to_job_info
+from .job_info import ERROR_TYPE, JobInfo, to_job_info
 from .json_form.output import Output
 from .json_form.signature import Signature
 from .json_form.values import MismatchError, load
@@ -47,11 +47,8 @@ class JobFailedError(TaskFailedError):
     """The reason for the last failure, such as ``ValueError: no such customer``."""
     trace = ""
     """The traceback from the worker, or an empty string if none was recorded."""
-
-    @property
-    def error_type(self) -> str:
-        """The name of the exception's class, or an empty string if there was no exception."""
-        return error_type_of(self.cause, self.reason)
+    error_type: str = ERROR_TYPE
+    """The name of the exception's class, or an empty string if there was no exception."""
 
 
 class WorkerTraceback(Exception):  # noqa: N818 - it is never raised
@@ -234,20 +231,22 @@ class Job(Generic[R_co]):
         raise await self._failed(read, failure)
 
     async def _failed(self, call: TimedCall, cause: TaskFailedError) -> JobFailedError:
-        """Returns the error for a dead letter, with its traceback if that can still be read."""
+        """Returns the error for a dead letter, with its details if they can still be read."""
         try:
-            letters = await call(Op.recipe("task_queue_dead_letters_of", self._root, [self.id]))
+            reply = await call(self._op("task_queue_job"))
         except Error:
-            letters = []
-        letter = DeadLetter.of(letters[0]) if letters else None
+            reply = None
+        found = json.loads(reply[0]) if reply else {}
         reason = str(cause).removeprefix(f"task {self.id}: ")
-        job = f"job {self.id} of task {letter.name}" if letter and letter.name else f"job {self.id}"
+        job = f"job {self.id} of task {found['name']}" if found.get("name") else f"job {self.id}"
         outcome = "was cancelled" if cause.cause == "cancelled" else "failed"
         error = JobFailedError(f"{job} {outcome}: {reason}".removesuffix(": "), path=cause.path)
         error.cause, error.reason = cause.cause, reason
-        if letter and letter.trace:
-            error.trace = letter.trace
-            error.__cause__ = WorkerTraceback(f"\n{letter.trace.rstrip()}")
+        # The job may have been retried in the meantime.
+        if found.get("state") in ("failed", "cancelled"):
+            error.error_type, error.trace = found["error_type"], found["trace"]
+        if error.trace:
+            error.__cause__ = WorkerTraceback(f"\n{error.trace.rstrip()}")
         return error
 
     async def _status(self, call: TimedCall) -> TaskStatus:

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
 from typing import Any, ClassVar, Literal, TypeAlias
 
+from .._native import error_type_of
 from .json_form.values import MismatchError, load
 
 JobState: TypeAlias = Literal[
@@ -17,14 +17,23 @@ JobState: TypeAlias = Literal[
 ]
 """The state of a job. A blocked job waits for another job."""
 
-# The reason of a job that failed because of an input ends with the reason of the first failure.
-_ERROR_TYPE = re.compile(r"(?:input t-\d+ failed(?: because |: ))*([\w$]+)(?: \[\w+\])?(?::|$)")
+
+class _ErrorType:
+    """An attribute for the type of an exception. Until it is set, the core derives the type from
+    ``cause`` and ``reason``, as it does for the records of earlier releases."""
+
+    def __get__(self, failure: Any, owner: type | None = None) -> str | None:
+        # A dataclass reads its default from the class.
+        if failure is None:
+            return None
+        name: str | None = vars(failure).get("error_type")
+        return error_type_of(failure.cause or "", failure.reason) if name is None else name
+
+    def __set__(self, failure: object, name: str | None) -> None:
+        vars(failure)["error_type"] = name
 
 
-def error_type_of(cause: str | None, reason: str) -> str:
-    """Returns the name of the exception with which a worker of any language began a reason."""
-    found = _ERROR_TYPE.match(reason) if cause == "failed" else None
-    return found[1] if found else ""
+ERROR_TYPE: Any = _ErrorType()
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -43,11 +52,8 @@ class JobFailure:
     """The reason for the failure, such as ``ValueError: no such customer``."""
     attempts: int
     """The number of attempts."""
-
-    @property
-    def error_type(self) -> str:
-        """The name of the exception's class, or an empty string if there was no exception."""
-        return error_type_of(self.cause, self.reason)
+    error_type: str = ERROR_TYPE
+    """The name of the exception's class, or an empty string if there was no exception."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -89,11 +95,8 @@ class JobInfo:
     """Why the job has not started, if that is known. :meth:`App.jobs` leaves it empty."""
     metadata: Mapping[str, str]
     """The strings that the ``metadata`` option and the ``on_submit`` hooks have set."""
-
-    @property
-    def error_type(self) -> str:
-        """The name of the last exception's class, or an empty string if there was none."""
-        return error_type_of(self.cause, self.reason)
+    error_type: str = ERROR_TYPE
+    """The name of the last exception's class, or an empty string if there was none."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -84,10 +84,10 @@ pub(super) enum Ending {
 }
 
 impl Ending {
-    /// Returns the ending of a failed attempt that has no stack trace and may be retried.
+    /// Returns the ending of a failed attempt that has no exception and may be retried.
     fn failed(reason: &str) -> Ending {
-        let failure = Failure::from(reason);
-        Ending::Outcome(HandlerOutcome::Failed { failure, trace: String::new(), delay: None })
+        let (failure, trace, error_type) = (reason.into(), String::new(), Some(String::new()));
+        Ending::Outcome(HandlerOutcome::Failed { failure, trace, error_type, delay: None })
     }
 
     fn reason(&self) -> &str {

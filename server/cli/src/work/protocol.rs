@@ -82,6 +82,9 @@ pub(super) enum ChildMessage {
         run: u64,
         reason: String,
         trace: Option<String>,
+        /// The name of the exception's class, or an empty string if there was no exception.
+        /// Children of earlier releases omit it.
+        error_type: Option<String>,
         retryable: bool,
         delay_ms: Option<u64>,
         /// Whether the handler is still running. If so, `GiveBack` follows when it has returned.

@@ -272,12 +272,19 @@ impl<'a> Supervisor<'a> {
                 ..
             } => (run, HandlerOutcome::Declined { reason, fallback: fallback.map(Into::into) }),
             ChildMessage::Failed {
-                run, reason, trace, retryable, delay_ms, is_running, ..
+                run,
+                reason,
+                trace,
+                error_type,
+                retryable,
+                delay_ms,
+                is_running,
+                ..
             } => {
                 let (trace, delay) =
                     (trace.unwrap_or_default(), delay_ms.map(Duration::from_millis));
                 let failure = pinfold_recipes::Failure { reason, retryable };
-                let outcome = HandlerOutcome::Failed { failure, trace, delay };
+                let outcome = HandlerOutcome::Failed { failure, trace, error_type, delay };
                 if is_running {
                     return self.pool.on_early_failure(child, run, outcome, now);
                 }

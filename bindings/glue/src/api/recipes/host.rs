@@ -171,6 +171,12 @@ static WORKER: &[Operation] = &[
             ),
             opt("declined", Kind::Bool, Default::Bool(false), "Whether the payload did not fit."),
             opt("fallback", Kind::Text, Default::Empty, "A payload to use if all workers decline."),
+            opt(
+                "error_type",
+                Kind::Text,
+                Default::Empty,
+                "The exception's class, if there was one.",
+            ),
         ],
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE", "INVALID_ARGUMENT"],

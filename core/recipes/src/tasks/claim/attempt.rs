@@ -91,7 +91,7 @@ impl ClaimAttempt {
                     Ok(resolved) => payload = resolved,
                     Err(Unresolved::Interrupted(error)) => return Err(error),
                     Err(Unresolved::Failure(failure)) => {
-                        let failed = failure.into_settlement(String::new());
+                        let failed = failure.without_exception();
                         Box::pin(held_task.settle(client, &failed)).await?;
                         return Ok(ClaimOutcome::NotApplied);
                     }

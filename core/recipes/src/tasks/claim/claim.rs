@@ -245,7 +245,7 @@ impl Claim {
                 Failure { reason: format!("{reason}: {}", failure.reason), ..failure }
             }
         };
-        Some(failure.into_settlement(String::new()))
+        Some(failure.without_exception())
     }
 
     /// Returns the task to the queue, for example when the worker shuts down.

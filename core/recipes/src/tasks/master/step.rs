@@ -73,6 +73,8 @@ pub(crate) enum Finding {
 pub(crate) struct Consequence {
     reason: String,
     trace: String,
+    /// The type of the other task's exception. Empty if there was none.
+    error_type: String,
     /// The version and the cause of the other task's dead letter, if it has one.
     dead_input: Option<(i32, Cause)>,
 }
@@ -97,7 +99,8 @@ impl Consequence {
     /// Returns the failure of the dependents of `input`, whose dead letter has `version`.
     pub(crate) fn of_dead_letter(input: CompactId, letter: DeadHead, version: i32) -> Consequence {
         let (reason, dead_input) = (failure_reason(input, &letter), Some((version, letter.cause)));
-        Consequence { reason, trace: letter.trace, dead_input }
+        let error_type = letter.error_type().to_owned();
+        Consequence { reason, trace: letter.trace, error_type, dead_input }
     }
 }
 
@@ -135,7 +138,7 @@ impl WaitingRecord {
         &self,
         layout: &Layout,
         input: CompactId,
-        Consequence { reason, trace, dead_input }: &Consequence,
+        Consequence { reason, trace, error_type, dead_input }: &Consequence,
         now_ms: i64,
     ) -> Vec<MultiOp> {
         let WaitingRecord { task, head, payload, .. } = self;
@@ -144,8 +147,18 @@ impl WaitingRecord {
             _ => Cause::Failed,
         };
         let by = String::new();
-        let letter =
-            NewDeadLetter { task, head, payload, worker: "", cause, reason, trace, by, now_ms };
+        let letter = NewDeadLetter {
+            task,
+            head,
+            payload,
+            worker: "",
+            cause,
+            reason,
+            trace,
+            error_type: Some(error_type),
+            by,
+            now_ms,
+        };
         let mut ops = letter.ops_with_input(layout, dead_input.map(|_| input));
         // If the input is retried first, the task must stay waiting.
         let path = layout.dead_letter(&input.expand());

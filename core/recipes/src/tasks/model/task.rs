@@ -93,11 +93,11 @@ impl FoundTask {
             TaskState::Dead => {
                 let (dead, payload) = decode::<DeadHead>(data)?;
                 self.record_end(dead.ended);
-                let DeadHead { attempt, worker, cause, reason, trace, task, .. } = dead;
-                let last = Some(LastFailure { cause, reason, trace });
+                let DeadHead { attempt, worker, cause, reason, trace, error_type, task, .. } = dead;
+                let last = LastFailure { cause, reason, trace };
                 let task = task.map_or_else(|| self.head.clone(), |task| *task);
-                (self.head, self.worker) = (TaskHead { attempt, ..task }, worker);
-                self.head.history.last = last;
+                let history = task.history.with_failure(last, error_type);
+                (self.head, self.worker) = (TaskHead { attempt, history, ..task }, worker);
                 payload
             }
             TaskState::Done => {

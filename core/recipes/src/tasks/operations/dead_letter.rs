@@ -80,8 +80,8 @@ impl DeadTask {
     /// Returns the header for a replay of this task. The header records why the original task
     /// failed.
     pub(crate) fn replay_head(&self, submitted: i64) -> TaskHead {
-        let DeadHead { cause, reason, trace, .. } = self.head.clone();
-        let last = Some(LastFailure { cause, reason, trace });
+        let DeadHead { cause, reason, trace, error_type, .. } = self.head.clone();
+        let last = LastFailure { cause, reason, trace };
         // If the original was not a task record, its deadlines are unknown, so set none.
         let task = self.head.task.as_deref().cloned().unwrap_or_else(TaskHead::without_deadlines);
         let TaskHead { mut options, scheduling, unknown, .. } = task;
@@ -91,7 +91,7 @@ impl DeadTask {
             id: format!("replay-{:x}", self.stat.czxid),
             options,
             scheduling: Scheduling { turn: 0, not_before: 0, delay: 0, apart: 0, ..scheduling },
-            history: History { submitted, last, ..History::default() },
+            history: History { submitted, ..History::default() }.with_failure(last, error_type),
             unknown,
         }
     }
@@ -166,6 +166,8 @@ pub(crate) struct NewDeadLetter<'a> {
     pub(crate) reason: &'a str,
     /// The stack trace, already truncated to the size limit.
     pub(crate) trace: &'a str,
+    /// The type of the exception, already truncated to the size limit, or `None` if unknown.
+    pub(crate) error_type: Option<&'a str>,
     /// Identifies the writer of the dead letter. See [`DeadHead::by`].
     pub(crate) by: String,
     pub(crate) now_ms: i64,
@@ -185,12 +187,13 @@ impl NewDeadLetter<'_> {
     ) -> Vec<MultiOp> {
         let mut task = self.head.clone();
         (task.scheduling.progress, task.scheduling.from) = (false, String::new());
-        task.history.last = None;
+        (task.history.last, task.history.last_error_type) = (None, None);
         let dead = DeadHead {
             attempt: self.head.attempt,
             worker: self.worker.to_owned(),
             reason: truncate_reason(self.reason).to_owned(),
             trace: self.trace.to_owned(),
+            error_type: self.error_type.map(str::to_owned),
             cause: self.cause,
             id: self.head.id.clone(),
             by: self.by.clone(),

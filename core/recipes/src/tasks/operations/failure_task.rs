@@ -47,6 +47,7 @@ pub(crate) fn failure_task(task: &TaskId, letter: &DeadHead) -> Option<(TaskHead
         "name": failed.options.needs.function(),
         "cause": letter.cause,
         "reason": letter.reason,
+        "error_type": letter.error_type(),
         // A task that was never assigned has used no attempt.
         "attempts": if failed.scheduling.turn == 0 { 0 } else { letter.attempt },
     });

@@ -34,6 +34,7 @@ use crate::tasks::operations::dead_letter::{NewDeadLetter, delete_progress};
 use crate::tasks::operations::locate::locate;
 use crate::tasks::record::arguments::KeptArguments;
 use crate::tasks::record::compact::CompactId;
+use crate::tasks::record::error_type::truncate_error_type;
 use crate::tasks::record::{
     Cause, DEFAULT_MAX_ATTEMPTS, DeadHead, History, LastFailure, ResultHead, Scheduling, TaskHead,
     TaskId, create_task_ops, truncate_reason, truncate_trace,
@@ -166,9 +167,12 @@ impl Failure {
     /// Converts the failure into a settlement. `trace` is the stack trace for the log and the dead
     /// letter, and may be empty.
     pub(crate) fn into_settlement(self, trace: String) -> Settlement {
-        let Failure { reason, retryable } = self;
-        let failure = AttemptFailure::new(Cause::Failed, reason, DEFAULT_MAX_ATTEMPTS);
-        Settlement::Failed(AttemptFailure { retryable, trace, ..failure })
+        Settlement::Failed(AttemptFailure { trace, ..self.into() })
+    }
+
+    /// Converts a failure that the queue itself has found, without an exception, into a settlement.
+    pub(crate) fn without_exception(self) -> Settlement {
+        Settlement::Failed(AttemptFailure { error_type: Some(String::new()), ..self.into() })
     }
 }
 
@@ -185,6 +189,8 @@ pub(crate) struct AttemptFailure {
     pub(crate) reason: String,
     /// The stack trace of the handler's exception. Empty if there is none.
     pub(crate) trace: String,
+    /// The name of the exception's class. Empty if there was no exception, and `None` if unknown.
+    pub(crate) error_type: Option<String>,
     pub(crate) retryable: bool,
     /// The attempt limit for tasks that do not set their own.
     pub(crate) max_attempts: u32,
@@ -195,8 +201,15 @@ pub(crate) struct AttemptFailure {
 impl AttemptFailure {
     /// Creates a retryable failure without a stack trace.
     pub(crate) fn new(cause: Cause, reason: String, max_attempts: u32) -> AttemptFailure {
-        let trace = String::new();
-        AttemptFailure { cause, reason, trace, retryable: true, max_attempts, delay_ms: None }
+        let (trace, error_type, delay_ms) = (String::new(), None, None);
+        AttemptFailure { cause, reason, trace, error_type, retryable: true, max_attempts, delay_ms }
+    }
+}
+
+impl From<Failure> for AttemptFailure {
+    fn from(Failure { reason, retryable }: Failure) -> AttemptFailure {
+        let failure = AttemptFailure::new(Cause::Failed, reason, DEFAULT_MAX_ATTEMPTS);
+        AttemptFailure { retryable, ..failure }
     }
 }
 
@@ -331,6 +344,7 @@ impl HeldTask {
     ) -> Vec<MultiOp> {
         let max = head.options.max.unwrap_or(failure.max_attempts).max(1);
         let reason = truncate_reason(&failure.reason);
+        let error_type = failure.error_type.as_deref().map(truncate_error_type);
         let trace = match &head.history.last {
             Some(last) if failure.trace.is_empty() => last.trace.clone(),
             _ => truncate_trace(&failure.trace),
@@ -370,11 +384,12 @@ impl HeldTask {
                 wait => now_ms.saturating_add_unsigned(wait),
             };
             let last = LastFailure { cause: failure.cause, reason: reason.to_owned(), trace };
+            let history = History { failed_on, ..head.history.clone() };
             let from = from.to_owned();
             let next = TaskHead {
                 attempt: head.attempt + 1,
                 scheduling: Scheduling { not_before, delay: wait, from, apart, ..head.scheduling },
-                history: History { last: Some(last), failed_on, ..head.history.clone() },
+                history: history.with_failure(last, error_type.map(str::to_owned)),
                 ..head.clone()
             };
             return create_task_ops(self.layout.task(&self.task), &next, &self.payload);
@@ -387,6 +402,7 @@ impl HeldTask {
             cause: failure.cause,
             reason,
             trace: &trace,
+            error_type,
             by: self.czxid.to_string(),
             now_ms,
         };

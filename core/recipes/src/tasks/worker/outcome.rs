@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_client::Error;
 
-use crate::tasks::operations::settlement::{Failure, Settlement};
+use crate::tasks::operations::settlement::{AttemptFailure, Failure, Settlement};
 use crate::tasks::record::TaskId;
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::worker::assignment::TaskRef;
@@ -26,6 +26,9 @@ pub enum HandlerOutcome {
         failure: Failure,
         /// The stack trace, which may be empty.
         trace: String,
+        /// The name of the exception's class. It is empty if there was no exception, and `None` if
+        /// the handler reports only a reason.
+        error_type: Option<String>,
         /// The delay that replaces the task's backoff. It only applies to a retryable failure.
         delay: Option<Duration>,
     },
@@ -52,13 +55,15 @@ impl HostHandle {
                 Some(other) => self.settle(held, Settlement::Forwarded(other)).await,
                 None => {
                     let failure = Failure::fatal(format!("invalid output {task}"));
-                    self.fail(held, failure, String::new()).await
+                    self.settle(held, failure.without_exception()).await
                 }
             },
-            HandlerOutcome::Failed { failure, trace, delay: Some(delay) } if failure.retryable => {
-                self.retry_after(held, delay, failure.reason, trace).await
+            HandlerOutcome::Failed { failure, trace, error_type, delay } => {
+                let delay = delay.filter(|_| failure.retryable);
+                let delay_ms = delay.map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX));
+                let failure = AttemptFailure { trace, error_type, delay_ms, ..failure.into() };
+                self.settle(held, Settlement::Failed(failure)).await
             }
-            HandlerOutcome::Failed { failure, trace, .. } => self.fail(held, failure, trace).await,
             HandlerOutcome::GivenBack => self.release(held).await,
             HandlerOutcome::Declined { reason, fallback } => {
                 self.decline(held, reason, fallback).await.map(drop)

@@ -5,7 +5,6 @@
 //! done.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -17,8 +16,8 @@ use tokio::task::coop::unconstrained;
 use crate::base::payload::check_payload;
 use crate::base::session::{ErrorClass, claim_lost, classify, wait_for_stop};
 use crate::tasks::operations::reclaim::vanished_failure;
-use crate::tasks::operations::settlement::{AttemptFailure, Failure, HeldTask, Settlement};
-use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS};
+use crate::tasks::operations::settlement::{Failure, HeldTask, Settlement};
+use crate::tasks::record::DEFAULT_MAX_ATTEMPTS;
 use crate::tasks::worker::assignment::TaskRef;
 use crate::tasks::worker::held_tasks::HeldTasks;
 use crate::tasks::worker::host::HostHandle;
@@ -82,18 +81,6 @@ impl HostHandle {
         trace: String,
     ) -> Result<(), Error> {
         self.settle(held, failure.into_settlement(trace)).await
-    }
-
-    pub(super) async fn retry_after(
-        &self,
-        held: &impl TaskRef,
-        delay: Duration,
-        reason: String,
-        trace: String,
-    ) -> Result<(), Error> {
-        let delay_ms = Some(u64::try_from(delay.as_millis()).unwrap_or(u64::MAX));
-        let failure = AttemptFailure::new(Cause::Failed, reason, DEFAULT_MAX_ATTEMPTS);
-        self.settle(held, Settlement::Failed(AttemptFailure { trace, delay_ms, ..failure })).await
     }
 
     /// Returns a task to the queue without counting the attempt.
@@ -260,5 +247,5 @@ fn is_rejection(error: &Error) -> bool {
 
 /// Returns the settlement of an attempt whose result has been rejected.
 fn failure_for(rejection: &Error) -> Settlement {
-    Failure::from_rejection(rejection).into_settlement(String::new())
+    Failure::from_rejection(rejection).without_exception()
 }

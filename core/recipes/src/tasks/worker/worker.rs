@@ -19,6 +19,7 @@ use crate::tasks::worker::assignment::{TaskRef, WorkerEvent, WorkerOptions};
 use crate::tasks::worker::details::AttemptDetails;
 use crate::tasks::worker::held_tasks::HeldTasks;
 use crate::tasks::worker::host::HostHandle;
+use crate::tasks::worker::outcome::HandlerOutcome;
 use crate::tasks::worker::prefetch::Prefetch;
 use crate::tasks::worker::settler::Settler;
 use crate::tasks::worker::table::TaskTable;
@@ -211,7 +212,10 @@ impl Worker {
         reason: impl Into<String>,
         trace: impl Into<String>,
     ) -> Result<(), Error> {
-        self.host.retry_after(held, delay, reason.into(), trace.into()).await
+        let (failure, trace, delay) = (Failure::from(reason), trace.into(), Some(delay));
+        self.host
+            .finish(held, HandlerOutcome::Failed { failure, trace, error_type: None, delay })
+            .await
     }
 
     /// Returns a task to the queue without counting the attempt. The master assigns it to a

@@ -111,6 +111,7 @@ impl Ids {
     fn outcome(&self, ending: Ending, number: usize) -> HandlerOutcome {
         let reason = format!("Error: {number}");
         let failed = |failure| HandlerOutcome::Failed {
+            error_type: Some("billing.Declined".to_owned()),
             failure,
             trace: format!("trace {number}"),
             delay: None,

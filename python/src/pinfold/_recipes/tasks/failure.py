@@ -87,6 +87,9 @@ def ending_of(error: BaseException) -> dict[str, object]:
         "trace": trace(error),
         "retryable": not isinstance(decisive, Fatal),
         "delay_ms": decisive.delay_ms if isinstance(decisive, Retry) else None,
+        "declined": False,
+        "fallback": None,
+        "error_type": type(decisive).__name__,
     }
 
 

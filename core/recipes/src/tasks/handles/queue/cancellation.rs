@@ -110,6 +110,7 @@ impl Cancellation<'_> {
                     cause,
                     reason: self.reason,
                     trace: last_trace(&head),
+                    error_type: None,
                     by: by.to_owned(),
                     now_ms,
                 };

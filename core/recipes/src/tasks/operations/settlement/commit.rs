@@ -99,6 +99,7 @@ pub(crate) async fn expire_waiting_task(
         cause: Cause::Deadline,
         reason: &format!("no worker took it within {} ms", head.options.limits.start),
         trace: last_trace(&head),
+        error_type: None,
         by: String::new(),
         now_ms: now(client),
     };

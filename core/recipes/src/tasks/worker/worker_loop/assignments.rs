@@ -140,7 +140,7 @@ async fn resolve_inputs(held_tasks: Arc<HeldTasks>, client: Client, held_task: A
         Ok(payload) => return held_tasks.update(|table| table.on_resolved(&held_task, payload)),
         // The worker loop drops all tasks when the session ends.
         Err(Unresolved::Interrupted(_)) => return,
-        Err(Unresolved::Failure(failure)) => failure.into_settlement(String::new()),
+        Err(Unresolved::Failure(failure)) => failure.without_exception(),
     };
     let (task, token) = (&held_task.task, Some(held_task.czxid));
     if held_tasks.update(|table| table.begin_settlement(task, token)).is_none() {

@@ -76,7 +76,12 @@ fn cancellation_extends_neither_the_time_limit_nor_the_session() {
 #[test]
 fn failure_of_a_running_handler_is_recorded_when_it_has_returned() {
     let mut scene = with_neighbour(AttemptTerms::default());
-    let failed = HandlerOutcome::Failed { failure: "".into(), trace: String::new(), delay: None };
+    let failed = HandlerOutcome::Failed {
+        failure: "".into(),
+        trace: String::new(),
+        error_type: None,
+        delay: None,
+    };
     scene.pool.on_early_failure(1, scene.run_of(2), failed, scene.now);
     assert_eq!(scene.plan(), ["Cancel t-2 3s"]);
     assert_eq!(scene.revoke(2, Cause::Vanished), ["Cancel t-2 500ms"]);
