@@ -8,6 +8,7 @@ use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::session::unique_id;
 use crate::tasks::layout::Layout;
 use crate::tasks::operations::submission::{new_task_op, new_task_path};
+use crate::tasks::record::error_type::error_type_of;
 use crate::tasks::record::needs::Needs;
 use crate::tasks::record::{DeadHead, TaskHead, TaskId};
 
@@ -42,14 +43,17 @@ pub(crate) fn failure_task(task: &TaskId, letter: &DeadHead) -> Option<(TaskHead
     head.options.needs = Needs::new(failed.options.links.on_failure(), &[]);
     head.options.metadata.clone_from(&failed.options.metadata);
     head.history.submitted = letter.ended;
-    let failure = json!({
+    let mut failure = json!({
         "id": task.as_str(),
         "name": failed.options.needs.function(),
         "cause": letter.cause,
         "reason": letter.reason,
-        "error_type": letter.error_type(),
         // A task that was never assigned has used no attempt.
         "attempts": if failed.scheduling.turn == 0 { 0 } else { letter.attempt },
     });
+    // A released handler may reject unknown fields, so omit a type that the reason implies.
+    if letter.error_type() != error_type_of(letter.cause, &letter.reason, None) {
+        failure["error_type"] = letter.error_type().into();
+    }
     Some((head, json!({ "args": [failure] }).to_string().into()))
 }
