@@ -148,7 +148,7 @@ impl Mirror {
             match self.copy(once).await {
                 Ok(ControlFlow::Break(())) => return Ok(()),
                 Ok(ControlFlow::Continue(())) => {}
-                Err(failure) if !once && is_disconnect(&failure) => {}
+                Err(failure) if !once && is_transient(&failure) => {}
                 Err(failure) => return Err(failure),
             }
             crate::print_error("lost a connection or fell behind; comparing both trees again");
@@ -258,7 +258,7 @@ impl Mirror {
                     return Ok(());
                 }
                 Ok(false) => {}
-                Err(failure) if round < MAX_ROUNDS && is_disconnect(&failure) => {}
+                Err(failure) if round < MAX_ROUNDS && is_transient(&failure) => {}
                 Err(failure) => return Err(failure),
             }
         }
@@ -322,10 +322,12 @@ async fn has_same_origin(
     Ok(both.is_some_and(|(one, other)| (one.czxid, one.ctime) == (other.czxid, other.ctime)))
 }
 
-/// Returns `true` if a request failed because a connection or a session was lost.
-fn is_disconnect(failure: &Failure) -> bool {
+/// Returns `true` if a request failed because a connection or a session was lost, or because a
+/// znode has vanished from the target. A comparison of both trees shows how to continue.
+fn is_transient(failure: &Failure) -> bool {
     let (Failure::Client(error) | Failure::AtPath(_, error)) = failure else { return false };
     error.is(ErrorCode::ConnectionLoss)
         || error.is(ErrorCode::SessionExpired)
+        || error.is(ErrorCode::NoNode)
         || error.kind() == ErrorKind::NotConnected
 }

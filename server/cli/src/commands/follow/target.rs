@@ -5,8 +5,9 @@ use std::collections::{BTreeSet, HashMap};
 use pinfold_client::{Acl, Client, ErrorCode};
 
 use crate::commands::Failure;
+use crate::commands::text;
 use crate::commands::znodes::copy::{
-    Access, FoundTree, Plan, Tree, Znode, ZnodeWrite, descendants, failure_at, is_same_acl,
+    Access, FoundTree, Plan, Tree, Znode, ZnodeWrite, descendants, failure_at, is_same_acl, parent,
     read_paths, read_tree,
 };
 use crate::output::Progress;
@@ -17,6 +18,9 @@ pub(super) struct Target {
     pub(super) access: Access,
     /// The persistent znodes of the target. This is empty until the target has been read.
     pub(super) known: Tree,
+    /// The known znodes that `follow` did not create. Any of them may be a container or TTL znode,
+    /// which the servers delete by themselves, and which a `Stat` does not reveal.
+    inherited: BTreeSet<String>,
     /// The writes that an interruption has left with an unknown outcome.
     unconfirmed: Plan,
     /// `true` if the znodes that the target has at the start may be overwritten and deleted.
@@ -25,8 +29,8 @@ pub(super) struct Target {
 
 impl Target {
     pub(super) fn new(client: Client, overwrites: bool) -> Target {
-        let (access, known, unconfirmed) = Default::default();
-        Target { client, access, known, unconfirmed, overwrites }
+        let (access, known, inherited, unconfirmed) = Default::default();
+        Target { client, access, known, inherited, unconfirmed, overwrites }
     }
 
     pub(super) async fn read_tree(&mut self, progress: &Progress) -> Result<FoundTree, Failure> {
@@ -43,8 +47,11 @@ impl Target {
     ) -> Result<bool, Failure> {
         let persistent = || found.iter().filter(|(_, found)| !found.stat.is_ephemeral());
         if !self.known.is_empty() {
+            self.forget_expired(self.inherited.clone().iter(), &source, &found);
             self.verify(self.known.keys().chain(found.keys()), &found)?;
-        } else if !self.overwrites {
+        } else if self.overwrites {
+            self.inherited = persistent().map(|it| it.0.clone()).filter(|it| it != "/").collect();
+        } else {
             let is_lost = |path: &str, old: &Znode| {
                 path != "/"
                     || old.size() > 0 && source.get(path).is_some_and(|it| it.data != old.data)
@@ -84,8 +91,31 @@ impl Target {
         let size = |path: &String| Some((path.clone(), self.known.get(path)?.size()));
         let paths: Vec<_> = changed.keys().chain(deleted).filter_map(size).collect();
         let found = read_paths(&self.client, &paths, None).await?;
+        self.forget_expired(paths.iter().map(|(path, _)| path), &changed, &found);
         self.verify(paths.iter().map(|(path, _)| path), &found)?;
         self.write(changed, deleted, &found).await.map(drop)
+    }
+
+    /// Forgets the inherited znodes among `paths` that `found` lacks, so that they are created
+    /// again if `source` has them.
+    fn forget_expired<'a>(
+        &mut self,
+        paths: impl Iterator<Item = &'a String>,
+        source: &Tree,
+        found: &FoundTree,
+    ) {
+        for path in paths.filter(|path| !found.contains_key(*path)) {
+            if !self.inherited.remove(path) {
+                continue;
+            }
+            self.known.remove(path);
+            if source.contains_key(path) {
+                crate::print_error(format_args!(
+                    "warning: {} has expired or was deleted on the target; copying it again",
+                    text::line(path)
+                ));
+            }
+        }
     }
 
     /// Returns `true` if no znode, data or ACL had to be written.
@@ -98,6 +128,14 @@ impl Target {
         use ErrorCode::{BadVersion, NoNode, NodeExists, NotEmpty};
         self.unconfirmed = Plan::new(&self.client, &self.access, &source, found, deleted)?;
         match self.unconfirmed.apply(&self.client, &mut self.access).await {
+            // The znode may have expired. The caller compares both trees again.
+            Err(Failure::AtPath(path, error))
+                if error.is(NoNode)
+                    && (self.inherited.contains(&path)
+                        || self.inherited.contains(parent(&path))) =>
+            {
+                return Err(Failure::AtPath(path, error));
+            }
             Err(Failure::AtPath(path, error))
                 if [BadVersion, NoNode, NodeExists, NotEmpty].iter().any(|it| error.is(*it)) =>
             {
@@ -105,7 +143,10 @@ impl Target {
             }
             applied => applied?,
         }
-        deleted.iter().for_each(|path| drop(self.known.remove(path)));
+        for path in deleted {
+            self.known.remove(path);
+            self.inherited.remove(path);
+        }
         self.known.extend(source);
         Ok(std::mem::take(&mut self.unconfirmed).writes().next().is_none())
     }

@@ -4,6 +4,7 @@ use std::io::Read;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use pinfold_proto::ErrorCode;
 use pinfold_server::Server;
 use pinfold_testkit::RawClient;
 use pinfold_testkit::relay::Relay;
@@ -126,6 +127,39 @@ fn follow_stops_before_it_overwrites_another_client() {
         stdout_of(&old, ours);
         expect_failure(following, "another client has");
         assert_eq!(stdout_of(&new, &["export", "/"]), changed);
+    }
+}
+
+#[test]
+fn follow_continues_when_znodes_expire_on_the_target() {
+    let (old, builder) = (server(), Server::builder());
+    let new = builder.property("znode.container.checkIntervalMs", "50").unwrap().start().unwrap();
+    let (mut writer, mut reader) =
+        (RawClient::connect(&old.address()), RawClient::connect(&new.address()));
+    for path in ["/idle", "/locks", "/locks/one"] {
+        writer.create(path, "");
+        stdout_of(&new, &["create", "-c", path]);
+    }
+    let leaves = ["/idle/held", "/locks/one/held"];
+    for path in leaves {
+        writer.create(path, "");
+        reader.create(path, "");
+    }
+    let following = follow(&new, &old.address(), &["--overwrite"]);
+    for path in leaves {
+        writer.delete(path);
+    }
+    for path in ["/idle", "/locks"] {
+        while reader.exists(path, true) == ErrorCode::Ok {
+            reader.event();
+        }
+    }
+    writer.create("/locks/one/next", "");
+    wait_for(&new, "/locks/one/next");
+    finish(following);
+    // The counter of the root is higher on the target, where its children were created twice.
+    for path in ["/idle", "/locks"] {
+        assert_eq!(stdout_of(&new, &["export", path]), stdout_of(&old, &["export", path]));
     }
 }
 
