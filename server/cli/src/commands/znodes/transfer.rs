@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use bytes::Bytes;
 use clap::Args;
 use pinfold_client::{Client, ErrorCode};
+use pinfold_recipes::next_sequence;
 
 use super::copy::{
-    Access, FoundTree, MAX_SEQUENCE, Plan, Tree, Znode, batches, check_acls, failure_at,
+    Access, Found, FoundTree, MAX_SEQUENCE, Plan, Tree, Znode, batches, check_acls, failure_at,
     include_skips, list_tree, parent, read_listed, read_paths, too_large_counter,
 };
 use super::export_format::{Formatter, read_export};
@@ -178,10 +180,42 @@ async fn read_overwritten(
     let paths = Vec::from_iter(znodes.iter().map(|(path, znode)| (path.clone(), znode.size())));
     let read = async || {
         let progress = Progress::counting("checking the target", Some(paths.len()));
-        read_paths(client, &paths, Some(&progress)).await
+        match read_paths(client, &paths, Some(&progress)).await {
+            Err(Failure::AtPath(_, error)) if error.is(ErrorCode::NoAuth) => {
+                read_despite_hidden_data(client, znodes, &paths).await
+            }
+            found => found,
+        }
     };
     let mut existing = access.read_target(client, read).await?;
     // The import also overwrites the changes that other clients make in the meantime.
     existing.values_mut().for_each(|found| (found.stat.version, found.stat.aversion) = (-1, -1));
     Ok(existing)
+}
+
+/// Reads like [`read_paths`], but accepts a znode that the session may administer and not read. Its
+/// data is reported as different from that in `znodes`, so that it is overwritten.
+async fn read_despite_hidden_data(
+    client: &Client,
+    znodes: &Tree,
+    paths: &[(String, usize)],
+) -> Result<FoundTree, Failure> {
+    let (mut hidden, mut readable) = (FoundTree::new(), Vec::new());
+    for batch in batches(paths, |(_, size)| *size) {
+        let request = |(path, _): &(String, usize)| (client.get(path), client.get_acl(path));
+        let pending = Vec::from_iter(batch.iter().map(request));
+        for ((path, size), (data, acl)) in batch.iter().zip(pending) {
+            match (data.await, acl.await) {
+                (Err(error), Ok((acl, stat))) if error.is(ErrorCode::NoAuth) => {
+                    let data = znodes[path].data.is_none().then(Bytes::new);
+                    let znode =
+                        Znode { data, acl, sequence: next_sequence(&stat).into(), skipped: 0 };
+                    hidden.insert(path.clone(), Found { znode, stat, has_stale_listing: false });
+                }
+                _ => readable.push((path.clone(), *size)),
+            }
+        }
+    }
+    hidden.append(&mut read_paths(client, &readable, None).await?);
+    Ok(hidden)
 }

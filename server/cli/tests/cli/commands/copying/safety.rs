@@ -184,6 +184,16 @@ fn overwrite_updates_read_only_znodes() {
 }
 
 #[test]
+fn import_overwrites_a_znode_that_it_may_not_read() {
+    let server = server();
+    stdout_of(&server, &["create", "/to", "old", "world:anyone:wa"]);
+    let input = r#"{"path":"","acl":["world:anyone:wa"],"data":"new"}"#;
+    import(&server, input, &["--overwrite"]).unwrap();
+    stdout_of(&server, &["acl", "/to", "world:anyone:r"]);
+    assert_eq!(RawClient::connect(&server.address()).get("/to", false).0.unwrap(), "new");
+}
+
+#[test]
 fn interrupted_import_with_credentials_admits_only_their_owner() {
     let server = Server::builder().property("enforceQuota", "true").unwrap().start().unwrap();
     let lines = ["", "/a", "/b"].map(|it| format!(r#"{{"path":"{it}","acl":["world:anyone:r"]}}"#));
