@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use pinfold_client::{Client, ErrorCode, Stat};
 use pinfold_recipes::{advance_sequences, next_sequence};
 
-use super::{Tree, parent, text};
+use super::{Tree, Znode, parent, text};
 use crate::commands::Failure;
 use crate::output::Progress;
 
@@ -13,6 +13,9 @@ use crate::output::Progress;
 pub(in crate::commands) const MAX_SEQUENCE: u64 = i32::MAX as u64;
 /// The number of steps from which advancing counters takes noticeable time.
 const MANY_STEPS: u32 = 1_000_000;
+/// The number of steps that a copy takes at most for the skips of a restore. They add about a
+/// gigabyte to the target's log.
+const MAX_SKIPPED_STEPS: u64 = 10_000_000;
 /// The names of a task queue's znodes whose counters continue past [`MAX_SEQUENCE`].
 const WIDE_COUNTERS: [&str; 3] = ["tasks", "results", "dead"];
 
@@ -38,7 +41,8 @@ pub(in crate::commands) fn too_large_counter(sequence: u64) -> String {
 /// leaves some out.
 ///
 /// A restore skips millions of numbers for every znode, and a copy pays for each of them. Znodes
-/// that have never had a sequential child therefore only get their skip if that is cheap.
+/// that have never had a sequential child therefore only get their skip if that is cheap, and
+/// the others only within [`MAX_SKIPPED_STEPS`].
 pub(in crate::commands) fn include_skips(tree: &mut Tree) -> Option<String> {
     if tree.values().all(|znode| znode.skipped == 0) {
         return None;
@@ -51,8 +55,19 @@ pub(in crate::commands) fn include_skips(tree: &mut Tree) -> Option<String> {
     let skipping = tree.iter_mut().filter(|(_, znode)| znode.skipped > 0);
     let (mut included, mut unused): (Vec<_>, Vec<_>) =
         skipping.partition(|(path, znode)| znode.sequence > named.get(*path).copied().unwrap_or(0));
-    let steps: u64 = unused.iter().map(|(_, znode)| u64::from(znode.skipped)).sum();
-    if steps < MANY_STEPS.into() {
+    let steps = |znodes: &[(&String, &mut Znode)]| -> u64 {
+        znodes.iter().map(|(_, znode)| u64::from(znode.skipped)).sum()
+    };
+    if steps(&included) > MAX_SKIPPED_STEPS {
+        return Some(format!(
+            "warning: the counters do not skip the numbers that a restore skipped on the source, \
+             which would take {} steps; znodes such as {} can reuse sequence numbers from before \
+             the restore; to avoid that, copy the data with `pinfold backup` and `pinfold restore`",
+            steps(&included),
+            text::line(included[0].0)
+        ));
+    }
+    if steps(&unused) < MANY_STEPS.into() {
         included.append(&mut unused);
     }
     for (_, znode) in included {

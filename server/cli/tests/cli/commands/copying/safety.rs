@@ -10,7 +10,7 @@ use pinfold_testkit::RawClient;
 use pinfold_testkit::relay::Relay;
 
 use super::super::znodes::{stderr_of, stdout_of};
-use super::super::{Running, pinfold, server};
+use super::super::{Running, pinfold, run, server, text};
 use super::{OPEN, finish, import, populate, wait_for};
 
 fn follow(target: &Server, source: &str, flags: &[&str]) -> Running {
@@ -229,6 +229,17 @@ fn import_checks_the_target_before_it_changes_anything() {
         assert_eq!(stdout_of(&server, &["export", "/"]), before);
     }
     assert!(stderr_of(&server, &["export", "/to/held"]).contains("nothing to export"));
+}
+
+#[test]
+fn import_leaves_out_a_skip_that_would_take_too_long() {
+    let (server, file) = (server(), tempfile::NamedTempFile::new().unwrap());
+    let line = format!(r#"{{"path":"",{OPEN},"sequence":7,"skipped":536000000}}"#);
+    std::fs::write(&file, line).unwrap();
+    let output = run(&server, &["import", "/to", file.path().to_str().unwrap()]);
+    let has_warned = text(&output.stderr).contains("such as /to can reuse sequence numbers");
+    assert!(output.status.success() && has_warned, "{output:?}");
+    assert_eq!(stdout_of(&server, &["create", "-s", "/to/n-"]), "/to/n-0000000007\n");
 }
 
 #[test]
