@@ -1,9 +1,10 @@
 //! Determines what a session may do on the target, and how it can write below a read-only znode.
 //!
 //! A znode may have become read-only after its children were created. Until its copy is complete,
-//! the copy's ACL has one more entry, the *grant*, which admits the command and no other client. A
-//! repeated command must be able to use the grant, so it names the session's own identities. A
-//! session without credentials logs in as [`SHARED_USER`] instead.
+//! the copy's ACL has one more entry, the *grant*, which admits the command. A repeated command
+//! must be able to use the grant, so it names the session's own identities. A session without
+//! credentials logs in as [`SHARED_USER`] instead, which any client can do. A random password would
+//! be lost with an interrupted command, and only a superuser could then repair the znode.
 
 use std::collections::BTreeMap;
 
