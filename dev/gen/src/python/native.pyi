@@ -28,6 +28,7 @@ __all__ = [
     "default_id",
     "describe_options",
     "end_log",
+    "error_type_of",
     "job_key",
     "next_log_record",
 ]

@@ -18,19 +18,24 @@ JobState: TypeAlias = Literal[
 """The state of a job. A blocked job waits for another job."""
 
 
+class _Unset(str):
+    """The default of an :class:`_ErrorType`."""
+
+
 class _ErrorType:
     """An attribute for the type of an exception. Until it is set, the core derives the type from
     ``cause`` and ``reason``, as it does for the records of earlier releases."""
 
-    def __get__(self, failure: Any, owner: type | None = None) -> str | None:
+    def __get__(self, failure: Any, owner: type | None = None) -> str:
         # A dataclass reads its default from the class.
         if failure is None:
-            return None
+            return _Unset()
         name: str | None = vars(failure).get("error_type")
         return error_type_of(failure.cause or "", failure.reason) if name is None else name
 
-    def __set__(self, failure: object, name: str | None) -> None:
-        vars(failure)["error_type"] = name
+    def __set__(self, failure: object, name: str) -> None:
+        if not isinstance(name, _Unset):
+            vars(failure)["error_type"] = name
 
 
 ERROR_TYPE: Any = _ErrorType()
