@@ -2,8 +2,8 @@
 
 use pinfold_client::Error;
 
-use super::{Inspector, StoredZnode, child_count};
-use crate::tasks::model::state::{Facts, Holder, JobState, classify};
+use super::{Inspector, child_count};
+use crate::tasks::model::state::{Facts, Holder, Standing, classify};
 use crate::tasks::model::task::{FoundTask, TaskState};
 use crate::tasks::model::waiting::MAX_ASSIGNMENTS_READ;
 use crate::tasks::record::{TaskId, worker_head};
@@ -14,9 +14,10 @@ use crate::tasks::record::{TaskId, worker_head};
 pub struct QueueLoad {
     /// The number of tasks that a live worker has started.
     pub running: u64,
-    /// The number of the other assigned tasks, which count as due. Their worker has not started
-    /// them yet, or has vanished.
-    pub not_running: u64,
+    /// The number of tasks that a live worker holds, but has not started.
+    pub offered: u64,
+    /// The number of tasks whose worker has vanished, and that nobody has reclaimed yet.
+    pub orphaned: u64,
     /// The number of dead letters.
     pub dead: u64,
     /// The number of registered workers.
@@ -49,26 +50,35 @@ impl Inspector<'_> {
         let mut budget = MAX_ASSIGNMENTS_READ as u64;
         for (worker, parent) in self.all_children(&self.layout.assign())? {
             let (holder, assigned) = (self.holder(&worker), child_count(parent.as_ref()));
-            let running = match budget.checked_sub(assigned) {
-                Some(rest) => {
+            match (budget.checked_sub(assigned), holder.registered) {
+                (_, None) => load.orphaned += assigned,
+                (None, _) => load.running += assigned,
+                (Some(rest), _) => {
                     budget = rest;
-                    self.count_started(&worker, &holder)?.min(assigned)
+                    self.count_assignments(&worker, &holder, &mut load)?;
                 }
-                None => holder.registered.map_or(0, |_| assigned),
-            };
-            load.running += running;
-            load.not_running += assigned - running;
+            }
         }
         Ok(load)
     }
 
-    fn count_started(&self, worker: &str, holder: &Holder) -> Result<u64, Error> {
+    fn count_assignments(
+        &self,
+        worker: &str,
+        holder: &Holder,
+        load: &mut QueueLoad,
+    ) -> Result<(), Error> {
         let facts = Facts { holder: Some(holder), ..Facts::default() };
-        let assignments = self.all_children(&self.layout.assignments(worker))?.into_iter();
-        let tasks = assignments.filter_map(|(name, znode)| {
-            let (id, StoredZnode { data, stat }) = TaskId::parse(&name).zip(znode)?;
-            Some(FoundTask::new(id, TaskState::Assigned, String::new(), data, stat))
-        });
-        Ok(tasks.filter(|task| classify(task, &facts).state() == JobState::Running).count() as u64)
+        for (name, znode) in self.all_children(&self.layout.assignments(worker))? {
+            let Some((id, znode)) = TaskId::parse(&name).zip(znode) else { continue };
+            let task =
+                FoundTask::new(id, TaskState::Assigned, String::new(), znode.data, znode.stat);
+            match classify(&task, &facts) {
+                Standing::Offered => load.offered += 1,
+                Standing::Orphaned { .. } => load.orphaned += 1,
+                _ => load.running += 1,
+            }
+        }
+        Ok(())
     }
 }

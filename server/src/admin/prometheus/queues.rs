@@ -35,8 +35,7 @@ const MAX_PATH_BYTES: usize = 1_024;
 const DUE: Family = Family("pinfold_queue_due_jobs", "Jobs that could start now.");
 const DELAYED: Family = Family("pinfold_queue_delayed_jobs", "Jobs that wait for a time.");
 const BLOCKED: Family = Family("pinfold_queue_blocked_jobs", "Jobs that wait for other jobs.");
-const RUNNING: Family =
-    Family("pinfold_queue_running_jobs", "Jobs that live workers have started.");
+const RUNNING: Family = Family("pinfold_queue_running_jobs", "Jobs that live workers hold.");
 const FAILED: Family = Family("pinfold_queue_failed_jobs", "Failed jobs that are kept.");
 const OLDEST: Family =
     Family("pinfold_queue_oldest_due_job_age_seconds", "Longest time that a job has been due.");
@@ -115,7 +114,7 @@ impl QueueMetrics {
         let (done, dead) = self.finished(root, &totals);
         exposition.counter(COMPLETIONS, &labels, done);
         exposition.counter(FAILURES, &labels, dead);
-        exposition.gauge(RUNNING, &labels, load.running);
+        exposition.gauge(RUNNING, &labels, load.running + load.offered);
         exposition.gauge(FAILED, &labels, load.dead);
         exposition.gauge(WORKERS, &labels, load.workers);
         exposition.gauge(SLOTS, &labels, load.slots);
@@ -139,7 +138,7 @@ impl QueueMetrics {
         // A long backlog has no count until the first round has reached it.
         let Some(count) = count else { return Ok(()) };
         let backlog = queue.backlog(&count)?;
-        exposition.gauge(DUE, &labels, backlog.due + load.not_running);
+        exposition.gauge(DUE, &labels, backlog.due + load.orphaned);
         exposition.gauge(DELAYED, &labels, backlog.delayed);
         exposition.gauge(BLOCKED, &labels, backlog.blocked);
         exposition.gauge(OLDEST, &labels, backlog.oldest_due.as_secs_f64());
