@@ -30,7 +30,7 @@ use tokio::sync::oneshot;
 
 use crate::base::exactly_once::is_marker_lost_before_write;
 use crate::base::in_transit::InTransit;
-use crate::base::session::{has_ended, session_ended_error};
+use crate::base::session::session_ended_error;
 use crate::queue::items::{DEFAULT_PRIORITY, Items, QueueItem};
 use crate::queue::standby;
 
@@ -320,7 +320,8 @@ async fn delete(items: &Items, item: &QueueItem, stat: &Stat) -> Result<TakenIte
     }
 }
 
-/// An item that was removed from the queue but not yet delivered. Dropping it puts the item back.
+/// An item that was removed from the queue but not yet delivered. Dropping it puts the item back,
+/// in a new session if necessary.
 #[derive(Debug)]
 struct TakenItem {
     items: Items,
@@ -338,13 +339,6 @@ impl TakenItem {
 impl Drop for TakenItem {
     fn drop(&mut self) {
         let Some(item) = self.item.take() else { return };
-        if has_ended(self.items.client.state()) {
-            tracing::warn!(
-                path = item.path,
-                "a queue item is lost: its session ended before delivery"
-            );
-            return;
-        }
         let path = item.path.clone();
         let restore = put_back(&self.items, item);
         self.runtime.spawn(async move {

@@ -1,6 +1,7 @@
 //! Queue tests against a real server, including disconnects.
 
 use bytes::Bytes;
+use futures::FutureExt;
 use pinfold_client::{Acl, Client, CreateMode};
 use pinfold_recipes::{Counter, Lock, PriorityQueue, Queue};
 
@@ -176,6 +177,24 @@ async fn item_taken_for_a_dropped_future_is_put_back() {
     let next = Queue::new(direct, &path);
     assert_eq!(next.take().await.unwrap().data, "a");
     assert_eq!(next.take().await.unwrap().data, "b");
+}
+
+#[tokio::test]
+async fn undelivered_item_is_put_back_after_its_session_has_expired() {
+    let fixture = Fixture::start();
+    let (path, direct, proxy) = (fixture.root("queue"), fixture.client().await, fixture.proxy());
+    let client = connect_with_short_session(proxy.address()).await;
+    let queue = Queue::new(client.clone(), &path);
+    queue.put("a").await.unwrap();
+    let mut take = Box::pin(queue.try_take());
+    assert!(take.as_mut().now_or_never().is_none());
+    while queue.len().await.unwrap() > 0 {}
+    proxy.close();
+    wait_for_expiry(&client).await;
+    proxy.open();
+    drop(take);
+    queue.settled().await;
+    assert_eq!(children(&direct, &path).await.len(), 1);
 }
 
 #[tokio::test]
