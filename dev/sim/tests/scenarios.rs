@@ -22,8 +22,8 @@ fn assert_passes(config: RunConfig, seeds: u64) -> Report {
     run_range(&config, 0..seeds, |_| ()).unwrap_or_else(|violation| panic!("{violation}"))
 }
 
-/// Plants the bug `name` and asserts that one of the first `seeds` seeds catches it. The violation
-/// message must contain `expected`.
+/// Plants the bug `name` and asserts that one of the first `seeds` seeds catches it with a
+/// violation whose message contains `expected`.
 fn assert_caught(config: RunConfig, seeds: u64, name: &str, expected: &str) {
     assert_caught_by(config, 0..seeds, name, expected);
 }
@@ -31,16 +31,17 @@ fn assert_caught(config: RunConfig, seeds: u64, name: &str, expected: &str) {
 /// Like [`assert_caught`], for the given seeds.
 fn assert_caught_by(
     config: RunConfig,
-    mut seeds: impl Iterator<Item = u64>,
+    seeds: impl Iterator<Item = u64>,
     name: &str,
     expected: &str,
 ) {
     let bug = Bug::from_name(name);
     assert!(bug.is_some(), "unknown bug {name}");
     // The first seed catches most bugs, so running several seeds in parallel would waste time.
-    let caught = seeds.find_map(|seed| run(&RunConfig { seed, bug, ..config }).err());
-    let violation = caught.unwrap_or_else(|| panic!("no seed catches {name}"));
-    assert!(violation.message.contains(expected), "{name}: {violation}");
+    let violations = seeds.filter_map(|seed| run(&RunConfig { seed, bug, ..config }).err());
+    // One bug can break several rules, and which check fails first depends on the seed.
+    let mut violations = violations.inspect(|violation| println!("{name}: {violation}"));
+    assert!(violations.any(|it| it.message.contains(expected)), "no seed catches {name}");
 }
 
 #[test]
