@@ -121,7 +121,7 @@ export class TestQueue implements Endpoint {
   /** Takes the steps that follow from a call, and resolves to the IDs that it has submitted. */
   async #takeSteps(caller: NativeMemoryQueue, batch?: Batch): Promise<string[]> {
     for (let ids: string[] = []; ; ) {
-      const [, description, payload] = unwrap(caller.nextStep(Date.now()));
+      const [, description, payload] = unwrap(caller.nextStep(nowMs()));
       if (description === null) return ids;
       const step: Step = JSON.parse(description as string);
       if (step.step === "stored") this.#record(step, String(payload), batch);
@@ -170,7 +170,7 @@ export class TestQueue implements Endpoint {
       unwrap(caller.skip(id, `the App has no task named ${JSON.stringify(name)}`));
       return;
     }
-    const [, description, payload] = unwrap(caller.start(Date.now(), id));
+    const [, description, payload] = unwrap(caller.start(nowMs(), id));
     if (description === null) return;
     const details = JSON.parse(description as string);
     const { attempt, metadata = {}, max_attempts: maxAttempts } = details;
@@ -193,10 +193,15 @@ export class TestQueue implements Endpoint {
 
 /** Applies an operation at the time that the test sees, which may have replaced the clock. */
 function call(queue: NativeMemoryQueue, operation: string, args: unknown[]): NativeValue {
-  return unwrap(queue.call(Date.now(), operation, args));
+  return unwrap(queue.call(nowMs(), operation, args));
 }
 
 function unwrap(reply: Buffer | NativeError): NativeValue {
   if (Array.isArray(reply)) throw PinfoldError.fromNative(reply);
   return readValue(reply);
+}
+
+/** Returns the time as the test sees it, which may have replaced the clock with anything. */
+function nowMs(): number {
+  return Math.trunc(Number(Date.now())) || 0;
 }

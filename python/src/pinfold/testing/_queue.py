@@ -44,7 +44,7 @@ class SubmittedJob:
 
 def now_ms() -> int:
     """Returns the time as the test sees it, which may have replaced the clock."""
-    return time.time_ns() // 1_000_000
+    return int(time.time_ns()) // 1_000_000
 
 
 class RecordingQueue:
@@ -177,7 +177,8 @@ class _MemoryJob(Job[Any]):
 
     async def _failed(self, call: TimedCall, cause: TaskFailedError) -> JobFailedError:
         error = await super()._failed(call, cause)
-        error.__cause__ = self._errors.get(self.id, error.__cause__)
+        if error.cause != "cancelled":
+            error.__cause__ = self._errors.get(self.id, error.__cause__)
         return error
 
 
