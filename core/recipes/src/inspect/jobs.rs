@@ -150,7 +150,7 @@ impl JobCounts {
     }
 }
 
-/// Reads the jobs of one queue. An instance serves one call, because it caches what it has read.
+/// Reads the jobs of one queue. An instance serves one call, because it syncs only when it is opened.
 ///
 /// Every method retries after a disconnect. It fails if the session ends or the server rejects a
 /// request. The reads are not one snapshot.
@@ -171,7 +171,7 @@ impl JobReader {
     ///
     /// # Errors
     /// See [`JobReader`].
-    pub async fn job(mut self, id: &TaskId) -> Result<Option<JobView>, Error> {
+    pub async fn job(self, id: &TaskId) -> Result<Option<JobView>, Error> {
         let Some(found) = self.0.find(id).await? else { return Ok(None) };
         let (standing, wait) = self.0.explain(&found).await?;
         Ok(Some(JobView::new(found, standing).waiting_for(wait)))
@@ -181,19 +181,18 @@ impl JobReader {
     ///
     /// # Errors
     /// Returns `INVALID_ARGUMENT` if the limit is out of range. Also see [`JobReader`].
-    pub async fn jobs(mut self, filter: &JobFilter) -> Result<Vec<JobView>, Error> {
+    pub async fn jobs(self, filter: &JobFilter) -> Result<Vec<JobView>, Error> {
         let limit = filter.page_len()?;
         let (mut jobs, mut after) = (Vec::new(), filter.after.clone());
         loop {
             let candidates = self.candidates(filter, after.as_ref()).await?;
             for batch in candidates.chunks(window(&self.0.client, MAX_IN_FLIGHT.min(limit.max(16))))
             {
-                for found in self.read(batch).await? {
-                    if filter.has_name(found.function()) {
-                        let standing = self.0.standing(&found).await?;
-                        if filter.has_state(standing.state()) {
-                            jobs.push(JobView::new(found, standing));
-                        }
+                let mut found = self.read(batch).await?;
+                found.retain(|task| filter.has_name(task.function()));
+                for (found, standing) in self.0.classify(found).await? {
+                    if filter.has_state(standing.state()) {
+                        jobs.push(JobView::new(found, standing));
                     }
                     if jobs.len() == limit {
                         return Ok(jobs);
@@ -213,7 +212,7 @@ impl JobReader {
     ///
     /// # Errors
     /// See [`JobReader`].
-    pub async fn counts(mut self) -> Result<JobCounts, Error> {
+    pub async fn counts(self) -> Result<JobCounts, Error> {
         let (client, layout) = (&self.0.client.clone(), &self.0.layout.clone());
         let totals = retry_on_disconnect(client, || counts(client, layout)).await?;
         let paused = retry_on_disconnect(client, || client.exists(&layout.paused())).await?;

@@ -5,7 +5,9 @@ use pinfold_client::Error;
 use serde::Serialize;
 
 use crate::tasks::handles::queue::TaskQueue;
+use crate::tasks::model::state::{JobState, Standing};
 use crate::tasks::model::task::{FoundTask, TaskState};
+use crate::tasks::operations::status::StateReader;
 use crate::tasks::record::metadata::Metadata;
 
 /// A task in any state. Times are in milliseconds since the Unix epoch, or 0 if unknown.
@@ -14,9 +16,10 @@ pub struct KeyedTask {
     /// The result of a successful task, and the payload of any other.
     #[serde(skip)]
     pub data: Bytes,
+    /// The kind of record. A task that is assigned but not running counts as waiting.
     state: &'static str,
     name: String,
-    /// The number of attempts that have been assigned to a worker.
+    /// The number of attempts that have started.
     attempts: u32,
     worker: String,
     submitted_ms: i64,
@@ -34,22 +37,23 @@ impl KeyedTask {
     /// # Errors
     /// Returns an error if the session ends or the server rejects a request.
     pub async fn find(queue: &TaskQueue, key: &str) -> Result<Option<KeyedTask>, Error> {
-        let found = queue.locate_by_key(key).await?;
-        Ok(found.map(|(id, location)| KeyedTask::new(location.decode(id))))
+        let Some((id, location)) = queue.locate_by_key(key).await? else { return Ok(None) };
+        let ((client, layout), found) = (queue.session(), location.decode(id));
+        let standing = StateReader::new(&client, &layout).standing(&found).await?;
+        Ok(Some(KeyedTask::new(found, standing)))
     }
 
-    pub(crate) fn new(found: FoundTask) -> KeyedTask {
-        let name = found.function().to_owned();
+    pub(crate) fn new(found: FoundTask, standing: Standing) -> KeyedTask {
+        let (name, attempts) = (found.function().to_owned(), standing.attempts(&found));
         let FoundTask { place, head, worker, payload, result, ended_ms, .. } = found;
-        // The header of a task that no worker holds or has finished counts the next attempt.
-        let is_counted = place != TaskState::Waiting && !worker.is_empty();
+        let place = if standing.state() == JobState::Waiting { TaskState::Waiting } else { place };
         let (reason, trace) =
             head.history.last.map(|last| (last.reason, last.trace)).unwrap_or_default();
         KeyedTask {
             data: result.or(payload.map(|(data, _)| data)).unwrap_or_default(),
             state: place.as_str(),
             name,
-            attempts: if is_counted { head.attempt } else { head.attempt.saturating_sub(1) },
+            attempts,
             worker,
             submitted_ms: head.history.submitted,
             started_ms: head.history.started,

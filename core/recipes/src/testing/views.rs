@@ -46,7 +46,9 @@ impl MemoryQueue {
 
     /// Describes the task that has `key` like [`KeyedTask::find`].
     pub fn find(&self, key: &str) -> Option<KeyedTask> {
-        self.found(self.holder(key)?).map(KeyedTask::new)
+        let found = self.found(self.holder(key)?)?;
+        let standing = self.standing(&found);
+        Some(KeyedTask::new(found, standing))
     }
 
     /// Describes a job like [`crate::inspect::JobReader::job`].

@@ -234,7 +234,7 @@ impl TaskQueue {
             sleep(UNSERVED_CHECK_DELAY).await;
             let Some(inner) = inner.upgrade() else { return };
             let (client, layout) = (&inner.client, &inner.layout);
-            let mut reader = StateReader::new(client, layout);
+            let reader = StateReader::new(client, layout);
             if let Ok(Some(found)) = reader.find(&task).await
                 && let Ok((_, Some(wait))) = reader.explain(&found).await
                 && let WaitReason { reason, is_unserved: true, .. } = wait
@@ -293,7 +293,7 @@ impl TaskQueue {
     /// Returns an error if the session ends or the server rejects a request.
     pub async fn status(&self, task: &TaskId) -> Result<Option<TaskStatus>, Error> {
         let Inner { client, layout, .. } = &*self.inner();
-        let mut reader = StateReader::new(client, layout);
+        let reader = StateReader::new(client, layout);
         let Some(found) = reader.find(task).await? else { return Ok(None) };
         let (_, wait) = reader.explain(&found).await?;
         Ok(Some(TaskStatus::new(found, wait)))

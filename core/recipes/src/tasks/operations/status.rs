@@ -4,14 +4,14 @@
 mod counts;
 mod limit;
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
-use futures::future::join_all;
+use futures::future::{FutureExt, join_all, try_join_all};
 use pinfold_client::ErrorCode::NoAuth;
-use pinfold_client::{Client, Error};
+use pinfold_client::{Client, Error, Stat};
 
 pub(crate) use self::counts::{Place, StateCounts};
-use crate::base::bulk::{read_each, window};
+use crate::base::bulk::{read_all, window};
 use crate::base::retry::retry_on_disconnect;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::layout::Layout;
@@ -66,19 +66,18 @@ impl TaskStatus {
     }
 }
 
-/// Finds tasks and their states. An instance serves one call, because it caches what it has read.
+/// Finds tasks and their states.
 ///
 /// Every method retries after a disconnect. It fails if the session ends or the server rejects a
 /// request. The reads are not one snapshot.
 pub(crate) struct StateReader {
     pub(crate) client: Client,
     pub(crate) layout: Layout,
-    holders: HashMap<String, Holder>,
 }
 
 impl StateReader {
     pub(crate) fn new(client: &Client, layout: &Layout) -> StateReader {
-        StateReader { client: client.clone(), layout: layout.clone(), holders: HashMap::new() }
+        StateReader { client: client.clone(), layout: layout.clone() }
     }
 
     /// Finds a task, or returns `None` if it does not exist.
@@ -87,17 +86,41 @@ impl StateReader {
         Ok(location.await?.map(|location| location.decode(id.clone())))
     }
 
-    /// Returns the state of a task. If it is blocked, not all of its inputs have been examined.
-    pub(crate) async fn standing(&mut self, task: &FoundTask) -> Result<Standing, Error> {
-        self.classify(task, MAX_IN_FLIGHT).await
+    /// Pairs each task with its state. The facts about all of them are read concurrently.
+    pub(crate) async fn classify(
+        &self,
+        tasks: Vec<FoundTask>,
+    ) -> Result<Vec<(FoundTask, Standing)>, Error> {
+        let assigned = tasks.iter().filter(|task| task.place == TaskState::Assigned);
+        let workers: BTreeSet<_> = assigned.map(|task| task.worker.clone()).collect();
+        let holders = try_join_all(workers.iter().map(|worker| self.read_holder(worker))).await?;
+        let holders: HashMap<_, _> = workers.iter().zip(holders).collect();
+        let inputs = try_join_all(tasks.iter().map(|task| self.read_inputs(task, 1))).await?;
+        let now_ms = now(&self.client);
+        let with_standing = |(task, inputs): (FoundTask, Inputs)| {
+            let holder = holders.get(&task.worker);
+            let standing = classify(&task, &Facts { now_ms, inputs, holder });
+            (task, standing)
+        };
+        Ok(tasks.into_iter().zip(inputs).map(with_standing).collect())
+    }
+
+    /// Returns the state of one task, after reading all of its inputs.
+    pub(crate) async fn standing(&self, task: &FoundTask) -> Result<Standing, Error> {
+        let holder = match task.place {
+            TaskState::Assigned => Some(self.read_holder(&task.worker).await?),
+            _ => None,
+        };
+        let inputs = self.read_inputs(task, usize::MAX).await?;
+        Ok(classify(task, &Facts { now_ms: now(&self.client), inputs, holder: holder.as_ref() }))
     }
 
     /// Returns the state of a task, and why it is not running.
     pub(crate) async fn explain(
-        &mut self,
+        &self,
         task: &FoundTask,
     ) -> Result<(Standing, Option<WaitReason>), Error> {
-        let standing = self.classify(task, usize::MAX).await?;
+        let standing = self.standing(task).await?;
         let (workforce, usage) = match standing {
             Standing::Due { .. } => {
                 retry_on_disconnect(&self.client, || self.read_workforce(task)).await?
@@ -107,39 +130,38 @@ impl StateReader {
         Ok((standing, explain(&task.head, standing, &workforce, usage)))
     }
 
-    /// Reads the facts about a task, and classifies it. The inputs are read in batches of
-    /// `batch_len`, until one of them has no result.
-    async fn classify(&mut self, task: &FoundTask, batch_len: usize) -> Result<Standing, Error> {
-        let StateReader { client, layout, holders } = self;
-        let mut inputs = Inputs::default();
-        if task.place == TaskState::Waiting {
+    /// Reads the results that a waiting task awaits, until one is missing. The batches start with
+    /// `batch_len` inputs, and double in size.
+    async fn read_inputs(&self, task: &FoundTask, mut batch_len: usize) -> Result<Inputs, Error> {
+        let StateReader { client, layout } = self;
+        let (mut inputs, is_waiting) = (Inputs::default(), task.place == TaskState::Waiting);
+        let mut awaited = if is_waiting { task.head.awaited() } else { Vec::new() };
+        while inputs.pending.is_none() && !awaited.is_empty() {
             // The newest inputs tend to finish last.
-            for batch in task.head.awaited().rchunks(batch_len) {
-                let paths = || batch.iter().map(|input| layout.result(&input.expand())).collect();
-                let read = || read_each(client, paths(), Client::exists);
-                for (input, result) in batch.iter().zip(retry_on_disconnect(client, read).await?) {
-                    inputs.add(*input, result.flatten().as_ref());
-                }
-                if inputs.pending.is_some() {
-                    break;
-                }
+            let batch = awaited.split_off(awaited.len().saturating_sub(batch_len));
+            let paths = || batch.iter().map(|input| layout.result(&input.expand())).collect();
+            let read = || read_all(client, paths(), |path| stat_of(client, &path));
+            for (input, result) in batch.iter().zip(retry_on_disconnect(client, read).await?) {
+                inputs.add(*input, result.as_ref());
             }
+            batch_len = batch_len.saturating_mul(2);
         }
-        let (now_ms, holder) = (now(client), holders.get(&task.worker));
-        let standing = classify(task, &Facts { now_ms, inputs, holder });
-        if !matches!(standing, Standing::Offered | Standing::Orphaned { .. }) {
-            return Ok(standing);
-        }
-        // The worker has not been read yet, or may have started the task since then.
-        let holder =
-            retry_on_disconnect(client, || read_holder(client, layout, &task.worker)).await?;
-        let standing = classify(task, &Facts { now_ms, inputs, holder: Some(&holder) });
-        holders.insert(task.worker.clone(), holder);
-        Ok(standing)
+        Ok(inputs)
+    }
+
+    async fn read_holder(&self, worker: &str) -> Result<Holder, Error> {
+        let StateReader { client, layout } = self;
+        let read = || async {
+            let registration = stat_of(client, &layout.worker(worker));
+            let starts = none_if_unreadable(StartRecord::read(client, layout, worker).await)?;
+            let registered = registration.await?.map(|stat| stat.czxid);
+            Ok(Holder { registered, starts: starts.unwrap_or_default().0 })
+        };
+        retry_on_disconnect(client, read).await
     }
 
     async fn read_workforce(&self, task: &FoundTask) -> Result<(Workforce, LimitUsage), Error> {
-        let StateReader { client, layout, .. } = self;
+        let StateReader { client, layout } = self;
         let paused = client.exists(&layout.paused());
         let masters = client.get_children(&layout.master());
         let ids = client.get_children(&layout.workers());
@@ -160,15 +182,15 @@ impl StateReader {
     }
 }
 
-async fn read_holder(client: &Client, layout: &Layout, worker: &str) -> Result<Holder, Error> {
-    let registration = client.exists(&layout.worker(worker));
-    let (starts, _) = StartRecord::read(client, layout, worker).await?;
-    let registered = match registration.await {
-        // A registration that this session may not read does exist.
-        Err(error) if error.is(NoAuth) => Some(0),
-        read => read?.map(|stat| stat.czxid),
-    };
-    Ok(Holder { registered, starts })
+/// Reads the stat of a znode. One that this session may not read does exist, and has an empty stat.
+fn stat_of(
+    client: &Client,
+    path: &str,
+) -> impl Future<Output = Result<Option<Stat>, Error>> + use<> {
+    client.exists(path).map(|read| match read {
+        Err(error) if error.is(NoAuth) => Ok(Some(Stat::default())),
+        read => read,
+    })
 }
 
 /// Returns `None` if the worker has left, or if this session cannot read its registration.

@@ -1,9 +1,10 @@
 //! Tests of task status, and of waiting for a task that does not exist.
 
 use bytes::Bytes;
+use pinfold_client::{Acl, Perms};
 use pinfold_recipes::{
-    Cause, Failure, SubmitOptions, TaskId, TaskPlace, TaskQueue, TaskStatus, Worker, WorkerEvent,
-    WorkerOptions,
+    Cause, Failure, SubmitOptions, TaskId, TaskOptions, TaskPlace, TaskQueue, TaskStatus, Worker,
+    WorkerEvent, WorkerOptions,
 };
 
 use crate::fixture::{Fixture, next_assignment, start_master, start_worker, wait_until_elected};
@@ -139,4 +140,21 @@ async fn status_explains_why_a_task_is_waiting() {
         held = next_assignment(&second) => held,
     };
     assert_eq!((held.task.clone(), waits_for(&held.task).await), (any, String::new()));
+}
+
+#[tokio::test]
+async fn report_takes_an_unreadable_result_for_a_finished_input() {
+    let fixture = Fixture::start();
+    let (root, client) = (fixture.root("status"), fixture.client().await);
+    let queue = TaskQueue::new(client.clone(), &root);
+    let input = queue.submit_with("".into(), TaskOptions::new()).await.unwrap();
+    queue.claim("w").await.unwrap().complete("".into()).await.unwrap();
+    let after = |task: &TaskId| TaskOptions::new().after([task.as_str()]).needs(["gpu"]);
+    let dependent = queue.submit_with("".into(), after(&input)).await.unwrap();
+    queue.submit_with("".into(), after(&dependent)).await.unwrap();
+    let mut acl = Acl::open_unsafe();
+    acl[0].perms = Perms::ADMIN;
+    client.set_acl(&format!("{root}/results/{input}"), &acl, -1).await.unwrap();
+    let report = queue.report().await.unwrap();
+    assert_eq!((report.due, report.blocked), (1, 1));
 }

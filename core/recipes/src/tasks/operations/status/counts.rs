@@ -31,16 +31,14 @@ pub(crate) struct StateCounts {
 
 impl StateReader {
     /// Counts the tasks that have not finished. It reads about `max_bytes` of the waiting ones.
-    pub(crate) async fn count_unfinished(
-        &mut self,
-        max_bytes: usize,
-    ) -> Result<StateCounts, Error> {
+    pub(crate) async fn count_unfinished(&self, max_bytes: usize) -> Result<StateCounts, Error> {
         let states = STATES.iter().map(|(state, _)| (*state, 0)).collect();
         let mut counts = StateCounts { states, is_estimate: false, due_since_ms: None };
         self.count(TaskState::Waiting, max_bytes, &mut counts).await?;
         for batch in self.assignments().await?.chunks(window(&self.client, MAX_IN_FLIGHT)) {
-            for found in self.read_at(batch).await?.into_iter().flatten() {
-                *counts.states.entry(self.standing(&found).await?.state()).or_default() += 1;
+            let found = self.read_at(batch).await?.into_iter().flatten().collect();
+            for (_, standing) in self.classify(found).await? {
+                *counts.states.entry(standing.state()).or_default() += 1;
             }
         }
         Ok(counts)
@@ -49,7 +47,7 @@ impl StateReader {
     /// Adds the tasks in `place` to `counts`. A sample is taken from both ends, because old and new
     /// tasks tend to be in different states.
     pub(crate) async fn count(
-        &mut self,
+        &self,
         place: TaskState,
         max_bytes: usize,
         counts: &mut StateCounts,
@@ -65,9 +63,9 @@ impl StateReader {
             if batch.is_empty() {
                 break;
             }
-            for found in self.read_at(&batch).await?.into_iter().flatten() {
+            let found = self.read_at(&batch).await?.into_iter().flatten().collect();
+            for (found, standing) in self.classify(found).await? {
                 bytes += usize::try_from(found.stat.data_length).unwrap_or(0);
-                let standing = self.standing(&found).await?;
                 if let Standing::Due { since_ms } = standing {
                     counts.due_since_ms =
                         Some(counts.due_since_ms.unwrap_or(i64::MAX).min(since_ms));
@@ -95,7 +93,7 @@ impl StateReader {
     }
 
     pub(crate) async fn assignments(&self) -> Result<Vec<(TaskId, Place)>, Error> {
-        let StateReader { client, layout, .. } = self;
+        let StateReader { client, layout } = self;
         let list = || async {
             let workers = none_if_missing(client.get_children(&layout.assign()).await)?;
             let workers = workers.unwrap_or_default().0;
