@@ -150,7 +150,7 @@ impl JobCounts {
     }
 }
 
-/// Reads the jobs of one queue. An instance serves one call, because it syncs only when it is opened.
+/// Reads the jobs of one queue. An instance serves one call, because it syncs only once.
 ///
 /// Every method retries after a disconnect. It fails if the session ends or the server rejects a
 /// request. The reads are not one snapshot.
