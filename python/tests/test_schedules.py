@@ -35,7 +35,10 @@ async def test_skip_overlap_submits_nothing_while_a_task_is_unfinished(
         await settle(schedules.add("often", b"often", every_ms=100, timeout=30))
         master = await settle(flavour.module.Master(client, "/app", "m").start())
         queue = flavour.module.TaskQueue(client, "/app")
-        claims = [await settle(queue.claim("w")) for _ in range(5)]
+        claims = [await settle(queue.claim("w"))]
+        while claims[-1].payload != b"single":
+            claims.append(await settle(queue.claim("w")))
+        claims += [await settle(queue.claim("w")) for _ in range(4)]
         assert [claim.payload for claim in claims].count(b"single") == 1
         await settle(master.stop())
 
