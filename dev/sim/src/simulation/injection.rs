@@ -181,9 +181,9 @@ impl Simulation {
         }
     }
 
-    /// Suspends the process of a server, if it is running.
+    /// Suspends the process of a server, if it is running. The pause ends with the other faults.
     pub(super) fn pause(&mut self, server: u64, duration_ms: u64) {
-        let until_ms = self.now_ms + duration_ms;
+        let until_ms = (self.now_ms + duration_ms).min(self.config.recovery_from_ms());
         if let Some(actor) = &mut self.server(server).actor {
             actor.pause(until_ms);
         }
