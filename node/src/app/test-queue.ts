@@ -37,7 +37,7 @@ interface Batch {
   readonly conversions: Conversions;
 }
 
-/** What the core asks a caller to do or to note. `Step` in the core describes the fields. */
+/** An instruction or a notification from the core. `Step` in the core describes the fields. */
 type Step =
   | Stored
   | Dead

@@ -92,7 +92,7 @@ def test_all_views_agree_on_the_states_of_jobs(
             app.remote("unknown").submit()
         assert_counts(app, server, due=4, delayed=2, blocked=3, running=1, done=1, dead=2)
 
-        # The worker is also the only master, so nobody returns its job to the queue.
+        # The worker is also the only master, so its job stays assigned after the kill.
         worker.process.kill()
         deadline = time.monotonic() + PATIENCE
         while app.counts().workers > 0:

@@ -59,7 +59,7 @@ pub(super) struct Members {
     is_at_recorded_place: bool,
     /// The members that each peer has in its configuration file.
     lists: BTreeMap<NodeId, Configuration>,
-    /// What each peer announced on its latest link, which may have closed since.
+    /// The capabilities from the latest handshake with each peer, even if that link has closed.
     capabilities: BTreeMap<NodeId, Capabilities>,
     /// The members currently in this server's configuration file, which may have been edited since
     /// startup.

@@ -16,7 +16,7 @@ pub struct QueueLoad {
     pub running: u64,
     /// The number of tasks that a live worker holds, but has not started.
     pub offered: u64,
-    /// The number of tasks whose worker has vanished, and that nobody has reclaimed yet.
+    /// The number of tasks that are still assigned to a worker that has vanished.
     pub orphaned: u64,
     /// The number of dead letters.
     pub dead: u64,

@@ -47,7 +47,7 @@ pub enum Step {
         /// The name of its function.
         name: String,
     },
-    /// A task has become a dead letter. If its handler is running, the handler must be told.
+    /// A task has become a dead letter. The caller must notify its handler if it is running.
     Dead {
         /// The ID of the task.
         task: String,

@@ -68,7 +68,7 @@ impl JobState {
     }
 }
 
-/// What the state of a task depends on besides its own record.
+/// The inputs of [`classify`] other than the task's own record.
 #[derive(Debug, Default)]
 pub(crate) struct Facts<'a> {
     /// The servers' time in milliseconds since the Unix epoch.
@@ -126,7 +126,7 @@ pub(crate) enum Standing {
     },
     /// A live worker holds the task, but has not started it.
     Offered,
-    /// The task's worker has vanished, and nobody has returned the task to the queue yet.
+    /// The task is still assigned to a worker that has vanished.
     Orphaned {
         was_started: bool,
     },

@@ -182,7 +182,7 @@ impl StateReader {
     }
 }
 
-/// Reads the stat of a znode. One that this session may not read does exist, and has an empty stat.
+/// Reads the stat of a znode. Returns a default stat if the znode exists but its ACL denies access.
 fn stat_of(
     client: &Client,
     path: &str,

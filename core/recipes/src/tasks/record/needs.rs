@@ -40,7 +40,7 @@ pub(crate) fn split_functions(list: &[String]) -> (Vec<&str>, Vec<&str>) {
     (functions.collect(), others.map(String::as_str).collect())
 }
 
-/// What a worker must advertise in order to run a task.
+/// The function and abilities that a worker must advertise in order to run a task.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(from = "Vec<String>")]
 pub(crate) struct Needs {

@@ -1,4 +1,4 @@
-//! What a handler can learn about its task, in addition to the [`crate::Assignment`].
+//! The details of an attempt that a handler receives in addition to the [`crate::Assignment`].
 
 use std::collections::BTreeMap;
 

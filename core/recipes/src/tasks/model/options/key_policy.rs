@@ -44,7 +44,7 @@ pub(crate) enum HolderStage {
     Finished,
 }
 
-/// What a submission does with the task that has its key.
+/// The effect of a submission on the task that already has its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum KeyDecision {
     /// It returns that task unchanged.
