@@ -87,6 +87,11 @@
 //! In [`Scenario::Capacity`], submitters fill a znode quota, a byte quota or the servers. Every
 //! accepted task must finish, and in a run without faults no handler may run twice.
 //!
+//! In [`Scenario::Submits`], distant clients submit tasks that move quickly and are soon deleted,
+//! while replies are late or lost and clocks are stepped. `checks/recipes/submits` checks that no
+//! submission is duplicated or dropped, that a key has one task, and that no task is reported as
+//! missing while it exists.
+//!
 //! In [`Scenario::Workflows`], tasks form random graphs and are failed, cancelled and retried while
 //! the masters keep resigning. `checks/recipes/workflows` checks that no task starts before its
 //! inputs are done or waits for one that has ended, and that each receives the right values.

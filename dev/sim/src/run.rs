@@ -41,6 +41,8 @@ pub enum Scenario {
     Limits,
     /// Tasks arrive faster than a quota or the servers have room for them
     Capacity,
+    /// Distant clients submit tasks with and without keys, and their replies are late or lost
+    Submits,
     /// Tasks depend on each other, fail and are retried while masters keep changing
     Workflows,
 }
@@ -55,9 +57,7 @@ impl Scenario {
                 25_000
             }
             // Each crash delays a task by a session timeout. Most runs end much sooner.
-            Scenario::Workers | Scenario::Limits | Scenario::Capacity | Scenario::Workflows => {
-                90_000
-            }
+            _ => 90_000,
         }
     }
 
@@ -66,7 +66,7 @@ impl Scenario {
             // A low-priority task needs extra time, since urgent tasks keep overtaking it.
             Scenario::Recipes => 40_000,
             Scenario::Workers => 2 * MIN_FAULT_PERIOD_MS + self.recovery_ms(),
-            Scenario::Limits | Scenario::Capacity | Scenario::Workflows => {
+            Scenario::Limits | Scenario::Capacity | Scenario::Submits | Scenario::Workflows => {
                 4 * MIN_FAULT_PERIOD_MS + self.recovery_ms()
             }
             _ => MIN_FAULT_PERIOD_MS + self.recovery_ms(),
@@ -245,7 +245,9 @@ pub fn run_with(config: &RunConfig, schedule: &[ScheduledFault]) -> Result<Repor
         crashes: simulation.crashes(),
         damaged_files: simulation.damaged_files,
         acquired: checks.recipes.exclusion.acquired,
-        tasks: checks.recipes.tasks.finished() + checks.recipes.workflows.finished(),
+        tasks: checks.recipes.tasks.finished()
+            + checks.recipes.submits.finished()
+            + checks.recipes.workflows.finished(),
         refusals: checks.recipes.tasks.refusals,
         scheduled: checks.recipes.schedules.submitted,
         items: checks.recipes.items.consumed(),

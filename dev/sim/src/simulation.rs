@@ -16,7 +16,7 @@ use crate::faults::schedule::{ScheduledFault, is_calm};
 use crate::run::{CLIENTS, CLOSING_MS, RunConfig, SPARES, Scenario};
 use crate::workload::operator::{self, Reconfiguration};
 use crate::workload::recipes::unreliable::{self, Script};
-use crate::workload::recipes::{capacity, limits, workflows};
+use crate::workload::recipes::{capacity, limits, submits, workflows};
 use crate::workload::{probes, recipes, requests};
 use crate::world::actor::{Actor, STEP_MS};
 use crate::world::network::{Host, HostId, Network};
@@ -166,6 +166,10 @@ impl Simulation {
                 let (run_seed, bug) = (self.config.seed, self.config.bug);
                 actor.spawn(capacity::run(servers, host, (seed, number), (phase, run_seed), bug))
             }
+            Scenario::Submits => {
+                let (run_seed, bug) = (self.config.seed, self.config.bug);
+                actor.spawn(submits::run(servers, host, (seed, number), (phase, run_seed), bug))
+            }
             Scenario::Workflows => {
                 let (run_seed, bug) = (self.config.seed, self.config.bug);
                 actor.spawn(workflows::run(servers, host, (seed, number), (phase, run_seed), bug))
@@ -214,11 +218,16 @@ impl Simulation {
     fn are_workers_idle(&self) -> bool {
         matches!(
             self.config.scenario,
-            Scenario::Workers | Scenario::Limits | Scenario::Capacity | Scenario::Workflows
+            Scenario::Workers
+                | Scenario::Limits
+                | Scenario::Capacity
+                | Scenario::Submits
+                | Scenario::Workflows
         ) && self.now_ms.is_multiple_of(1000)
             && self.recorder.with(|checks| {
                 checks.recipes.waiting.values().all(|count| *count == 0)
                     && checks.recipes.tasks.check_end().is_ok()
+                    && checks.recipes.submits.check_end().is_ok()
                     && checks.recipes.workflows.check_end().is_ok()
             })
     }
@@ -259,6 +268,7 @@ impl Simulation {
                         members.keys()
                     )
                 }
+                Scenario::Submits => checks.recipes.submits.check_end(),
                 Scenario::Workflows => checks.recipes.workflows.check_end(),
                 Scenario::Recipes => checks.recipes.check_end(self.config.closing_ms()),
                 Scenario::Workers | Scenario::Limits | Scenario::Capacity => {

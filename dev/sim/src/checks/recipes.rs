@@ -12,6 +12,7 @@ pub(crate) mod exclusion;
 pub(crate) mod limits;
 mod queue_items;
 pub(crate) mod schedules;
+pub(crate) mod submits;
 pub(crate) mod tasks;
 pub(crate) mod workers;
 pub(crate) mod workflows;
@@ -27,6 +28,7 @@ use exclusion::Exclusion;
 use limits::LimitChecks;
 use queue_items::QueueItems;
 use schedules::{SCHEDULED, Schedules};
+use submits::SubmitChecks;
 use tasks::Tasks;
 use workers::WorkerChecks;
 use workflows::WorkflowChecks;
@@ -62,6 +64,7 @@ pub(crate) struct RecipeChecks {
     claims: BTreeMap<String, Claim>,
     pub(crate) exclusion: Exclusion,
     pub(crate) tasks: Tasks,
+    pub(crate) submits: SubmitChecks,
     pub(crate) items: QueueItems,
     pub(crate) additions: Additions,
     pub(crate) barriers: Barriers,

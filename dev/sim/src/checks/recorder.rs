@@ -328,6 +328,8 @@ impl Checks {
                 self.writes.check_write(session, header, is_multi, acknowledged, now_ms)?;
             }
             Some(OpCode::Sync) if err == 0 => check_sync(zxid, request.acknowledged)?,
+            // The model does not know the identities of a session.
+            _ if err == ErrorCode::NoAuth.code() => {}
             Some(OpCode::GetData) => {
                 let GetDataRequest { path, watch } = decode(&request.body)?;
                 reply(&path).check_data(&self.model)?;

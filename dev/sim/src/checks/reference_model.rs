@@ -4,8 +4,10 @@
 //! znode, so that a reply can be compared with the state as of the reply's zxid.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use pinfold_proto::{EventType, Stat};
+use pinfold_proto::{EventType, Id, Stat};
+use pinfold_state::acl::SUPER_SCHEME;
 use pinfold_state::{Applied, Entry, StateMachine, TreeEvent, TreeEventKind};
 
 /// The path of the znode that holds the ensemble's configuration.
@@ -112,8 +114,8 @@ impl ReferenceModel {
     }
 
     fn record_version(&mut self, path: &str, zxid: i64) {
-        let node = self.state.get_data(path, &[]).ok().map(|(data, stat)| {
-            let names = self.state.get_children(path, &[]).map(|(names, _)| names);
+        let node = read(&self.state, path).map(|(data, stat)| {
+            let names = self.state.get_children(path, &superuser()).map(|(names, _)| names);
             let children = names.unwrap_or_default().into_iter().map(str::to_owned).collect();
             Node { data: data.map(|data| data.to_vec()), stat, children }
         });
@@ -177,4 +179,13 @@ fn event_type(kind: TreeEventKind) -> EventType {
         TreeEventKind::DataChanged => EventType::NodeDataChanged,
         TreeEventKind::ChildrenChanged => EventType::NodeChildrenChanged,
     }
+}
+
+/// Returns the data and stat of a znode, whatever its ACL.
+pub(crate) fn read(state: &StateMachine, path: &str) -> Option<(Option<Arc<[u8]>>, Stat)> {
+    state.get_data(path, &superuser()).ok()
+}
+
+fn superuser() -> [Id; 1] {
+    [Id::new(SUPER_SCHEME, "")]
 }

@@ -144,6 +144,9 @@ pub(crate) fn plan(config: &RunConfig) -> Vec<ScheduledFault> {
     if scenario == Scenario::Storage {
         mean_gap_ms /= 4;
     }
+    if scenario == Scenario::Submits {
+        mean_gap_ms = mean_gap_ms.min(6000) / 8;
+    }
     if scenario == Scenario::Damage {
         mean_gap_ms = mean_gap_ms.min(6000) / 3;
     }
@@ -172,6 +175,7 @@ pub(crate) fn plan(config: &RunConfig) -> Vec<ScheduledFault> {
             Scenario::Limits | Scenario::Capacity | Scenario::Workflows => {
                 limit_fault(&mut random, servers)
             }
+            Scenario::Submits => submit_fault(&mut random, servers),
             Scenario::Storage => disk_fault(&mut random, 1),
             Scenario::Lifecycle if random.one_in(2) => general_fault(&mut random, servers),
             Scenario::Lifecycle => {
@@ -252,8 +256,23 @@ pub(crate) fn is_calm(seed: u64) -> bool {
 fn limit_fault(random: &mut Random, servers: u64) -> Fault {
     match general_fault(random, servers) {
         Fault::ClockJump { .. } => client_fault(random),
+        _ if random.one_in(5) => Fault::Delay(timing::late_client(random)),
         _ if random.one_in(2) => client_fault(random),
         fault => fault,
+    }
+}
+
+/// Returns a fault that mostly makes a reply late or loses it.
+fn submit_fault(random: &mut Random, servers: u64) -> Fault {
+    match random.below(20) {
+        0 => general_fault(random, servers),
+        1 => client_fault(random),
+        2 => {
+            let (server, by_ms) = (1 + random.below(servers), random.below(20_000) as i64 - 10_000);
+            Fault::ClockJump { server, by_ms }
+        }
+        3..=7 => Fault::Delay(timing::late_client(random)),
+        _ => Fault::ResetClient { client: 1 + random.below(CLIENTS - 1) as usize },
     }
 }
 

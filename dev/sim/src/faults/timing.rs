@@ -14,6 +14,8 @@ pub(crate) enum Delay {
     HoldLinks { links: Links, obstacle: Obstacle, resets_clients: bool, duration_ms: u64 },
     /// Holds the bytes that a client sends, and afterwards delivers them a few at a time.
     HoldClient { client: usize, duration_ms: u64 },
+    /// Holds the bytes that the servers send to a client, like [`Delay::HoldClient`].
+    HoldReplies { client: usize, duration_ms: u64 },
     /// Limits the rate of the links of a server, and sends that server `writes` values of `bytes`.
     SlowLinks { links: Links, bytes_per_second: usize, writes: u64, bytes: usize },
     /// Holds all traffic between a server with its clients and the other servers, and suspends the
@@ -119,4 +121,14 @@ fn links(random: &mut Random, server: Target) -> Links {
     let peer = random.one_in(2).then_some(other);
     let (is_outbound, is_inbound) = *random.pick(&[(true, false), (false, true), (true, true)]);
     Links { server, peer, is_outbound, is_inbound }
+}
+
+/// Returns a fault that makes the requests or the replies of a client late, mostly by less than a
+/// session timeout.
+pub(super) fn late_client(random: &mut Random) -> Delay {
+    let (client, duration_ms) = (random.below(CLIENTS) as usize, 200 + random.below(1800));
+    match random.one_in(2) {
+        true => Delay::HoldClient { client, duration_ms },
+        false => Delay::HoldReplies { client, duration_ms },
+    }
 }

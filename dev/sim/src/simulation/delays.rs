@@ -41,6 +41,11 @@ impl Simulation {
                 let directions = self.server_hosts().map(|to| (from, to)).collect();
                 self.hold(directions, Obstacle::Stuck, duration_ms);
             }
+            Delay::HoldReplies { client, duration_ms } => {
+                let to = self.clients[client].1;
+                let directions = self.server_hosts().map(|from| (from, to)).collect();
+                self.hold(directions, Obstacle::Stuck, duration_ms);
+            }
             Delay::SlowLinks { links, bytes_per_second, writes, bytes } => {
                 let (directions, server) = (self.directions(links), self.resolve(links.server));
                 self.network.obstruct(&directions, Some(Obstacle::Rate(bytes_per_second)));

@@ -79,8 +79,9 @@ impl Simulation {
     fn inject(&mut self, fault: Fault) {
         let keeps_leader = matches!(
             fault,
-            Fault::Delay(Delay::SlowLinks { .. } | Delay::HoldClient { .. })
-                | Fault::ClockJump { .. }
+            Fault::Delay(
+                Delay::SlowLinks { .. } | Delay::HoldClient { .. } | Delay::HoldReplies { .. }
+            ) | Fault::ClockJump { .. }
                 | Fault::KillClient { .. }
                 | Fault::PauseClient { .. }
                 | Fault::ResetClient { .. }

@@ -11,6 +11,7 @@ mod locks;
 mod partitions;
 mod queues;
 mod schedules;
+pub(crate) mod submits;
 mod tasks;
 pub(crate) mod unreliable;
 pub(crate) mod workflows;
@@ -28,7 +29,7 @@ use crate::checks::recipes::GUARDED;
 use crate::checks::recipes::exclusion::Share;
 use crate::checks::recipes::schedules::SCHEDULED;
 use crate::checks::recorder::Recorder;
-use crate::world::client::ClientWorld;
+use crate::world::client::{ClientWorld, Distance};
 use crate::world::network::Host;
 use crate::world::phase::{CurrentPhase, Phase};
 use crate::{Bug, Random};
@@ -134,7 +135,8 @@ pub(crate) async fn run(
         tokio::spawn(caches::change(user()));
     }
     if number == 3 {
-        let world = Some(Arc::new(ClientWorld::new(host.clone(), !seed, bug).distant()) as _);
+        let world =
+            Some(Arc::new(ClientWorld::new(host.clone(), !seed, bug).at(Distance::FAR)) as _);
         let options = Options { session_timeout: DISTANT_TIMEOUT, world, ..options };
         let (nearby, random) = user();
         tokio::spawn(async move {
@@ -157,7 +159,8 @@ fn options(servers: String, world: ClientWorld, random: &mut Random) -> Options 
 }
 
 impl User {
-    /// Opens the first session of a process, with a random session timeout.
+    /// Opens the first session of a process, with a random session timeout. One process in three
+    /// is at a distance from the servers.
     async fn connect(
         servers: String,
         host: Host,
@@ -166,8 +169,9 @@ impl User {
         bug: Option<Bug>,
         random: &mut Random,
     ) -> User {
-        let options = options(servers, ClientWorld::new(host.clone(), seed, bug), random);
-        User::connect_with(options, host, number, phase).await
+        let world = ClientWorld::new(host.clone(), seed, bug);
+        let world = if random.one_in(3) { world.at(Distance::random(random)) } else { world };
+        User::connect_with(options(servers, world, random), host, number, phase).await
     }
 
     async fn connect_with(options: Options, host: Host, number: u64, phase: CurrentPhase) -> User {

@@ -9,6 +9,7 @@ use pinfold_client::simulation::{Connecting, Socket, World};
 use crate::world::EPOCH_MS;
 use crate::world::network::Host;
 use crate::{Bug, Random};
+pub(crate) use distant::Distance;
 use distant::DistantSocket;
 
 /// The network, clock and random number generator of one client.
@@ -17,17 +18,17 @@ pub(crate) struct ClientWorld {
     host: Host,
     random: Mutex<Random>,
     bug: Option<Bug>,
-    is_distant: bool,
+    distance: Option<Distance>,
 }
 
 impl ClientWorld {
     pub(crate) fn new(host: Host, seed: u64, bug: Option<Bug>) -> ClientWorld {
-        ClientWorld { host, random: Mutex::new(Random::new(seed ^ 0x0475)), bug, is_distant: false }
+        ClientWorld { host, random: Mutex::new(Random::new(seed ^ 0x0475)), bug, distance: None }
     }
 
     /// Puts the client at the end of a long and narrow link, which no fault creates or repairs.
-    pub(crate) fn distant(self) -> ClientWorld {
-        ClientWorld { is_distant: true, ..self }
+    pub(crate) fn at(self, distance: Distance) -> ClientWorld {
+        ClientWorld { distance: Some(distance), ..self }
     }
 }
 
@@ -36,7 +37,10 @@ impl World for ClientWorld {
         Box::pin(async move {
             let socket = self.host.connect(address).await?;
             let socket: Box<dyn Socket> = Box::new(socket);
-            Ok(if self.is_distant { Box::new(DistantSocket::new(socket)) } else { socket })
+            Ok(match self.distance {
+                Some(distance) => Box::new(DistantSocket::new(socket, distance)),
+                None => socket,
+            })
         })
     }
 

@@ -180,6 +180,9 @@ const COMPUTE_LANE: &[Part] = &[
     Part::new("sim-capacity", "Simulate queues that reach a quota or fill the servers")
         .runs("sim --scenario capacity")
         .options("--quick-build --seeds 2..5", "--seeds 0..1000"),
+    Part::new("sim-submits", "Simulate distant submitters whose replies are late or lost")
+        .runs("sim --scenario submits")
+        .options("--quick-build --seeds 2..5", "--seeds 0..1000"),
     Part::new("sim-damage", "Simulate damaged, truncated and deleted files")
         .runs("sim --scenario damage")
         .options("--quick-build --seeds 2..5", "--seeds 0..1000"),

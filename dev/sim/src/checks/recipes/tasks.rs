@@ -11,6 +11,7 @@ use pinfold_state::{StateMachine, TreeEvent, TreeEventKind};
 use crate::checks::payload::{Serial, last_u64};
 use crate::checks::recipes::exactly_once::ExactlyOnce;
 use crate::checks::recipes::schedules::SCHEDULED;
+use crate::checks::recipes::submits::SUBMITS;
 use crate::checks::recipes::workflows::FLOWS;
 
 /// The root of the task queue that runs out of room. Retention deletes its finished tasks.
@@ -28,8 +29,8 @@ enum Stage {
 /// Parses the path of a task znode and returns the task's name and stage. The name is prefixed with
 /// the task's queue.
 ///
-/// Returns `None` if the znode is not a task. Also returns `None` for the tasks of schedules and
-/// workflows, because those are checked separately.
+/// Returns `None` if the znode is not a task. Also returns `None` for the queues that are
+/// checked separately.
 fn parse(path: &str) -> Option<(String, Stage)> {
     let (parent, task) = path.rsplit_once('/')?;
     let is_task = task.strip_prefix("t-")?.bytes().all(|byte| byte.is_ascii_digit());
@@ -40,7 +41,8 @@ fn parse(path: &str) -> Option<(String, Stage)> {
         "dead" => (grandparent, Stage::DeadLetters),
         _ => (grandparent.strip_suffix("/assign")?, Stage::Assigned),
     };
-    (is_task && root != SCHEDULED && root != FLOWS).then(|| (format!("{root}/{task}"), stage))
+    (is_task && ![SCHEDULED, FLOWS, SUBMITS].contains(&root))
+        .then(|| (format!("{root}/{task}"), stage))
 }
 
 #[derive(Default)]

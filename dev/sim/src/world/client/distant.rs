@@ -9,14 +9,32 @@ use std::time::Duration;
 use pinfold_client::simulation::Socket;
 use tokio::time::{Instant, sleep_until};
 
-const DELAY: Duration = Duration::from_millis(100);
-const BYTES_PER_SECOND: u32 = 40_000;
+use crate::Random;
+
 const PACKET_BYTES: usize = 1400;
+
+/// The delay and the bandwidth of the link from the servers to a client.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Distance {
+    delay: Duration,
+    bytes_per_second: u32,
+}
+
+impl Distance {
+    pub(crate) const FAR: Distance =
+        Distance { delay: Duration::from_millis(100), bytes_per_second: 40_000 };
+
+    pub(crate) fn random(random: &mut Random) -> Distance {
+        let delay = Duration::from_millis(*random.pick(&[2, 30, 100, 150]));
+        Distance { delay, bytes_per_second: *random.pick(&[40_000, 200_000, 1_000_000]) }
+    }
+}
 
 /// A socket that delays what another socket has received.
 #[derive(Debug)]
 pub(super) struct DistantSocket {
     near: Box<dyn Socket>,
+    distance: Distance,
     link: Mutex<Link>,
 }
 
@@ -28,8 +46,8 @@ struct Link {
 }
 
 impl DistantSocket {
-    pub(super) fn new(near: Box<dyn Socket>) -> DistantSocket {
-        DistantSocket { near, link: Mutex::default() }
+    pub(super) fn new(near: Box<dyn Socket>, distance: Distance) -> DistantSocket {
+        DistantSocket { near, distance, link: Mutex::default() }
     }
 
     /// Moves the received bytes onto the link, and returns the link.
@@ -41,9 +59,10 @@ impl DistantSocket {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => break,
                 read => read.unwrap_or(0),
             };
-            let earliest = Instant::now() + DELAY;
+            let earliest = Instant::now() + self.distance.delay;
             let start = link.packets.back().map_or(earliest, |(last, _)| earliest.max(*last));
-            let arrival = start + Duration::from_secs(length as u64) / BYTES_PER_SECOND;
+            let arrival =
+                start + Duration::from_secs(length as u64) / self.distance.bytes_per_second;
             link.packets.push_back((arrival, packet[..length].to_vec()));
             link.has_ended = length == 0;
         }

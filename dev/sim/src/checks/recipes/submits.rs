@@ -1,0 +1,173 @@
+//! Checks submissions and idempotence keys against the log.
+//!
+//! A submission that succeeds has exactly one task, and one that fails has at most one. A key has
+//! at most one task that counts under its lifetime, and a submission never returns a task that had
+//! stopped counting before the call began.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use pinfold_client::{Error, Outcome};
+use pinfold_recipes::{KeyUntil, TaskId};
+use pinfold_state::{StateMachine, TreeEvent, TreeEventKind};
+
+use crate::checks::payload::{Serial, last_u64};
+use crate::checks::reference_model::read;
+
+/// The root of the queue. A payload ends with the number of its key and its serial number.
+pub(crate) const SUBMITS: &str = "/submits";
+
+/// The number that stands for no key.
+pub(crate) const NO_KEY: u64 = 0;
+
+/// Returns the lifetime of a key. The keys that last until the start also replace their tasks.
+pub(crate) fn lifetime(key: u64) -> KeyUntil {
+    [KeyUntil::Deleted, KeyUntil::Finished, KeyUntil::Started][key as usize % 3]
+}
+
+#[derive(Default)]
+struct Task {
+    key: u64,
+    serial: Serial,
+    /// The number of znodes, which is 0 once the task has been deleted.
+    znodes: u32,
+    finished_ms: Option<u64>,
+    deleted_ms: Option<u64>,
+}
+
+impl Task {
+    /// Returns the time from which the task no longer holds its key. For a key that lasts until
+    /// the start, this is an upper bound.
+    fn released_ms(&self) -> Option<u64> {
+        match lifetime(self.key) {
+            KeyUntil::Deleted => self.deleted_ms,
+            _ => self.finished_ms,
+        }
+    }
+}
+
+/// One call that submits a task.
+#[derive(Clone, Copy)]
+pub(crate) struct Call {
+    pub(crate) serial: Serial,
+    pub(crate) key: u64,
+    pub(crate) began_ms: u64,
+}
+
+#[derive(Default)]
+pub(crate) struct SubmitChecks {
+    tasks: BTreeMap<String, Task>,
+    /// The task that has each payload, unless the payload has been replaced.
+    by_serial: BTreeMap<Serial, String>,
+    /// The latest task of each key.
+    holders: BTreeMap<u64, String>,
+    /// The submissions that were reported as not applied.
+    refused: BTreeSet<Serial>,
+}
+
+impl SubmitChecks {
+    /// Returns the number of tasks that have finished.
+    pub(crate) fn finished(&self) -> u64 {
+        self.tasks.values().filter(|task| task.finished_ms.is_some()).count() as u64
+    }
+
+    /// Processes the tree events of one log entry.
+    pub(crate) fn on_change(
+        &mut self,
+        events: &[TreeEvent],
+        now_ms: u64,
+        state: &StateMachine,
+    ) -> Result<(), String> {
+        let mut touched = BTreeSet::new();
+        for event in events {
+            let Some(path) = event.path.strip_prefix(SUBMITS) else { continue };
+            let Some((parent, name)) = path.rsplit_once('/') else { continue };
+            if TaskId::parse(name).is_none() {
+                continue;
+            }
+            if let (Some((Some(data), _)), "/tasks") = (read(state, &event.path), parent) {
+                self.on_payload(name, &data)?;
+            }
+            let task = self.tasks.entry(name.to_owned()).or_default();
+            match event.kind {
+                TreeEventKind::Created => task.znodes += 1,
+                TreeEventKind::Deleted => task.znodes -= 1,
+                _ => {}
+            }
+            if matches!(parent, "/results" | "/dead") {
+                task.finished_ms.get_or_insert(now_ms);
+            }
+            touched.insert(name);
+        }
+        for name in touched {
+            if let Some(task) = self.tasks.get_mut(name).filter(|task| task.znodes == 0) {
+                task.deleted_ms = Some(now_ms);
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks the payload of a waiting task, which is new, has returned or has been replaced.
+    fn on_payload(&mut self, name: &str, data: &[u8]) -> Result<(), String> {
+        let [serial, key] = [0, 1].map(|skip| last_u64(data, skip).unwrap_or_default());
+        verify!(!self.refused.contains(&serial), "{name} comes from a refused submission")?;
+        if !self.tasks.contains_key(name) && key != NO_KEY {
+            self.check_key_is_free(name, key)?;
+        }
+        let task = self.tasks.entry(name.to_owned()).or_default();
+        self.by_serial.remove(&task.serial);
+        (task.key, task.serial) = (key, serial);
+        match self.by_serial.insert(serial, name.to_owned()) {
+            Some(other) => Err(format!("a task was submitted twice, as {other} and {name}")),
+            None => Ok(()),
+        }
+    }
+
+    fn check_key_is_free(&mut self, name: &str, key: u64) -> Result<(), String> {
+        let Some(holder) = self.holders.insert(key, name.to_owned()) else { return Ok(()) };
+        verify!(
+            lifetime(key) == KeyUntil::Started || self.tasks[&holder].released_ms().is_some(),
+            "{name} was created while {holder} still held their key {key}"
+        )
+    }
+
+    /// Checks what a submission has returned.
+    pub(crate) fn check_submit(
+        &mut self,
+        call: Call,
+        outcome: Result<&TaskId, &Error>,
+    ) -> Result<(), String> {
+        let Call { serial, key, began_ms } = call;
+        let stored = self.by_serial.get(&serial);
+        let id = match outcome {
+            Ok(id) => id.as_str(),
+            Err(error) if error.outcome() == Outcome::NotApplied => {
+                self.refused.insert(serial);
+                return verify!(stored.is_none(), "a submission has a task, but returned: {error}");
+            }
+            Err(_) => return Ok(()),
+        };
+        let task = self.tasks.get(id).ok_or(format!("a submission returned the unknown {id}"))?;
+        verify!(
+            task.key == key && stored.map_or(key != NO_KEY, |stored| stored == id),
+            "a submission returned {id}, but its task is {stored:?}"
+        )?;
+        verify!(
+            task.released_ms().is_none_or(|released_ms| released_ms >= began_ms),
+            "a submission was dropped for {id}, which had released their key {key} before the call"
+        )
+    }
+
+    /// Checks a report that `task` does not exist.
+    pub(crate) fn check_missing(&self, task: &TaskId) -> Result<(), String> {
+        let is_deleted = self.tasks.get(task.as_str()).is_some_and(|it| it.deleted_ms.is_some());
+        verify!(is_deleted, "{task} was reported as missing, but it exists")
+    }
+
+    /// Checks that every task has finished.
+    pub(crate) fn check_end(&self) -> Result<(), String> {
+        match self.tasks.iter().find(|(_, task)| task.finished_ms.is_none()) {
+            Some((name, _)) => Err(format!("{SUBMITS}/{name} never finished")),
+            None => Ok(()),
+        }
+    }
+}
