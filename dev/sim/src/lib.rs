@@ -81,9 +81,6 @@
 //! often than `max_attempts`, and that no worker exceeds its capacity. The run ends early once all
 //! tasks have finished.
 //!
-//! In [`Scenario::Limits`], tasks wait for limits by key while the masters keep resigning.
-//! `checks/recipes/limits` checks that no key exceeds its `max_running` or `max_starts`.
-//!
 //! In [`Scenario::Capacity`], submitters fill a znode quota, a byte quota or the servers. Every
 //! accepted task must finish, and in a run without faults no handler may run twice.
 //!
@@ -92,9 +89,11 @@
 //! submission is duplicated or dropped, that a key has one task, and that no task is reported as
 //! missing while it exists.
 //!
-//! In [`Scenario::Workflows`], tasks form random graphs and are failed, cancelled and retried while
-//! the masters keep resigning. `checks/recipes/workflows` checks that no task starts before its
-//! inputs are done or waits for one that has ended, and that each receives the right values.
+//! In [`Scenario::Jobs`], tasks have random combinations of inputs, keys, limits, deadlines,
+//! `on_failure` and retention. Operators cancel, retry, replay, forget and purge them while the
+//! masters keep resigning. `checks/recipes/jobs` checks that each task receives the right values,
+//! that no repair repeats finished work, and that no task is stuck. `checks/recipes/limits` checks
+//! that no key exceeds its `max_running` or `max_starts`.
 //!
 //! To show that the checks are able to fail, a run can enable a deliberate [`Bug`]. These bugs are
 //! off by default and are only compiled in for the simulation. The tests verify that each one is

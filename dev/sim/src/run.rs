@@ -37,14 +37,12 @@ pub enum Scenario {
     Damage,
     /// Workers crash on certain tasks, hang, fail everything or start late
     Workers,
-    /// Tasks wait for limits by key while masters keep changing
-    Limits,
     /// Tasks arrive faster than a quota or the servers have room for them
     Capacity,
     /// Distant clients submit tasks with and without keys, and their replies are late or lost
     Submits,
-    /// Tasks depend on each other, fail and are retried while masters keep changing
-    Workflows,
+    /// Tasks combine all options while operators repair them and masters keep changing
+    Jobs,
 }
 
 impl Scenario {
@@ -66,7 +64,7 @@ impl Scenario {
             // A low-priority task needs extra time, since urgent tasks keep overtaking it.
             Scenario::Recipes => 40_000,
             Scenario::Workers => 2 * MIN_FAULT_PERIOD_MS + self.recovery_ms(),
-            Scenario::Limits | Scenario::Capacity | Scenario::Submits | Scenario::Workflows => {
+            Scenario::Capacity | Scenario::Submits | Scenario::Jobs => {
                 4 * MIN_FAULT_PERIOD_MS + self.recovery_ms()
             }
             _ => MIN_FAULT_PERIOD_MS + self.recovery_ms(),
@@ -247,7 +245,7 @@ pub fn run_with(config: &RunConfig, schedule: &[ScheduledFault]) -> Result<Repor
         acquired: checks.recipes.exclusion.acquired,
         tasks: checks.recipes.tasks.finished()
             + checks.recipes.submits.finished()
-            + checks.recipes.workflows.finished(),
+            + checks.recipes.jobs.finished(),
         refusals: checks.recipes.tasks.refusals,
         scheduled: checks.recipes.schedules.submitted,
         items: checks.recipes.items.consumed(),

@@ -12,11 +12,11 @@ use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 
 use crate::checks::recorder::Recorder;
-use crate::faults::schedule::{ScheduledFault, is_calm};
+use crate::faults::schedule::ScheduledFault;
 use crate::run::{CLIENTS, CLOSING_MS, RunConfig, SPARES, Scenario};
 use crate::workload::operator::{self, Reconfiguration};
 use crate::workload::recipes::unreliable::{self, Script};
-use crate::workload::recipes::{capacity, limits, submits, workflows};
+use crate::workload::recipes::{capacity, jobs, submits};
 use crate::workload::{probes, recipes, requests};
 use crate::world::actor::{Actor, STEP_MS};
 use crate::world::network::{Host, HostId, Network};
@@ -158,10 +158,6 @@ impl Simulation {
                 let (script, bug) = (Script::new(self.config.seed), self.config.bug);
                 actor.spawn(unreliable::run(servers, host, (seed, number), (phase, script), bug))
             }
-            Scenario::Limits => {
-                let (is_calm, bug) = (is_calm(self.config.seed), self.config.bug);
-                actor.spawn(limits::run(servers, host, (seed, number), (phase, is_calm), bug))
-            }
             Scenario::Capacity => {
                 let (run_seed, bug) = (self.config.seed, self.config.bug);
                 actor.spawn(capacity::run(servers, host, (seed, number), (phase, run_seed), bug))
@@ -170,9 +166,9 @@ impl Simulation {
                 let (run_seed, bug) = (self.config.seed, self.config.bug);
                 actor.spawn(submits::run(servers, host, (seed, number), (phase, run_seed), bug))
             }
-            Scenario::Workflows => {
+            Scenario::Jobs => {
                 let (run_seed, bug) = (self.config.seed, self.config.bug);
-                actor.spawn(workflows::run(servers, host, (seed, number), (phase, run_seed), bug))
+                actor.spawn(jobs::run(servers, host, (seed, number), (phase, run_seed), bug))
             }
         };
         (actor, id)
@@ -218,17 +214,13 @@ impl Simulation {
     fn are_workers_idle(&self) -> bool {
         matches!(
             self.config.scenario,
-            Scenario::Workers
-                | Scenario::Limits
-                | Scenario::Capacity
-                | Scenario::Submits
-                | Scenario::Workflows
+            Scenario::Workers | Scenario::Capacity | Scenario::Submits | Scenario::Jobs
         ) && self.now_ms.is_multiple_of(1000)
             && self.recorder.with(|checks| {
                 checks.recipes.waiting.values().all(|count| *count == 0)
                     && checks.recipes.tasks.check_end().is_ok()
                     && checks.recipes.submits.check_end().is_ok()
-                    && checks.recipes.workflows.check_end().is_ok()
+                    && checks.recipes.jobs.check_end().is_ok()
             })
     }
 
@@ -269,11 +261,9 @@ impl Simulation {
                     )
                 }
                 Scenario::Submits => checks.recipes.submits.check_end(),
-                Scenario::Workflows => checks.recipes.workflows.check_end(),
+                Scenario::Jobs => checks.recipes.jobs.check_end(),
                 Scenario::Recipes => checks.recipes.check_end(self.config.closing_ms()),
-                Scenario::Workers | Scenario::Limits | Scenario::Capacity => {
-                    checks.recipes.tasks.check_end()
-                }
+                Scenario::Workers | Scenario::Capacity => checks.recipes.tasks.check_end(),
             }
         })?;
         match self.recorder.remaining_watch().filter(|_| self.config.scenario == Scenario::Recipes)

@@ -12,9 +12,8 @@ const LIFECYCLE: RunConfig = RunConfig { scenario: Scenario::Lifecycle, seconds:
 const RECOVERY: RunConfig = RunConfig { scenario: Scenario::Recovery, seconds: 50, ..REQUESTS };
 const DAMAGE: RunConfig = RunConfig { scenario: Scenario::Damage, seconds: 45, ..REQUESTS };
 const WORKERS: RunConfig = RunConfig { scenario: Scenario::Workers, ..REQUESTS };
-const LIMITS: RunConfig = RunConfig { scenario: Scenario::Limits, ..REQUESTS };
 const CAPACITY: RunConfig = RunConfig { scenario: Scenario::Capacity, ..REQUESTS };
-const WORKFLOWS: RunConfig = RunConfig { scenario: Scenario::Workflows, ..REQUESTS };
+const JOBS: RunConfig = RunConfig { scenario: Scenario::Jobs, ..REQUESTS };
 const STORAGE: RunConfig = RunConfig { scenario: Scenario::Storage, ..REQUESTS };
 
 /// Asserts that the first `seeds` seeds pass, and returns their combined report.
@@ -136,16 +135,10 @@ fn planted_worker_bugs_are_caught() {
 }
 
 #[test]
-fn no_key_exceeds_its_limit_through_master_failovers() {
-    let report = assert_passes(LIMITS, 2);
-    assert!(report.tasks > 200 && report.faults > 0, "{report:?}");
-}
-
-#[test]
 fn planted_limit_bugs_are_caught() {
-    assert_caught(LIMITS, 200, "forget-running-tasks", "but max_running is");
-    assert_caught(LIMITS, 200, "forget-recent-starts", "but max_starts is");
-    assert_caught(LIMITS, 200, "hide-revoked-handlers", "handlers, but max_running is");
+    assert_caught(JOBS, 200, "forget-running-tasks", "but max_running is");
+    assert_caught(JOBS, 200, "forget-recent-starts", "but max_starts is");
+    assert_caught(JOBS, 200, "hide-revoked-handlers", "handlers, but max_running is");
 }
 
 #[test]
@@ -163,19 +156,19 @@ fn planted_capacity_bugs_are_caught() {
 }
 
 #[test]
-fn random_graphs_of_tasks_finish_with_the_right_values() {
-    let report = assert_passes(WORKFLOWS, 3);
+fn tasks_with_all_options_finish_while_operators_repair_them() {
+    let report = assert_passes(JOBS, 3);
     assert!(report.tasks > 300 && report.faults > 0, "{report:?}");
 }
 
 #[test]
 fn planted_workflow_bugs_are_caught() {
-    assert_caught(WORKFLOWS, 200, "ignore-inputs", "was assigned before its input");
-    assert_caught(WORKFLOWS, 200, "ignore-failed-input", "which has ended");
-    assert_caught(WORKFLOWS, 200, "sort-inputs", "received the values");
-    assert_caught(WORKFLOWS, 200, "ignore-pins", "was deleted while");
-    assert_caught(WORKFLOWS, 200, "retry-alone", "was not revived");
-    assert_caught(WORKFLOWS, 200, "skip-failure-task", "on_failure was called for");
+    assert_caught(JOBS, 200, "ignore-inputs", "was assigned before its input");
+    assert_caught(JOBS, 200, "ignore-failed-input", "which has ended");
+    assert_caught(JOBS, 200, "sort-inputs", "received the values");
+    assert_caught(JOBS, 200, "ignore-pins", "was deleted while the unfinished");
+    assert_caught(JOBS, 200, "retry-alone", "was not revived");
+    assert_caught(JOBS, 200, "skip-failure-task", "on_failure was called for");
 }
 
 #[test]

@@ -9,13 +9,13 @@ pub(crate) mod caches;
 pub(crate) mod counter;
 mod exactly_once;
 pub(crate) mod exclusion;
+pub(crate) mod jobs;
 pub(crate) mod limits;
 mod queue_items;
 pub(crate) mod schedules;
 pub(crate) mod submits;
 pub(crate) mod tasks;
 pub(crate) mod workers;
-pub(crate) mod workflows;
 
 use std::collections::BTreeMap;
 
@@ -25,13 +25,13 @@ use crate::checks::payload::last_u64;
 use barriers::Barriers;
 use counter::{Additions, COUNTER};
 use exclusion::Exclusion;
+use jobs::JobChecks;
 use limits::LimitChecks;
 use queue_items::QueueItems;
 use schedules::{SCHEDULED, Schedules};
 use submits::SubmitChecks;
 use tasks::Tasks;
 use workers::WorkerChecks;
-use workflows::WorkflowChecks;
 
 /// The path prefix of the guarded znodes. Only the holder of a resource is allowed to write the
 /// resource's guarded znode.
@@ -71,7 +71,7 @@ pub(crate) struct RecipeChecks {
     pub(crate) schedules: Schedules,
     pub(crate) workers: WorkerChecks,
     pub(crate) limits: LimitChecks,
-    pub(crate) workflows: WorkflowChecks,
+    pub(crate) jobs: JobChecks,
     /// The number of blocked callers for each awaited event. The key is a description of the event.
     pub(crate) waiting: BTreeMap<&'static str, u64>,
 }
@@ -113,7 +113,7 @@ impl RecipeChecks {
         }
         self.items.on_change(entry, &applied.events, applied.zxid, state)?;
         self.schedules.on_change(entry, &applied.events, self.leader(SCHEDULED), state)?;
-        self.workflows.on_change(&applied.events, applied.zxid, state)?;
+        self.jobs.on_change(&applied.events, applied.zxid, state)?;
         self.tasks.on_change(&applied.events, applied.zxid, state)
     }
 

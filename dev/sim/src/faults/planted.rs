@@ -17,12 +17,10 @@ enum Planted {
     Recipes(&'static str),
     /// A failpoint in `core/recipes` that only a misbehaving worker triggers.
     Workers(&'static str),
-    /// A failpoint in `core/recipes` that only affects tasks with a limit.
-    Limits(&'static str),
     /// A failpoint in `core/recipes` that only affects a full queue.
     Capacity(&'static str),
-    /// A failpoint in `core/recipes` that only affects tasks with links to other tasks.
-    Workflows(&'static str),
+    /// A failpoint in `core/recipes` that only affects tasks with limits, links or retries.
+    Jobs(&'static str),
 }
 
 impl Bug {
@@ -235,17 +233,17 @@ impl Bug {
         ),
         (
             "forget-running-tasks",
-            limits("forget-running-tasks"),
+            jobs("forget-running-tasks"),
             "a new master does not count the running tasks of a limit key",
         ),
         (
             "forget-recent-starts",
-            limits("forget-recent-starts"),
+            jobs("forget-recent-starts"),
             "a new master does not count the recent starts of a limit key",
         ),
         (
             "hide-revoked-handlers",
-            limits("hide-revoked-handlers"),
+            jobs("hide-revoked-handlers"),
             "a worker does not report that the handler of a revoked task is still running",
         ),
         (
@@ -260,32 +258,32 @@ impl Bug {
         ),
         (
             "ignore-inputs",
-            workflows("ignore-inputs"),
+            jobs("ignore-inputs"),
             "the master assigns a task without waiting for its inputs",
         ),
         (
             "ignore-failed-input",
-            workflows("ignore-failed-input"),
+            jobs("ignore-failed-input"),
             "an input that has a dead letter is treated as unfinished",
         ),
         (
             "sort-inputs",
-            workflows("sort-inputs"),
+            jobs("sort-inputs"),
             "a worker passes the results of the inputs in the order of their IDs",
         ),
         (
             "ignore-pins",
-            workflows("ignore-pins"),
+            jobs("ignore-pins"),
             "retention deletes a result that an unfinished task needs",
         ),
         (
             "retry-alone",
-            workflows("retry-alone"),
+            jobs("retry-alone"),
             "a retry does not revive the tasks that failed because of its task",
         ),
         (
             "skip-failure-task",
-            workflows("skip-failure-task"),
+            jobs("skip-failure-task"),
             "a dead letter is created without its on_failure task",
         ),
     ];
@@ -310,9 +308,8 @@ impl Bug {
             Planted::Disk(_) => Scenario::Storage,
             Planted::Recipes(_) => Scenario::Recipes,
             Planted::Workers(_) => Scenario::Workers,
-            Planted::Limits(_) => Scenario::Limits,
             Planted::Capacity(_) => Scenario::Capacity,
-            Planted::Workflows(_) => Scenario::Workflows,
+            Planted::Jobs(_) => Scenario::Jobs,
         }
     }
 
@@ -334,9 +331,8 @@ impl Bug {
         match self.0 {
             Planted::Recipes(own)
             | Planted::Workers(own)
-            | Planted::Limits(own)
             | Planted::Capacity(own)
-            | Planted::Workflows(own) => own == name,
+            | Planted::Jobs(own) => own == name,
             Planted::Server(_) | Planted::Disk(_) => false,
         }
     }
@@ -358,10 +354,6 @@ const fn workers(name: &'static str) -> Bug {
     Bug(Planted::Workers(name))
 }
 
-const fn workflows(name: &'static str) -> Bug {
-    Bug(Planted::Workflows(name))
-}
-
-const fn limits(name: &'static str) -> Bug {
-    Bug(Planted::Limits(name))
+const fn jobs(name: &'static str) -> Bug {
+    Bug(Planted::Jobs(name))
 }

@@ -133,9 +133,7 @@ impl fmt::Display for ScheduledFault {
 pub(crate) fn plan(config: &RunConfig) -> Vec<ScheduledFault> {
     let (seed, scenario) = (config.seed, config.scenario);
     let (servers, until_ms) = (config.initial_servers(), config.recovery_from_ms());
-    if matches!(scenario, Scenario::Limits | Scenario::Capacity | Scenario::Workflows)
-        && is_calm(seed)
-    {
+    if matches!(scenario, Scenario::Capacity | Scenario::Jobs) && is_calm(seed) {
         return Vec::new();
     }
     let mut random = Random::new(seed ^ 0xfa017);
@@ -172,9 +170,7 @@ pub(crate) fn plan(config: &RunConfig) -> Vec<ScheduledFault> {
                 mixed_fault(&mut random, kind, config)
             }
             Scenario::Workers => worker_fault(&mut random, servers),
-            Scenario::Limits | Scenario::Capacity | Scenario::Workflows => {
-                limit_fault(&mut random, servers)
-            }
+            Scenario::Capacity | Scenario::Jobs => limit_fault(&mut random, servers),
             Scenario::Submits => submit_fault(&mut random, servers),
             Scenario::Storage => disk_fault(&mut random, 1),
             Scenario::Lifecycle if random.one_in(2) => general_fault(&mut random, servers),
@@ -246,7 +242,7 @@ fn worker_fault(random: &mut Random, servers: u64) -> Fault {
     }
 }
 
-/// Returns `true` if this seed has no faults in the scenarios of limits, capacity and workflows.
+/// Returns `true` if this seed has no faults in the scenarios of capacity and jobs.
 pub(crate) fn is_calm(seed: u64) -> bool {
     seed.is_multiple_of(4)
 }

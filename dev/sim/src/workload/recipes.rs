@@ -6,7 +6,7 @@ mod barriers;
 mod caches;
 pub(crate) mod capacity;
 mod counter;
-pub(crate) mod limits;
+pub(crate) mod jobs;
 mod locks;
 mod partitions;
 mod queues;
@@ -14,7 +14,6 @@ mod schedules;
 pub(crate) mod submits;
 mod tasks;
 pub(crate) mod unreliable;
-pub(crate) mod workflows;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -174,9 +174,6 @@ const COMPUTE_LANE: &[Part] = &[
     Part::new("sim-workers", "Simulate workers that crash, hang, fail everything or start late")
         .runs("sim --scenario workers")
         .options("--quick-build --seeds 2..8", "--seeds 0..1000"),
-    Part::new("sim-limits", "Simulate limits by key through master failovers")
-        .runs("sim --scenario limits")
-        .options("--quick-build --seeds 2..4", "--seeds 0..1000"),
     Part::new("sim-capacity", "Simulate queues that reach a quota or fill the servers")
         .runs("sim --scenario capacity")
         .options("--quick-build --seeds 2..5", "--seeds 0..1000"),
@@ -186,8 +183,8 @@ const COMPUTE_LANE: &[Part] = &[
     Part::new("sim-damage", "Simulate damaged, truncated and deleted files")
         .runs("sim --scenario damage")
         .options("--quick-build --seeds 2..5", "--seeds 0..1000"),
-    Part::new("sim-workflows", "Simulate random graphs of tasks that fail and are retried")
-        .runs("sim --scenario workflows")
+    Part::new("sim-jobs", "Simulate tasks with all options, and operators who repair them")
+        .runs("sim --scenario jobs")
         .options("--quick-build --seeds 3..5", "--seeds 0..1000"),
     Part::new("sim-lifecycle", "Simulate staggered starts, lost disks and membership changes")
         .runs("sim --scenario lifecycle")

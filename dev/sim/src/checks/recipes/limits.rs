@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use pinfold_state::{StateMachine, TreeEvent, TreeEventKind};
 use serde::Deserialize;
+use serde_json::Value;
 
-/// The root of the task queue whose tasks have limits.
-pub(crate) const LIMITED: &str = "/limited";
+use super::jobs::{JOBS, needs_of};
 
 /// The time within which a worker reports the handler of a revoked task, in milliseconds.
 const REPORT_MS: i64 = 1_000;
@@ -25,7 +25,7 @@ pub(crate) struct LimitedKey {
     pub(crate) period_ms: u64,
 }
 
-/// The keys of the workload. The first byte of a payload is an index into this list.
+/// The keys of the workload.
 pub(crate) const KEYS: [LimitedKey; 5] = [
     LimitedKey { name: "serial", max_running: 1, max_starts: 0, period_ms: 0 },
     LimitedKey { name: "three", max_running: 3, max_starts: 0, period_ms: 0 },
@@ -35,6 +35,14 @@ pub(crate) const KEYS: [LimitedKey; 5] = [
     // This period spans several failovers.
     LimitedKey { name: "slow", max_running: 0, max_starts: 4, period_ms: 9_000 },
 ];
+
+/// Returns the position in [`KEYS`] of the limit in a task's header.
+fn key_of(header: &[u8]) -> Option<usize> {
+    let head: Value = serde_json::from_slice(header).ok()?;
+    let limit = needs_of(&head).find_map(|need| need.strip_prefix("limit:"))?;
+    let limit: Value = serde_json::from_str(limit).ok()?;
+    KEYS.iter().position(|key| limit["key"] == key.name)
+}
 
 /// The header of a worker's `assign/<id>` znode.
 #[derive(Deserialize)]
@@ -77,7 +85,9 @@ impl LimitChecks {
         self.unfinished.values().filter(|other| **other == key).count()
     }
 
-    pub(crate) fn on_handler_start(&mut self, key: usize, token: i64) -> Result<(), String> {
+    pub(crate) fn on_handler_start(&mut self, token: i64) -> Result<(), String> {
+        let assignment = self.assignments.values().find(|it| it.czxid == token);
+        let Some(&LimitedAssignment { key, .. }) = assignment else { return Ok(()) };
         self.handlers.insert(token, LimitedHandler { key, revoked_ms: None, is_exempt: false });
         let running = self.handlers.values().filter(|it| it.key == key && !it.is_exempt).count();
         let LimitedKey { name, max_running, .. } = KEYS[key];
@@ -99,25 +109,24 @@ impl LimitChecks {
         state: &StateMachine,
     ) -> Result<(), String> {
         let path = &*event.path;
-        let Some(rest) = path.strip_prefix(LIMITED) else { return Ok(()) };
+        let Some(rest) = path.strip_prefix(JOBS) else { return Ok(()) };
         let (data, czxid) = match state.get_data(path, &[]) {
             Ok((data, stat)) => (data.unwrap_or_default(), stat.czxid),
             Err(_) => Default::default(),
         };
-        let mut parts = data.splitn(2, |byte| *byte == b'\n');
-        let (header, payload) = (parts.next().unwrap_or_default(), parts.next());
-        let key = payload.and_then(|payload| payload.first()).map(|key| usize::from(*key));
+        let header = data.split(|byte| *byte == b'\n').next().unwrap_or_default();
+        let key = (event.kind == TreeEventKind::Created).then(|| key_of(header)).flatten();
         match (&rest.split('/').collect::<Vec<_>>()[1..], event.kind, key) {
-            (["tasks", task], TreeEventKind::Created, Some(key)) => {
+            (["tasks", task], _, Some(key)) => _ = self.unfinished.insert((*task).to_owned(), key),
+            (["tasks", task], TreeEventKind::Deleted, _) => _ = self.unfinished.remove(*task),
+            (["assign", _, task], _, Some(key)) => {
                 self.unfinished.insert((*task).to_owned(), key);
-            }
-            (["results" | "dead", task], TreeEventKind::Created, _) => {
-                self.unfinished.remove(*task);
-            }
-            (["assign", _, _], TreeEventKind::Created, Some(key)) => {
                 return self.on_assigned(path, LimitedAssignment { key, czxid, is_started: false });
             }
-            (["assign", _, _], TreeEventKind::Deleted, _) => self.on_unassigned(path, now_ms),
+            (["assign", _, task], TreeEventKind::Deleted, _) => {
+                self.unfinished.remove(*task);
+                self.on_unassigned(path, now_ms);
+            }
             (["assign", _], TreeEventKind::DataChanged, _) => {
                 let record = serde_json::from_slice(header).map_err(|error| error.to_string())?;
                 return self.on_starts(path, &record, now_ms);

@@ -10,9 +10,9 @@ use pinfold_state::{StateMachine, TreeEvent, TreeEventKind};
 
 use crate::checks::payload::{Serial, last_u64};
 use crate::checks::recipes::exactly_once::ExactlyOnce;
+use crate::checks::recipes::jobs::JOBS;
 use crate::checks::recipes::schedules::SCHEDULED;
 use crate::checks::recipes::submits::SUBMITS;
-use crate::checks::recipes::workflows::FLOWS;
 
 /// The root of the task queue that runs out of room. Retention deletes its finished tasks.
 pub(crate) const FULL: &str = "/full";
@@ -41,7 +41,7 @@ fn parse(path: &str) -> Option<(String, Stage)> {
         "dead" => (grandparent, Stage::DeadLetters),
         _ => (grandparent.strip_suffix("/assign")?, Stage::Assigned),
     };
-    (is_task && ![SCHEDULED, FLOWS, SUBMITS].contains(&root))
+    (is_task && ![SCHEDULED, JOBS, SUBMITS].contains(&root))
         .then(|| (format!("{root}/{task}"), stage))
 }
 

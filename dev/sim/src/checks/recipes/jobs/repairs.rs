@@ -1,0 +1,226 @@
+//! Checks that no retry or replay repeats finished work, and that each obeys the rules of a submit.
+//!
+//! - A handler that has returned an output only runs again if the cause of its failure was deleted.
+//! - A retry reaches the tasks that failed by themselves, and they revive the rest.
+//! - A cancelled task is only revived by a call that names it.
+//! - A revived task keeps its options. It does not run beside a task with its key, a task of its
+//!   schedule or its own cancelled handler.
+//! - A replay keeps the ID in a queue that has had a workflow.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use super::{JobChecks, SCHEDULE, Stage, Task, forward_of, needs_of};
+
+/// The operators' calls, and the handlers that are running.
+#[derive(Default)]
+pub(super) struct Repairs {
+    /// The tasks that each call names. A call that has failed stays, because it may still apply.
+    open_calls: BTreeMap<u64, Vec<String>>,
+    calls: u64,
+    /// The task that each task with a new ID replaces.
+    originals: BTreeMap<String, String>,
+    /// The task of each running handler, by fencing token.
+    handlers: BTreeMap<i64, String>,
+    /// The fencing tokens of the assignments that were cancelled.
+    cancelled_tokens: BTreeSet<i64>,
+}
+
+impl Repairs {
+    pub(super) fn is_renamed(&self, name: &str) -> bool {
+        self.originals.values().any(|original| original == name)
+    }
+}
+
+/// The state of the queue at the start of a call that retries or replays tasks.
+pub(crate) struct RepairCall {
+    number: u64,
+    zxid: i64,
+    is_alone: bool,
+    has_workflow: bool,
+    /// The tasks that have failed by themselves, each with a named task that they have made fail.
+    causes: Vec<(String, String)>,
+}
+
+fn is_scheduled(head: &Value) -> bool {
+    head["id"].as_str().is_some_and(|id| id.split('@').next() == Some(SCHEDULE))
+}
+
+impl Task {
+    /// Returns `true` if no key or schedule can keep the task from being revived.
+    fn is_free(&self) -> bool {
+        self.head["key"].is_null() && !is_scheduled(&self.head)
+    }
+
+    fn is_cancelled(&self) -> bool {
+        self.stage == Stage::Dead && self.failed_input().is_none() && !self.has_failed_by_itself()
+    }
+}
+
+impl JobChecks {
+    pub(crate) fn begin_repair(&mut self, names: Vec<String>) -> RepairCall {
+        let mut causes = Vec::new();
+        for name in &names {
+            let is_passable = |task: &Task| task.stage == Stage::Dead && !task.is_cancelled();
+            let upstream = self.upstream(name, is_passable);
+            // A deleted cause makes a handler run again instead.
+            if upstream.iter().all(|(_, task)| task.stage != Stage::Deleted) {
+                let own =
+                    upstream.iter().filter(|it| it.1.has_failed_by_itself() && it.1.is_free());
+                causes.extend(own.map(|(cause, _)| (cause.clone(), name.clone())));
+            }
+        }
+        let has_workflow = self.tasks.values().any(|task| {
+            task.call.inputs.len() + task.call.after.len() > 0 || forward_of(&task.head).is_some()
+        });
+        let Repairs { open_calls, calls, .. } = &mut self.repairs;
+        *calls += 1;
+        open_calls.insert(*calls, names);
+        let is_alone = open_calls.len() == 1;
+        RepairCall { number: *calls, zxid: self.zxid, is_alone, has_workflow, causes }
+    }
+
+    /// Checks the effect of a call that has succeeded, and has given new IDs to `renamed`.
+    pub(crate) fn finish_repair(
+        &mut self,
+        call: RepairCall,
+        renamed: &[String],
+        is_calm: bool,
+    ) -> Result<(), String> {
+        self.repairs.open_calls.remove(&call.number);
+        verify!(
+            renamed.is_empty() || !call.has_workflow,
+            "a replay gave {renamed:?} new IDs in a queue with a workflow"
+        )?;
+        // Another call may be halfway through the same tasks.
+        if !(is_calm && call.is_alone && call.number == self.repairs.calls) {
+            return Ok(());
+        }
+        let has_deleted = |name: &str| {
+            self.upstream(name, |task| task.result.is_none())
+                .iter()
+                .any(|it| it.1.stage == Stage::Deleted)
+        };
+        for (cause, name) in &call.causes {
+            let task = &self.tasks[cause];
+            verify!(
+                task.stage != Stage::Dead || task.revived_at > call.zxid || has_deleted(name),
+                "{name} was retried, but its cause {cause} was not"
+            )?;
+        }
+        for (name, task) in self.tasks.iter().filter(|(_, task)| task.is_free()) {
+            if let Some(input) = task.failed_input()
+                && self.tasks[input].revived_at > call.zxid.max(task.since)
+            {
+                return Err(format!("{input} was retried, but {name} was not revived"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns `name` and the tasks that it needs, directly or through tasks that are passable.
+    fn upstream(&self, name: &str, is_passable: impl Fn(&Task) -> bool) -> Vec<(String, &Task)> {
+        let (mut found, mut todo) = (BTreeMap::new(), vec![name.to_owned()]);
+        while let Some(name) = todo.pop() {
+            if let Some(task) = self.tasks.get(&name)
+                && found.insert(name, task).is_none()
+                && is_passable(task)
+            {
+                todo.extend(task.needs());
+            }
+        }
+        found.into_iter().collect()
+    }
+
+    /// Checks that the dead task `name` may wait again, with the header `head`.
+    pub(super) fn check_revival(&self, name: &str, head: &Value) -> Result<(), String> {
+        let task = &self.tasks[name];
+        let is_named = self.repairs.open_calls.values().flatten().any(|named| named == name);
+        verify!(is_named || !task.is_cancelled(), "{name} was revived although it was cancelled")?;
+        if let Some(output) = task.forward()
+            && forward_of(head).is_none()
+        {
+            // The failed tasks in between may have been revived since the retry read them.
+            let upstream = self.upstream(&output, |task| task.result.is_none());
+            verify!(
+                upstream.iter().any(|(_, task)| task.stage == Stage::Deleted),
+                "a retry runs {name} again, which had returned the output of {output}"
+            )?;
+        }
+        self.check_options(name, &task.head, head)?;
+        self.check_alone(name, head, true)
+    }
+
+    /// Checks the new task `name`, which a replay has created from the dead letter among `left`.
+    pub(super) fn on_renamed(
+        &mut self,
+        name: &str,
+        head: &Value,
+        left: &[(&str, Stage)],
+    ) -> Result<(), String> {
+        let Some(&(original, Stage::Dead)) = left.last() else {
+            return Err(format!("{name} was replayed without deleting a dead letter"));
+        };
+        self.repairs.originals.insert(name.to_owned(), original.to_owned());
+        self.check_options(name, &self.tasks[original].head, head)?;
+        self.check_alone(name, head, true)
+    }
+
+    fn check_options(&self, name: &str, before: &Value, after: &Value) -> Result<(), String> {
+        let options = |head: &Value| {
+            let needs = needs_of(head).filter(|need| !need.starts_with("workflow:"));
+            let fields =
+                ["key", "keep", "priority", "limits", "backoff"].map(|it| head[it].clone());
+            (fields, needs.map(str::to_owned).collect::<Vec<_>>())
+        };
+        verify!(options(before) == options(after), "{name} lost options: {before} became {after}")
+    }
+
+    /// Checks that no other unfinished task has the key or the schedule of the waiting task `name`.
+    pub(super) fn check_alone(
+        &self,
+        name: &str,
+        head: &Value,
+        is_repair: bool,
+    ) -> Result<(), String> {
+        let key = head["key"].as_str();
+        let mut others = self.tasks.iter().filter(|it| it.0 != name && it.1.is_unfinished());
+        let conflicts = |other: &Task| match key {
+            // A key with this lifetime is taken over once its task has started.
+            Some(key) if key.starts_with("started") => {
+                is_repair && other.head["key"] == key && other.token == 0
+            }
+            Some(key) => other.head["key"] == key,
+            None => is_scheduled(head) && is_scheduled(&other.head),
+        };
+        let shared = if key.is_some() { "key" } else { "schedule" };
+        match others.find(|(_, other)| conflicts(other)) {
+            Some((other, _)) => Err(format!("{name} waits beside {other}, which has its {shared}")),
+            None => Ok(()),
+        }
+    }
+
+    /// Notes the assignment that a new dead letter ends, if the task was cancelled.
+    pub(super) fn on_dead_letter(&mut self, name: &str, letter: &Value) {
+        let task = &self.tasks[name];
+        if task.stage == Stage::Assigned && letter["cause"] == "cancelled" {
+            self.repairs.cancelled_tokens.insert(task.token);
+        }
+    }
+
+    /// Checks that a handler does not start beside a cancelled handler of the same job.
+    pub(crate) fn on_handler_start(&mut self, name: &str, token: i64) -> Result<(), String> {
+        let Repairs { handlers, originals, cancelled_tokens, .. } = &mut self.repairs;
+        let job = std::iter::successors(Some(name), |it| originals.get(*it).map(String::as_str));
+        let job = job.last().unwrap_or(name).to_owned();
+        let is_beside_itself =
+            handlers.iter().any(|(token, other)| *other == job && cancelled_tokens.contains(token));
+        handlers.insert(token, job);
+        verify!(!is_beside_itself, "{name} started while its cancelled handler was running")
+    }
+
+    pub(crate) fn on_handler_return(&mut self, token: i64) {
+        self.repairs.handlers.remove(&token);
+    }
+}

@@ -1,0 +1,118 @@
+//! The workload of the `jobs` scenario, in which tasks have random combinations of all options.
+//!
+//! Client 0 submits the tasks, and the other clients are workers. Two clients are also operators,
+//! who cancel, retry, replay, forget and purge at the same time. In most runs every client is a
+//! master candidate with a short retention that resigns after a few seconds. In the others there is
+//! no master, and the workers claim their tasks.
+
+mod operator;
+mod submitter;
+mod worker;
+
+use std::time::Duration;
+
+use pinfold_recipes::{Master, MasterEvent, MasterOptions, TaskId, TaskQueue};
+use tokio::time::sleep;
+
+use super::User;
+use crate::checks::recipes::jobs::{JOBS, JobChecks};
+use crate::faults::schedule::is_calm;
+use crate::world::network::Host;
+use crate::world::phase::CurrentPhase;
+use crate::{Bug, Random};
+
+const RETENTION: Duration = Duration::from_secs(2);
+/// The number of recent tasks among which inputs and the operators' targets are chosen.
+const RECENT: usize = 16;
+
+/// The decisions that all clients of a run share.
+#[derive(Clone, Copy, Debug)]
+struct Script {
+    is_calm: bool,
+    has_master: bool,
+    /// Whether tasks depend on each other. If not, a replay gives a task a new ID.
+    has_workflows: bool,
+    /// Whether every limit key always has tasks that wait for it.
+    saturates_limits: bool,
+    dead_retention: Option<Duration>,
+}
+
+impl Script {
+    fn new(seed: u64) -> Script {
+        let has_master = seed % 5 != 2;
+        Script {
+            is_calm: is_calm(seed),
+            has_master,
+            has_workflows: seed % 7 != 4,
+            saturates_limits: has_master && seed % 3 == 1,
+            dead_retention: (seed % 8 >= 4).then_some(2 * RETENTION),
+        }
+    }
+}
+
+/// Runs the process of the client `number`. `run_seed` is the seed of the whole run.
+pub(crate) async fn run(
+    servers: String,
+    host: Host,
+    (seed, number): (u64, u64),
+    (phase, run_seed): (CurrentPhase, u64),
+    bug: Option<Bug>,
+) {
+    let (mut random, script) = (Random::new(seed), Script::new(run_seed));
+    let user = User::connect(servers, host, (seed, number), phase, bug, &mut random).await;
+    let mut fork = || (user.clone(), Random::new(random.next_u64()));
+    if script.has_master {
+        tokio::spawn(lead_and_resign(fork(), script));
+    }
+    if number < 2 {
+        tokio::spawn(operator::run(fork(), script));
+    }
+    if number == 0 {
+        tokio::spawn(submitter::run(fork(), script));
+        return user.write_heartbeats().await;
+    }
+    worker::run(fork(), script).await;
+    // Keep the session open, because closing it would hide leaked znodes.
+    std::future::pending().await
+}
+
+/// Runs a master candidate that resigns after a few seconds of leadership, and starts again.
+async fn lead_and_resign((mut user, mut random): (User, Random), script: Script) {
+    let options = MasterOptions {
+        retention: Some(RETENTION),
+        dead_retention: script.dead_retention,
+        ..MasterOptions::new(format!("m{}", user.number))
+    };
+    while !user.phase.is_closing() {
+        let term = async {
+            let master = Master::start(&user.client, JOBS, options.clone()).await?;
+            while master.next().await.is_some_and(|it| !matches!(it, MasterEvent::Elected { .. })) {
+            }
+            sleep(Duration::from_millis(200 + random.below(6_000))).await;
+            master.stop().await
+        };
+        if let Err(error) = term.await {
+            user.recover("running a master", error).await;
+        }
+        user.renew().await;
+    }
+}
+
+impl User {
+    fn job_queue(&self) -> TaskQueue {
+        TaskQueue::new(self.client.clone(), JOBS)
+    }
+
+    fn with_jobs<T>(&self, read: impl FnOnce(&mut JobChecks) -> T) -> T {
+        self.recorder.with(|checks| read(&mut checks.recipes.jobs))
+    }
+
+    fn pick_recent(&self, random: &mut Random) -> Option<TaskId> {
+        pick(&self.with_jobs(|jobs| jobs.newest(RECENT)), random)
+    }
+}
+
+/// Picks one of the first few `names`.
+fn pick(names: &[String], random: &mut Random) -> Option<TaskId> {
+    TaskId::parse(names.get(random.below(names.len().clamp(1, RECENT) as u64) as usize)?)
+}

@@ -1,0 +1,140 @@
+//! Submits tasks with random options, and keeps a schedule whose tasks must not overlap.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use pinfold_client::Error;
+use pinfold_recipes::{
+    KeyLimit, KeyUntil, Overlap, ScheduleDefinition, Schedules, TaskId, TaskOptions, to_json,
+};
+use serde_json::Value;
+use tokio::time::sleep;
+
+use super::Script;
+use crate::Random;
+use crate::checks::recipes::jobs::{Call, Handling, JOBS, SCHEDULE, SCRAP};
+use crate::checks::recipes::limits::{KEYS, LimitedKey};
+use crate::workload::recipes::{User, Waiting};
+
+/// The time limit of the tasks that overrun.
+const TIME_LIMIT: Duration = Duration::from_millis(500);
+
+pub(super) async fn run((mut user, mut random): (User, Random), script: Script) {
+    // The run must not end while a call is in flight.
+    let _submitting = Waiting::begin(&user.recorder, "the last submission");
+    while let Err(error) = set_schedule(&user, script.has_master).await {
+        user.recover("adding a schedule", error).await;
+    }
+    while user.phase.is_busy() {
+        if let Err(error) = submit(&user, script, &mut random).await {
+            user.recover("submitting tasks", error).await;
+        }
+        sleep(Duration::from_millis(random.below(350))).await;
+    }
+    while let Err(error) = set_schedule(&user, false).await {
+        user.recover("removing a schedule", error).await;
+    }
+}
+
+async fn set_schedule(user: &User, is_wanted: bool) -> Result<(), Error> {
+    let schedules = Schedules::new(user.client.clone(), JOBS);
+    if !is_wanted {
+        return schedules.remove(SCHEDULE).await.map(drop);
+    }
+    let call = Call { handling: Handling::FailOften, ..Call::default() };
+    let schedule = ScheduleDefinition::every(SCHEDULE, Duration::from_millis(900))
+        .payload(to_json(&call).unwrap_or_default())
+        .options(TaskOptions::new().max_attempts(1))
+        .overlap(Overlap::Skip);
+    schedules.add_definition(&schedule).await
+}
+
+async fn submit(user: &User, script: Script, random: &mut Random) -> Result<(), Error> {
+    let mut batch = Vec::new();
+    for (index, key) in KEYS.iter().enumerate().filter(|_| script.has_master) {
+        let backlog = user.recorder.with(|checks| checks.recipes.limits.backlog(index));
+        let room = (2 + key.max_running.max(key.max_starts) as usize).saturating_sub(backlog);
+        let count = if script.saturates_limits { room } else { room.min(random.one_in(8).into()) };
+        for _ in 0..count {
+            // A task that waits for an input does not put its limit under pressure.
+            let has_inputs = script.has_workflows && random.one_in(4);
+            let (payload, options) = new_task(user, has_inputs, random);
+            batch.push((payload, options.limit(limit(key))));
+        }
+    }
+    batch.extend((0..random.below(3)).map(|_| new_task(user, script.has_workflows, random)));
+    if random.one_in(2) {
+        batch.push(new_keyed_task(user, script, random));
+    }
+    let outputs = batch.iter().flat_map(|(payload, _)| Call::decode(payload).inputs).collect();
+    match user.job_queue().submit_batch_with(batch).await {
+        Err(error) if error.message().ends_with("has expired") => {
+            user.check(|checks| checks.recipes.jobs.check_refusal(error.message(), &outputs));
+            Ok(())
+        }
+        outcome => outcome.map(drop),
+    }
+}
+
+fn limit(&LimitedKey { name, max_running, max_starts, period_ms }: &LimitedKey) -> KeyLimit {
+    KeyLimit { key: name.to_owned(), max_running, max_starts, period_ms }
+}
+
+/// Returns a task with one of a few keys. The name of a key tells the checks its lifetime.
+fn new_keyed_task(user: &User, script: Script, random: &mut Random) -> (Bytes, TaskOptions) {
+    let (lifetime, until) = *random.pick(&[
+        ("finished", KeyUntil::Finished),
+        ("finished", KeyUntil::Finished),
+        ("deleted", KeyUntil::Deleted),
+        ("started", KeyUntil::Started),
+    ]);
+    let replaces = until == KeyUntil::Started && random.one_in(2);
+    let has_inputs = script.has_workflows && until != KeyUntil::Started;
+    let (payload, options) = new_task(user, has_inputs, random);
+    let key = format!("{lifetime}-{}", random.below(2));
+    (payload, options.key(key).key_until(until).replace(replaces))
+}
+
+fn new_task(user: &User, has_inputs: bool, random: &mut Random) -> (Bytes, TaskOptions) {
+    let mut choose = |max: u64| -> Vec<TaskId> {
+        let count = if has_inputs { random.below(max + 1) } else { 0 };
+        (0..count).filter_map(|_| user.pick_recent(random)).collect()
+    };
+    let (inputs, after) = (choose(2), choose(1));
+    let handling = match random.below(24) {
+        0 => Handling::Overrun,
+        1 => Handling::CancelAndContinue,
+        2..=5 => Handling::FailOften,
+        _ => Handling::Finish,
+    };
+    let call = Call {
+        inputs: inputs.iter().map(TaskId::to_string).collect(),
+        values: vec![Value::Null; inputs.len()],
+        after: after.iter().map(TaskId::to_string).collect(),
+        has_on_failure: random.one_in(5),
+        handling,
+        ..Call::default()
+    };
+    let pointers = (0..).map(|index| format!("/values/{index}"));
+    let mut options = TaskOptions::new()
+        .inputs(pointers.zip(inputs))
+        .after(after)
+        .on_failure(if call.has_on_failure { "alert" } else { "" })
+        .max_attempts(1 + random.below(2) as u32)
+        .initial_backoff(Duration::from_millis(100))
+        .delay(Duration::from_millis(if random.one_in(12) { random.below(4_000) } else { 0 }))
+        .priority(random.below(2) as i32);
+    if handling == Handling::Overrun {
+        options = options.start_to_close(TIME_LIMIT);
+    }
+    if random.one_in(16) {
+        options = options.schedule_to_start(TIME_LIMIT);
+    }
+    if random.one_in(4) {
+        options = options.keep_result(Duration::from_secs(*random.pick(&[0, 0, 5])));
+    }
+    if random.one_in(10) {
+        options = options.name(SCRAP);
+    }
+    (to_json(&call).unwrap_or_default(), options)
+}
