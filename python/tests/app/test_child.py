@@ -96,7 +96,8 @@ def test_ready_frame_completes_the_options_from_the_environment(tmp_path: Path) 
 def test_handler_runs_on_the_main_thread_and_can_print(child: Child) -> None:
     assert json.loads(child.run("describe")["result"]) == ["t-1", "describe", 2, 9, True]
     done = child.run("double", {"amount": "1.5"})
-    assert done == {"type": "done", "run": 1, "result": '{"amount":"3.0"}'}
+    assert json.loads(done.pop("result")) == {"amount": "3.0"}
+    assert done == {"type": "done", "run": 1}
     assert child.process.stdout.readline() == "doubling 1.5\n"
 
 

@@ -215,6 +215,9 @@ class ExpressParcel(Parcel):
         (Parcel, ExpressParcel(date.min, ()), "ExpressParcel will arrive as its base class"),
         (Event, Event(details={"tags": {1}}), "a set .* will arrive as list"),
         (Event, Event(details={"body": [b"a"]}), "a bytes .* will arrive as str"),
+        (Any, [{7: "a"}], "the int keys of a dict will arrive as strings"),
+        (dict, {7: "a"}, "the int keys of a dict will arrive as strings"),
+        (Event, Event(details={"a": {7: "b"}}), "the int keys of a dict will arrive as strings"),
         (defaultdict[str, int], defaultdict(int), "defaultdict will arrive as plain JSON data"),
         ("OnlyForTypeCheckers", HTTPStatus.OK, "HTTPStatus will arrive as plain JSON data"),
     ],
@@ -238,6 +241,33 @@ def test_validator_that_would_change_a_value_again_is_detected() -> None:
 
     with pytest.raises(TypeError, match=r"value\.cents is int 100, but would arrive as int 10000"):
         signature_for(Price).encode_call((Price(cents=1),), {})
+
+
+class Greeting(BaseModel):
+    full_name: str = Field(alias="fullName")
+    title: str = ""
+
+    def __init__(self, **data: Any) -> None:
+        super().__init__(**data)
+
+
+class Trimmed(BaseModel):
+    full_name: str = Field(alias="fullName")
+    title: str = ""
+
+    @pydantic.model_validator(mode="before")
+    @classmethod
+    def trim(cls, data: Any) -> Any:
+        return {**data, "fullName": data["fullName"].strip()}
+
+
+@pytest.mark.parametrize("model", [Greeting, Trimmed])
+def test_model_that_reads_only_its_aliases_arrives(model: Any) -> None:
+    signature, value = signature_for(model), model(fullName="Ann")
+    assert contents(deliver(signature, value).args) == contents((value,))
+    assert contents(signature.decode_result(signature.encode_result(value))) == contents(value)
+    with pytest.raises(Declined, match=f"is not valid for {model.__name__}"):
+        signature.decode_call(b'{"args":[{}]}')
 
 
 def test_unset_fields_are_invisible_to_other_receivers() -> None:

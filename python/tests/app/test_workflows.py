@@ -87,7 +87,7 @@ def test_outputs_are_nested_and_converted(app: pinfold.App, running: Mode) -> No
     with running(app):
         day, one = today.submit(), number.submit(1)
         order = Order(day.output, {"a/b~0": (one.output, one.output), "": (2, None)})
-        job = ship.submit(order, one.output, note={3: [None, one.output]})
+        job = ship.submit(order, one.output, note={"3": [None, one.output]})
         expected = Order(date(2030, 1, 2), {"a/b~0": (1, 1), "": (2, None)})
         assert job.result() == repr((expected, (1,), {"3": [None, 1]}))
         many = number.submit_many([(one.output,), (5,), ([day.output],)])

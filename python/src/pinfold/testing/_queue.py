@@ -14,9 +14,9 @@ from .._app.app import App
 from .._app.attempt import RunningTask
 from .._app.connection import Call, TimedCall, within
 from .._app.job import Job, JobFailedError
+from .._app.json_form.labels import load_labelled
 from .._app.json_form.output import Output, put_at
 from .._app.json_form.signature import Signature
-from .._app.json_form.unset import load_marked
 from .._app.task import RemoteTask
 from .._native import MemoryQueue, Op
 from .._recipes.tasks.failure import Declined
@@ -139,12 +139,12 @@ class RecordingQueue:
         outputs: Mapping[str, Output],
     ) -> None:
         """Lists a job that has been stored, in place of the one that it has replaced."""
-        data, pending = load_marked(payload), set(step["pending"])
+        data, pending = load_labelled(payload), set(step["pending"])
         for pointer, output in outputs.items():
             if output._job.id in pending:
                 put_at(data, pointer, output)
         try:
-            args, kwargs = task._signature.decode_arguments(data)
+            (args, kwargs), _ = task._signature.decode_arguments(data)
         except Declined:
             # The result of an input does not fit. That fails the job, not its submission.
             args, kwargs = data.get("args", ()), data.get("kwargs", {})

@@ -12,13 +12,14 @@ from collections import abc
 from enum import Enum
 from typing import Any, get_args, get_origin
 
-from .codec import PLAIN_TYPES, Added, Codec, Deferred, Form, Opaque, Unsupported, Untyped
+from .codec import Added, Codec, Deferred, Form, Opaque, Unsupported, Untyped
 from .containers import Dictionary, Items, NamedRow, Row
 from .models import Model
 from .records import Dataclass, Field, Record
 from .reflection import read_annotations
 from .scalars import SCALARS, Convertible, Enumeration, Literals
 from .unions import Alternatives
+from .values import PLAIN_TYPES
 
 # For each annotation, the class to decode to and the classes to accept.
 _COLLECTIONS: dict[Any, tuple[type, tuple[type, ...]]] = {

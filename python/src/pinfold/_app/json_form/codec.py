@@ -7,11 +7,9 @@ from collections.abc import Callable
 from functools import cached_property
 from typing import Any, NamedTuple
 
+from .labels import without_label
 from .serializer import Conversion, Serializer
-from .values import TYPE_MARK, MismatchError, WrongTypeError, warn_of_change
-
-PLAIN_TYPES = (type(None), bool, int, float, str, list, tuple, dict)
-"""The classes whose instances JSON stores without a conversion."""
+from .values import PLAIN_TYPES, TYPE_MARK, MismatchError, WrongTypeError, warn_of_change
 
 
 class Form(NamedTuple):
@@ -23,12 +21,16 @@ class Form(NamedTuple):
 
 
 def without_type_mark(data: Any) -> Any:
-    """Returns the data that a sender's serializer has produced, or other data unchanged."""
-    return data.get("value") if isinstance(data, dict) and TYPE_MARK in data else data
+    """Returns the data that a sender's serializer has produced, or other data without its label."""
+    is_marked = isinstance(data, dict) and TYPE_MARK in data
+    return data.get("value") if is_marked else without_label(data)
 
 
 class Codec(ABC):
     """Converts the values of one type. Both directions raise :class:`MismatchError`."""
+
+    has_fields = False
+    """Whether the type is a class with named fields, which another version of it may extend."""
 
     def __init__(self, name: str, cls: type | None = None) -> None:
         self.name = name

@@ -6,9 +6,10 @@ from collections.abc import Callable, Mapping
 from functools import cached_property
 from typing import Any
 
-from .codec import Codec, Form
+from .codec import Codec, Form, Untyped
+from .labels import IntegerKeys, has_label
 from .unions import Alternatives
-from .values import MismatchError, WrongTypeError, at, load, to_key, with_all_keys
+from .values import MismatchError, WrongTypeError, at, check_keys, load, to_key, warn_of_keys
 
 
 class Items(Codec):
@@ -22,7 +23,11 @@ class Items(Codec):
         if isinstance(value, (str, bytes)) or not isinstance(value, self._accepted):
             raise WrongTypeError(value, self.name)
         items: Any = value
-        return [at("[{}]", index, self._item.encode, item) for index, item in enumerate(items)]
+        data = [at("[{}]", index, self._item.encode, item) for index, item in enumerate(items)]
+        # The order of a set differs between processes, but equal calls need equal payloads.
+        if isinstance(value, set | frozenset) and not all(type(item) is int for item in data):
+            data.sort(key=repr)
+        return data
 
     def decode(self, data: Any) -> Any:
         if not isinstance(data, list):
@@ -60,6 +65,8 @@ class Row(Codec):
 class NamedRow(Row):
     """A named tuple. Another version of its class can have more or fewer fields at the end."""
 
+    has_fields = True
+
     def __init__(self, name: str, cls: Any, items: Callable[[], list[Codec]], form: Form) -> None:
         super().__init__(name, cls, items)
         self._build, self._is_tolerant = cls._make, form.is_tolerant
@@ -90,13 +97,20 @@ class Dictionary(Codec):
             at(" key", key, self._encode_key, key): at("[{!r}]", key, self._item.encode, item)
             for key, item in value.items()
         }
-        return with_all_keys(entries, value)
+        check_keys(entries, value)
+        if isinstance(self._key, Untyped):
+            warn_of_keys(value)
+        elif type(value) is dict and value and all(type(key) is int for key in value):
+            return IntegerKeys(entries)
+        return entries
 
     def decode(self, data: Any) -> Any:
         if not isinstance(data, dict):
             raise WrongTypeError(data, self.name)
+        has_integers = isinstance(self._key, Untyped) and has_label(data, IntegerKeys)
+        decode_key = load if has_integers else self._decode_key
         entries = {
-            at(" key", key, self._decode_key, key): at("[{!r}]", key, self._item.decode, data[key])
+            at(" key", key, decode_key, key): at("[{!r}]", key, self._item.decode, data[key])
             for key in map(str, data)
         }
         return self._build(entries)

@@ -12,16 +12,20 @@ from collections.abc import Iterator, Mapping
 from datetime import datetime, time
 from typing import Any, TypeVar, cast, get_args, get_origin
 
+from .labels import label_of
 from .unset import UnsetKey
 from .values import (
+    Labelled,
     MismatchError,
     OmittedFieldError,
     at,
+    generic_origin,
     is_model,
     may_omit_fields,
     show,
     to_plain,
     warn_of_change,
+    warn_of_keys,
 )
 
 _SCALARS = (type(None), bool, int, float, str)
@@ -114,7 +118,7 @@ def restore_unset(value: Any, data: Any) -> None:
 
 def _aligned_models(value: Any, data: Any) -> list[tuple[Any, dict[str, Any]]]:
     pairs = (found[1:] for found in _aligned("", value, data))
-    return [(part, stored) for part, stored in pairs if is_model(part) and type(stored) is dict]
+    return [(part, stored) for part, stored in pairs if is_model(part) and isinstance(stored, dict)]
 
 
 def find_ignored_field(value: Any, data: Any) -> str | None:
@@ -136,6 +140,16 @@ def find_ignored_field(value: Any, data: Any) -> str | None:
     return None
 
 
+def count_changed_classes(value: Any, data: Any) -> tuple[int, int]:
+    """Returns how many parts of ``value`` differ from their labels in name, and in module."""
+    pairs = [
+        (stored.label, label_of(type(part)))
+        for _, part, stored in _aligned("", value, data)
+        if isinstance(stored, Labelled) and stored.label is not None
+    ]
+    return sum(a.name != b.name for a, b in pairs), sum(a != b for a, b in pairs)
+
+
 def check_unchanged(sent: Any, received: Any, is_untyped: bool = False) -> None:
     """Raises :class:`MismatchError` if ``received`` differs from ``sent``.
 
@@ -153,7 +167,7 @@ def check_unchanged(sent: Any, received: Any, is_untyped: bool = False) -> None:
         return
     before, after = parts_of(sent), parts_of(received)
     if is_untyped and isinstance(sent, Mapping) and before.keys() != after.keys():
-        # The keys have become strings.
+        warn_of_keys(before)
         before, after = dict(enumerate(before.values())), dict(enumerate(after.values()))
     is_record = _is_record(sent)
     if is_record:
@@ -194,11 +208,6 @@ def warn_of_unset_fields(value: object, subject: str) -> None:
             f"{subject} will arrive as a dict that includes the unset fields of {name}; "
             f"use the annotation {name}, or pass the result of model_dump()"
         )
-
-
-def generic_origin(cls: type) -> type:
-    """Returns the model ``Page`` for ``Page[Item]``, and any other class unchanged."""
-    return getattr(cls, "__pydantic_generic_metadata__", {}).get("origin") or cls
 
 
 def _check_pair(arguments: tuple[Any, Any, bool]) -> None:

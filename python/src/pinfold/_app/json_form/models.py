@@ -6,14 +6,16 @@ from contextlib import suppress
 from typing import Any
 
 from .codec import Codec, Form
-from .fidelity import check_complete, check_unchanged, generic_origin, mark_unset, restore_unset
+from .fidelity import check_complete, check_unchanged, mark_unset, restore_unset
 from .records import check_class
 from .unset import has_marks, without_unset
-from .values import MismatchError, dump, to_plain
+from .values import MismatchError, dump, generic_origin, to_plain
 
 
 class Model(Codec):
     """A Pydantic model, or another type that Pydantic 2 validates."""
+
+    has_fields = True
 
     def __init__(self, name: str, annotation: Any, pydantic: Any, form: Form) -> None:
         is_class = isinstance(annotation, type) and issubclass(annotation, pydantic.BaseModel)
@@ -24,14 +26,23 @@ class Model(Codec):
         # A field can have different aliases for reading and writing, so only its name is certain
         # to work in both directions. Pydantic accepts names for aliased fields since 2.11.
         self._reading: dict[str, Any] = {"by_name": True} if version >= (2, 11) else {}
-        self._writing = {"by_alias": not self._reading, "round_trip": True, "warnings": False}
+        self._writing = {"round_trip": True, "warnings": False}
         self._can_ignore_fields = form.is_tolerant and version >= (2, 12)
 
     def encode(self, value: Any) -> Any:
         if self.cls is not None:
             # An instance of `Page` is also a valid `Page[Item]`, if its fields are.
             check_class(value, generic_origin(self.cls), lambda cls: cls.model_fields)
-        data = self._serialize(value)
+        try:
+            return self._encode(value, by_alias=not self._reading)
+        except MismatchError:
+            # A model's own `__init__` and its "before" validators accept only the aliases.
+            with suppress(MismatchError):
+                return self._encode(value, by_alias=True)
+            raise
+
+    def _encode(self, value: Any, by_alias: bool) -> Any:
+        data = self._serialize(value, by_alias)
         check_complete(value, data)
         mark_unset(value, data)
         # Fail in the sender, if the receiver could not rebuild the value.
@@ -46,15 +57,16 @@ class Model(Codec):
         # Validators must not see unset fields, unless the defaults here would give other values.
         with suppress(MismatchError):
             value = self._validate(without_unset(data), self._reading)
-            if self._serialize(value) == data:
+            if any(self._serialize(value, it) == data for it in (not self._reading, True)):
                 return value
         value = self._validate(data, self._reading)
         restore_unset(value, data)
         return value
 
-    def _serialize(self, value: Any) -> Any:
+    def _serialize(self, value: Any, by_alias: bool) -> Any:
         try:
-            return to_plain(self._adapter.dump_python(value, mode="json", **self._writing))
+            data = self._adapter.dump_python(value, mode="json", by_alias=by_alias, **self._writing)
+            return to_plain(data)
         except (ValueError, TypeError) as error:
             raise MismatchError(f"cannot be serialized as {self.name}: {error}") from None
 
@@ -63,6 +75,10 @@ class Model(Codec):
             return self._adapter.validate_json(dump(data), **options)
         except self._validation_error as error:
             problems = error.errors()
+        except (KeyError, TypeError) as error:
+            # Pydantic passes these on from a validator or an `__init__` that misses a key.
+            problem = f"{type(error).__name__}: {error}"
+            raise MismatchError(f"is not valid for {self.name}: {problem}") from error
         has_unknown = any(it["type"] == "extra_forbidden" for it in problems)
         if has_unknown and self._can_ignore_fields and "extra" not in options:
             return self._validate(data, {**options, "extra": "ignore"})

@@ -52,16 +52,18 @@ for _name in (*_PROTOCOLS.split(), *(r + it for it in _ARITHMETIC.split() for r 
     setattr(Output, f"__{_name}__", Output._refuse)
 
 
-def take_outputs(data: Any, found: dict[str, Output], pointer: str = "") -> Any:
-    """Returns plain data with ``None`` for each output, and adds those to ``found`` by pointer."""
+def take_outputs(data: Any, found: dict[str, Output], place: object, pointer: str = "") -> Any:
+    """Returns plain data with ``place`` for each output, and adds those to ``found`` by pointer."""
     if type(data) is Output:
         found[pointer] = data
-        return None
+        return place
     if isinstance(data, list | tuple):
-        return [take_outputs(item, found, f"{pointer}/{at}") for at, item in enumerate(data)]
+        return [take_outputs(item, found, place, f"{pointer}/{at}") for at, item in enumerate(data)]
     if isinstance(data, dict):
         steps = ((key, key.replace("~", "~0").replace("/", "~1")) for key in data)
-        return {key: take_outputs(data[key], found, f"{pointer}/{step}") for key, step in steps}
+        return {
+            key: take_outputs(data[key], found, place, f"{pointer}/{step}") for key, step in steps
+        }
     return data
 
 

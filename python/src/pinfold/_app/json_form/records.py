@@ -75,6 +75,7 @@ class Dataclass(Record):
     """A dataclass, stored as an object."""
 
     cls: type
+    has_fields = True
 
     @cached_property
     def _runs_own_code(self) -> bool:

@@ -14,6 +14,7 @@ from typing import Any
 from uuid import UUID
 
 from .codec import Codec, without_type_mark
+from .labels import without_label
 from .serializer import Serializer
 from .values import MismatchError, WrongTypeError, finite, to_plain
 
@@ -137,6 +138,7 @@ class Literals(Codec):
         raise WrongTypeError(value, self.name)
 
     def decode(self, data: Any) -> Any:
+        data = without_label(data)
         for choice, stored in self._choices:
             if type(stored) is type(data) and stored == data:
                 return choice

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
+from .labels import WITHOUT_PLAIN_FORM, IntegerKeys, has_label, label_of, without_label
 from .unset import has_marks
-from .values import TYPE_MARK, MismatchError, at, to_plain
+from .values import TYPE_MARK, Labelled, MismatchError, at, load, to_plain
 
 Conversions = Mapping[type, tuple[Callable[[Any], Any], Callable[[Any], Any]]]
 """For each class, a function that converts an instance to JSON data, and its inverse."""
@@ -38,13 +39,21 @@ class Serializer:
             if cls.__name__ in self._by_name:
                 raise ValueError(f"serializer has two classes with the name {cls.__name__}")
             self._by_class[cls] = self._by_name[cls.__name__] = Conversion(cls.__name__, *pair)
+        self._by_label = {
+            label_of(cls).name: Conversion(cls.__name__, to_plain, decode)
+            for cls, decode in WITHOUT_PLAIN_FORM.items()
+        } | {label_of(cls).name: it for cls, it in self._by_class.items()}
 
     def __bool__(self) -> bool:
         return bool(self._by_class)
 
+    def added_class(self, cls: type) -> type | None:
+        """Returns ``cls`` or its nearest base that has a conversion."""
+        return next((it for it in cls.__mro__ if it in self._by_class), None)
+
     def find(self, cls: type) -> Conversion | None:
         """Returns the conversion of a class or of its nearest base."""
-        return next((self._by_class[it] for it in cls.__mro__ if it in self._by_class), None)
+        return None if (added := self.added_class(cls)) is None else self._by_class[added]
 
     def encode(self, value: Any) -> Any:
         """Converts any value to plain JSON data."""
@@ -61,19 +70,24 @@ class Serializer:
 
     def decode(self, data: Any) -> Any:
         """Rebuilds the instances of added classes in plain JSON data, and removes all marks."""
-        return self._rebuild(data) if has_marks(data) else data
+        return self._rebuild(data) if isinstance(data, Labelled) or has_marks(data) else data
 
     def decode_as(self, conversion: Conversion, data: Any) -> Any:
         """Rebuilds an instance of an added class."""
         return _apply(conversion.decode, self.decode(data), f"is not a valid {conversion.name}")
 
     def _rebuild(self, data: Any) -> Any:
+        label = data.label if isinstance(data, Labelled) else None
+        is_marked = isinstance(data, dict) and TYPE_MARK in data
+        if label is not None and label.name in self._by_label and not is_marked:
+            return self.decode_as(self._by_label[label.name], without_label(data))
         if isinstance(data, list):
             return [at("[{}]", index, self._rebuild, item) for index, item in enumerate(data)]
         if not isinstance(data, dict):
-            return data
-        if TYPE_MARK not in data:
-            return {key: at("[{!r}]", key, self._rebuild, data[key]) for key in map(str, data)}
+            return without_label(data)
+        if not is_marked:
+            to_key = load if has_label(data, IntegerKeys) else str
+            return {to_key(key): at("[{!r}]", key, self._rebuild, data[key]) for key in data}
         name = str(data[TYPE_MARK])
         if name not in self._by_name:
             raise MismatchError(f"has the type {name}, which the App's serializer does not define")

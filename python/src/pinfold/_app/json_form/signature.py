@@ -6,7 +6,7 @@ import inspect
 import sys
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from functools import cached_property
+from functools import cached_property, partial
 from inspect import Parameter
 from types import FrameType
 from typing import Any, NamedTuple
@@ -14,18 +14,33 @@ from typing import Any, NamedTuple
 from ..._recipes.tasks.failure import Declined, Fatal
 from .codec import Codec, Form, Opaque, Unsupported, Untyped
 from .fidelity import find_ignored_field, warn_of_unset_fields
+from .labels import OUTPUT_PLACE, dump_labelled, load_labelled, with_labels
 from .output import Output, take_outputs
 from .parameters import POSITIONAL, SUPPLIED, Layout, accepts_keywords, find_layouts
 from .reflection import read_signature
 from .serializer import NO_CONVERSIONS, Serializer
 from .unset import dump_marked, load_marked
-from .values import MismatchError, OmittedFieldError, OutputError, at, checked, may_omit_fields
+from .values import (
+    Labelled,
+    MismatchError,
+    OmittedFieldError,
+    OutputError,
+    at,
+    checked,
+    may_omit_fields,
+)
 
 MAX_PAYLOAD_BYTES = 1_000_000
 """The size limit of the queue for a payload or a result."""
 
 _LAST_RESORT = "ignore_unknown_fields"
-"""The key of a payload that every worker has declined because a model lacks one of its fields."""
+"""The key of a payload that every worker has declined because it has an unknown field."""
+
+_MAX_FALLBACK_BYTES = MAX_PAYLOAD_BYTES // 2
+"""The size up to which a payload with results is sure to fit into the record of its job."""
+
+_DECODE_NEWER = "decode_newer"
+"""Decodes arguments, and skips the unknown fields of the results among them."""
 
 
 class Arguments(NamedTuple):
@@ -79,10 +94,17 @@ class Signature:
         return find_layouts(self._function, rank)
 
     @cached_property
-    def _parameters(self) -> dict[str, Codec]:
+    def _annotations(self) -> dict[str, Any]:
         listed = (it for layout in self._layouts for it in layout.signature.parameters.values())
-        annotations = {it.name: it.annotation for it in listed}
-        return {name: self._codec(annotation) for name, annotation in annotations.items()}
+        return {it.name: it.annotation for it in listed}
+
+    @cached_property
+    def _parameters(self) -> dict[str, Codec]:
+        return {name: self._codec(it) for name, it in self._annotations.items()}
+
+    @cached_property
+    def _newer_parameters(self) -> dict[str, Codec]:
+        return {name: self._codec(it, is_tolerant=True) for name, it in self._annotations.items()}
 
     @cached_property
     def _positional(self) -> list[Parameter] | None:
@@ -131,50 +153,66 @@ class Signature:
         except OutputError as error:
             if outputs is None:
                 raise TypeError(self._describe(error, "the call")) from None
-            payload = dump_marked(take_outputs(call, outputs))
+            payload = dump_labelled(take_outputs(call, outputs, OUTPUT_PLACE))
         if len(payload) > MAX_PAYLOAD_BYTES:
             raise ValueError(self._too_large("the arguments take", payload))
         return payload
 
     def decode_call(self, payload: str | bytes) -> Arguments:
-        """Returns the arguments in a payload. Raises :class:`Declined` if they do not fit."""
+        """Returns the arguments in a payload. Raises :class:`Declined` if they do not fit.
+
+        If only a field of a model or of another job's result is unknown, the job is left to a
+        worker that knows the field. If there is none, it runs without the field.
+        """
         try:
-            call = checked(load_marked, payload)
+            call = checked(load_labelled, payload)
         except MismatchError as error:
             raise Fatal(self._describe(error, "the payload")) from None
-        return self.decode_arguments(call)
-
-    def decode_arguments(self, call: Any) -> Arguments:
-        """Returns the arguments in a parsed payload. See :meth:`decode_call`."""
-        try:
-            stored = _split_call(call)
-            arguments = self._convert(*stored, "decode")
-        except MismatchError as error:
-            raise Declined(self._describe(error, "the payload")) from None
-        except TypeError as error:
-            raise Declined(str(error)) from None
-        if "pydantic" in sys.modules and not call.get(_LAST_RESORT):
-            self._check_all_fields_known(arguments, stored, call)
+        arguments, loss = self.decode_arguments(call)
+        if loss and not call.get(_LAST_RESORT):
+            text = payload if isinstance(payload, str) else payload.decode()
+            fallback = f'{text.rstrip().removesuffix("}")},"{_LAST_RESORT}":true}}'
+            if not isinstance(call, Labelled) or len(fallback.encode()) <= _MAX_FALLBACK_BYTES:
+                raise Declined(loss, fallback)
         return arguments
 
-    def _check_all_fields_known(self, values: Arguments, stored: Arguments, call: Any) -> None:
-        """Leaves the job to a worker that knows a field which this worker's model would ignore."""
+    def decode_arguments(self, call: Any) -> tuple[Arguments, str | None]:
+        """Returns the arguments in a parsed payload, and a message if they have lost a field."""
+        try:
+            stored = _split_call(call)
+        except MismatchError as error:
+            raise Declined(self._describe(error, "the payload")) from None
+        try:
+            arguments = self._convert(*stored, "decode")
+        except TypeError as error:
+            if isinstance(call, Labelled):
+                with suppress(TypeError):
+                    return self._convert(*stored, _DECODE_NEWER), str(error)
+            raise Declined(str(error)) from None
+        return arguments, self._find_loss(arguments, stored) if "pydantic" in sys.modules else None
+
+    def _find_loss(self, values: Arguments, stored: Arguments) -> str | None:
         pairs = [*zip(values.args, stored.args, strict=False)]
         pairs += [(value, stored.kwargs[name]) for name, value in values.kwargs.items()]
         for value, data in pairs:
             if isinstance(data, dict | list) and (field := find_ignored_field(value, data)):
-                reason = f"task {self._task}: the model would ignore the field {field.lstrip('.')}"
-                raise Declined(reason, dump_marked({**call, _LAST_RESORT: True}).decode())
+                return f"task {self._task}: the model would ignore the field {field.lstrip('.')}"
+        return None
 
     def encode_result(self, value: Any) -> bytes:
         """Returns a result as JSON. Raises :class:`Fatal` if it does not fit."""
         try:
-            result = dump_marked(checked(self._encode_result, value))
+            result = checked(self._dump_result, value)
         except MismatchError as error:
             raise Fatal(self._describe(error, "result")) from None
         if len(result) > MAX_PAYLOAD_BYTES:
             raise Fatal(self._too_large("the result takes", result))
         return result
+
+    def _dump_result(self, value: Any) -> bytes:
+        data = self._encode_result(value)
+        labelled = dump_labelled(with_labels(value, data, self._serializer.added_class))
+        return labelled if len(labelled) <= MAX_PAYLOAD_BYTES else dump_marked(data)
 
     def _encode_result(self, value: Any) -> Any:
         try:
@@ -194,7 +232,8 @@ class Signature:
         """
         try:
             # A handler of the lower layer commits an empty result if it returns nothing.
-            data = checked(load_marked, result or b"null")
+            load = load_marked if self._function is any_call else load_labelled
+            data = checked(load, result or b"null")
             with suppress(MismatchError):
                 return checked(self._result.decode, data)
             return checked(self._newer_result.decode, data)
@@ -258,8 +297,12 @@ class Signature:
         if type(value) is Output:
             return value
         codec = self._parameters[parameter.name]
+        if direction == _DECODE_NEWER:
+            convert = partial(_decode_either, codec, self._newer_parameters[parameter.name])
+        else:
+            convert = getattr(codec, direction)
         try:
-            converted = checked(_for_kind(parameter, getattr(codec, direction)), value)
+            converted = checked(_for_kind(parameter, convert), value)
         except MismatchError as error:
             raise TypeError(self._describe(error, f"argument {parameter.name}")) from None
         # The handler of a remote task may have an annotation that this program does not know.
@@ -289,6 +332,10 @@ def _for_kind(parameter: Parameter, convert: Callable[[Any], Any]) -> Callable[[
     if parameter.kind is Parameter.VAR_KEYWORD:
         return lambda items: {key: at("[{!r}]", key, convert, items[key]) for key in items}
     return convert
+
+
+def _decode_either(codec: Codec, for_results: Codec, data: Any) -> Any:
+    return (for_results if isinstance(data, Labelled) else codec).decode(data)
 
 
 def _split_call(call: Any) -> Arguments:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from .codec import Codec
+from .fidelity import count_changed_classes
+from .labels import Tag, has_label, is_tagged, without_label
 from .scalars import SCALARS
-from .values import MismatchError, OmittedFieldError, WrongTypeError, to_plain
+from .values import Labelled, MismatchError, OmittedFieldError, WrongTypeError, to_plain
 
 
 class Alternatives(Codec):
@@ -16,6 +18,8 @@ class Alternatives(Codec):
     If that rule would choose the wrong member for a value, the value is stored as
     ``{"$type": name of its member, "value": data}``. Members can share a name, as ``v1.Event`` and
     ``v2.Event`` do. The second one is then called ``Event#2``.
+
+    A result was stored for another annotation, so its labels choose the member.
     """
 
     def __init__(self, members: list[Codec]) -> None:
@@ -31,16 +35,18 @@ class Alternatives(Codec):
         if type(value) in self._primitives:
             return to_plain(value)
         members = sorted(self._members, key=lambda member: member.cls is not type(value))
-        member, data = self._first(members, value, lambda member: member.encode(value))
+        member, data = next(self._fitting(members, value, lambda member: member.encode(value)))
         is_optional = len(members) == 2 and type(None) in self._primitives
-        if not _is_tagged(data) and (
+        if not is_tagged(data) and (
             (is_optional and data is not None) or self._chooses(member, data)
         ):
             return data
-        return {"$type": self._tags[member], "value": data}
+        return Tag({"$type": self._tags[member], "value": data})
 
     def decode(self, data: Any) -> Any:
-        if _is_tagged(data):
+        if isinstance(data, Labelled) and (data.tag is not None or not is_tagged(data)):
+            return self._decode_labelled(data)
+        if is_tagged(data):
             for member, tag in self._tags.items():
                 if tag == data["$type"]:
                     return member.decode(data["value"])
@@ -54,24 +60,39 @@ class Alternatives(Codec):
         if type(data) in self._primitives:
             return SCALARS[type(data)], data
         members = sorted(self._members, key=lambda member: member.count_skipped(data))
-        return self._first(members, data, lambda member: member.decode(data))
+        return next(self._fitting(members, data, lambda member: member.decode(data)))
 
-    def _first(
+    def _decode_labelled(self, data: Any) -> Any:
+        def precedence(member: Codec) -> tuple[bool, bool, int]:
+            is_primitive = member.cls in self._primitives and member.cls is plain
+            return self._tags[member] != data.tag, not is_primitive, member.count_skipped(data)
+
+        plain = type(without_label(data))
+        # If the value's class has gained a field, another member must not take its place.
+        own = [it for it in self._members if it.has_fields and it.cls and has_label(data, it.cls)]
+        members = sorted(own or self._members, key=precedence)
+        values = [it for _, it in self._fitting(members, data, lambda member: member.decode(data))]
+        if len(values) > 1:
+            values.sort(key=lambda value: count_changed_classes(value, data))
+        return values[0]
+
+    def _fitting(
         self, members: list[Codec], value: Any, convert: Callable[[Codec], Any]
-    ) -> tuple[Codec, Any]:
-        """Returns the first member that ``convert`` succeeds with, and the converted value."""
-        specific = []
+    ) -> Iterator[tuple[Codec, Any]]:
+        """Yields each member that ``convert`` succeeds with, and the converted value.
+
+        Raises :class:`MismatchError` if there is none.
+        """
+        errors = []
         for member in members:
             try:
-                return member, convert(member)
+                yield member, convert(member)
             except MismatchError as error:
-                if error.location or not isinstance(error, WrongTypeError):
-                    specific.append(error)
+                errors.append(error)
+        if len(errors) < len(members):
+            return
+        specific = [it for it in errors if it.location or not isinstance(it, WrongTypeError)]
         # If only one member has the right shape, its error says the most.
         if len(specific) == 1 or (specific and isinstance(specific[0], OmittedFieldError)):
             raise specific[0]
         raise WrongTypeError(value, self.name)
-
-
-def _is_tagged(data: Any) -> bool:
-    return isinstance(data, dict) and data.keys() == {"$type", "value"}

@@ -8,21 +8,36 @@ import math
 import reprlib
 import sys
 import warnings
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextvars import ContextVar
 from datetime import date, time, timedelta
 from decimal import Decimal
 from enum import Enum
 from pathlib import PurePath
 from types import FrameType
-from typing import Any, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn
 from uuid import UUID
 
 from .output import Output
 
+if TYPE_CHECKING:
+    from .labels import Label
+
+PLAIN_TYPES = (type(None), bool, int, float, str, list, tuple, dict)
+"""The classes whose instances JSON stores without a conversion."""
+
 MARK_PREFIX = "$pinfold."
 TYPE_MARK = f"{MARK_PREFIX}type"
 """The key that names the type of a value which the application's serializer has converted."""
+
+
+class Labelled:
+    """Parsed JSON data that comes from a result, or contains such data."""
+
+    label: Label | None = None
+    """Identifies the class of the value that was returned, unless that was plain data."""
+    tag: str | None = None
+    """The name of the member as which the union in the return annotation has stored the value."""
 
 
 class MismatchError(Exception):
@@ -72,6 +87,17 @@ def warn_of_change(message: str) -> None:
     warnings.warn(message, RuntimeWarning, stacklevel=level)
 
 
+def warn_of_keys(keys: Iterable[Any]) -> None:
+    """Warns if a mapping whose keys have no annotation has a key that JSON turns into a string."""
+    for key in keys:
+        if not isinstance(key, str) and not isinstance(to_plain(key), str):
+            warn_of_change(
+                f"the {type(key).__name__} keys of a dict will arrive as strings; use an "
+                f"annotation such as dict[{type(key).__name__}, ...], or convert the keys"
+            )
+            return
+
+
 def at(step: str, key: object, convert: Callable[[Any], Any], value: object) -> Any:
     """Converts part of a value. An error gets ``step``, formatted with ``key``, as its location."""
     if type(value) is Output:
@@ -105,6 +131,11 @@ def is_model(value: object) -> bool:
     return isinstance(value, getattr(sys.modules.get("pydantic"), "BaseModel", ()))
 
 
+def generic_origin(cls: type) -> type:
+    """Returns the model ``Page`` for ``Page[Item]``, and any other class unchanged."""
+    return getattr(cls, "__pydantic_generic_metadata__", {}).get("origin") or cls
+
+
 def to_plain(value: Any, each: Callable[[Any], Any] | None = None) -> Any:
     """Converts a value to plain JSON data, without the help of an annotation.
 
@@ -121,17 +152,18 @@ def to_plain(value: Any, each: Callable[[Any], Any] | None = None) -> Any:
         return [at("[{}]", index, each, item) for index, item in enumerate(value)]
     if isinstance(value, Mapping):
         entries = {to_key(to_plain(key)): at("[{!r}]", key, each, value[key]) for key in value}
-        return with_all_keys(entries, value)
+        check_keys(entries, value)
+        warn_of_keys(value)
+        return entries
     return _object_to_plain(value, each)
 
 
-def with_all_keys(entries: dict[str, Any], original: Mapping[Any, Any]) -> dict[str, Any]:
-    """Returns the JSON form of a mapping, unless a key would be lost or mistaken for a mark."""
+def check_keys(entries: dict[str, Any], original: Mapping[Any, Any]) -> None:
+    """Rejects the JSON form of a mapping if a key would be lost or mistaken for a mark."""
     if len(entries) < len(original):
         raise MismatchError("has two keys that are the same string in JSON")
     if TYPE_MARK in entries:
         raise MismatchError(f"has the key {TYPE_MARK!r}, which is reserved")
-    return entries
 
 
 def _object_to_plain(value: Any, each: Callable[[Any], Any]) -> Any:

@@ -1,0 +1,213 @@
+"""Records the classes of the values in a result, for a receiver with other annotations.
+
+An argument is encoded for the annotation that will decode it. A result is not: any job can receive
+it as an output, and a union cannot tell ``Paid(1)`` from ``Refunded(1)`` by their JSON. Earlier
+releases and other languages read the same text and may reject an extra field, so a label is
+whitespace before its value, which every JSON parser skips:
+
+- A tab, a space and 24 bits of a checksum label a value. A space is 0, and a tab is 1.
+- A tab and a space repeat the previous label.
+- Two tabs and a space precede the place of an output in a payload.
+"""
+
+from __future__ import annotations
+
+import base64
+import dataclasses
+import itertools
+import os
+import re
+import zlib
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator, Mapping, Set
+from contextlib import suppress
+from functools import lru_cache
+from typing import Any, NamedTuple
+
+from .unset import dump_marked, load_marked
+from .values import PLAIN_TYPES, TYPE_MARK, Labelled, MismatchError, generic_origin, is_model
+
+_LABEL = b"\t "
+_NAME_BITS, _MODULE_BITS = 16, 8
+_MARKS = re.compile(rb"([\[,:])(?=\t)(?:\t\t )?(\t (?:[ \t]{24})?)?(?=[^\s,:\]}])")
+
+_TOKEN = os.urandom(8).hex()
+"""Starts the strings that stand for whitespace while the text is written or parsed."""
+
+_OPENING, _CLOSING = re.compile(rf'\["{_TOKEN}([ t]*)",'.encode()), f',"{_TOKEN}"]'.encode()
+
+OUTPUT_PLACE = [f"{_TOKEN}tt ", None, _TOKEN]
+"""The data that :func:`dump_labelled` writes as the ``null`` that a result will replace."""
+
+WITHOUT_PLAIN_FORM: dict[type, Callable[[Any], Any]] = {
+    bytes: base64.b64decode,
+    set: set,
+    frozenset: frozenset,
+    deque: deque,
+}
+"""The classes that ``submit`` accepts only with an annotation, and how to rebuild them."""
+
+
+class Label(NamedTuple):
+    """The checksums of a class's name and module. The module only decides between namesakes."""
+
+    name: str
+    module: str
+
+
+class Tag(dict[str, Any]):
+    """The object with which a union names the member that it has stored."""
+
+
+class IntegerKeys(dict[str, Any]):
+    """A mapping whose keys are integers according to its annotation."""
+
+
+_LABELLED = {it: type(it.__name__, (Labelled, it), {}) for it in (dict, list, str, int, float)}
+
+
+@lru_cache(maxsize=1024)
+def label_of(cls: type) -> Label:
+    """Returns the label of the instances of a class."""
+
+    def checksum(text: str, bits: int) -> str:
+        return f"{zlib.crc32(text.encode()) % 2**bits:0{bits}b}".translate({48: " ", 49: "t"})
+
+    cls = generic_origin(cls)
+    return Label(checksum(cls.__name__, _NAME_BITS), checksum(cls.__module__, _MODULE_BITS))
+
+
+def has_label(data: Any, cls: type) -> bool:
+    """Returns ``True`` if ``data`` was an instance of a class with the name of ``cls``."""
+    label = data.label if isinstance(data, Labelled) else None
+    return label is not None and label.name == label_of(cls).name
+
+
+def without_label(data: Any) -> Any:
+    """Returns ``data`` without its own label. Its parts keep theirs."""
+    if not isinstance(data, Labelled):
+        return data
+    plain = type(data).__bases__[1]
+    return type(data)(data) if plain in (dict, list) else plain(data)  # type: ignore[call-arg]
+
+
+def with_labels(value: Any, data: Any, added_class: Callable[[type], type | None]) -> Any:
+    """Returns ``data``, the JSON form of ``value``, with labels for :func:`dump_labelled`.
+
+    ``added_class`` returns the class as which the application's serializer converts a class.
+    """
+    previous = None
+
+    def visit(value: Any, data: Any, declared: object = None) -> Any:
+        nonlocal previous
+        cls, is_tag = type(value), type(data) is Tag
+        if not is_tag and type(data) is not IntegerKeys and cls in PLAIN_TYPES:
+            return visit_parts(value, data) if isinstance(data, dict | list) else data
+        added, stored = added_class(cls), data["value"] if is_tag else data
+        is_evident = declared in (cls, cls.__name__) and not isinstance(data, dict | list)
+        if stored is None or type(stored) is bool:
+            return data
+        if is_evident and added is None and cls not in WITHOUT_PLAIN_FORM:
+            return data
+        label = label_of(added or (IntegerKeys if type(stored) is IntegerKeys else cls))
+        opening = f"{_TOKEN}t {'' if label == previous else ''.join(label)}"
+        previous = label
+        if added is None:
+            stored = visit_parts(value, stored)
+        return [opening, {**data, "value": stored} if is_tag else stored, _TOKEN]
+
+    def visit_parts(value: Any, data: Any) -> Any:
+        # The items of a set are stored in another order, and Pydantic has its own rules for unions.
+        if isinstance(value, Set) or is_model(value) or hasattr(value, "__pydantic_fields__"):
+            return data
+        if type(data) is list and isinstance(value, Iterable):
+            items = list(value)
+            return list(map(visit, items, data)) if len(items) == len(data) else data
+        if not isinstance(data, dict) or type(data) is Tag or TYPE_MARK in data:
+            return data
+        if isinstance(value, Mapping) and len(value) == len(data):
+            return dict(zip(data, map(visit, value.values(), data.values()), strict=True))
+        if dataclasses.is_dataclass(value):
+            types = {it.name: it.type for it in dataclasses.fields(value)}
+            if data.keys() <= types.keys():
+                return {it: visit(getattr(value, it), data[it], types[it]) for it in data}
+        return data
+
+    return visit(value, data)
+
+
+def dump_labelled(data: Any) -> bytes:
+    """Serializes the data that :func:`with_labels` returns, or that contains ``OUTPUT_PLACE``."""
+    text = dump_marked(data)
+    if _CLOSING not in text:
+        return text
+    return _OPENING.sub(lambda found: found[1].replace(b"t", b"\t"), text).replace(_CLOSING, b"")
+
+
+def load_labelled(text: str | bytes) -> Any:
+    """Parses JSON text. Labelled values, outputs and their containers are :class:`Labelled`."""
+    encoded = text.encode(errors="backslashreplace") if isinstance(text, str) else text
+    if _LABEL in encoded:
+        # Another program may have indented its text with these characters.
+        with suppress(MismatchError, ValueError):
+            [data] = _attach(load_marked(_spell_out(b"[" + encoded + b"]")))
+            return data
+    return load_marked(text)
+
+
+def _spell_out(text: bytes) -> bytes:
+    """Replaces each mark with a string, which becomes the item or member before its value."""
+    previous, numbers = b"", itertools.count()
+
+    def replace(found: re.Match[bytes]) -> bytes:
+        nonlocal previous
+        delimiter, label = found.groups()
+        if label:
+            previous = label.removeprefix(_LABEL).replace(b"\t", b"t") or previous
+        key = f'"{_TOKEN}{next(numbers)}":' if delimiter == b":" else ""
+        return delimiter + f'"{_TOKEN}{previous.decode() if label else ""}",{key}'.encode()
+
+    return _MARKS.sub(replace, text)
+
+
+def _attach(data: Any) -> Any:
+    """Removes the strings of :func:`_spell_out`, and labels the values that follow them."""
+    converted: Any
+    if type(data) is list:
+        parts = converted = list(_attach_each(iter(data)))
+    elif type(data) is dict:
+        parts = list(_attach_each(iter(data.values())))
+        keys = (key for key in data if not key.startswith(_TOKEN))
+        converted = dict(zip(keys, parts, strict=True))
+    else:
+        return data
+    has_labels = any(isinstance(part, Labelled) for part in parts)
+    return _LABELLED[type(data)](converted) if has_labels else converted
+
+
+def _attach_each(items: Iterator[Any]) -> Iterator[Any]:
+    for item in items:
+        if type(item) is str and item.startswith(_TOKEN):
+            yield _labelled(_attach(next(items)), item.removeprefix(_TOKEN))
+        else:
+            yield _attach(item)
+
+
+def _labelled(data: Any, bits: str) -> Any:
+    """Labels ``data``. A label makes the object of a union redundant, so it is unwrapped."""
+    tag = None
+    if bits and is_tagged(data):
+        tag, data = data["$type"], data["value"]
+    kinds = (dict, list, str, int, float) if bits else (dict, list)
+    plain = next((it for it in kinds if isinstance(data, it) and type(data) is not bool), None)
+    if plain is None:
+        return data
+    labelled = _LABELLED[plain](data)
+    if bits:
+        labelled.label, labelled.tag = Label(bits[:_NAME_BITS], bits[_NAME_BITS:]), tag
+    return labelled
+
+
+def is_tagged(data: Any) -> bool:
+    """Returns ``True`` if ``data`` has the form of a :class:`Tag`."""
+    return isinstance(data, dict) and data.keys() == {"$type", "value"}
