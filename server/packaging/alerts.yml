@@ -34,12 +34,20 @@ groups:
         annotations:
           summary: Server {{ $labels.instance }} does not serve clients.
           runbook_url: docs/servers/alerts.md#a-server-is-down
+      # The leader also notices a voter that service discovery has dropped, which has no `up`.
+      - alert: PinfoldVoterUnavailable
+        expr: synced_followers + 1 < quorum_size and on (job, instance) pinfold_leader == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: A voter of {{ $labels.job }} is stopped or out of sync.
+          runbook_url: docs/servers/alerts.md#a-server-is-down
       - alert: PinfoldVotersMissing
         expr: pinfold_missing_voters > 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: A server that {{ $labels.instance }} lists as a voter does not vote.
+          summary: A server that {{ $labels.instance }} lists as a voter has no vote in the ensemble.
           runbook_url: docs/servers/alerts.md#a-server-is-down
       # In a rolling restart, each voter transfers leadership at most once, and starts once.
       - alert: PinfoldElectionsRepeated

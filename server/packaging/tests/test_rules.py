@@ -19,6 +19,11 @@ RULES = [
 CASES: dict[str, dict[str, tuple[object, object]]] = {
     "ServerDown": {"up": (1, 0)},
     "ServerNotServing": {"pinfold_serving": (1, 0)},
+    "VoterUnavailable": {
+        "synced_followers": (2, 1),
+        "quorum_size": (3, 3),
+        "pinfold_leader": (1, 1),
+    },
     "VotersMissing": {"pinfold_missing_voters": (0, 1)},
     "ElectionsRepeated": {
         "looking_count": (1, "1+1"),
