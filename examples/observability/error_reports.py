@@ -20,8 +20,9 @@ def add_error_reports(app: pinfold.App) -> None:
             scope.set_tags({"task": task.name, "job": task.id, "attempt": task.attempt})
             try:
                 yield
-            except (pinfold.Retry, pinfold.GiveBack):
+            except pinfold.GiveBack:
                 raise
-            except Exception:
-                sentry_sdk.capture_exception()
+            except Exception as error:
+                if task.is_last_attempt or not isinstance(error, pinfold.Retry):
+                    sentry_sdk.capture_exception()
                 raise

@@ -12,6 +12,9 @@ from ._app.app import App
 from .client import Client
 from .server import Server
 
+_MODES = "_pinfold_modes"
+"""The attribute of a test that lists its eager modes."""
+
 
 @pytest.fixture
 def pinfold_server() -> Iterator[Server]:
@@ -50,10 +53,30 @@ def pinfold_worker(pinfold_server: Server) -> Iterator[Callable[[App], None]]:
 
 
 @pytest.fixture
-def pinfold_eager() -> Iterator[Callable[[App], list[testing.SubmittedJob]]]:
-    """Provides a function that applies :func:`pinfold.testing.eager` until the test ends."""
+def pinfold_eager(
+    request: pytest.FixtureRequest,
+) -> Iterator[Callable[..., list[testing.SubmittedJob]]]:
+    """Provides a function that applies :func:`pinfold.testing.eager` until the test ends.
+
+    After ``pinfold_eager(app, strict=True)``, the test fails if one of its jobs has failed.
+    """
+
+    def start(app: App, *, strict: bool = False) -> list[testing.SubmittedJob]:
+        mode = testing.eager(app, strict=strict)
+        jobs = mode.__enter__()
+        cleanup.callback(mode._stack.close)
+        vars(request.node).setdefault(_MODES, []).append(mode)
+        return jobs
+
     with ExitStack() as cleanup:
-        yield lambda app: cleanup.enter_context(testing.eager(app))
+        yield start
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_runtest_call(item: pytest.Item) -> None:
+    """Checks the jobs of a test that has passed. In a fixture, a failure would be an error."""
+    for mode in vars(item).pop(_MODES, ()):
+        mode._check()
 
 
 @pytest.fixture

@@ -145,6 +145,17 @@ def test_def_handler_that_ignores_its_cancellation_is_interrupted(child: Child) 
     assert child.process.stdout.readline() == "cleaning up\n"
 
 
+@pytest.mark.parametrize("name", ["block", "block_async"])
+def test_time_limit_reports_where_the_handler_was(child: Child, name: str) -> None:
+    assert child.run(name)["type"] == "progress"
+    child.send(type="cancel", run=1, reason="too late", timed_out=True)
+    stack = child.receive()
+    assert (stack["type"], stack["run"]) == ("stack", 1)
+    assert f"in {name}\n" in stack["trace"]
+    assert stack["trace"].endswith("TimeoutError: too late\n")
+    assert child.receive()["type"] in ("done", "failed")
+
+
 def test_async_handlers_share_a_loop_and_are_cancelled_separately(child: Child) -> None:
     child.start(1, "block_async")
     child.start(2, "block_async")

@@ -5,13 +5,15 @@ from __future__ import annotations
 import asyncio
 import subprocess
 import sys
+import threading
 from collections.abc import Iterator
 
 import pytest
 from opentelemetry import baggage, context, trace
 from opentelemetry.sdk.trace import TracerProvider
-from opentelemetry.sdk.trace.export import SimpleSpanProcessor
+from opentelemetry.sdk.trace.export import BatchSpanProcessor, SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
+from test_app import eventually
 
 import pinfold
 from pinfold.opentelemetry import instrument
@@ -48,7 +50,8 @@ def test_concurrent_coroutines_keep_their_own_spans(
         return str(trace.get_current_span().get_span_context().trace_id)
 
     jobs = meet.submit_many([()] * 3)
-    expected = [str(span.context.trace_id) for span in exporter.get_finished_spans()]
+    created = sorted(exporter.get_finished_spans(), key=lambda span: span.start_time)
+    expected = [str(span.context.trace_id) for span in created]
     with app.worker():
         assert [job.result() for job in jobs] == expected
     assert (len(set(expected)), len(exporter.get_finished_spans())) == (3, 6)
@@ -85,6 +88,42 @@ def test_baggage_is_carried_unless_it_is_too_large(app: pinfold.App) -> None:
     with app.worker():
         assert submit("acme").result() == ("acme", True)
         assert submit("x" * 4050).result() == (None, True)
+
+
+def test_refused_submission_is_an_error(app: pinfold.App, exporter: InMemorySpanExporter) -> None:
+    task = app.remote("mail", max_waiting=1)
+    task.submit()
+    with pytest.raises(pinfold.QueueFullError):
+        task.submit()
+    stored, refused = exporter.get_finished_spans()
+    assert (stored.status.is_ok, refused.status.is_ok) == (True, False)
+    assert refused.attributes["error.type"].endswith("QueueFullError")
+
+
+def test_callers_own_context_is_kept(app: pinfold.App, exporter: InMemorySpanExporter) -> None:
+    own = {"traceparent": f"00-{7:032x}-{9:016x}-01"}
+    read = app.task(lambda: dict(pinfold.current_task().metadata), name="read")
+    with app.worker():
+        assert read.options(metadata=own).submit().result() == own
+    spans = {span.name: span for span in exporter.get_finished_spans()}
+    assert [link.context.span_id for link in spans["create read"].links] == [9]
+    assert (spans["process read"].context.trace_id, spans["process read"].parent.span_id) == (7, 9)
+
+
+def test_spans_are_exported_while_a_handler_ignores_its_time_limit(app: pinfold.App) -> None:
+    exporter, provider = InMemorySpanExporter(), TracerProvider(shutdown_on_exit=False)
+    provider.add_span_processor(BatchSpanProcessor(exporter, schedule_delay_millis=3_600_000))
+    instrument(app, tracer_provider=provider)
+    released = threading.Event()
+    hang = app.task(lambda: released.wait(), name="hang", time_limit=0.5, max_attempts=1)
+    with app.worker():
+        hang.submit()
+        created, processed = eventually(exporter.get_finished_spans)
+        released.set()
+    provider.shutdown()
+    assert (created.status.is_ok, processed.attributes["error.type"]) == (True, "TimeoutError")
+    assert "released.wait()" in processed.events[0].attributes["exception.stacktrace"]
+    assert len(exporter.get_finished_spans()) == 2
 
 
 def test_api_is_needed_only_by_the_integration() -> None:

@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
 import sqlite3
+import subprocess
+import sys
 import threading
 from collections.abc import AsyncIterator, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from contextvars import ContextVar
 from datetime import date
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -25,7 +29,7 @@ pool: ContextVar[str] = ContextVar("pool", default="")
 def app() -> Iterator[pinfold.App]:
     app = pinfold.App("/offline", "127.0.0.1:1")
     yield app
-    assert not app._connection._clients
+    assert not app._connection._memberships
 
 
 def test_eager_job_runs_in_the_callers_transaction(app: pinfold.App, pinfold_eager: Any) -> None:
@@ -310,3 +314,49 @@ def test_each_job_of_an_eager_batch_ends_before_the_next_is_stored(app: pinfold.
         flaky.submit_many([("c",), ("d",)])
         app.resume()
     assert attempts == [*zip("aabbccdd", [1, 1, 2, 2, 4, 4, 4, 4], strict=True)]
+
+
+def test_strict_eager_mode_raises_the_failure_that_remains(app: pinfold.App) -> None:
+    errors = [pinfold.Fatal("repaired"), pinfold.Fatal("broken")]
+
+    @app.task
+    def charge() -> None:
+        if errors:
+            raise errors.pop(0)
+
+    with pytest.raises(pinfold.JobFailedError, match="broken"), eager(app, strict=True):
+        repaired, _ = charge.submit(), charge.submit()
+        assert repaired.retry()
+    with eager(app, strict=True):
+        assert app.remote("other").submit().cancel()
+    assert app._test_queue is None
+
+
+PROJECT = """
+import pinfold, pytest
+
+pytest_plugins = ["pinfold.pytest_plugin"]
+
+@pytest.fixture
+def divide(pinfold_eager):
+    app = pinfold.App("/shop")
+    pinfold_eager(app, strict=True)
+    return app.task(lambda by: 1 / by, name="divide")
+
+@pytest.mark.parametrize("by", [1, 0])
+def test_divide(divide, by):
+    divide.submit(by)
+"""
+
+
+def test_strict_fixture_fails_the_test_of_an_app_that_a_fixture_creates(tmp_path: Path) -> None:
+    (tmp_path / "test_project.py").write_text(PROJECT)
+    # Register the plugin as an installed package does.
+    settings = (Path(__file__).parents[2] / "pyproject.toml").read_text()
+    [name] = re.findall(r'^"?([\w.]+)"? = "pinfold.pytest_plugin"', settings, re.MULTILINE)
+    (info := tmp_path / "project-1.dist-info").mkdir()
+    (info / "METADATA").write_text("Name: project\nVersion: 1\n")
+    (info / "entry_points.txt").write_text(f"[pytest11]\n{name} = pinfold.pytest_plugin\n")
+    command = [sys.executable, "-m", "pytest", "-q"]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert re.search(r"ZeroDivisionError(?s:.*)1 failed, 1 passed", done.stdout), done.stderr

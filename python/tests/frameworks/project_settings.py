@@ -11,3 +11,5 @@ TASKS["default"]["OPTIONS"] |= {
     "worker_queues": os.environ.get("WORKER_QUEUES", "").split(),
 }
 TASKS["immediate"] = {"BACKEND": "django.tasks.backends.immediate.ImmediateBackend"}
+TASKS["small"] = {"BACKEND": "pinfold.django.Backend", "OPTIONS": {"max_waiting": 1}}
+DATABASES["other"] = dict(DATABASES["default"])

@@ -65,6 +65,17 @@ def fail():
     raise decimal.DivisionByZero("no rate")
 
 
+class MineError(Exception):
+    pass
+
+
+@task
+def fail_confusingly():
+    error = MineError("first\nMineError: in the message")
+    error.add_note("MineError: in a note")
+    raise error
+
+
 @task
 def return_object():
     if not pinfold.current_task().is_last_attempt:

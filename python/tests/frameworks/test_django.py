@@ -11,10 +11,11 @@ from datetime import timedelta
 import project_tasks as tasks
 import pytest
 from django.core.exceptions import ImproperlyConfigured
-from django.db import connection, transaction
+from django.db import connection, connections, transaction
+from django.db.backends.signals import connection_created
 from django.tasks import TaskResultStatus, default_task_backend
 from django.tasks.exceptions import TaskResultDoesNotExist, TaskResultMismatch
-from django.tasks.signals import task_enqueued
+from django.tasks.signals import task_enqueued, task_finished, task_started
 from django.test import TestCase
 from django.utils import timezone
 from shipping import tasks as shipping
@@ -23,6 +24,7 @@ from shop.models import Order
 from shop.tasks import charge, place_order
 
 import pinfold.django
+from pinfold.django._project import manage_connections
 from pinfold.testing import eager, recording
 
 APP = "pinfold.django:app"
@@ -264,6 +266,98 @@ def test_eager_job_leaves_the_connection_and_the_query_log_to_its_caller():
         before, connection.close_at = connection.connection, 0
         tasks.attempt_of_query.enqueue()
         assert connection.connection is before
+
+
+def test_refused_job_costs_its_transaction_nothing_else(caplog):
+    small, called = tasks.echo.using(backend="small", queue_name="default"), []
+    small.enqueue()
+    with pytest.raises(pinfold.QueueFullError):
+        small.enqueue()
+    with transaction.atomic():
+        refused = small.enqueue()
+        later = tasks.echo.using(run_after=timezone.now() + timedelta(days=1)).enqueue()
+        transaction.on_commit(lambda: called.append(True))
+    later.refresh()
+    assert (called, refused.status) == ([True], TaskResultStatus.FAILED)
+    assert refused.errors[0].exception_class is pinfold.QueueFullError
+    assert [(it.levelname, it.exc_info[0]) for it in caplog.records] == [
+        ("ERROR", pinfold.QueueFullError)
+    ]
+
+
+def test_job_waits_for_the_transactions_of_all_databases():
+    with recording(pinfold.django.app) as jobs:
+        with transaction.atomic("other"):
+            with transaction.atomic():
+                tasks.echo.enqueue()
+            assert not jobs
+        assert len(jobs) == 1
+
+
+def test_job_is_stored_by_a_manual_commit():
+    with recording(pinfold.django.app) as jobs:
+        transaction.set_autocommit(False)
+        try:
+            for value, end in (("lost", transaction.rollback), ("kept", transaction.commit)):
+                with transaction.atomic():
+                    tasks.echo.enqueue(value)
+                assert not jobs
+                end()
+            assert [job.args for job in jobs] == [("kept",)]
+        finally:
+            transaction.set_autocommit(True)
+        assert len(jobs) == 1
+
+
+def test_signals_of_an_eager_job_are_in_order_and_agree_on_its_time():
+    seen = []
+
+    def record(signal, task_result, **_):
+        seen.append((signal, task_result.enqueued_at))
+
+    signals = [task_enqueued, task_started, task_finished]
+    for signal in signals:
+        signal.connect(record)
+    with eager(pinfold.django.app):
+        result = tasks.echo.enqueue()
+        enqueued_at = result.enqueued_at
+        result.refresh()
+    assert seen == [(signal, enqueued_at) for signal in signals]
+    assert result.enqueued_at == enqueued_at
+
+
+def test_message_or_note_does_not_change_the_class_of_an_error():
+    with eager(pinfold.django.app):
+        result = tasks.fail_confusingly.enqueue()
+        result.refresh()
+    assert result.errors[0].exception_class is tasks.MineError
+
+
+def test_worker_in_this_process_closes_only_the_connections_of_its_jobs():
+    app, opened = pinfold.App("/connections"), []
+    manage_connections(app)
+    query = app.task(lambda: Order.objects.count(), name="query")
+
+    def record(connection, **_):
+        opened.append(connection)
+
+    Order.objects.count()
+    connection_created.connect(record)
+    with app.worker():
+        query.submit().result()
+    app.close()
+    assert [each.connection for each in opened] == [None]
+    assert connections["default"].connection is not None
+
+
+class TestTwoDatabases(TestCase):
+    databases = frozenset({"default", "other"})
+
+    def test_callbacks_of_one_database_store_the_jobs(self):
+        with recording(pinfold.django.app) as jobs, self.captureOnCommitCallbacks(execute=True):
+            tasks.echo.enqueue()
+            place_order()
+        assert len(jobs) == 2
 
 
 class TestExample(shop_tests.OrderTests):

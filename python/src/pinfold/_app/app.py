@@ -111,7 +111,7 @@ class App(Management):
             raise ValueError(f"max_waiting is {max_waiting!r}, but must be a positive int or None")
         self._submit_timeout = timeout_seconds("submit_timeout", submit_timeout)
         self._serializer = Serializer(serializer)
-        self._connection = Connection(hosts, client_options)
+        self._connection = Connection(root, hosts, client_options)
         self._tasks: dict[str, DefinedTask[..., Any]] = {}
         self._schedules: dict[str, dict[str, Any]] = {}
         self._hooks = Hooks()
@@ -270,6 +270,9 @@ class App(Management):
 
     def close(self) -> None:
         """Closes this process's connection. The next use opens another.
+
+        Submissions that are under way get up to 10 seconds to finish. Applications with the same
+        root, servers and client options share a connection, which the last of them closes.
 
         A program need not call this method before it exits.
         """

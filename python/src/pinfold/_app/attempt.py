@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import logging
 import os
 import sys
 import threading
+from _thread import get_ident, start_new_thread
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
-from contextvars import ContextVar
+from contextvars import Context, ContextVar, copy_context
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any, NoReturn
 
@@ -20,6 +22,7 @@ from .connection import Call, complete, within
 from .event_loop import RunCoroutine
 from .json_form.output import Output
 from .json_form.values import MismatchError, checked, dump, to_plain
+from .stack import current_traceback
 
 if TYPE_CHECKING:
     from .task import DefinedTask
@@ -84,6 +87,11 @@ class RunningTask:
         self._waiters: list[threading.Event] = []
         self._reason = ""
         self._coroutine: asyncio.Task[Any] | None = None
+        # The thread and the context variables of the handler, or of its middleware.
+        self._site: tuple[int, Context] | None = None
+        self._timeout: TimeoutError | None = None
+        # Each function is called on a thread of its own when the attempt is cancelled.
+        self._on_cancel: list[Callable[[], object]] = []
 
     @property
     def is_last_attempt(self) -> bool:
@@ -134,8 +142,27 @@ class RunningTask:
             raise ValueError(f"task {self.name}: the progress takes {size}")
         self._send(data)
 
+    def _time_out(self, reason: str, logger: logging.Logger) -> TimeoutError:
+        """Logs that the attempt has timed out, and returns an error with the handler's stack.
+
+        Call it before :meth:`_cancel`, which unwinds that stack.
+        """
+        thread, context = self._site or (0, Context())
+        error = TimeoutError(reason).with_traceback(current_traceback(thread, self._coroutine))
+        self._timeout = error
+
+        def log() -> None:
+            message = "attempt %d of task %s timed out in %s()"
+            logger.error(message, self.attempt, self.id, self.name, exc_info=error)
+
+        # The handler may hold the lock of a log handler. Its context has the tags for a report.
+        start_new_thread(context.run, (log,))
+        return error
+
     def _cancel(self, reason: str) -> None:
         self._reason, self._is_cancelled = reason, True
+        while self._on_cancel:
+            start_new_thread(self._on_cancel.pop(), ())
         for waiter in self._waiters.copy():
             waiter.set()
         if (coroutine := self._coroutine) is not None:
@@ -214,6 +241,7 @@ def _conclude(result: bytes | Output) -> bytes:
 
 async def cancellable(running: RunningTask, start: Callable[[], Any]) -> Any:
     """Awaits the result of ``start``, and is cancelled if the attempt is cancelled meanwhile."""
+    running._site = get_ident(), copy_context()
     running._coroutine = asyncio.current_task()
     try:
         if running._is_cancelled:
@@ -231,6 +259,7 @@ def _entered(running: RunningTask) -> Iterator[None]:
     if running._is_cancelled:
         raise GiveBack
     token = _current.set(running)
+    running._site = get_ident(), copy_context()
     try:
         yield
     finally:

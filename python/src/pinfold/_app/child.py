@@ -153,10 +153,17 @@ class _Child:
             if frame["type"] == "start":
                 self._start(frame)
             elif frame["type"] == "cancel" and (running := self._running.get(frame["run"])):
-                running._cancel(frame.get("reason", ""))
-                if (kill_in_ms := frame.get("kill_in_ms")) is not None:
-                    self._interrupter.schedule(frame["run"], running, kill_in_ms / 1000)
+                self._cancel(running, frame)
         return frames is not None
+
+    def _cancel(self, running: RunningTask, cancel: Frame) -> None:
+        run, reason = cancel["run"], cancel.get("reason", "")
+        if cancel.get("timed_out") and running._timeout is None:
+            timeout = running._time_out(reason, _failures)
+            self._channel.send({"type": "stack", "run": run, "trace": trace(timeout)})
+        running._cancel(reason)
+        if (kill_in_ms := cancel.get("kill_in_ms")) is not None:
+            self._interrupter.schedule(run, running, kill_in_ms / 1000)
 
     def enter_lifespans(self, app: App, stack: ExitStack) -> None:
         """Adds the lifespans to ``stack``. If the socket closes meanwhile, they are interrupted."""
@@ -294,7 +301,8 @@ def _failed(task: RunningTask, error: BaseException) -> Frame:
     if not (task._is_cancelled and isinstance(error, INTERRUPTIONS)):
         # The outcome must be sent even if a log handler or filter raises.
         with suppress(Exception):
-            log_failure(_failures, error, task.attempt, task.id, f"in {task.name}()")
+            where = f"in {task.name}()"
+            log_failure(_failures, error, task.attempt, task.is_last_attempt, task.id, where)
     return ending_of(error)
 
 

@@ -7,7 +7,6 @@ import json
 import os
 import threading
 import time
-import weakref
 from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from contextlib import suppress
@@ -17,8 +16,9 @@ from typing import Any, Protocol, TypeVar
 from .._client.limit import LATE, seconds
 from .._client.table import ClientOptions
 from .._native import Op, describe_options
-from .._vocabulary import CallTimeoutError, CancelledError, SessionExpiredError, SessionState
+from .._vocabulary import CallTimeoutError, CancelledError, SessionExpiredError
 from ..client import Client
+from .sessions import Membership
 
 T = TypeVar("T")
 
@@ -35,7 +35,10 @@ TimedCall = Callable[[Op], Awaitable[Any]]
 
 _Reply = asyncio.Future[tuple[bool, Any]]
 
-_FINAL_STATES = (SessionState.AUTH_FAILED, SessionState.CLOSED)
+_CLOSE_SECONDS = 10.0
+"""How long closing a connection waits for the submissions that are under way."""
+
+_POLL_SECONDS = 0.002
 
 
 class Endpoint(Protocol):
@@ -50,19 +53,25 @@ class Endpoint(Protocol):
     async def call_async(self, op: Op, timeout: float | None) -> Any:
         """Runs an operation without blocking the event loop."""
 
+    async def submit_blocking(self, op: Op, timeout: float | None) -> Any:
+        """Runs a step of a submission like :meth:`call_blocking`. A close waits for it."""
+
+    async def submit_async(self, op: Op, timeout: float | None) -> Any:
+        """Runs a step of a submission like :meth:`call_async`. A close waits for it."""
+
 
 class Connection:
     """Opens a client on first use, and another after a fork or after that client has ended."""
 
-    def __init__(self, hosts: str | None, options: Mapping[str, Any]) -> None:
+    def __init__(self, root: str, hosts: str | None, options: Mapping[str, Any]) -> None:
+        self._root = root
         self._options = _checked(options) | {"hosts": hosts or ""}
         self.test_hosts: str | None = None
         """The address of a test's server. It replaces the hosts and the client options."""
-        # The keys are process IDs, because a forked process cannot use its parent's client and
-        # could inherit a lock in the locked state.
-        self._clients: dict[int, Client] = {}
-        self._opening: dict[int, threading.RLock] = {}
-        weakref.finalize(self, _abandon, self._clients)
+        # The keys are process IDs, because a forked process cannot use its parent's client.
+        self._memberships: dict[int, Membership] = {}
+        # For each submission that is under way, its process and the thread that it blocks, if any.
+        self._submissions: dict[object, tuple[int, int | None]] = {}
 
     def open(self) -> Client:
         """Returns a new client, which the caller must close."""
@@ -86,22 +95,28 @@ class Connection:
     def client(self) -> Client:
         """Returns this process's client. Does not wait for the connection."""
         process = os.getpid()
-        client = self._clients.get(process)
-        if client is not None and client.state not in _FINAL_STATES:
-            return client
-        with self._opening.setdefault(process, threading.RLock()):
-            # Another thread may have been faster.
-            current = self._clients.get(process)
-            if current is None or current is client:
-                current = self._clients[process] = self.open()
-        if client is not None:
-            client.close()
-        return current
+        membership = self._memberships.get(process)
+        if membership is None or membership.has_ended:
+            settings = self.test_hosts or json.dumps(self.describe(), sort_keys=True)
+            membership = Membership((self._root, settings), self.open)
+            self._memberships[process] = membership
+        return membership.client
 
     def close(self) -> None:
-        """Closes this process's client, if it has one."""
-        if (client := self._clients.pop(os.getpid(), None)) is not None:
-            client.close()
+        """Waits for the submissions that are under way, and then leaves this process's session."""
+        process, deadline = os.getpid(), time.monotonic() + _CLOSE_SECONDS
+        # A signal handler cannot wait for the call that it has interrupted.
+        own = (process, threading.get_ident())
+        # Later calls join again, so the session outlives this call if they need it.
+        if (membership := self._memberships.pop(process, None)) is None:
+            return
+        for token, caller in self._submissions.copy().items():
+            # Polling takes no lock, which a signal handler or a forked process could find held.
+            while caller[0] == process and caller != own and token in self._submissions:
+                if time.monotonic() > deadline:
+                    break
+                time.sleep(_POLL_SECONDS)
+        membership.leave()
 
     async def call_blocking(self, op: Op, timeout: float | None) -> Any:
         """Runs an operation by blocking the thread. The coroutine never suspends."""
@@ -110,6 +125,25 @@ class Connection:
     async def call_async(self, op: Op, timeout: float | None) -> Any:
         """Runs an operation without blocking the event loop."""
         return await call_async(self.client(), op, timeout)
+
+    async def submit_blocking(self, op: Op, timeout: float | None) -> Any:
+        """Runs a step of a submission like :meth:`call_blocking`. A close waits for it."""
+        token = object()
+        try:
+            self._submissions[token] = os.getpid(), threading.get_ident()
+            return self.client()._submit(op, timeout=timeout)
+        finally:
+            self._submissions.pop(token, None)
+
+    async def submit_async(self, op: Op, timeout: float | None) -> Any:
+        """Runs a step of a submission like :meth:`call_async`. A close waits for it."""
+        token = object()
+        end = partial(self._submissions.pop, token, None)
+        try:
+            self._submissions[token] = os.getpid(), None
+            return await call_async(self.client(), op, timeout, end)
+        finally:
+            end()
 
 
 def _checked(options: Mapping[str, Any]) -> dict[str, Any]:
@@ -165,11 +199,23 @@ class _Replies:
                 reply.set_result((succeeded, value))
 
 
-async def call_async(client: Any, op: Op, timeout: float | None) -> Any:
-    """Runs an operation of a recipe on a synchronous client, from any event loop."""
+async def call_async(
+    client: Any, op: Op, timeout: float | None, on_reply: Callable[[], object] | None = None
+) -> Any:
+    """Runs an operation of a recipe on a synchronous client, from any event loop.
+
+    ``on_reply`` is called on the client's thread, and so even if the event loop is blocked.
+    """
     limit, loop = seconds(timeout), asyncio.get_running_loop()
     reply: _Reply = loop.create_future()
-    ticket = client._dispatcher.submit(op, partial(_Replies.of(loop).deliver, reply))
+    replies = _Replies.of(loop)
+
+    def receive(succeeded: bool, value: Any) -> None:
+        replies.deliver(reply, succeeded, value)
+        if on_reply is not None:
+            on_reply()
+
+    ticket = client._dispatcher.submit(op, receive)
     # A cancelled operation completes at once, and its error says whether it may have been applied.
     timer = None if limit is None else loop.call_later(limit, client._native.cancel, ticket)
     try:
@@ -210,9 +256,3 @@ def complete(coroutine: Coroutine[Any, Any, T]) -> T:
         result: T = stop.value
         return result
     raise AssertionError("a blocking call was suspended")
-
-
-def _abandon(clients: dict[int, Client]) -> None:
-    """Starts to close the clients. Does not wait, because the garbage collector calls it."""
-    for client in clients.values():
-        client._native.close()

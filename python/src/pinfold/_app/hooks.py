@@ -34,7 +34,8 @@ class Hooks:
     def __init__(self) -> None:
         self.lifespans: list[_Hook] = []
         self.middleware: list[_Hook] = []
-        self.on_submit: list[Callable[[str, dict[str, str]], object]] = []
+        self.on_submit: list[Callable[[str, dict[str, str], ExitStack], object]] = []
+        """Each function also receives a stack that unwinds when the job is stored or refused."""
 
     def add_lifespan(self, function: Callable[[], object]) -> None:
         self.lifespans.append(_Hook("lifespan", function))
@@ -51,18 +52,20 @@ class Hooks:
         hook = _Hook("on_submit hook", function)
         if hook.is_async or _is(inspect.isgeneratorfunction, function):
             raise TypeError(f"{hook} must be a plain def function, without async or yield")
-        self.on_submit.append(function)
+        self.on_submit.append(lambda task, metadata, _: function(task, metadata))
 
     @property
     def need_event_loop(self) -> bool:
         """Whether any lifespan or middleware is defined with ``async def``."""
         return any(hook.is_async for hook in (*self.lifespans, *self.middleware))
 
-    def metadata_of(self, task: str, given: Mapping[str, str] | None) -> dict[str, str]:
+    def metadata_of(
+        self, task: str, given: Mapping[str, str] | None, submission: ExitStack
+    ) -> dict[str, str]:
         """Returns the metadata of a new job, as the ``on_submit`` hooks have changed it."""
         metadata = dict(given or {})
         for hook in self.on_submit:
-            hook(task, metadata)
+            hook(task, metadata, submission)
         # A hook may copy an optional value, such as the ID of the current request.
         return {name: value for name, value in metadata.items() if value is not None}
 

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from .. import _conversion as to
 from .._client.limit import seconds
+from .._dispatcher import logger
 from .._native import Op
 from .._recipes.tasks.failure import GiveBack
 from .._recipes.tasks.shutdown import SHUTDOWN_GRACE_SECONDS
@@ -190,4 +191,8 @@ class _Runner(Worker):
 
     def _revoked(self, assignment: Any) -> None:
         if (running := self._running.get(assignment)) is not None:
+            # The reason has the form `CAUSE: MESSAGE`.
+            cause, _, message = (assignment.reason or "").partition(": ")
+            if cause == "deadline":
+                running._time_out(message, logger)
             running._cancel(assignment.reason or "")

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 import functools
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import ExitStack
 from datetime import tzinfo
-from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, NamedTuple, ParamSpec, TypeVar
+from weakref import WeakValueDictionary
 
 from .._client.duration import Duration, to_milliseconds
 from .._native import Op, check_metadata, job_key
@@ -25,6 +28,20 @@ if TYPE_CHECKING:
 
 P = ParamSpec("P")
 R = TypeVar("R")
+
+_NOT_PLAIN = ("inputs", "after")
+"""The options that only ``task_queue_submit_each`` takes, or that need to be linked."""
+
+_linking: WeakValueDictionary[tuple[object, str], asyncio.Lock] = WeakValueDictionary()
+
+
+class Batch(NamedTuple):
+    """The calls of one submission, as the queue of a test mode needs to know them."""
+
+    task: RemoteTask[..., Any]
+    outputs: list[dict[str, Output]]
+    """The placeholders of each call."""
+    submission: ExitStack
 
 
 class RemoteTask(Generic[P, R]):
@@ -78,11 +95,11 @@ class RemoteTask(Generic[P, R]):
         signature or JSON. A lost response never causes a duplicate job. If the arguments contain
         the :attr:`Job.output` of other jobs, the job waits for those.
         """
-        return complete(self._submit(self._app._endpoint.call_blocking, args, kwargs))
+        return complete(self._submit(self._app._endpoint.submit_blocking, args, kwargs))
 
     async def submit_async(self, /, *args: P.args, **kwargs: P.kwargs) -> Job[R]:
         """Submits a call like :meth:`submit`, without blocking the event loop."""
-        return await self._submit(self._app._endpoint.call_async, args, kwargs)
+        return await self._submit(self._app._endpoint.submit_async, args, kwargs)
 
     def submit_many(self, calls: Iterable[tuple[Any, ...]]) -> list[Job[R]]:
         """Submits one job for each tuple of arguments, in batches, and returns the jobs in order.
@@ -90,11 +107,11 @@ class RemoteTask(Generic[P, R]):
         All arguments are checked before anything is sent. If sending fails, some of the jobs may
         exist. Set ``key`` to a function to make the call safe to repeat.
         """
-        return complete(self._submit_many(self._app._endpoint.call_blocking, calls))
+        return complete(self._submit_many(self._app._endpoint.submit_blocking, calls))
 
     async def submit_many_async(self, calls: Iterable[tuple[Any, ...]]) -> list[Job[R]]:
         """Submits jobs like :meth:`submit_many`, without blocking the event loop."""
-        return await self._submit_many(self._app._endpoint.call_async, calls)
+        return await self._submit_many(self._app._endpoint.submit_async, calls)
 
     def job(self, id: str) -> Job[R]:
         """Returns the job with this ID. Its result is converted to this task's return type.
@@ -131,12 +148,15 @@ class RemoteTask(Generic[P, R]):
         return payload, options
 
     def _prepare_job(
-        self, args: tuple[Any, ...], kwargs: Mapping[str, Any]
+        self, args: tuple[Any, ...], kwargs: Mapping[str, Any], submission: ExitStack
     ) -> tuple[bytes, dict[str, Any]]:
-        """Prepares a call that is about to be submitted, which the ``on_submit`` hooks see."""
+        """Prepares a call that is about to be submitted, which the ``on_submit`` hooks see.
+
+        The caller unwinds ``submission`` once the job has been stored or refused.
+        """
         payload, options = self._prepare(args, kwargs)
         if (hooks := self._app._hooks).on_submit:
-            options["metadata"] = hooks.metadata_of(self.name, options.get("metadata"))
+            options["metadata"] = hooks.metadata_of(self.name, options.get("metadata"), submission)
             check_metadata(options["metadata"])
         return payload, options
 
@@ -151,11 +171,20 @@ class RemoteTask(Generic[P, R]):
                     f"queue; a job can only depend on jobs in {app.root} on the same servers"
                 )
 
+    async def _link_in_order(self, call: Call, each: Sequence[dict[str, Any]]) -> None:
+        """Keeps a call with a key from overtaking an earlier one that :meth:`_link` has delayed."""
+        if "key" not in each[0] or call != self._app._connection.submit_async:
+            return await self._link(call, each)
+        async with _linking.setdefault((asyncio.get_running_loop(), self.name), asyncio.Lock()):
+            return await self._link(call, each)
+
     async def _link(self, call: Call, each: Sequence[dict[str, Any]]) -> None:
         """Checks the jobs that some calls depend on, and replaces those in ``after`` with IDs."""
         after = each[0].get("after", ())
         jobs = [it for it in after if isinstance(it, Job)]
         jobs += [it._job for options in each for it in options.get("inputs", {}).values()]
+        if not jobs and not after:
+            return
         self._check_origin(jobs)
         timed = within(call, self._submit_timeout)
         for job in jobs:
@@ -165,12 +194,17 @@ class RemoteTask(Generic[P, R]):
             options["after"] = ids
 
     async def _submit(self, call: Call, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Job[R]:
-        return await self._send(call, *self._prepare_job(args, kwargs))
+        with ExitStack() as submission:
+            return await self._send(call, *self._prepare_job(args, kwargs, submission), submission)
 
-    async def _send(self, call: Call, payload: bytes, options: dict[str, Any]) -> Job[R]:
+    async def _send(
+        self, call: Call, payload: bytes, options: dict[str, Any], submission: ExitStack
+    ) -> Job[R]:
         """Stores a job that :meth:`_prepare_job` has prepared."""
-        if self._app._test_queue is not None or "inputs" in options or "after" in options:
-            return (await self._send_many(call, [payload], [dict(options)]))[0]
+        if self._app._test_queue is not None or not options.keys().isdisjoint(_NOT_PLAIN):
+            return (await self._send_many(call, [payload], [dict(options)], submission))[0]
+        if "key" in options:
+            await self._link_in_order(call, [options])
         op = Op.recipe("task_queue_submit", self._app.root, payload, *submit_options(options))
         return self._own_job(await call(op, self._submit_timeout))
 
@@ -178,21 +212,21 @@ class RemoteTask(Generic[P, R]):
         if isinstance(self._queue_options.get("key"), str):
             raise ValueError(f"task {self.name}: submit_many needs a function as key, not a string")
         payloads, each = [], []
-        for args in calls:
-            if not isinstance(args, tuple):
-                problem = f"submit_many takes a tuple of arguments for each call, not {args!r}"
-                raise TypeError(f"task {self.name}: {problem}")
-            payload, options = self._prepare_job(args, {})
-            payloads.append(payload)
-            each.append(options)
-        return await self._send_many(call, payloads, each) if each else []
+        with ExitStack() as submission:
+            for args in calls:
+                if not isinstance(args, tuple):
+                    problem = f"submit_many takes a tuple of arguments for each call, not {args!r}"
+                    raise TypeError(f"task {self.name}: {problem}")
+                payload, options = self._prepare_job(args, {}, submission)
+                payloads.append(payload)
+                each.append(options)
+            return await self._send_many(call, payloads, each, submission) if each else []
 
     async def _send_many(
-        self, call: Call, payloads: list[bytes], each: list[dict[str, Any]]
+        self, call: Call, payloads: list[bytes], each: list[dict[str, Any]], submission: ExitStack
     ) -> list[Job[R]]:
         has_inputs = any("inputs" in options for options in each)
-        if has_inputs or "after" in each[0]:
-            await self._link(call, each)
+        await self._link_in_order(call, each)
         outputs = [options.pop("inputs", {}) for options in each]
         inputs = [_encode_inputs(it) for it in outputs if has_inputs]
         keys = [key for options in each if (key := options.pop("key", None))]
@@ -202,7 +236,7 @@ class RemoteTask(Generic[P, R]):
         arguments = (payloads, keys, metadata, limit_keys, inputs, False, *submit_options(each[0]))
         op = Op.recipe("task_queue_submit_each", self._app.root, *arguments)
         if (queue := self._app._test_queue) is not None:
-            return await queue.submit(call, op, self, outputs)
+            return await queue.submit(call, op, Batch(self, outputs, submission))
         return [self._own_job(id) for id in await call(op, self._submit_timeout)]
 
     def __repr__(self) -> str:

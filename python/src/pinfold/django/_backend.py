@@ -8,16 +8,22 @@ import secrets
 import sys
 import threading
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
 from importlib import import_module
 from typing import Any, ParamSpec, TypeVar, cast
 
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
-from django.tasks import DEFAULT_TASK_BACKEND_ALIAS, Task, TaskResult, task_backends
+from django.tasks import (
+    DEFAULT_TASK_BACKEND_ALIAS,
+    Task,
+    TaskResult,
+    TaskResultStatus,
+    task_backends,
+)
 from django.tasks.backends.base import BaseTaskBackend
 from django.tasks.exceptions import TaskResultDoesNotExist
 from django.tasks.signals import task_enqueued
-from django.utils import timezone
 from django.utils.module_loading import autodiscover_modules, import_string
 
 from .._app.app import App
@@ -27,7 +33,16 @@ from .._app.task import DefinedTask
 from .._native import Op
 from ._handlers import handler_of
 from ._project import ensure_django, manage_connections
-from ._results import AnyResult, AnyTask, from_job, metadata_of, new_result, update
+from ._results import (
+    AnyResult,
+    AnyTask,
+    from_job,
+    metadata_of,
+    new_result,
+    stamp_enqueued,
+    to_task_error,
+    update,
+)
 from ._transactions import after_commit
 
 P = ParamSpec("P")
@@ -120,16 +135,32 @@ class Backend(BaseTaskBackend):
             needs=[*defined._options.get("needs", ()), *needs],
             metadata={**defined._options.get("metadata", {}), **metadata_of(result)},
         )
-        payload, options = configured._prepare_job(tuple(result.args), result.kwargs)
+        with ExitStack() as preparing:
+            preparing.enter_context(self._announcing(result))
+            payload, options = configured._prepare_job(tuple(result.args), result.kwargs, preparing)
+            submission = preparing.pop_all()
 
         def store() -> None:
-            call = self.app._endpoint.call_blocking
-            complete(configured._send(call, payload, {**options, "key": result.id}))
-            update(result, enqueued_at=timezone.now())
-            task_enqueued.send(type(self), task_result=result)
+            metadata = options["metadata"] | stamp_enqueued(result)
+            stored = options | {"key": result.id, "metadata": metadata}
+            with submission:
+                call = self.app._endpoint.submit_blocking
+                complete(configured._send(call, payload, stored, submission))
 
-        after_commit(store)
+        after_commit(defined.name, store)
         return cast("TaskResult[P, R]", result)
+
+    @contextmanager
+    def _announcing(self, result: AnyResult) -> Iterator[None]:
+        """Sends ``task_enqueued`` once the job is stored, or records why it was refused."""
+        try:
+            yield
+        except Exception as error:
+            result.errors.append(to_task_error(error))
+            if getattr(error, "outcome", None) != "maybe_applied":
+                update(result, status=TaskResultStatus.FAILED, enqueued_at=None)
+            raise
+        task_enqueued.send(type(self), task_result=result)
 
     def get_result(self, result_id: str) -> AnyResult:
         """Returns the current state of a job, until ``keep_results`` has passed after its end."""

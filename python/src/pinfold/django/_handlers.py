@@ -7,11 +7,9 @@ import os
 import socket
 from collections.abc import Callable
 from copy import deepcopy
-from traceback import format_exception
 from typing import Any
 
 from django.tasks import TaskContext, TaskResultStatus, task_backends
-from django.tasks.base import TaskError
 from django.tasks.signals import task_finished, task_started
 from django.utils import timezone
 from django.utils.json import normalize_json
@@ -20,7 +18,7 @@ from .._app.attempt import current_task
 from .._app.json_form.parameters import find_layouts
 from .._app.json_form.signature import Signature, any_call
 from .._recipes.tasks.failure import ending_of
-from ._results import AnyResult, AnyTask, record_attempts, restore, to_datetime, update
+from ._results import AnyResult, AnyTask, record_attempts, restore, to_task_error, update
 
 
 def handler_of(task: AnyTask, backend: str) -> Callable[..., Any]:
@@ -72,9 +70,9 @@ def _copy_parameters(task: AnyTask, handler: Callable[..., Any]) -> None:
 
 def _start(task: AnyTask, backend: str, args: Any, kwargs: Any) -> AnyResult:
     running = current_task()
-    result = restore(task, backend, running.metadata, args, kwargs)
-    enqueued_at = to_datetime(running.submitted_at.timestamp() * 1000)
-    update(result, status=TaskResultStatus.RUNNING, enqueued_at=enqueued_at)
+    call = {"args": args, "kwargs": kwargs}
+    result = restore(task, backend, running.metadata, running._submitted_at_ms, call)
+    update(result, status=TaskResultStatus.RUNNING)
     worker = f"{socket.gethostname()}-{os.getpid()}"
     record_attempts(result, running.attempt, worker, timezone.now())
     return result
@@ -101,9 +99,7 @@ def _succeed(result: AnyResult, value: object, signature: Signature) -> object:
 
 def _fail(result: AnyResult, error: BaseException) -> None:
     """Records the error, and marks the result as failed if no other attempt follows."""
-    path = f"{type(error).__module__}.{type(error).__qualname__}"
-    traceback = "".join(format_exception(error))
-    result.errors.append(TaskError(exception_class_path=path, traceback=traceback))
+    result.errors.append(to_task_error(error))
     running, ending = current_task(), ending_of(error)
     if running.is_cancelled:
         # The outcome is discarded, and the job may run again even after its last attempt.

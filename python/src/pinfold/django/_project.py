@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import threading
 from collections.abc import AsyncIterator, Coroutine, Iterator
 from functools import partial
 from typing import Any
@@ -47,7 +48,14 @@ def manage_connections(app: App) -> None:
         if app._needs_event_loop:
             app._hooks.add_middleware(partial(_connections_of_coroutine, app), is_outermost=True)
 
-    app._hooks.add_middleware(partial(_connections_of_thread, app), is_outermost=True)
+    def close_kept_connections() -> Iterator[None]:
+        yield
+        while kept:
+            kept.pop().close()
+
+    kept: set[Any] = set()
+    app._hooks.add_lifespan(close_kept_connections)
+    app._hooks.add_middleware(partial(_connections_of_thread, app, kept), is_outermost=True)
     app._loaders.append(cover_coroutines)
     app._run_eagerly = _run_with_callers_connections
 
@@ -61,7 +69,8 @@ def _run_with_callers_connections(coroutine: Coroutine[Any, Any, Any]) -> Any:
     return async_to_sync(run)()
 
 
-def _connections_of_thread(app: App, _task: RunningTask) -> Iterator[None]:
+def _connections_of_thread(app: App, kept: set[Any], _task: RunningTask) -> Iterator[None]:
+    """Manages the connections of a ``def`` handler, and adds those that outlive it to ``kept``."""
     if app._test_queue is not None or _is_on_event_loop():
         yield
         return
@@ -70,7 +79,12 @@ def _connections_of_thread(app: App, _task: RunningTask) -> Iterator[None]:
     try:
         yield
     finally:
-        _close_stale_connections(check=False)
+        if threading.current_thread() is threading.main_thread():
+            _close_stale_connections(check=False)
+            kept.update(connections.all(initialized_only=True))
+        else:
+            # In `app.worker()`, the thread ends with its job.
+            connections.close_all()
 
 
 async def _connections_of_coroutine(app: App, _task: RunningTask) -> AsyncIterator[None]:

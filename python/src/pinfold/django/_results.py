@@ -8,9 +8,11 @@ from __future__ import annotations
 
 import json
 import re
+import time
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime, timezone
+from traceback import format_exception
 from typing import Any, TypeAlias
 
 from django.conf import settings
@@ -41,6 +43,13 @@ def metadata_of(result: AnyResult) -> dict[str, str]:
     return metadata
 
 
+def stamp_enqueued(result: AnyResult) -> dict[str, str]:
+    """Sets ``enqueued_at``, and returns the metadata from which :func:`restore` reads it."""
+    milliseconds = time.time_ns() // 1_000_000
+    update(result, enqueued_at=to_datetime(milliseconds))
+    return {"django.enqueued_ms": str(milliseconds)}
+
+
 def new_result(task: AnyTask, id: str, args: Any, kwargs: Any) -> AnyResult:
     """Returns the result of a call that has not been stored or run."""
     return TaskResult(
@@ -60,9 +69,13 @@ def new_result(task: AnyTask, id: str, args: Any, kwargs: Any) -> AnyResult:
 
 
 def restore(
-    task: AnyTask, backend: str, metadata: Mapping[str, str], args: Any, kwargs: Any
+    task: AnyTask,
+    backend: str,
+    metadata: Mapping[str, str],
+    submitted_ms: int,
+    call: Mapping[str, Any],
 ) -> AnyResult:
-    """Returns the result of a call as it was before it was stored."""
+    """Returns the result of a call as it was when it was stored."""
     run_after = metadata.get("django.run_after")
     task = replace(
         task,
@@ -71,7 +84,10 @@ def restore(
         priority=int(metadata.get("django.priority", task.priority)),
         run_after=datetime.fromisoformat(run_after) if run_after else None,
     )
-    return new_result(task, metadata.get("django.id", ""), args, kwargs)
+    id = metadata.get("django.id", "")
+    result = new_result(task, id, call.get("args", ()), call.get("kwargs", {}))
+    update(result, enqueued_at=to_datetime(int(metadata.get("django.enqueued_ms", submitted_ms))))
+    return result
 
 
 def update(result: AnyResult, **fields: object) -> None:
@@ -90,11 +106,10 @@ def record_attempts(result: AnyResult, count: int, worker: str, at: datetime | N
 def from_job(task: AnyTask, backend: str, job: Mapping[str, Any], data: bytes) -> AnyResult:
     """Converts the reply of ``task_queue_find``."""
     call, status = json.loads(data), _STATUSES[job["state"]]
-    result = restore(task, backend, job["metadata"], call.get("args", ()), call.get("kwargs", {}))
+    result = restore(task, backend, job["metadata"], job["submitted_ms"], call)
     update(
         result,
         status=status,
-        enqueued_at=to_datetime(job["submitted_ms"]),
         finished_at=to_datetime(job["ended_ms"]),
         _return_value=call.get("value"),
     )
@@ -104,6 +119,12 @@ def from_job(task: AnyTask, backend: str, job: Mapping[str, Any], data: bytes) -
         traceback = job["trace"] or job["reason"]
         result.errors.append(TaskError(exception_class_path=path, traceback=traceback))
     return result
+
+
+def to_task_error(error: BaseException) -> TaskError:
+    """Describes an exception for the ``errors`` of a result."""
+    path = f"{type(error).__module__}.{type(error).__qualname__}"
+    return TaskError(exception_class_path=path, traceback="".join(format_exception(error)))
 
 
 def to_datetime(milliseconds: float | None) -> datetime | None:
@@ -119,8 +140,17 @@ def _exception_path(reason: str, trace: str) -> str:
     The reason starts with the name of the class, and the traceback adds its module. A crash, a time
     limit and a cancellation have no exception.
     """
-    name = re.escape(reason.partition(":")[0])
-    found: list[str] = re.findall(rf"^[ |]*((?:[\w<>]+\.)*{name})(?::|$)", trace, re.MULTILINE)
-    if not trace or not found:
+    name, _, message = reason.partition(": ")
+    headline = rf"^([ |]*)((?:[\w<>]+\.)*{re.escape(name)})(?:: |$)"
+
+    def likelihood(found: re.Match[str]) -> tuple[bool, bool]:
+        # A message or a note can look like this line, but it rarely follows an indented frame.
+        previous = trace[: found.start()].removesuffix("\n").rpartition("\n")[2]
+        has_message = trace.startswith(message.partition("\n")[0], found.end())
+        return has_message, previous.startswith(f"{found[1]}  ")
+
+    # Of two chained exceptions, the later one has ended the attempt.
+    candidates = reversed(list(re.finditer(headline, trace, re.MULTILINE)))
+    if not trace or (best := max(candidates, key=likelihood, default=None)) is None:
         return "pinfold.JobFailedError"
-    return found[-1] if "." in found[-1] else f"builtins.{found[-1]}"
+    return best[2] if "." in best[2] else f"builtins.{best[2]}"

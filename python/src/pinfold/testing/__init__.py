@@ -9,7 +9,7 @@ from ._queue import Mode, RecordingQueue, SubmittedJob
 __all__ = ["Mode", "SubmittedJob", "eager", "recording"]
 
 
-def eager(app: App) -> Mode:
+def eager(app: App, *, strict: bool = False) -> Mode:
     """Returns a context manager in which each job of ``app`` runs inside its ``submit``.
 
     The job runs in the caller's thread and transaction, with the usual conversion of values and all
@@ -17,8 +17,11 @@ def eager(app: App) -> Mode:
     Delays and limits have no effect, and a task that ``app`` does not define is only recorded.
 
     In an ``async with`` block, ``async def`` lifespans run on the caller's event loop.
+
+    :param strict: Whether the end of the block raises :class:`JobFailedError` if a job has failed.
+        A job that was cancelled, forgotten or retried successfully does not count.
     """
-    return Mode(app, EagerQueue)
+    return Mode(app, EagerQueue, strict)
 
 
 def recording(app: App) -> Mode:

@@ -88,7 +88,9 @@ class EagerQueue(RecordingQueue):
             # This cancellation is meant for the caller.
             if may_suspend and isinstance(error, asyncio.CancelledError):
                 raise
-            log_failure(logger, error, running.attempt, id, "in eager mode")
+            log_failure(
+                logger, error, running.attempt, running.is_last_attempt, id, "in eager mode"
+            )
             if (ending := ending_of(error))["type"] == "failed":
                 self.errors[id] = error
             verb, arguments = "worker_settle", [token, *ending.values()]

@@ -14,10 +14,12 @@ from .._app.app import App
 from .._app.attempt import RunningTask
 from .._app.connection import Call, TimedCall, within
 from .._app.job import Job, JobFailedError
+from .._app.job_info import to_job_info
 from .._app.json_form.labels import load_labelled
 from .._app.json_form.output import Output, put_at
-from .._app.json_form.signature import Signature
-from .._app.task import RemoteTask
+from .._app.json_form.signature import Signature, any_call
+from .._app.management import Query
+from .._app.task import Batch, RemoteTask
 from .._native import MemoryQueue, Op
 from .._recipes.tasks.failure import Declined
 from .._vocabulary import NoNodeError, TaskFailedError
@@ -82,12 +84,19 @@ class RecordingQueue:
         """Runs an operation and the jobs that it makes ready, on the caller's event loop."""
         return await self._call(op, may_suspend=True)
 
-    async def submit(
-        self, call: Call, op: Op, task: RemoteTask[..., Any], outputs: list[dict[str, Output]]
-    ) -> list[Job[Any]]:
-        """Runs a submission of ``task``. ``outputs`` has the placeholders of each of its calls."""
-        ids = await self._call(op, call == self.call_async, (task, outputs))
-        return [_MemoryJob(self, id, task._signature) for id in ids]
+    submit_blocking, submit_async = call_blocking, call_async
+
+    async def submit(self, call: Call, op: Op, batch: Batch) -> list[Job[Any]]:
+        """Runs a submission, and returns its jobs."""
+        ids = await self._call(op, call == self.call_async, batch)
+        return [_MemoryJob(self, id, batch.task._signature) for id in ids]
+
+    def raise_first_failure(self) -> None:
+        """Raises :class:`JobFailedError` if a job has failed, and has not been retried since."""
+        op = Op.recipe("task_queue_jobs", self.app.root, *Query("failed", [], "", 1, False))
+        for reply in self._native.call(now_ms(), op):
+            signature = Signature("", any_call)
+            _MemoryJob(self, to_job_info(reply).id, signature).result()
 
     def job(self, id: str, signature: Signature, names: Sequence[str] = ()) -> Job[Any]:
         """Returns a job of this test, which must have one of ``names`` if there are any."""
@@ -99,12 +108,7 @@ class RecordingQueue:
             raise NoNodeError(f"job {id} is not a job of task {names[0]}")
         return job
 
-    async def _call(
-        self,
-        op: Op,
-        may_suspend: bool,
-        batch: tuple[RemoteTask[..., Any], list[dict[str, Output]]] | None = None,
-    ) -> Any:
+    async def _call(self, op: Op, may_suspend: bool, batch: Batch | None = None) -> Any:
         """Applies an operation, and takes the steps that the core derives from it."""
         caller = self._native.for_caller()
         reply = caller.call(now_ms(), op)
@@ -112,11 +116,14 @@ class RecordingQueue:
             step, payload = json.loads(found[0]), found[1]
             match step["step"]:
                 case "stored" if batch and step["call"] is not None:
-                    self._record(step, payload, batch[0], batch[1][step["call"]])
+                    self._record(step, payload, batch.task, batch.outputs[step["call"]])
                 case "stored":
                     task = self.app._tasks.get(step["name"]) or self.app.remote(step["name"])
                     self._record(step, payload, task, {})
                 case "ready":
+                    if batch:
+                        # As with a worker, the submission ends before the job starts.
+                        batch.submission.close()
                     await self._run(caller, step["task"], step["name"], may_suspend)
                 case "dead":
                     if running := self._running.get(step["task"]):
@@ -185,24 +192,33 @@ class _MemoryJob(Job[Any]):
 class Mode:
     """A context manager for ``with`` or ``async with``, whose value lists the submitted jobs."""
 
-    def __init__(self, app: App, kind: type[RecordingQueue]) -> None:
+    def __init__(self, app: App, kind: type[RecordingQueue], is_strict: bool = False) -> None:
         if not isinstance(app, App):
             raise TypeError(f"app must be a pinfold.App, not {type(app).__name__}")
+        if not isinstance(is_strict, bool):
+            raise TypeError(f"strict must be a bool, not {type(is_strict).__name__}")
         self._app, self._kind, self._stack = app, kind, ExitStack()
+        self._is_strict = is_strict
 
     def _enter(self, callers_loop: asyncio.AbstractEventLoop | None) -> list[SubmittedJob]:
-        queue = self._kind(self._app)
+        queue = self._queue = self._kind(self._app)
         self._stack.enter_context(queue.installed(callers_loop))
         return queue.submitted
+
+    def _check(self) -> None:
+        if self._is_strict:
+            self._queue.raise_first_failure()
 
     def __enter__(self) -> list[SubmittedJob]:
         return self._enter(None)
 
-    def __exit__(self, *_: object) -> None:
-        self._stack.close()
+    def __exit__(self, kind: object = None, *_: object) -> None:
+        with self._stack:
+            if kind is None:
+                self._check()
 
     async def __aenter__(self) -> list[SubmittedJob]:
         return await asyncio.to_thread(self._enter, asyncio.get_running_loop())
 
-    async def __aexit__(self, *_: object) -> None:
-        await asyncio.to_thread(self._stack.close)
+    async def __aexit__(self, kind: object = None, *_: object) -> None:
+        await asyncio.to_thread(self.__exit__, kind)

@@ -143,7 +143,7 @@ def find_ignored_field(value: Any, data: Any) -> str | None:
 def count_changed_classes(value: Any, data: Any) -> tuple[int, int]:
     """Returns how many parts of ``value`` differ from their labels in name, and in module."""
     pairs = [
-        (stored.label, label_of(type(part)))
+        (stored.label, label_of(part.__class__))
         for _, part, stored in _aligned("", value, data)
         if isinstance(stored, Labelled) and stored.label is not None
     ]

@@ -202,7 +202,7 @@ class Signature:
     def encode_result(self, value: Any) -> bytes:
         """Returns a result as JSON. Raises :class:`Fatal` if it does not fit."""
         try:
-            result = checked(self._dump_result, value)
+            result: bytes = checked(self._dump_result, value)
         except MismatchError as error:
             raise Fatal(self._describe(error, "result")) from None
         if len(result) > MAX_PAYLOAD_BYTES:

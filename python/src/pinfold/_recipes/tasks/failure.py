@@ -94,11 +94,14 @@ def ending_of(error: BaseException) -> dict[str, object]:
 
 
 def log_failure(
-    logger: logging.Logger, error: BaseException, attempt: int, task: str, where: str
+    logger: logging.Logger, error: BaseException, attempt: int, is_last: bool, task: str, where: str
 ) -> None:
-    """Logs the exception of a handler. ``where`` ends the message."""
+    """Logs the exception of a handler. ``where`` ends the message.
+
+    On the last attempt, :class:`Retry` fails the task like any other exception.
+    """
     decisive = _decisive(error)
-    if isinstance(decisive, Retry):
+    if isinstance(decisive, Retry) and not is_last:
         logger.info("attempt %d of task %s asked for a retry %s", attempt, task, where)
     elif isinstance(decisive, Declined):
         logger.warning("task %s was declined %s: %s", task, where, decisive)

@@ -265,7 +265,10 @@ class Assignment(JsonPayload):
         # The worker itself interrupts the handler of a revoked task, which is not a failure.
         if self.reason is not None and isinstance(error, INTERRUPTIONS):
             error = GiveBack()
-        log_failure(logger, error, self.attempt, self.task, f"on worker {self._worker.id}")
+        worker = self._worker
+        details = worker._client._native.task_details(worker._recipe, self.task, self.token)
+        is_last = details is not None and self.attempt >= details[1]
+        log_failure(logger, error, self.attempt, is_last, self.task, f"on worker {worker.id}")
         return self._op("worker_settle", self.token, *ending_of(error).values())
 
     def __repr__(self) -> str:
