@@ -3,6 +3,14 @@
  * Pinfold uses the wire protocol of Apache ZooKeeper, so this client works with both Pinfold and
  * ZooKeeper servers.
  *
+ * Most programs need only these functions:
+ *
+ * - Sessions: pinfold_client_options_init, pinfold_client_connect, pinfold_client_free.
+ * - Znodes: pinfold_client_create, pinfold_client_get, pinfold_client_set, pinfold_client_delete.
+ * - Results: pinfold_reply_data, pinfold_reply_free, pinfold_last_message.
+ * - Locks: pinfold_lock_acquire, pinfold_client_holds, pinfold_hold_release.
+ * - Elections: pinfold_election_terms, pinfold_election_next_term, pinfold_client_holds.
+ *
  * Contents. To jump to a section, search for its number including the brackets.
  *
  *  [1] Status codes.
@@ -75,6 +83,13 @@
  * failure, and the caller must free it with pinfold_reply_free. Pointers obtained from a reply are
  * valid until the reply is freed.
  *
+ * Removal. A blocking call that removes a watch or ends a recipe returns after the last call of its
+ * callback, and after its user_data has been destroyed. It waits for that until timeout_ms elapses,
+ * or for 10 seconds if timeout_ms is negative, and then logs an error. The callback must therefore
+ * not wait for the caller, for example on a mutex. A call from a callback does not wait. In poll
+ * mode, the call only waits for a running callback, and a recipe's last event arrives in a later
+ * poll.
+ *
  * Timeouts. timeout_ms limits how long a blocking form waits, in milliseconds. A negative value
  * means no limit. After PINFOLD_ERR_TIMEOUT, a session request stays in flight and may still be
  * applied, while a recipe operation is cancelled and may have been partially applied. A call also
@@ -95,11 +110,15 @@
  * PINFOLD_ERR_IN_FLIGHT_FULL. Use pinfold_reply_outcome to find out whether a failed call may have
  * taken effect.
  *
- * Strings. All strings are NUL-terminated UTF-8.
+ * Strings and buffers. All strings are NUL-terminated UTF-8. Invalid UTF-8 in the reason or trace
+ * of a failure is replaced with U+FFFD. A buffer that exceeds the client's max_request_bytes is
+ * rejected without being read. A multi or a JSON document has no client, and accepts up to 2 GiB.
  *
- * Threads. Every function may be called from any thread. The library's threads block signals, so
- * signal handlers run on the application's threads. A process spawned from a callback inherits the
- * blocked signals. Unblock them with sigprocmask between fork and exec.
+ * Threads. Every function may be called from any thread, including in exit handlers and static
+ * destructors. Callbacks have the default stack size of a pthread, and at least 2 MiB. The
+ * library's threads block signals, so signal handlers run on the application's threads. A process
+ * spawned from a callback inherits the blocked signals. Unblock them with sigprocmask between fork
+ * and exec.
  */
 
 #ifndef PINFOLD_H
@@ -579,9 +598,8 @@ typedef void (*pinfold_reply_fn)(void *user_data, const pinfold_reply_t *reply);
  * The function normally runs on the thread that runs the callbacks. There are two exceptions:
  *
  * - If the call that received the `user_data` fails, the function can run inside that call.
- * - A successful blocking `pinfold_client_remove_watches` runs the function on the calling thread.
- *   If the watch's callback is still running, the function runs on the callback's thread instead,
- *   possibly after the call has returned.
+ * - A blocking `pinfold_client_remove_watches` runs the function on the calling thread, unless the
+ *   watch's callback is running.
  */
 typedef void (*pinfold_destroy_fn)(void *user_data);
 
@@ -2658,6 +2676,9 @@ const char *pinfold_json_encode(const pinfold_json_t *json, size_t *length);
  *
  * The callback runs on a dedicated thread and receives one record at a time. A forked child
  * process must call this function again to receive records.
+ *
+ * This function blocks until the previous callback has returned and its `user_data` has been
+ * destroyed, unless that callback calls it.
  */
 pinfold_status_t pinfold_log_listen(int32_t level,
                                     pinfold_log_fn callback,

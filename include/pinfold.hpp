@@ -30,8 +30,10 @@
 // has no time limit.
 //
 // Ownership. Handles are move-only, and each destructor releases its resource. Destroying a client
-// closes its session, destroying a hold releases its lock, and destroying a worker stops it. Only
-// the destructors of clients and servers wait for the release to finish.
+// closes its session, destroying a hold releases its lock, and destroying a worker stops it. The
+// destructor of a handle with a callback waits as the blocking forms in pinfold.h do, so the
+// callback can refer to anything that outlives the handle. A worker waits for its handler without a
+// limit. Any other handle, except a client or a server, releases its resource in the background.
 //
 // Contents: enumerations, errors and results, arguments, records, options, calls, recipes, the
 // client, the server and the log.
@@ -363,8 +365,9 @@ inline std::string text(const char* text) { return text == nullptr ? "" : text; 
 
 /// Returns the placeholder that Result::error() yields for a successful result.
 inline const Error& no_error() {
-    static const Error none(PINFOLD_OK, "no error");
-    return none;
+    // It is never destroyed, because the destructor of a global object may still need it.
+    static const Error* const none = new Error(PINFOLD_OK, "no error");
+    return *none;
 }
 
 /// Builds an Error from the most recent failure on the calling thread.
@@ -1030,7 +1033,17 @@ namespace detail {
 struct Source {
     const pinfold_reply_t* reply;
     pinfold_client_t* client;
+    /// Whether the call has registered a watcher or a listener.
+    bool has_callback = false;
 };
+
+template <class T>
+bool is_callback(T) { return false; }
+inline bool is_callback(const pinfold_watcher_t* watcher) { return watcher != nullptr; }
+inline bool is_callback(const pinfold_listener_t* listener) { return listener != nullptr; }
+
+template <class... Args>
+bool any_callback(Args... args) { return (is_callback(args) || ...); }
 
 inline std::optional<std::string> data_or_null(const pinfold_reply_t* reply) {
     std::size_t length = 0;
@@ -1331,7 +1344,7 @@ Result<T> wait(pinfold_client_t* client, std::int64_t limit, Call call, Args... 
         void operator()(pinfold_reply_t* reply) const noexcept { pinfold_reply_free(reply); }
     };
     const std::unique_ptr<pinfold_reply_t, Free> owner(reply);
-    return result<T, timeout_is_null>({reply, client});
+    return result<T, timeout_is_null>({reply, client, any_callback(args...)});
 }
 
 }  // namespace detail
@@ -1725,19 +1738,21 @@ struct Async {
         static void call(void* data, const pinfold_reply_t* reply) {
             auto* completion = static_cast<Completion*>(data);
             guarded([&] {
-                completion->function(result<T, timeout_is_null>({reply, completion->client}));
+                const Source source{reply, completion->client, completion->has_callback};
+                completion->function(result<T, timeout_is_null>(source));
             });
         }
         static void destroy(void* data) { delete static_cast<Completion*>(data); }
 
         pinfold_client_t* client;
+        bool has_callback;
         Function function;
     };
 
     template <class T, bool timeout_is_null, class Call, class CallAsync, class... Args>
     Answer<T> run(pinfold_client_t* client, Call, CallAsync call, Args... args) const {
         using ThisCompletion = Completion<T, timeout_is_null>;
-        auto* completion = new ThisCompletion{client, take_function()};
+        auto* completion = new ThisCompletion{client, any_callback(args...), take_function()};
         const auto status =
             call(client, args..., &ThisCompletion::call, completion, &ThisCompletion::destroy);
         if (status != PINFOLD_OK) return refuse<T>(last_error(status));
@@ -1791,12 +1806,12 @@ public:
 
 protected:
     template <class T, class... Args>
-    Answer<T> run(Args... args) const {
+    Answer<T> invoke(Args... args) const {
         return mode_.template run<T, false>(client_, args...);
     }
-    /// Like run(), but returns std::nullopt if the resource is not available within the wait time.
+    /// Like invoke(), but returns std::nullopt if the wait time elapses first.
     template <class T, class... Args>
-    Answer<std::optional<T>> try_run(Args... args) const {
+    Answer<std::optional<T>> try_invoke(Args... args) const {
         return mode_.template run<std::optional<T>, true>(client_, args...);
     }
 
@@ -1805,22 +1820,35 @@ protected:
     Mode mode_{};
 };
 
+/// Ends a recipe or watch with the blocking form of a C function, or with the asynchronous form if
+/// `limit` is 0.
+template <class Call, class CallAsync, class... Args>
+void finish(std::int64_t limit, Call call, CallAsync call_async, Args... args) noexcept {
+    if (limit == 0) call_async(args..., nullptr, nullptr, nullptr);
+    else call(args..., limit, nullptr);
+}
+
 /// A move-only owner of a recipe or watch handle. The destructor ends the recipe or watch if it is
-/// still active.
+/// still active. If the handle has a callback, the destructor waits until that has been destroyed.
 template <template <class> class Calls, class Fields, class Mode>
 class [[nodiscard]] Owned : public Calls<Mode>, public Fields {
 public:
     /// Creates an object that owns no handle.
     Owned() = default;
-    Owned(pinfold_client_t* client, std::uint64_t recipe, Fields fields)
-        : Calls<Mode>(client, recipe, Mode{}), Fields(std::move(fields)) {}
+    Owned(Source source, std::uint64_t recipe, Fields fields)
+        : Calls<Mode>(source.client, recipe, Mode{}), Fields(std::move(fields)),
+          has_callback_(source.has_callback) {}
     Owned(Owned&& other) noexcept
-        : Calls<Mode>(std::move(other)), Fields(std::move(other)) { other.client_ = nullptr; }
+        : Calls<Mode>(std::move(other)), Fields(std::move(other)),
+          has_callback_(other.has_callback_) {
+        other.client_ = nullptr;
+    }
     Owned& operator=(Owned&& other) noexcept {
         if (this == &other) return *this;
         end();
         Calls<Mode>::operator=(std::move(other));
         Fields::operator=(std::move(other));
+        has_callback_ = other.has_callback_;
         other.client_ = nullptr;
         return *this;
     }
@@ -1834,8 +1862,10 @@ public:
 
 private:
     void end() noexcept {
-        if (this->client_ != nullptr) Calls<Mode>::end(this->client_, this->target_);
+        if (this->client_ != nullptr) Calls<Mode>::end(this->client_, this->target_, has_callback_);
     }
+
+    bool has_callback_ = false;
 };
 
 inline void read(Source, Nothing&) {}
@@ -1846,8 +1876,7 @@ void read(Source source, Owned<Calls, Fields, Mode>& value) {
     read(source, fields);
     const std::uint64_t recipe = pinfold_reply_recipe(source.reply);
     // A watch has no recipe handle and is identified by its ticket.
-    value = {source.client, recipe != 0 ? recipe : pinfold_reply_ticket(source.reply),
-             std::move(fields)};
+    value = {source, recipe != 0 ? recipe : pinfold_reply_ticket(source.reply), std::move(fields)};
 }
 
 template <template <class> class Calls, class Fields, class Mode>
@@ -1880,21 +1909,23 @@ public:
     /// Errors: PINFOLD_ERR_CLAIM_LOST, PINFOLD_ERR_INVALID_HANDLE.
     Answer<std::vector<MultiResult>> write(const Multi& ops) const {
         if (ops.refused()) return Mode::template refuse<std::vector<MultiResult>>(*ops.refused());
-        return this->template run<std::vector<MultiResult>>(pinfold_hold_write,
-                                                            pinfold_hold_write_async, this->target_,
-                                                            ops.native_handle());
+        return this->template invoke<std::vector<MultiResult>>(pinfold_hold_write,
+                                                               pinfold_hold_write_async,
+                                                               this->target_, ops.native_handle());
     }
     /// Releases a lock or lease. Once the call completes, the next waiting client can acquire it.
     /// Releasing it again does nothing.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> release() const {
-        return this->template run<void>(pinfold_hold_release, pinfold_hold_release_async,
-                                        this->target_);
+        return this->template invoke<void>(pinfold_hold_release, pinfold_hold_release_async,
+                                           this->target_);
     }
 
 protected:
-    static void end(pinfold_client_t* client, std::uint64_t handle) noexcept {
-        pinfold_hold_release_async(client, handle, nullptr, nullptr, nullptr);
+    static void end(pinfold_client_t* client, std::uint64_t handle, bool waits) noexcept {
+        const std::int64_t limit = waits ? PINFOLD_FOREVER : 0;
+        finish(limit, pinfold_hold_release, pinfold_hold_release_async,
+               client, handle);
     }
 };
 
@@ -1917,20 +1948,22 @@ public:
     /// Errors: PINFOLD_ERR_CLAIM_LOST, PINFOLD_ERR_INVALID_HANDLE.
     Answer<std::vector<MultiResult>> write(const Multi& ops) const {
         if (ops.refused()) return Mode::template refuse<std::vector<MultiResult>>(*ops.refused());
-        return this->template run<std::vector<MultiResult>>(pinfold_hold_write,
-                                                            pinfold_hold_write_async, this->target_,
-                                                            ops.native_handle());
+        return this->template invoke<std::vector<MultiResult>>(pinfold_hold_write,
+                                                               pinfold_hold_write_async,
+                                                               this->target_, ops.native_handle());
     }
     /// Resigns leadership so that the next candidate can become the leader.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> resign() const {
-        return this->template run<void>(pinfold_election_resign, pinfold_election_resign_async,
-                                        this->target_);
+        return this->template invoke<void>(pinfold_election_resign, pinfold_election_resign_async,
+                                           this->target_);
     }
 
 protected:
-    static void end(pinfold_client_t* client, std::uint64_t handle) noexcept {
-        pinfold_election_resign_async(client, handle, nullptr, nullptr, nullptr);
+    static void end(pinfold_client_t* client, std::uint64_t handle, bool waits) noexcept {
+        const std::int64_t limit = waits ? PINFOLD_FOREVER : 0;
+        finish(limit, pinfold_election_resign, pinfold_election_resign_async,
+               client, handle);
     }
 };
 
@@ -1955,20 +1988,22 @@ public:
     /// Errors: PINFOLD_ERR_INVALID_HANDLE, PINFOLD_ERR_INVALID_ARGUMENT, PINFOLD_ERR_CLOSED,
     /// PINFOLD_ERR_CANCELLED.
     Answer<BasicLeadership<Waiting>> next_term(Listener listener = {}) const {
-        return this->template run<BasicLeadership<Waiting>>(pinfold_election_next_term,
-                                                            pinfold_election_next_term_async,
-                                                            this->target_, listener.give());
+        return this->template invoke<BasicLeadership<Waiting>>(pinfold_election_next_term,
+                                                               pinfold_election_next_term_async,
+                                                               this->target_, listener.give());
     }
     /// Resigns the current term and withdraws from the election.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> end_terms() const {
-        return this->template run<void>(pinfold_election_end_terms,
-                                        pinfold_election_end_terms_async, this->target_);
+        return this->template invoke<void>(pinfold_election_end_terms,
+                                           pinfold_election_end_terms_async, this->target_);
     }
 
 protected:
-    static void end(pinfold_client_t* client, std::uint64_t handle) noexcept {
-        pinfold_election_end_terms_async(client, handle, nullptr, nullptr, nullptr);
+    static void end(pinfold_client_t* client, std::uint64_t handle, bool waits) noexcept {
+        const std::int64_t limit = waits ? PINFOLD_FOREVER : 0;
+        finish(limit, pinfold_election_end_terms, pinfold_election_end_terms_async,
+               client, handle);
     }
 };
 
@@ -1988,13 +2023,15 @@ public:
     /// Stops observing the election.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> ignore() const {
-        return this->template run<void>(pinfold_election_ignore, pinfold_election_ignore_async,
-                                        this->target_);
+        return this->template invoke<void>(pinfold_election_ignore, pinfold_election_ignore_async,
+                                           this->target_);
     }
 
 protected:
-    static void end(pinfold_client_t* client, std::uint64_t handle) noexcept {
-        pinfold_election_ignore_async(client, handle, nullptr, nullptr, nullptr);
+    static void end(pinfold_client_t* client, std::uint64_t handle, bool waits) noexcept {
+        const std::int64_t limit = waits ? PINFOLD_FOREVER : 0;
+        finish(limit, pinfold_election_ignore, pinfold_election_ignore_async,
+               client, handle);
     }
 };
 
@@ -2015,13 +2052,15 @@ public:
     /// ends counts as having left.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> leave() const {
-        return this->template run<void>(pinfold_double_barrier_leave,
-                                        pinfold_double_barrier_leave_async, this->target_);
+        return this->template invoke<void>(pinfold_double_barrier_leave,
+                                           pinfold_double_barrier_leave_async, this->target_);
     }
 
 protected:
-    static void end(pinfold_client_t* client, std::uint64_t handle) noexcept {
-        pinfold_double_barrier_leave_async(client, handle, nullptr, nullptr, nullptr);
+    static void end(pinfold_client_t* client, std::uint64_t handle, bool waits) noexcept {
+        const std::int64_t limit = waits ? PINFOLD_FOREVER : 0;
+        finish(limit, pinfold_double_barrier_leave, pinfold_double_barrier_leave_async,
+               client, handle);
     }
 };
 
@@ -2042,19 +2081,21 @@ public:
     /// - `data`: The new data, which other clients can read.
     /// Errors: PINFOLD_ERR_CLAIM_LOST, PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> update(const Bytes& data) const {
-        return this->template run<void>(pinfold_group_update, pinfold_group_update_async,
-                                        this->target_, data.data(), data.size());
+        return this->template invoke<void>(pinfold_group_update, pinfold_group_update_async,
+                                           this->target_, data.data(), data.size());
     }
     /// Leaves the group. Once the call completes, other clients do not see this client as a member.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> leave() const {
-        return this->template run<void>(pinfold_group_leave, pinfold_group_leave_async,
-                                        this->target_);
+        return this->template invoke<void>(pinfold_group_leave, pinfold_group_leave_async,
+                                           this->target_);
     }
 
 protected:
-    static void end(pinfold_client_t* client, std::uint64_t handle) noexcept {
-        pinfold_group_leave_async(client, handle, nullptr, nullptr, nullptr);
+    static void end(pinfold_client_t* client, std::uint64_t handle, bool waits) noexcept {
+        const std::int64_t limit = waits ? PINFOLD_FOREVER : 0;
+        finish(limit, pinfold_group_leave, pinfold_group_leave_async,
+               client, handle);
     }
 };
 
@@ -2074,13 +2115,15 @@ public:
     /// Stops watching the group.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> ignore() const {
-        return this->template run<void>(pinfold_group_ignore, pinfold_group_ignore_async,
-                                        this->target_);
+        return this->template invoke<void>(pinfold_group_ignore, pinfold_group_ignore_async,
+                                           this->target_);
     }
 
 protected:
-    static void end(pinfold_client_t* client, std::uint64_t handle) noexcept {
-        pinfold_group_ignore_async(client, handle, nullptr, nullptr, nullptr);
+    static void end(pinfold_client_t* client, std::uint64_t handle, bool waits) noexcept {
+        const std::int64_t limit = waits ? PINFOLD_FOREVER : 0;
+        finish(limit, pinfold_group_ignore, pinfold_group_ignore_async,
+               client, handle);
     }
 };
 
@@ -2101,40 +2144,43 @@ public:
     /// event. After the last change, the event is `ended`.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE, PINFOLD_ERR_CANCELLED.
     Answer<RecipeEvent> next() const {
-        return this->template run<RecipeEvent>(pinfold_cache_next, pinfold_cache_next_async,
-                                               this->target_, std::int64_t{PINFOLD_FOREVER});
+        return this->template invoke<RecipeEvent>(pinfold_cache_next, pinfold_cache_next_async,
+                                                  this->target_, std::int64_t{PINFOLD_FOREVER});
     }
     /// Like next(), but returns std::nullopt if `wait` elapses first.
     Answer<std::optional<RecipeEvent>> try_next(milliseconds wait = {}) const {
-        return this->template try_run<RecipeEvent>(pinfold_cache_next, pinfold_cache_next_async,
-                                                   this->target_, wait.count());
+        return this->template try_invoke<RecipeEvent>(pinfold_cache_next, pinfold_cache_next_async,
+                                                      this->target_, wait.count());
     }
     /// Returns the cached data and stat of a znode, or null if the znode is not in the cache. Does
     /// not contact a server.
     /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE.
     Answer<std::optional<Data>> get(const Text& path) const {
-        return this->template run<std::optional<Data>>(pinfold_cache_get, pinfold_cache_get_async,
-                                                       this->target_, path.c_str());
+        return this->template invoke<std::optional<Data>>(pinfold_cache_get,
+                                                          pinfold_cache_get_async, this->target_,
+                                                          path.c_str());
     }
     /// Returns the sorted names of a znode's cached children. Does not contact a server.
     /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE.
     Answer<std::vector<std::string>> children(const Text& path) const {
-        return this->template run<std::vector<std::string>>(pinfold_cache_children,
-                                                            pinfold_cache_children_async,
-                                                            this->target_, path.c_str());
+        return this->template invoke<std::vector<std::string>>(pinfold_cache_children,
+                                                               pinfold_cache_children_async,
+                                                               this->target_, path.c_str());
     }
     /// Stops the cache.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> stop() const {
-        return this->template run<void>(pinfold_cache_stop, pinfold_cache_stop_async,
-                                        this->target_);
+        return this->template invoke<void>(pinfold_cache_stop, pinfold_cache_stop_async,
+                                           this->target_);
     }
 
 protected:
-    static void end(pinfold_client_t* client, std::uint64_t handle) noexcept {
-        pinfold_cache_stop_async(client, handle, nullptr, nullptr, nullptr);
+    static void end(pinfold_client_t* client, std::uint64_t handle, bool waits) noexcept {
+        const std::int64_t limit = waits ? PINFOLD_FOREVER : 0;
+        finish(limit, pinfold_cache_stop, pinfold_cache_stop_async,
+               client, handle);
     }
 };
 
@@ -2154,36 +2200,38 @@ public:
     /// Waits until the znode exists, and returns its path and `czxid`.
     /// Errors: PINFOLD_ERR_CLAIM_LOST, PINFOLD_ERR_INVALID_HANDLE.
     Answer<KeptNode> kept() const {
-        return this->template run<KeptNode>(pinfold_persistent_node_kept,
-                                            pinfold_persistent_node_kept_async, this->target_);
+        return this->template invoke<KeptNode>(pinfold_persistent_node_kept,
+                                               pinfold_persistent_node_kept_async, this->target_);
     }
     /// Returns the path and `czxid` of the znode, or null if the znode is not known to exist. Does
     /// not contact a server.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE.
     Answer<std::optional<KeptNode>> now() const {
-        return this->template run<std::optional<KeptNode>>(pinfold_persistent_node_now,
-                                                           pinfold_persistent_node_now_async,
-                                                           this->target_);
+        return this->template invoke<std::optional<KeptNode>>(pinfold_persistent_node_now,
+                                                              pinfold_persistent_node_now_async,
+                                                              this->target_);
     }
     /// Waits until the znode exists, then sets its data. The recipe also uses the new data whenever
     /// it recreates the znode.
     /// - `data`: The new data, up to 1,000,000 bytes.
     /// Errors: PINFOLD_ERR_CLAIM_LOST, PINFOLD_ERR_INVALID_HANDLE, PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<void> set(const Bytes& data) const {
-        return this->template run<void>(pinfold_persistent_node_set,
-                                        pinfold_persistent_node_set_async, this->target_,
-                                        data.data(), data.size());
+        return this->template invoke<void>(pinfold_persistent_node_set,
+                                           pinfold_persistent_node_set_async, this->target_,
+                                           data.data(), data.size());
     }
     /// Stops maintaining the znode. An ephemeral znode is deleted before the call completes.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> close() const {
-        return this->template run<void>(pinfold_persistent_node_close,
-                                        pinfold_persistent_node_close_async, this->target_);
+        return this->template invoke<void>(pinfold_persistent_node_close,
+                                           pinfold_persistent_node_close_async, this->target_);
     }
 
 protected:
-    static void end(pinfold_client_t* client, std::uint64_t handle) noexcept {
-        pinfold_persistent_node_close_async(client, handle, nullptr, nullptr, nullptr);
+    static void end(pinfold_client_t* client, std::uint64_t handle, bool waits) noexcept {
+        const std::int64_t limit = waits ? PINFOLD_FOREVER : 0;
+        finish(limit, pinfold_persistent_node_close, pinfold_persistent_node_close_async,
+               client, handle);
     }
 };
 
@@ -2203,18 +2251,18 @@ public:
     /// Returns the items that this member currently owns. Does not contact a server.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE.
     Answer<std::vector<Partition>> held() const {
-        return this->template run<std::vector<Partition>>(pinfold_partitioner_held,
-                                                          pinfold_partitioner_held_async,
-                                                          this->target_);
+        return this->template invoke<std::vector<Partition>>(pinfold_partitioner_held,
+                                                             pinfold_partitioner_held_async,
+                                                             this->target_);
     }
     /// Releases an item. Once the call completes, another member can acquire the item. If the item
     /// is still part of this member's share, this member acquires it again.
     /// - `item`: The name of the item.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> release(const Text& item) const {
-        return this->template run<void>(pinfold_partitioner_release,
-                                        pinfold_partitioner_release_async, this->target_,
-                                        item.c_str());
+        return this->template invoke<void>(pinfold_partitioner_release,
+                                           pinfold_partitioner_release_async, this->target_,
+                                           item.c_str());
     }
     /// Applies a list of operations atomically, but only if this member still owns the item. The
     /// ownership check is part of the same multi.
@@ -2223,22 +2271,24 @@ public:
     /// Errors: PINFOLD_ERR_CLAIM_LOST, PINFOLD_ERR_INVALID_HANDLE.
     Answer<std::vector<MultiResult>> write(const Text& item, const Multi& ops) const {
         if (ops.refused()) return Mode::template refuse<std::vector<MultiResult>>(*ops.refused());
-        return this->template run<std::vector<MultiResult>>(pinfold_partitioner_write,
-                                                            pinfold_partitioner_write_async,
-                                                            this->target_, item.c_str(),
-                                                            ops.native_handle());
+        return this->template invoke<std::vector<MultiResult>>(pinfold_partitioner_write,
+                                                               pinfold_partitioner_write_async,
+                                                               this->target_, item.c_str(),
+                                                               ops.native_handle());
     }
     /// Releases all items and leaves the group. Finish all work on the items before making this
     /// call.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> close() const {
-        return this->template run<void>(pinfold_partitioner_close, pinfold_partitioner_close_async,
-                                        this->target_);
+        return this->template invoke<void>(pinfold_partitioner_close,
+                                           pinfold_partitioner_close_async, this->target_);
     }
 
 protected:
-    static void end(pinfold_client_t* client, std::uint64_t handle) noexcept {
-        pinfold_partitioner_close_async(client, handle, nullptr, nullptr, nullptr);
+    static void end(pinfold_client_t* client, std::uint64_t handle, bool waits) noexcept {
+        const std::int64_t limit = waits ? PINFOLD_FOREVER : 0;
+        finish(limit, pinfold_partitioner_close, pinfold_partitioner_close_async,
+               client, handle);
     }
 };
 
@@ -2262,9 +2312,9 @@ public:
     /// Errors: PINFOLD_ERR_CLAIM_LOST, PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> complete(const Multi& ops = {}) const {
         if (ops.refused()) return Mode::template refuse<void>(*ops.refused());
-        return this->template run<void>(pinfold_locking_queue_complete,
-                                        pinfold_locking_queue_complete_async, this->target_,
-                                        ops.native_handle());
+        return this->template invoke<void>(pinfold_locking_queue_complete,
+                                           pinfold_locking_queue_complete_async, this->target_,
+                                           ops.native_handle());
     }
     /// Applies a list of operations atomically, but only if this client still holds the lock, lease
     /// or leadership. The ownership check is part of the same multi.
@@ -2272,21 +2322,23 @@ public:
     /// Errors: PINFOLD_ERR_CLAIM_LOST, PINFOLD_ERR_INVALID_HANDLE.
     Answer<std::vector<MultiResult>> write(const Multi& ops) const {
         if (ops.refused()) return Mode::template refuse<std::vector<MultiResult>>(*ops.refused());
-        return this->template run<std::vector<MultiResult>>(pinfold_hold_write,
-                                                            pinfold_hold_write_async, this->target_,
-                                                            ops.native_handle());
+        return this->template invoke<std::vector<MultiResult>>(pinfold_hold_write,
+                                                               pinfold_hold_write_async,
+                                                               this->target_, ops.native_handle());
     }
     /// Releases a lock or lease. Once the call completes, the next waiting client can acquire it.
     /// Releasing it again does nothing.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> release() const {
-        return this->template run<void>(pinfold_hold_release, pinfold_hold_release_async,
-                                        this->target_);
+        return this->template invoke<void>(pinfold_hold_release, pinfold_hold_release_async,
+                                           this->target_);
     }
 
 protected:
-    static void end(pinfold_client_t* client, std::uint64_t handle) noexcept {
-        pinfold_hold_release_async(client, handle, nullptr, nullptr, nullptr);
+    static void end(pinfold_client_t* client, std::uint64_t handle, bool waits) noexcept {
+        const std::int64_t limit = waits ? PINFOLD_FOREVER : 0;
+        finish(limit, pinfold_hold_release, pinfold_hold_release_async,
+               client, handle);
     }
 };
 
@@ -2308,8 +2360,8 @@ public:
     /// - `result`: The result of the task, up to 1,000,000 bytes.
     /// Errors: PINFOLD_ERR_CLAIM_LOST, PINFOLD_ERR_INVALID_HANDLE, PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<void> complete(const Bytes& result) const {
-        return this->template run<void>(pinfold_claim_complete, pinfold_claim_complete_async,
-                                        this->target_, result.data(), result.size());
+        return this->template invoke<void>(pinfold_claim_complete, pinfold_claim_complete_async,
+                                           this->target_, result.data(), result.size());
     }
     /// Reports that a claimed task failed. The task is retried until it runs out of attempts, and
     /// then becomes a dead letter that records the reason.
@@ -2320,33 +2372,33 @@ public:
     ///   up to 8 KiB of the trace.
     /// Errors: PINFOLD_ERR_CLAIM_LOST, PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> fail(const Text& reason, bool retryable = true, const Text& trace = {}) const {
-        return this->template run<void>(pinfold_claim_fail_trace, pinfold_claim_fail_trace_async,
-                                        this->target_, reason.c_str(), std::int32_t{retryable},
-                                        trace.c_str());
+        return this->template invoke<void>(pinfold_claim_fail_trace, pinfold_claim_fail_trace_async,
+                                           this->target_, reason.c_str(), std::int32_t{retryable},
+                                           trace.c_str());
     }
     /// Reports progress on a claimed task. Frequent reports are coalesced, and only the newest one
     /// is written.
     /// - `data`: Application-defined progress data, up to 16 KiB.
     /// Errors: PINFOLD_ERR_CLAIM_LOST, PINFOLD_ERR_INVALID_HANDLE, PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<void> progress(const Bytes& data) const {
-        return this->template run<void>(pinfold_claim_progress, pinfold_claim_progress_async,
-                                        this->target_, data.data(), data.size());
+        return this->template invoke<void>(pinfold_claim_progress, pinfold_claim_progress_async,
+                                           this->target_, data.data(), data.size());
     }
     /// Returns a claimed task to the queue without counting the attempt.
     /// Errors: PINFOLD_ERR_CLAIM_LOST, PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> release() const {
-        return this->template run<void>(pinfold_claim_release, pinfold_claim_release_async,
-                                        this->target_);
+        return this->template invoke<void>(pinfold_claim_release, pinfold_claim_release_async,
+                                           this->target_);
     }
 
 protected:
-    static void end(pinfold_client_t* client, std::uint64_t handle) noexcept {
-        if (std::uncaught_exceptions() > 0) {
-            pinfold_claim_fail_async(client, handle, "an exception destroyed the claim", 1, nullptr,
-                                     nullptr, nullptr);
-            return;
-        }
-        pinfold_claim_release_async(client, handle, nullptr, nullptr, nullptr);
+    static void end(pinfold_client_t* client, std::uint64_t handle, bool waits) noexcept {
+        const std::int64_t limit = waits ? PINFOLD_FOREVER : 0;
+        if (std::uncaught_exceptions() > 0)
+            return finish(limit, pinfold_claim_fail, pinfold_claim_fail_async, client, handle,
+                          "an exception destroyed the claim", 1);
+        finish(limit, pinfold_claim_release, pinfold_claim_release_async,
+               client, handle);
     }
 };
 
@@ -2370,20 +2422,22 @@ public:
     ///   first call, a lower limit is ignored.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<void> limit_events(std::int64_t max_events) const {
-        return this->template run<void>(pinfold_task_queue_limit_events,
-                                        pinfold_task_queue_limit_events_async, this->target_,
-                                        max_events);
+        return this->template invoke<void>(pinfold_task_queue_limit_events,
+                                           pinfold_task_queue_limit_events_async, this->target_,
+                                           max_events);
     }
     /// Stops watching the results of a queue or the progress of a task.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> ignore() const {
-        return this->template run<void>(pinfold_task_queue_ignore, pinfold_task_queue_ignore_async,
-                                        this->target_);
+        return this->template invoke<void>(pinfold_task_queue_ignore,
+                                           pinfold_task_queue_ignore_async, this->target_);
     }
 
 protected:
-    static void end(pinfold_client_t* client, std::uint64_t handle) noexcept {
-        pinfold_task_queue_ignore_async(client, handle, nullptr, nullptr, nullptr);
+    static void end(pinfold_client_t* client, std::uint64_t handle, bool waits) noexcept {
+        const std::int64_t limit = waits ? PINFOLD_FOREVER : 0;
+        finish(limit, pinfold_task_queue_ignore, pinfold_task_queue_ignore_async,
+               client, handle);
     }
 };
 
@@ -2408,27 +2462,30 @@ public:
     ///   one of those workers changes or a new worker becomes available.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE, PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<void> assign(const Text& task, const Text& worker = {}) const {
-        return this->template run<void>(pinfold_master_assign, pinfold_master_assign_async,
-                                        this->target_, task.c_str(), worker.c_str());
+        return this->template invoke<void>(pinfold_master_assign, pinfold_master_assign_async,
+                                           this->target_, task.c_str(), worker.c_str());
     }
     /// Stops the master, which resigns if it is the leader. Succeeds if the master has already
     /// stopped.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> stop() const {
-        return this->template run<void>(pinfold_master_stop, pinfold_master_stop_async,
-                                        this->target_);
+        return this->template invoke<void>(pinfold_master_stop, pinfold_master_stop_async,
+                                           this->target_);
     }
 
 protected:
-    static void end(pinfold_client_t* client, std::uint64_t handle) noexcept {
-        pinfold_master_stop_async(client, handle, nullptr, nullptr, nullptr);
+    static void end(pinfold_client_t* client, std::uint64_t handle, bool waits) noexcept {
+        const std::int64_t limit = waits ? PINFOLD_FOREVER : 0;
+        finish(limit, pinfold_master_stop, pinfold_master_stop_async,
+               client, handle);
     }
 };
 
 template <class Mode>
 using BasicMaster = Owned<MasterCalls, Nothing, Mode>;
 
-/// A worker that receives tasks from a master.
+/// A worker that receives tasks from a master. Destroying it returns its unfinished tasks to the
+/// queue, and waits for the running handler.
 template <class Mode>
 class WorkerCalls : public Caller<WorkerCalls, Mode, std::uint64_t> {
 public:
@@ -2447,9 +2504,9 @@ public:
     ///   the task. 0 selects the worker's current assignment.
     /// Errors: PINFOLD_ERR_CLAIM_LOST, PINFOLD_ERR_INVALID_HANDLE, PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<void> complete(const Text& task, const Bytes& result, std::int64_t token = 0) const {
-        return this->template run<void>(pinfold_worker_complete, pinfold_worker_complete_async,
-                                        this->target_, task.c_str(), result.data(), result.size(),
-                                        token);
+        return this->template invoke<void>(pinfold_worker_complete, pinfold_worker_complete_async,
+                                           this->target_, task.c_str(),
+                                           result.data(), result.size(), token);
     }
     /// Reports that an assigned task failed. The task is retried until it runs out of attempts. The
     /// worker's handle also emits a `task_failed` event.
@@ -2464,9 +2521,10 @@ public:
     /// Errors: PINFOLD_ERR_CLAIM_LOST, PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> fail(const Text& task, const Text& reason, std::int64_t token = 0,
                       bool retryable = true, const Text& trace = {}) const {
-        return this->template run<void>(pinfold_worker_fail_trace, pinfold_worker_fail_trace_async,
-                                        this->target_, task.c_str(), reason.c_str(), token,
-                                        std::int32_t{retryable}, trace.c_str());
+        return this->template invoke<void>(pinfold_worker_fail_trace,
+                                           pinfold_worker_fail_trace_async, this->target_,
+                                           task.c_str(), reason.c_str(), token,
+                                           std::int32_t{retryable}, trace.c_str());
     }
     /// Reports that an assigned task failed, and sets the delay before its next attempt. The
     /// attempt counts, so the task becomes a dead letter if it was the last one. The worker's
@@ -2482,9 +2540,9 @@ public:
     /// Errors: PINFOLD_ERR_CLAIM_LOST, PINFOLD_ERR_INVALID_HANDLE, PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<void> retry(const Text& task, milliseconds delay, const Text& reason,
                        const Text& trace = {}, std::int64_t token = 0) const {
-        return this->template run<void>(pinfold_worker_retry, pinfold_worker_retry_async,
-                                        this->target_, task.c_str(), delay.count(), reason.c_str(),
-                                        trace.c_str(), token);
+        return this->template invoke<void>(pinfold_worker_retry, pinfold_worker_retry_async,
+                                           this->target_, task.c_str(), delay.count(),
+                                           reason.c_str(), trace.c_str(), token);
     }
     /// Returns an assigned task to the queue for other workers, without counting the attempt.
     /// - `task`: The ID of the task.
@@ -2492,8 +2550,8 @@ public:
     ///   the task. 0 selects the worker's current assignment.
     /// Errors: PINFOLD_ERR_CLAIM_LOST, PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> release(const Text& task, std::int64_t token = 0) const {
-        return this->template run<void>(pinfold_worker_release, pinfold_worker_release_async,
-                                        this->target_, task.c_str(), token);
+        return this->template invoke<void>(pinfold_worker_release, pinfold_worker_release_async,
+                                           this->target_, task.c_str(), token);
     }
     /// Reports progress on an assigned task. The report also counts as a heartbeat. Frequent
     /// reports are coalesced, and only the newest one is written.
@@ -2503,31 +2561,31 @@ public:
     ///   the task. 0 selects the worker's current assignment.
     /// Errors: PINFOLD_ERR_CLAIM_LOST, PINFOLD_ERR_INVALID_HANDLE, PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<void> progress(const Text& task, const Bytes& data, std::int64_t token = 0) const {
-        return this->template run<void>(pinfold_worker_progress, pinfold_worker_progress_async,
-                                        this->target_, task.c_str(), data.data(), data.size(),
-                                        token);
+        return this->template invoke<void>(pinfold_worker_progress, pinfold_worker_progress_async,
+                                           this->target_, task.c_str(), data.data(), data.size(),
+                                           token);
     }
     /// Stops accepting new tasks until the worker is resumed. The worker continues its current
     /// tasks. The pause is visible to the master once the call completes, but a task that was being
     /// assigned at that moment may still arrive.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> pause() const {
-        return this->template run<void>(pinfold_worker_pause, pinfold_worker_pause_async,
-                                        this->target_);
+        return this->template invoke<void>(pinfold_worker_pause, pinfold_worker_pause_async,
+                                           this->target_);
     }
     /// Resumes accepting new tasks.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> resume() const {
-        return this->template run<void>(pinfold_worker_resume, pinfold_worker_resume_async,
-                                        this->target_);
+        return this->template invoke<void>(pinfold_worker_resume, pinfold_worker_resume_async,
+                                           this->target_);
     }
     /// Stops accepting new tasks, and waits until the current tasks have finished and the worker
     /// has unregistered. Do not wait for this call in a task handler, because the handler would
     /// wait for itself.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> drain() const {
-        return this->template run<void>(pinfold_worker_drain, pinfold_worker_drain_async,
-                                        this->target_);
+        return this->template invoke<void>(pinfold_worker_drain, pinfold_worker_drain_async,
+                                           this->target_);
     }
     /// Stops the worker and returns its unfinished tasks to the queue without counting their
     /// attempts. Succeeds if the worker has already stopped.
@@ -2535,13 +2593,16 @@ public:
     ///   milliseconds. The worker accepts no new tasks during this time.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE.
     Answer<void> stop(milliseconds grace = {}) const {
-        return this->template run<void>(pinfold_worker_stop_grace, pinfold_worker_stop_grace_async,
-                                        this->target_, grace.count());
+        return this->template invoke<void>(pinfold_worker_stop_grace,
+                                           pinfold_worker_stop_grace_async, this->target_,
+                                           grace.count());
     }
 
 protected:
-    static void end(pinfold_client_t* client, std::uint64_t handle) noexcept {
-        pinfold_worker_stop_async(client, handle, nullptr, nullptr, nullptr);
+    static void end(pinfold_client_t* client, std::uint64_t handle, bool waits) noexcept {
+        const std::int64_t limit = waits ? std::numeric_limits<std::int64_t>::max() : 0;
+        finish(limit, pinfold_worker_stop, pinfold_worker_stop_async,
+               client, handle);
     }
 };
 
@@ -2561,13 +2622,15 @@ public:
     /// Removes a watch. The watch delivers no events after this call completes.
     /// Errors: PINFOLD_ERR_NO_WATCHER.
     Answer<void> remove() const {
-        return this->template run<void>(pinfold_client_remove_watches,
-                                        pinfold_client_remove_watches_async, this->target_);
+        return this->template invoke<void>(pinfold_client_remove_watches,
+                                           pinfold_client_remove_watches_async, this->target_);
     }
 
 protected:
-    static void end(pinfold_client_t* client, std::uint64_t handle) noexcept {
-        pinfold_client_remove_watches_async(client, handle, nullptr, nullptr, nullptr);
+    static void end(pinfold_client_t* client, std::uint64_t handle, bool waits) noexcept {
+        const std::int64_t limit = waits ? PINFOLD_FOREVER : 0;
+        finish(limit, pinfold_client_remove_watches, pinfold_client_remove_watches_async,
+               client, handle);
     }
 };
 
@@ -2600,12 +2663,12 @@ public:
                                               ElectionLayout layout = ElectionLayout::pinfold,
                                               std::int32_t priority = -1,
                                               Listener listener = {}) const {
-        return this->template run<BasicLeadership<Waiting>>(pinfold_election_campaign,
-                                                            pinfold_election_campaign_async,
-                                                            this->target_.c_str(),
-                                                            data.data(), data.size(),
-                                                            static_cast<std::int32_t>(layout),
-                                                            priority, listener.give());
+        return this->template invoke<BasicLeadership<Waiting>>(pinfold_election_campaign,
+                                                               pinfold_election_campaign_async,
+                                                               this->target_.c_str(),
+                                                               data.data(), data.size(),
+                                                               static_cast<std::int32_t>(layout),
+                                                               priority, listener.give());
     }
     /// Returns a handle for campaigning repeatedly with `election_next_term`. The handle survives
     /// session expiry, and each term starts with a new candidacy.
@@ -2620,30 +2683,30 @@ public:
     Answer<BasicTerms<Waiting>> terms(const Bytes& data = {},
                                       ElectionLayout layout = ElectionLayout::pinfold,
                                       std::int32_t priority = -1, Listener listener = {}) const {
-        return this->template run<BasicTerms<Waiting>>(pinfold_election_terms,
-                                                       pinfold_election_terms_async,
-                                                       this->target_.c_str(),
-                                                       data.data(), data.size(),
-                                                       static_cast<std::int32_t>(layout), priority,
-                                                       listener.give());
+        return this->template invoke<BasicTerms<Waiting>>(pinfold_election_terms,
+                                                          pinfold_election_terms_async,
+                                                          this->target_.c_str(),
+                                                          data.data(), data.size(),
+                                                          static_cast<std::int32_t>(layout),
+                                                          priority, listener.give());
     }
     /// Returns the current leader, or null if there is no leader.
     /// - `layout`: The naming scheme for the candidates' znodes. Use another library's layout to
     ///   share the election with clients of that library.
     Answer<std::optional<Leader>> leader(ElectionLayout layout = ElectionLayout::pinfold) const {
-        return this->template run<std::optional<Leader>>(pinfold_election_leader,
-                                                         pinfold_election_leader_async,
-                                                         this->target_.c_str(),
-                                                         static_cast<std::int32_t>(layout));
+        return this->template invoke<std::optional<Leader>>(pinfold_election_leader,
+                                                            pinfold_election_leader_async,
+                                                            this->target_.c_str(),
+                                                            static_cast<std::int32_t>(layout));
     }
     /// Returns the leader, followed by the waiting candidates in order.
     /// - `layout`: The naming scheme for the candidates' znodes. Use another library's layout to
     ///   share the election with clients of that library.
     Answer<std::vector<Participant>> candidates(ElectionLayout layout = ElectionLayout::pinfold) const {
-        return this->template run<std::vector<Participant>>(pinfold_election_candidates,
-                                                            pinfold_election_candidates_async,
-                                                            this->target_.c_str(),
-                                                            static_cast<std::int32_t>(layout));
+        return this->template invoke<std::vector<Participant>>(pinfold_election_candidates,
+                                                               pinfold_election_candidates_async,
+                                                               this->target_.c_str(),
+                                                               static_cast<std::int32_t>(layout));
     }
     /// Starts observing the election. The returned handle emits a `leader_changed` event for the
     /// current leader and for each later change. Rapid changes may be skipped, but the latest
@@ -2653,11 +2716,11 @@ public:
     ///   share the election with clients of that library.
     Answer<BasicObserver<Waiting>> observe(Listener listener,
                                            ElectionLayout layout = ElectionLayout::pinfold) const {
-        return this->template run<BasicObserver<Waiting>>(pinfold_election_observe,
-                                                          pinfold_election_observe_async,
-                                                          this->target_.c_str(),
-                                                          static_cast<std::int32_t>(layout),
-                                                          listener.give());
+        return this->template invoke<BasicObserver<Waiting>>(pinfold_election_observe,
+                                                             pinfold_election_observe_async,
+                                                             this->target_.c_str(),
+                                                             static_cast<std::int32_t>(layout),
+                                                             listener.give());
     }
 };
 
@@ -2685,15 +2748,15 @@ public:
                                        LockLayout layout = LockLayout::pinfold,
                                        Listener listener = {},
                                        bool remove_when_empty = false) const {
-        return this->template run<BasicHold<Waiting>>(pinfold_read_write_lock_acquire_remove_when_empty,
-                                                      pinfold_read_write_lock_acquire_remove_when_empty_async,
-                                                      this->target_.c_str(),
-                                                      static_cast<std::int32_t>(mode),
-                                                      data.data(), data.size(),
-                                                      static_cast<std::int32_t>(layout),
-                                                      std::int64_t{PINFOLD_FOREVER},
-                                                      std::int32_t{remove_when_empty},
-                                                      listener.give());
+        return this->template invoke<BasicHold<Waiting>>(pinfold_read_write_lock_acquire_remove_when_empty,
+                                                         pinfold_read_write_lock_acquire_remove_when_empty_async,
+                                                         this->target_.c_str(),
+                                                         static_cast<std::int32_t>(mode),
+                                                         data.data(), data.size(),
+                                                         static_cast<std::int32_t>(layout),
+                                                         std::int64_t{PINFOLD_FOREVER},
+                                                         std::int32_t{remove_when_empty},
+                                                         listener.give());
     }
     /// Like acquire(), but returns std::nullopt if `wait` elapses first.
     Answer<std::optional<BasicHold<Waiting>>> try_acquire(LockMode mode, milliseconds wait = {},
@@ -2701,24 +2764,24 @@ public:
                                                           LockLayout layout = LockLayout::pinfold,
                                                           Listener listener = {},
                                                           bool remove_when_empty = false) const {
-        return this->template try_run<BasicHold<Waiting>>(pinfold_read_write_lock_acquire_remove_when_empty,
-                                                          pinfold_read_write_lock_acquire_remove_when_empty_async,
-                                                          this->target_.c_str(),
-                                                          static_cast<std::int32_t>(mode),
-                                                          data.data(), data.size(),
-                                                          static_cast<std::int32_t>(layout),
-                                                          wait.count(),
-                                                          std::int32_t{remove_when_empty},
-                                                          listener.give());
+        return this->template try_invoke<BasicHold<Waiting>>(pinfold_read_write_lock_acquire_remove_when_empty,
+                                                             pinfold_read_write_lock_acquire_remove_when_empty_async,
+                                                             this->target_.c_str(),
+                                                             static_cast<std::int32_t>(mode),
+                                                             data.data(), data.size(),
+                                                             static_cast<std::int32_t>(layout),
+                                                             wait.count(),
+                                                             std::int32_t{remove_when_empty},
+                                                             listener.give());
     }
     /// Returns the lock holders and the waiting clients, in queue order.
     /// - `layout`: The naming scheme for the lock's znodes. Use another library's layout to share
     ///   the lock with clients of that library.
     Answer<std::vector<Participant>> participants(LockLayout layout = LockLayout::pinfold) const {
-        return this->template run<std::vector<Participant>>(pinfold_read_write_lock_participants,
-                                                            pinfold_read_write_lock_participants_async,
-                                                            this->target_.c_str(),
-                                                            static_cast<std::int32_t>(layout));
+        return this->template invoke<std::vector<Participant>>(pinfold_read_write_lock_participants,
+                                                               pinfold_read_write_lock_participants_async,
+                                                               this->target_.c_str(),
+                                                               static_cast<std::int32_t>(layout));
     }
 };
 
@@ -2746,14 +2809,14 @@ public:
                                        LockLayout layout = LockLayout::pinfold,
                                        Listener listener = {},
                                        bool remove_when_empty = false) const {
-        return this->template run<BasicHold<Waiting>>(pinfold_lock_acquire_remove_when_empty,
-                                                      pinfold_lock_acquire_remove_when_empty_async,
-                                                      this->target_.c_str(),
-                                                      data.data(), data.size(),
-                                                      static_cast<std::int32_t>(layout),
-                                                      std::int64_t{PINFOLD_FOREVER},
-                                                      std::int32_t{remove_when_empty},
-                                                      listener.give());
+        return this->template invoke<BasicHold<Waiting>>(pinfold_lock_acquire_remove_when_empty,
+                                                         pinfold_lock_acquire_remove_when_empty_async,
+                                                         this->target_.c_str(),
+                                                         data.data(), data.size(),
+                                                         static_cast<std::int32_t>(layout),
+                                                         std::int64_t{PINFOLD_FOREVER},
+                                                         std::int32_t{remove_when_empty},
+                                                         listener.give());
     }
     /// Like acquire(), but returns std::nullopt if `wait` elapses first.
     Answer<std::optional<BasicHold<Waiting>>> try_acquire(milliseconds wait = {},
@@ -2761,23 +2824,23 @@ public:
                                                           LockLayout layout = LockLayout::pinfold,
                                                           Listener listener = {},
                                                           bool remove_when_empty = false) const {
-        return this->template try_run<BasicHold<Waiting>>(pinfold_lock_acquire_remove_when_empty,
-                                                          pinfold_lock_acquire_remove_when_empty_async,
-                                                          this->target_.c_str(),
-                                                          data.data(), data.size(),
-                                                          static_cast<std::int32_t>(layout),
-                                                          wait.count(),
-                                                          std::int32_t{remove_when_empty},
-                                                          listener.give());
+        return this->template try_invoke<BasicHold<Waiting>>(pinfold_lock_acquire_remove_when_empty,
+                                                             pinfold_lock_acquire_remove_when_empty_async,
+                                                             this->target_.c_str(),
+                                                             data.data(), data.size(),
+                                                             static_cast<std::int32_t>(layout),
+                                                             wait.count(),
+                                                             std::int32_t{remove_when_empty},
+                                                             listener.give());
     }
     /// Returns the lock holder, followed by the waiting clients in order.
     /// - `layout`: The naming scheme for the lock's znodes. Use another library's layout to share
     ///   the lock with clients of that library.
     Answer<std::vector<Participant>> participants(LockLayout layout = LockLayout::pinfold) const {
-        return this->template run<std::vector<Participant>>(pinfold_lock_participants,
-                                                            pinfold_lock_participants_async,
-                                                            this->target_.c_str(),
-                                                            static_cast<std::int32_t>(layout));
+        return this->template invoke<std::vector<Participant>>(pinfold_lock_participants,
+                                                               pinfold_lock_participants_async,
+                                                               this->target_.c_str(),
+                                                               static_cast<std::int32_t>(layout));
     }
 };
 
@@ -2802,13 +2865,13 @@ public:
     Answer<BasicHold<Waiting>> acquire(std::uint32_t permits, const Bytes& data = {},
                                        Listener listener = {},
                                        bool remove_when_empty = false) const {
-        return this->template run<BasicHold<Waiting>>(pinfold_semaphore_acquire_remove_when_empty,
-                                                      pinfold_semaphore_acquire_remove_when_empty_async,
-                                                      this->target_.c_str(), permits,
-                                                      data.data(), data.size(),
-                                                      std::int64_t{PINFOLD_FOREVER},
-                                                      std::int32_t{remove_when_empty},
-                                                      listener.give());
+        return this->template invoke<BasicHold<Waiting>>(pinfold_semaphore_acquire_remove_when_empty,
+                                                         pinfold_semaphore_acquire_remove_when_empty_async,
+                                                         this->target_.c_str(), permits,
+                                                         data.data(), data.size(),
+                                                         std::int64_t{PINFOLD_FOREVER},
+                                                         std::int32_t{remove_when_empty},
+                                                         listener.give());
     }
     /// Like acquire(), but returns std::nullopt if `wait` elapses first.
     Answer<std::optional<BasicHold<Waiting>>> try_acquire(std::uint32_t permits,
@@ -2816,20 +2879,20 @@ public:
                                                           const Bytes& data = {},
                                                           Listener listener = {},
                                                           bool remove_when_empty = false) const {
-        return this->template try_run<BasicHold<Waiting>>(pinfold_semaphore_acquire_remove_when_empty,
-                                                          pinfold_semaphore_acquire_remove_when_empty_async,
-                                                          this->target_.c_str(), permits,
-                                                          data.data(), data.size(), wait.count(),
-                                                          std::int32_t{remove_when_empty},
-                                                          listener.give());
+        return this->template try_invoke<BasicHold<Waiting>>(pinfold_semaphore_acquire_remove_when_empty,
+                                                             pinfold_semaphore_acquire_remove_when_empty_async,
+                                                             this->target_.c_str(), permits,
+                                                             data.data(), data.size(), wait.count(),
+                                                             std::int32_t{remove_when_empty},
+                                                             listener.give());
     }
     /// Returns the lease holders, followed by the waiting clients in order.
     /// - `permits`: The number of leases that can be held at the same time. Must be at least 1, and
     ///   all clients must use the same value.
     Answer<std::vector<Participant>> participants(std::uint32_t permits) const {
-        return this->template run<std::vector<Participant>>(pinfold_semaphore_participants,
-                                                            pinfold_semaphore_participants_async,
-                                                            this->target_.c_str(), permits);
+        return this->template invoke<std::vector<Participant>>(pinfold_semaphore_participants,
+                                                               pinfold_semaphore_participants_async,
+                                                               this->target_.c_str(), permits);
     }
 };
 
@@ -2852,10 +2915,10 @@ public:
     /// Errors: PINFOLD_ERR_CLAIM_LOST, PINFOLD_ERR_INVALID_ARGUMENT, PINFOLD_ERR_CLOSED,
     /// PINFOLD_ERR_CANCELLED.
     Answer<BasicRound<Waiting>> enter(std::uint32_t members, Listener listener = {}) const {
-        return this->template run<BasicRound<Waiting>>(pinfold_double_barrier_enter,
-                                                       pinfold_double_barrier_enter_async,
-                                                       this->target_.c_str(), members,
-                                                       listener.give());
+        return this->template invoke<BasicRound<Waiting>>(pinfold_double_barrier_enter,
+                                                          pinfold_double_barrier_enter_async,
+                                                          this->target_.c_str(), members,
+                                                          listener.give());
     }
 };
 
@@ -2872,25 +2935,25 @@ public:
     /// Sets the barrier, blocking every client that waits on it. Does nothing if the barrier is
     /// already set. The barrier stays set after this session ends.
     Answer<void> set() const {
-        return this->template run<void>(pinfold_barrier_set, pinfold_barrier_set_async,
-                                        this->target_.c_str());
+        return this->template invoke<void>(pinfold_barrier_set, pinfold_barrier_set_async,
+                                           this->target_.c_str());
     }
     /// Removes the barrier, unblocking every client that waits on it. Does nothing if the barrier
     /// is not set.
     Answer<void> remove() const {
-        return this->template run<void>(pinfold_barrier_remove, pinfold_barrier_remove_async,
-                                        this->target_.c_str());
+        return this->template invoke<void>(pinfold_barrier_remove, pinfold_barrier_remove_async,
+                                           this->target_.c_str());
     }
     /// Returns whether the barrier is set.
     Answer<bool> is_set() const {
-        return this->template run<bool>(pinfold_barrier_is_set, pinfold_barrier_is_set_async,
-                                        this->target_.c_str());
+        return this->template invoke<bool>(pinfold_barrier_is_set, pinfold_barrier_is_set_async,
+                                           this->target_.c_str());
     }
     /// Waits until the barrier is removed. Completes immediately if the barrier is not set.
     /// Errors: PINFOLD_ERR_CLOSED, PINFOLD_ERR_CANCELLED.
     Answer<void> wait() const {
-        return this->template run<void>(pinfold_barrier_wait, pinfold_barrier_wait_async,
-                                        this->target_.c_str());
+        return this->template invoke<void>(pinfold_barrier_wait, pinfold_barrier_wait_async,
+                                           this->target_.c_str());
     }
 };
 
@@ -2907,23 +2970,23 @@ public:
     /// Returns the value of the counter. A counter that has never been changed is 0.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<std::int64_t> get() const {
-        return this->template run<std::int64_t>(pinfold_counter_get, pinfold_counter_get_async,
-                                                this->target_.c_str());
+        return this->template invoke<std::int64_t>(pinfold_counter_get, pinfold_counter_get_async,
+                                                   this->target_.c_str());
     }
     /// Adds to the counter and returns the new value. The addition is applied exactly once, even if
     /// a response is lost.
     /// - `addend`: The amount to add. A negative amount subtracts.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<std::int64_t> add(std::int64_t addend) const {
-        return this->template run<std::int64_t>(pinfold_counter_add, pinfold_counter_add_async,
-                                                this->target_.c_str(), addend);
+        return this->template invoke<std::int64_t>(pinfold_counter_add, pinfold_counter_add_async,
+                                                   this->target_.c_str(), addend);
     }
     /// Sets the counter, regardless of its current value.
     /// - `number`: The new value.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<void> set(std::int64_t number) const {
-        return this->template run<void>(pinfold_counter_set, pinfold_counter_set_async,
-                                        this->target_.c_str(), number);
+        return this->template invoke<void>(pinfold_counter_set, pinfold_counter_set_async,
+                                           this->target_.c_str(), number);
     }
     /// Sets the counter if its current value equals `expected`. Returns whether the counter was
     /// set.
@@ -2931,9 +2994,9 @@ public:
     /// - `number`: The new value.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<bool> compare_and_set(std::int64_t expected, std::int64_t number) const {
-        return this->template run<bool>(pinfold_counter_compare_and_set,
-                                        pinfold_counter_compare_and_set_async,
-                                        this->target_.c_str(), expected, number);
+        return this->template invoke<bool>(pinfold_counter_compare_and_set,
+                                           pinfold_counter_compare_and_set_async,
+                                           this->target_.c_str(), expected, number);
     }
 };
 
@@ -2958,26 +3021,26 @@ public:
     Answer<BasicMembership<Waiting>> join(const Text& id, const Bytes& data = {},
                                           std::uint32_t capacity = 1,
                                           Listener listener = {}) const {
-        return this->template run<BasicMembership<Waiting>>(pinfold_group_join,
-                                                            pinfold_group_join_async,
-                                                            this->target_.c_str(), id.c_str(),
-                                                            data.data(), data.size(), capacity,
-                                                            listener.give());
+        return this->template invoke<BasicMembership<Waiting>>(pinfold_group_join,
+                                                               pinfold_group_join_async,
+                                                               this->target_.c_str(), id.c_str(),
+                                                               data.data(), data.size(), capacity,
+                                                               listener.give());
     }
     /// Returns the members of a group, sorted by ID.
     Answer<std::vector<Member>> members() const {
-        return this->template run<std::vector<Member>>(pinfold_group_members,
-                                                       pinfold_group_members_async,
-                                                       this->target_.c_str());
+        return this->template invoke<std::vector<Member>>(pinfold_group_members,
+                                                          pinfold_group_members_async,
+                                                          this->target_.c_str());
     }
     /// Starts watching a group. The returned handle emits an event for each current member, then
     /// `initialized`, then an event whenever a member joins, changes its data or leaves. No change
     /// is missed, even if the connection is lost.
     /// - `listener`: Receives the events of the returned handle.
     Answer<BasicMembers<Waiting>> watch(Listener listener) const {
-        return this->template run<BasicMembers<Waiting>>(pinfold_group_watch,
-                                                         pinfold_group_watch_async,
-                                                         this->target_.c_str(), listener.give());
+        return this->template invoke<BasicMembers<Waiting>>(pinfold_group_watch,
+                                                            pinfold_group_watch_async,
+                                                            this->target_.c_str(), listener.give());
     }
 };
 
@@ -2995,16 +3058,16 @@ public:
     /// unchanged.
     /// Errors: PINFOLD_ERR_NO_AUTH.
     Answer<void> ensure() const {
-        return this->template run<void>(pinfold_tree_ensure, pinfold_tree_ensure_async,
-                                        this->target_.c_str());
+        return this->template invoke<void>(pinfold_tree_ensure, pinfold_tree_ensure_async,
+                                           this->target_.c_str());
     }
     /// Deletes a znode and all of its descendants. A subtree of up to 1,000 znodes is deleted
     /// atomically if its paths fit into one request, and a larger subtree in several steps. Does
     /// nothing if the znode does not exist.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT, PINFOLD_ERR_NO_AUTH, PINFOLD_ERR_NOT_EMPTY.
     Answer<void> remove() const {
-        return this->template run<void>(pinfold_tree_delete, pinfold_tree_delete_async,
-                                        this->target_.c_str());
+        return this->template invoke<void>(pinfold_tree_delete, pinfold_tree_delete_async,
+                                           this->target_.c_str());
     }
     /// Copies a znode and all of its descendants, including their data and ACLs. The destination
     /// must not exist, and its missing parents are created. Ephemeral znodes are skipped, and all
@@ -3014,8 +3077,8 @@ public:
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT, PINFOLD_ERR_NODE_EXISTS, PINFOLD_ERR_NO_AUTH,
     /// PINFOLD_ERR_NO_NODE.
     Answer<void> copy(const Text& to) const {
-        return this->template run<void>(pinfold_tree_copy, pinfold_tree_copy_async,
-                                        this->target_.c_str(), to.c_str());
+        return this->template invoke<void>(pinfold_tree_copy, pinfold_tree_copy_async,
+                                           this->target_.c_str(), to.c_str());
     }
 };
 
@@ -3036,8 +3099,9 @@ public:
     ///   priority are delivered in FIFO order.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<void> put(const Bytes& data, std::uint32_t priority = 100) const {
-        return this->template run<void>(pinfold_locking_queue_put, pinfold_locking_queue_put_async,
-                                        this->target_.c_str(), data.data(), data.size(), priority);
+        return this->template invoke<void>(pinfold_locking_queue_put,
+                                           pinfold_locking_queue_put_async, this->target_.c_str(),
+                                           data.data(), data.size(), priority);
     }
     /// Adds several items of the same priority, in order. The items are written in atomic batches,
     /// as in `queue_put_many`.
@@ -3046,9 +3110,10 @@ public:
     ///   priority are delivered in FIFO order.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<void> put_many(const Payloads& items, std::uint32_t priority = 100) const {
-        return this->template run<void>(pinfold_locking_queue_put_many,
-                                        pinfold_locking_queue_put_many_async, this->target_.c_str(),
-                                        items.data(), items.size(), priority);
+        return this->template invoke<void>(pinfold_locking_queue_put_many,
+                                           pinfold_locking_queue_put_many_async,
+                                           this->target_.c_str(), items.data(), items.size(),
+                                           priority);
     }
     /// Locks and returns the first unlocked item, waiting for one if necessary. The item stays in
     /// the queue until it is completed. If the item is released or lost, another consumer can take
@@ -3057,31 +3122,31 @@ public:
     /// - `listener`: Receives the events of the returned handle.
     /// Errors: PINFOLD_ERR_CLOSED, PINFOLD_ERR_CANCELLED.
     Answer<BasicConsumption<Waiting>> consume(Listener listener = {}) const {
-        return this->template run<BasicConsumption<Waiting>>(pinfold_locking_queue_consume,
-                                                             pinfold_locking_queue_consume_async,
-                                                             this->target_.c_str(),
-                                                             std::int64_t{PINFOLD_FOREVER},
-                                                             listener.give());
+        return this->template invoke<BasicConsumption<Waiting>>(pinfold_locking_queue_consume,
+                                                                pinfold_locking_queue_consume_async,
+                                                                this->target_.c_str(),
+                                                                std::int64_t{PINFOLD_FOREVER},
+                                                                listener.give());
     }
     /// Like consume(), but returns std::nullopt if `wait` elapses first.
     Answer<std::optional<BasicConsumption<Waiting>>> try_consume(milliseconds wait = {},
                                                                  Listener listener = {}) const {
-        return this->template try_run<BasicConsumption<Waiting>>(pinfold_locking_queue_consume,
-                                                                 pinfold_locking_queue_consume_async,
-                                                                 this->target_.c_str(),
-                                                                 wait.count(), listener.give());
+        return this->template try_invoke<BasicConsumption<Waiting>>(pinfold_locking_queue_consume,
+                                                                    pinfold_locking_queue_consume_async,
+                                                                    this->target_.c_str(),
+                                                                    wait.count(), listener.give());
     }
     /// Returns the first unlocked item without locking it, or null if there is no such item.
     Answer<std::optional<QueueItem>> peek() const {
-        return this->template run<std::optional<QueueItem>>(pinfold_locking_queue_peek,
-                                                            pinfold_locking_queue_peek_async,
-                                                            this->target_.c_str());
+        return this->template invoke<std::optional<QueueItem>>(pinfold_locking_queue_peek,
+                                                               pinfold_locking_queue_peek_async,
+                                                               this->target_.c_str());
     }
     /// Returns the number of items in the queue, including items that consumers have locked.
     Answer<std::int64_t> length() const {
-        return this->template run<std::int64_t>(pinfold_locking_queue_length,
-                                                pinfold_locking_queue_length_async,
-                                                this->target_.c_str());
+        return this->template invoke<std::int64_t>(pinfold_locking_queue_length,
+                                                   pinfold_locking_queue_length_async,
+                                                   this->target_.c_str());
     }
 };
 
@@ -3102,8 +3167,9 @@ public:
     ///   priority are delivered in FIFO order.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<void> put(const Bytes& data, std::uint32_t priority = 100) const {
-        return this->template run<void>(pinfold_queue_put, pinfold_queue_put_async,
-                                        this->target_.c_str(), data.data(), data.size(), priority);
+        return this->template invoke<void>(pinfold_queue_put, pinfold_queue_put_async,
+                                           this->target_.c_str(), data.data(), data.size(),
+                                           priority);
     }
     /// Adds several items of the same priority, in order, without waiting for each one. The items
     /// are written in consecutive batches of up to 128. Each batch is atomic, so a failed call may
@@ -3113,42 +3179,43 @@ public:
     ///   priority are delivered in FIFO order.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<void> put_many(const Payloads& items, std::uint32_t priority = 100) const {
-        return this->template run<void>(pinfold_queue_put_many, pinfold_queue_put_many_async,
-                                        this->target_.c_str(), items.data(), items.size(),
-                                        priority);
+        return this->template invoke<void>(pinfold_queue_put_many, pinfold_queue_put_many_async,
+                                           this->target_.c_str(), items.data(), items.size(),
+                                           priority);
     }
     /// Removes and returns the first item, waiting for one if the queue is empty. Waiting consumers
     /// are served in request order. Each item is delivered to one consumer and is lost if that
     /// consumer crashes. Use a locking queue to keep items until they are processed.
     /// Errors: PINFOLD_ERR_CLOSED, PINFOLD_ERR_CANCELLED.
     Answer<QueueItem> take() const {
-        return this->template run<QueueItem>(pinfold_queue_take, pinfold_queue_take_async,
-                                             this->target_.c_str(), std::int64_t{PINFOLD_FOREVER});
+        return this->template invoke<QueueItem>(pinfold_queue_take, pinfold_queue_take_async,
+                                                this->target_.c_str(),
+                                                std::int64_t{PINFOLD_FOREVER});
     }
     /// Like take(), but returns std::nullopt if `wait` elapses first.
     Answer<std::optional<QueueItem>> try_take(milliseconds wait = {}) const {
-        return this->template try_run<QueueItem>(pinfold_queue_take, pinfold_queue_take_async,
-                                                 this->target_.c_str(), wait.count());
+        return this->template try_invoke<QueueItem>(pinfold_queue_take, pinfold_queue_take_async,
+                                                    this->target_.c_str(), wait.count());
     }
     /// Returns a previously taken item to its original position in the queue.
     /// - `item`: The path that the item had in the queue.
     /// - `data`: The data of the item, up to 1,000,000 bytes.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT, PINFOLD_ERR_NODE_EXISTS.
     Answer<void> put_back(const Text& item, const Bytes& data) const {
-        return this->template run<void>(pinfold_queue_put_back, pinfold_queue_put_back_async,
-                                        this->target_.c_str(), item.c_str(),
-                                        data.data(), data.size());
+        return this->template invoke<void>(pinfold_queue_put_back, pinfold_queue_put_back_async,
+                                           this->target_.c_str(), item.c_str(),
+                                           data.data(), data.size());
     }
     /// Returns the first item without removing it, or null if the queue is empty.
     Answer<std::optional<QueueItem>> peek() const {
-        return this->template run<std::optional<QueueItem>>(pinfold_queue_peek,
-                                                            pinfold_queue_peek_async,
-                                                            this->target_.c_str());
+        return this->template invoke<std::optional<QueueItem>>(pinfold_queue_peek,
+                                                               pinfold_queue_peek_async,
+                                                               this->target_.c_str());
     }
     /// Returns the number of items in the queue.
     Answer<std::int64_t> length() const {
-        return this->template run<std::int64_t>(pinfold_queue_length, pinfold_queue_length_async,
-                                                this->target_.c_str());
+        return this->template invoke<std::int64_t>(pinfold_queue_length, pinfold_queue_length_async,
+                                                   this->target_.c_str());
     }
 };
 
@@ -3168,11 +3235,11 @@ public:
     /// - `options`: The task options.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<std::string> submit(const Bytes& payload, const SubmitOptions& options = {}) const {
-        return this->template run<std::string>(pinfold_task_queue_submit,
-                                               pinfold_task_queue_submit_async,
-                                               this->target_.c_str(),
-                                               payload.data(), payload.size(),
-                                               COptions<SubmitOptions>(options).get());
+        return this->template invoke<std::string>(pinfold_task_queue_submit,
+                                                  pinfold_task_queue_submit_async,
+                                                  this->target_.c_str(),
+                                                  payload.data(), payload.size(),
+                                                  COptions<SubmitOptions>(options).get());
     }
     /// Submits several tasks with pipelined requests, and returns their IDs in the order of the
     /// payloads. The `key` option is rejected if there is more than one payload.
@@ -3181,11 +3248,11 @@ public:
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<std::vector<std::string>> submit_many(const Payloads& payloads,
                                                  const SubmitOptions& options = {}) const {
-        return this->template run<std::vector<std::string>>(pinfold_task_queue_submit_many,
-                                                            pinfold_task_queue_submit_many_async,
-                                                            this->target_.c_str(),
-                                                            payloads.data(), payloads.size(),
-                                                            COptions<SubmitOptions>(options).get());
+        return this->template invoke<std::vector<std::string>>(pinfold_task_queue_submit_many,
+                                                               pinfold_task_queue_submit_many_async,
+                                                               this->target_.c_str(),
+                                                               payloads.data(), payloads.size(),
+                                                               COptions<SubmitOptions>(options).get());
     }
     /// Submits several tasks, each with its own idempotency key, and returns their IDs in the order
     /// of the payloads. The call can be repeated without creating duplicates. The `key` option must
@@ -3196,12 +3263,12 @@ public:
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<std::vector<std::string>> submit_many_keyed(const Payloads& payloads, const Texts& keys,
                                                        const SubmitOptions& options = {}) const {
-        return this->template run<std::vector<std::string>>(pinfold_task_queue_submit_many_keyed,
-                                                            pinfold_task_queue_submit_many_keyed_async,
-                                                            this->target_.c_str(),
-                                                            payloads.data(), payloads.size(),
-                                                            keys.data(), keys.size(),
-                                                            COptions<SubmitOptions>(options).get());
+        return this->template invoke<std::vector<std::string>>(pinfold_task_queue_submit_many_keyed,
+                                                               pinfold_task_queue_submit_many_keyed_async,
+                                                               this->target_.c_str(),
+                                                               payloads.data(), payloads.size(),
+                                                               keys.data(), keys.size(),
+                                                               COptions<SubmitOptions>(options).get());
     }
     /// Waits until the result of a task is committed, and returns the result. Fails with
     /// `PINFOLD_ERR_TASK_FAILED` if the task became a dead letter, and with `PINFOLD_ERR_NO_NODE`
@@ -3210,34 +3277,35 @@ public:
     /// - `task`: The ID of the task.
     /// Errors: PINFOLD_ERR_TASK_FAILED, PINFOLD_ERR_NO_NODE.
     Answer<TaskResult> result(const Text& task) const {
-        return this->template run<TaskResult>(pinfold_task_queue_result,
-                                              pinfold_task_queue_result_async,
-                                              this->target_.c_str(), task.c_str());
+        return this->template invoke<TaskResult>(pinfold_task_queue_result,
+                                                 pinfold_task_queue_result_async,
+                                                 this->target_.c_str(), task.c_str());
     }
     /// Starts watching for finished tasks. The returned handle emits an event for each existing
     /// result and dead letter, and then for each new one. It reads only a limited number of results
     /// ahead of the application. If the watch fails, the handle emits `session_lost` and ends.
     /// - `listener`: Receives the events of the returned handle.
     Answer<BasicResults<Waiting>> results(Listener listener) const {
-        return this->template run<BasicResults<Waiting>>(pinfold_task_queue_results,
-                                                         pinfold_task_queue_results_async,
-                                                         this->target_.c_str(), listener.give());
+        return this->template invoke<BasicResults<Waiting>>(pinfold_task_queue_results,
+                                                            pinfold_task_queue_results_async,
+                                                            this->target_.c_str(), listener.give());
     }
     /// Returns the number of waiting, assigned, completed and dead tasks, the number of workers and
     /// the ID of the leading master.
     Answer<QueueCounts> counts() const {
-        return this->template run<QueueCounts>(pinfold_task_queue_counts,
-                                               pinfold_task_queue_counts_async,
-                                               this->target_.c_str());
+        return this->template invoke<QueueCounts>(pinfold_task_queue_counts,
+                                                  pinfold_task_queue_counts_async,
+                                                  this->target_.c_str());
     }
     /// Returns the state of a task and the outcome of its last attempt. Returns null if the task
     /// does not exist or its result has been deleted.
     /// - `task`: The ID of the task.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<std::optional<TaskStatus>> status(const Text& task) const {
-        return this->template run<std::optional<TaskStatus>>(pinfold_task_queue_status,
-                                                             pinfold_task_queue_status_async,
-                                                             this->target_.c_str(), task.c_str());
+        return this->template invoke<std::optional<TaskStatus>>(pinfold_task_queue_status,
+                                                                pinfold_task_queue_status_async,
+                                                                this->target_.c_str(),
+                                                                task.c_str());
     }
     /// Cancels a waiting or assigned task, which becomes a dead letter. If the task is assigned,
     /// its worker is notified. Returns false if the task had already finished or does not exist.
@@ -3245,8 +3313,9 @@ public:
     /// - `reason`: The reason to record in the dead letter.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<bool> cancel(const Text& task, const Text& reason = {}) const {
-        return this->template run<bool>(pinfold_task_queue_cancel, pinfold_task_queue_cancel_async,
-                                        this->target_.c_str(), task.c_str(), reason.c_str());
+        return this->template invoke<bool>(pinfold_task_queue_cancel,
+                                           pinfold_task_queue_cancel_async, this->target_.c_str(),
+                                           task.c_str(), reason.c_str());
     }
     /// Starts watching the progress of a task. The returned handle emits the worker's progress
     /// reports until the task finishes. A report may be skipped if a newer report quickly replaces
@@ -3255,71 +3324,73 @@ public:
     /// - `task`: The ID of the task.
     /// - `listener`: Receives the events of the returned handle.
     Answer<BasicResults<Waiting>> progress(const Text& task, Listener listener) const {
-        return this->template run<BasicResults<Waiting>>(pinfold_task_queue_progress,
-                                                         pinfold_task_queue_progress_async,
-                                                         this->target_.c_str(), task.c_str(),
-                                                         listener.give());
+        return this->template invoke<BasicResults<Waiting>>(pinfold_task_queue_progress,
+                                                            pinfold_task_queue_progress_async,
+                                                            this->target_.c_str(), task.c_str(),
+                                                            listener.give());
     }
     /// Returns the latest progress report of a task as a `task_progress` event. Returns null if the
     /// task has not reported progress, has finished or does not exist.
     /// - `task`: The ID of the task.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<std::optional<RecipeEvent>> last_progress(const Text& task) const {
-        return this->template run<std::optional<RecipeEvent>>(pinfold_task_queue_last_progress,
-                                                              pinfold_task_queue_last_progress_async,
-                                                              this->target_.c_str(), task.c_str());
+        return this->template invoke<std::optional<RecipeEvent>>(pinfold_task_queue_last_progress,
+                                                                 pinfold_task_queue_last_progress_async,
+                                                                 this->target_.c_str(),
+                                                                 task.c_str());
     }
     /// Pauses a queue. No tasks are assigned or claimed until the queue is resumed.
     Answer<void> pause() const {
-        return this->template run<void>(pinfold_task_queue_pause, pinfold_task_queue_pause_async,
-                                        this->target_.c_str());
+        return this->template invoke<void>(pinfold_task_queue_pause, pinfold_task_queue_pause_async,
+                                           this->target_.c_str());
     }
     /// Resumes a paused queue.
     Answer<void> resume() const {
-        return this->template run<void>(pinfold_task_queue_resume, pinfold_task_queue_resume_async,
-                                        this->target_.c_str());
+        return this->template invoke<void>(pinfold_task_queue_resume,
+                                           pinfold_task_queue_resume_async, this->target_.c_str());
     }
     /// Returns whether the queue is paused.
     Answer<bool> is_paused() const {
-        return this->template run<bool>(pinfold_task_queue_is_paused,
-                                        pinfold_task_queue_is_paused_async, this->target_.c_str());
+        return this->template invoke<bool>(pinfold_task_queue_is_paused,
+                                           pinfold_task_queue_is_paused_async,
+                                           this->target_.c_str());
     }
     /// Stops assigning new tasks to a worker until it is resumed. The worker continues its current
     /// tasks. The pause also applies to any later worker with the same ID.
     /// - `worker`: The ID of the worker.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<void> pause_worker(const Text& worker) const {
-        return this->template run<void>(pinfold_task_queue_pause_worker,
-                                        pinfold_task_queue_pause_worker_async,
-                                        this->target_.c_str(), worker.c_str());
+        return this->template invoke<void>(pinfold_task_queue_pause_worker,
+                                           pinfold_task_queue_pause_worker_async,
+                                           this->target_.c_str(), worker.c_str());
     }
     /// Resumes assigning tasks to a paused worker.
     /// - `worker`: The ID of the worker.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<void> resume_worker(const Text& worker) const {
-        return this->template run<void>(pinfold_task_queue_resume_worker,
-                                        pinfold_task_queue_resume_worker_async,
-                                        this->target_.c_str(), worker.c_str());
+        return this->template invoke<void>(pinfold_task_queue_resume_worker,
+                                           pinfold_task_queue_resume_worker_async,
+                                           this->target_.c_str(), worker.c_str());
     }
     /// Pauses a worker and waits until it has no assigned tasks or is not registered.
     /// - `worker`: The ID of the worker.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<void> drain_worker(const Text& worker) const {
-        return this->template run<void>(pinfold_task_queue_drain_worker,
-                                        pinfold_task_queue_drain_worker_async,
-                                        this->target_.c_str(), worker.c_str());
+        return this->template invoke<void>(pinfold_task_queue_drain_worker,
+                                           pinfold_task_queue_drain_worker_async,
+                                           this->target_.c_str(), worker.c_str());
     }
     /// Waits until the queue has no waiting or assigned tasks, and returns the task counts.
     Answer<QueueCounts> drain() const {
-        return this->template run<QueueCounts>(pinfold_task_queue_drain,
-                                               pinfold_task_queue_drain_async,
-                                               this->target_.c_str());
+        return this->template invoke<QueueCounts>(pinfold_task_queue_drain,
+                                                  pinfold_task_queue_drain_async,
+                                                  this->target_.c_str());
     }
     /// Returns the depth of a queue, the age of its oldest waiting task and its latency statistics.
     Answer<QueueMetrics> metrics() const {
-        return this->template run<QueueMetrics>(pinfold_task_queue_metrics,
-                                                pinfold_task_queue_metrics_async,
-                                                this->target_.c_str());
+        return this->template invoke<QueueMetrics>(pinfold_task_queue_metrics,
+                                                   pinfold_task_queue_metrics_async,
+                                                   this->target_.c_str());
     }
     /// Returns the dead letters of a task queue, oldest task first.
     /// - `after`: A task ID for pagination. Only dead letters of later tasks are returned. If
@@ -3328,29 +3399,29 @@ public:
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<std::vector<DeadLetter>> dead_letters(const Text& after = {},
                                                  std::uint32_t limit = 100) const {
-        return this->template run<std::vector<DeadLetter>>(pinfold_task_queue_dead_letters,
-                                                           pinfold_task_queue_dead_letters_async,
-                                                           this->target_.c_str(), after.c_str(),
-                                                           limit);
+        return this->template invoke<std::vector<DeadLetter>>(pinfold_task_queue_dead_letters,
+                                                              pinfold_task_queue_dead_letters_async,
+                                                              this->target_.c_str(), after.c_str(),
+                                                              limit);
     }
     /// Returns the dead letters of the given tasks, in the same order. Tasks without a dead letter
     /// are skipped.
     /// - `tasks`: The IDs of the tasks.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<std::vector<DeadLetter>> dead_letters_of(const Texts& tasks) const {
-        return this->template run<std::vector<DeadLetter>>(pinfold_task_queue_dead_letters_of,
-                                                           pinfold_task_queue_dead_letters_of_async,
-                                                           this->target_.c_str(),
-                                                           tasks.data(), tasks.size());
+        return this->template invoke<std::vector<DeadLetter>>(pinfold_task_queue_dead_letters_of,
+                                                              pinfold_task_queue_dead_letters_of_async,
+                                                              this->target_.c_str(),
+                                                              tasks.data(), tasks.size());
     }
     /// Resubmits a dead letter as a new task and returns the new task's ID. The dead letter is
     /// deleted in the same multi.
     /// - `task`: The ID of the task.
     /// Errors: PINFOLD_ERR_NO_NODE.
     Answer<std::string> replay(const Text& task) const {
-        return this->template run<std::string>(pinfold_task_queue_replay,
-                                               pinfold_task_queue_replay_async,
-                                               this->target_.c_str(), task.c_str());
+        return this->template invoke<std::string>(pinfold_task_queue_replay,
+                                                  pinfold_task_queue_replay_async,
+                                                  this->target_.c_str(), task.c_str());
     }
     /// Resubmits the dead letters that have one of the given causes, and returns the IDs of the new
     /// tasks.
@@ -3358,34 +3429,35 @@ public:
     ///   `unreadable`. If empty, all dead letters are replayed.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<std::vector<std::string>> replay_dead(const Texts& causes = {}) const {
-        return this->template run<std::vector<std::string>>(pinfold_task_queue_replay_dead,
-                                                            pinfold_task_queue_replay_dead_async,
-                                                            this->target_.c_str(),
-                                                            causes.data(), causes.size());
+        return this->template invoke<std::vector<std::string>>(pinfold_task_queue_replay_dead,
+                                                               pinfold_task_queue_replay_dead_async,
+                                                               this->target_.c_str(),
+                                                               causes.data(), causes.size());
     }
     /// Deletes the result or dead letter of a task, along with its idempotency key. Returns whether
     /// a result or dead letter existed.
     /// - `task`: The ID of the task.
     Answer<bool> forget(const Text& task) const {
-        return this->template run<bool>(pinfold_task_queue_forget, pinfold_task_queue_forget_async,
-                                        this->target_.c_str(), task.c_str());
+        return this->template invoke<bool>(pinfold_task_queue_forget,
+                                           pinfold_task_queue_forget_async, this->target_.c_str(),
+                                           task.c_str());
     }
     /// Deletes all results that have reached the given age. Returns the number of results deleted.
     /// - `age`: The minimum age of the entries to delete, in milliseconds.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<std::int64_t> forget_results(milliseconds age) const {
-        return this->template run<std::int64_t>(pinfold_task_queue_forget_results,
-                                                pinfold_task_queue_forget_results_async,
-                                                this->target_.c_str(), age.count());
+        return this->template invoke<std::int64_t>(pinfold_task_queue_forget_results,
+                                                   pinfold_task_queue_forget_results_async,
+                                                   this->target_.c_str(), age.count());
     }
     /// Deletes all dead letters that have reached the given age. Returns the number of dead letters
     /// deleted.
     /// - `age`: The minimum age of the entries to delete, in milliseconds.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<std::int64_t> forget_dead(milliseconds age) const {
-        return this->template run<std::int64_t>(pinfold_task_queue_forget_dead,
-                                                pinfold_task_queue_forget_dead_async,
-                                                this->target_.c_str(), age.count());
+        return this->template invoke<std::int64_t>(pinfold_task_queue_forget_dead,
+                                                   pinfold_task_queue_forget_dead_async,
+                                                   this->target_.c_str(), age.count());
     }
     /// Waits until a task is available and claims it, without involving a master. The returned
     /// handle emits a `revoked` event if this client loses the task.
@@ -3398,11 +3470,11 @@ public:
     /// Errors: PINFOLD_ERR_CLOSED.
     Answer<BasicClaim<Waiting>> claim(const Text& worker, const Texts& abilities = {},
                                       Listener listener = {}) const {
-        return this->template run<BasicClaim<Waiting>>(pinfold_task_queue_claim,
-                                                       pinfold_task_queue_claim_async,
-                                                       this->target_.c_str(), worker.c_str(),
-                                                       abilities.data(), abilities.size(),
-                                                       listener.give());
+        return this->template invoke<BasicClaim<Waiting>>(pinfold_task_queue_claim,
+                                                          pinfold_task_queue_claim_async,
+                                                          this->target_.c_str(), worker.c_str(),
+                                                          abilities.data(), abilities.size(),
+                                                          listener.give());
     }
 };
 
@@ -3436,11 +3508,12 @@ public:
                      const Text& zone = {}, milliseconds every = {},
                      MissedTimes missed = MissedTimes::once,
                      const SubmitOptions& options = {}) const {
-        return this->template run<void>(pinfold_schedule_add, pinfold_schedule_add_async,
-                                        this->target_.c_str(), schedule.c_str(),
-                                        payload.data(), payload.size(), cron.c_str(), zone.c_str(),
-                                        every.count(), static_cast<std::int32_t>(missed),
-                                        COptions<SubmitOptions>(options).get());
+        return this->template invoke<void>(pinfold_schedule_add, pinfold_schedule_add_async,
+                                           this->target_.c_str(), schedule.c_str(),
+                                           payload.data(), payload.size(), cron.c_str(),
+                                           zone.c_str(), every.count(),
+                                           static_cast<std::int32_t>(missed),
+                                           COptions<SubmitOptions>(options).get());
     }
     /// Adds a schedule that skips a run while the task of its previous run is waiting, running or
     /// waiting for a retry. A skipped run is not made up for later. In all other respects, the
@@ -3461,12 +3534,13 @@ public:
                                   const Text& zone = {}, milliseconds every = {},
                                   MissedTimes missed = MissedTimes::once,
                                   const SubmitOptions& options = {}) const {
-        return this->template run<void>(pinfold_schedule_add_skip_overlap,
-                                        pinfold_schedule_add_skip_overlap_async,
-                                        this->target_.c_str(), schedule.c_str(),
-                                        payload.data(), payload.size(), cron.c_str(), zone.c_str(),
-                                        every.count(), static_cast<std::int32_t>(missed),
-                                        COptions<SubmitOptions>(options).get());
+        return this->template invoke<void>(pinfold_schedule_add_skip_overlap,
+                                           pinfold_schedule_add_skip_overlap_async,
+                                           this->target_.c_str(), schedule.c_str(),
+                                           payload.data(), payload.size(), cron.c_str(),
+                                           zone.c_str(), every.count(),
+                                           static_cast<std::int32_t>(missed),
+                                           COptions<SubmitOptions>(options).get());
     }
     /// Stores the schedules that a worker declares for its tasks, and removes schedules that were
     /// declared earlier for these tasks and are missing from the list. An unchanged schedule keeps
@@ -3478,45 +3552,45 @@ public:
     ///   `missed`, `skip_overlap`, and the submit options in the object `options`.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<void> declare(const Texts& tasks, const Text& schedules) const {
-        return this->template run<void>(pinfold_schedule_declare, pinfold_schedule_declare_async,
-                                        this->target_.c_str(), tasks.data(), tasks.size(),
-                                        schedules.c_str());
+        return this->template invoke<void>(pinfold_schedule_declare, pinfold_schedule_declare_async,
+                                           this->target_.c_str(), tasks.data(), tasks.size(),
+                                           schedules.c_str());
     }
     /// Returns all schedules, sorted by name.
     Answer<std::vector<Schedule>> list() const {
-        return this->template run<std::vector<Schedule>>(pinfold_schedule_list,
-                                                         pinfold_schedule_list_async,
-                                                         this->target_.c_str());
+        return this->template invoke<std::vector<Schedule>>(pinfold_schedule_list,
+                                                            pinfold_schedule_list_async,
+                                                            this->target_.c_str());
     }
     /// Removes a schedule and returns whether it existed. Tasks that were already submitted are not
     /// affected.
     /// - `schedule`: The name of the schedule. It must not contain a slash.
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<bool> remove(const Text& schedule) const {
-        return this->template run<bool>(pinfold_schedule_remove, pinfold_schedule_remove_async,
-                                        this->target_.c_str(), schedule.c_str());
+        return this->template invoke<bool>(pinfold_schedule_remove, pinfold_schedule_remove_async,
+                                           this->target_.c_str(), schedule.c_str());
     }
     /// Pauses a schedule. The master submits no tasks for the schedule until it is resumed.
     /// - `schedule`: The name of the schedule. It must not contain a slash.
     /// Errors: PINFOLD_ERR_NO_NODE.
     Answer<void> pause(const Text& schedule) const {
-        return this->template run<void>(pinfold_schedule_pause, pinfold_schedule_pause_async,
-                                        this->target_.c_str(), schedule.c_str());
+        return this->template invoke<void>(pinfold_schedule_pause, pinfold_schedule_pause_async,
+                                           this->target_.c_str(), schedule.c_str());
     }
     /// Resumes a paused schedule. Runs that were due during the pause are skipped.
     /// - `schedule`: The name of the schedule. It must not contain a slash.
     /// Errors: PINFOLD_ERR_NO_NODE.
     Answer<void> resume(const Text& schedule) const {
-        return this->template run<void>(pinfold_schedule_resume, pinfold_schedule_resume_async,
-                                        this->target_.c_str(), schedule.c_str());
+        return this->template invoke<void>(pinfold_schedule_resume, pinfold_schedule_resume_async,
+                                           this->target_.c_str(), schedule.c_str());
     }
     /// Submits the schedule's task immediately, in addition to the regular runs, and returns the
     /// task's ID.
     /// - `schedule`: The name of the schedule. It must not contain a slash.
     /// Errors: PINFOLD_ERR_NO_NODE.
     Answer<std::string> run(const Text& schedule) const {
-        return this->template run<std::string>(pinfold_schedule_run, pinfold_schedule_run_async,
-                                               this->target_.c_str(), schedule.c_str());
+        return this->template invoke<std::string>(pinfold_schedule_run, pinfold_schedule_run_async,
+                                                  this->target_.c_str(), schedule.c_str());
     }
 };
 
@@ -3545,11 +3619,11 @@ public:
     Answer<Created> create(const Text& path, const Bytes& data = {},
                            CreateMode mode = CreateMode::persistent, const Acls& acl = {},
                            milliseconds ttl = {}) const {
-        return this->template run<Created>(pinfold_client_create_ttl,
-                                           pinfold_client_create_ttl_async, path.c_str(),
-                                           data.data(), data.size(),
-                                           static_cast<std::int32_t>(mode), ttl.count(),
-                                           acl.data(), acl.size());
+        return this->template invoke<Created>(pinfold_client_create_ttl,
+                                              pinfold_client_create_ttl_async, path.c_str(),
+                                              data.data(), data.size(),
+                                              static_cast<std::int32_t>(mode), ttl.count(),
+                                              acl.data(), acl.size());
     }
     /// Deletes a znode. The znode must not have children.
     /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
@@ -3557,8 +3631,8 @@ public:
     /// Errors: PINFOLD_ERR_NO_NODE, PINFOLD_ERR_NOT_EMPTY, PINFOLD_ERR_BAD_VERSION,
     /// PINFOLD_ERR_NO_AUTH.
     Answer<void> remove(const Text& path, std::int32_t version = -1) const {
-        return this->template run<void>(pinfold_client_delete, pinfold_client_delete_async,
-                                        path.c_str(), version);
+        return this->template invoke<void>(pinfold_client_delete, pinfold_client_delete_async,
+                                           path.c_str(), version);
     }
     /// Returns the stat of a znode, or null if the znode does not exist. If a watch is requested,
     /// it is set in both cases.
@@ -3566,17 +3640,17 @@ public:
     /// - `watcher`: Receives the next change. No change after the read is missed.
     /// Errors: PINFOLD_ERR_NO_AUTH.
     Answer<std::optional<Stat>> exists(const Text& path, Watcher watcher = {}) const {
-        return this->template run<std::optional<Stat>>(pinfold_client_exists,
-                                                       pinfold_client_exists_async, path.c_str(),
-                                                       watcher.give());
+        return this->template invoke<std::optional<Stat>>(pinfold_client_exists,
+                                                          pinfold_client_exists_async, path.c_str(),
+                                                          watcher.give());
     }
     /// Returns the data and stat of a znode.
     /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
     /// - `watcher`: Receives the next change. No change after the read is missed.
     /// Errors: PINFOLD_ERR_NO_NODE, PINFOLD_ERR_NO_AUTH.
     Answer<Data> get(const Text& path, Watcher watcher = {}) const {
-        return this->template run<Data>(pinfold_client_get, pinfold_client_get_async, path.c_str(),
-                                        watcher.give());
+        return this->template invoke<Data>(pinfold_client_get, pinfold_client_get_async,
+                                           path.c_str(), watcher.give());
     }
     /// Replaces the data of a znode and returns its new stat.
     /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
@@ -3585,24 +3659,24 @@ public:
     /// Errors: PINFOLD_ERR_NO_NODE, PINFOLD_ERR_BAD_VERSION, PINFOLD_ERR_NO_AUTH,
     /// PINFOLD_ERR_QUOTA_EXCEEDED.
     Answer<Stat> set(const Text& path, const Bytes& data, std::int32_t version = -1) const {
-        return this->template run<Stat>(pinfold_client_set, pinfold_client_set_async, path.c_str(),
-                                        data.data(), data.size(), version);
+        return this->template invoke<Stat>(pinfold_client_set, pinfold_client_set_async,
+                                           path.c_str(), data.data(), data.size(), version);
     }
     /// Returns the names of a znode's children, along with the znode's stat.
     /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
     /// - `watcher`: Receives the next change. No change after the read is missed.
     /// Errors: PINFOLD_ERR_NO_NODE, PINFOLD_ERR_NO_AUTH.
     Answer<Children> get_children(const Text& path, Watcher watcher = {}) const {
-        return this->template run<Children>(pinfold_client_get_children,
-                                            pinfold_client_get_children_async, path.c_str(),
-                                            watcher.give());
+        return this->template invoke<Children>(pinfold_client_get_children,
+                                               pinfold_client_get_children_async, path.c_str(),
+                                               watcher.give());
     }
     /// Returns the ACL and stat of a znode.
     /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
     /// Errors: PINFOLD_ERR_NO_NODE, PINFOLD_ERR_NO_AUTH.
     Answer<AclResult> get_acl(const Text& path) const {
-        return this->template run<AclResult>(pinfold_client_get_acl, pinfold_client_get_acl_async,
-                                             path.c_str());
+        return this->template invoke<AclResult>(pinfold_client_get_acl,
+                                                pinfold_client_get_acl_async, path.c_str());
     }
     /// Replaces the ACL of a znode and returns its new stat.
     /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
@@ -3611,15 +3685,15 @@ public:
     /// Errors: PINFOLD_ERR_NO_NODE, PINFOLD_ERR_BAD_VERSION, PINFOLD_ERR_NO_AUTH,
     /// PINFOLD_ERR_INVALID_ACL.
     Answer<Stat> set_acl(const Text& path, const Acls& acl, std::int32_t version = -1) const {
-        return this->template run<Stat>(pinfold_client_set_acl, pinfold_client_set_acl_async,
-                                        path.c_str(), acl.data(), acl.size(), version);
+        return this->template invoke<Stat>(pinfold_client_set_acl, pinfold_client_set_acl_async,
+                                           path.c_str(), acl.data(), acl.size(), version);
     }
     /// Waits for the connected server to catch up with the leader. A read issued after this call
     /// sees every write that was acknowledged before the call.
     /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
     Answer<void> sync(const Text& path) const {
-        return this->template run<void>(pinfold_client_sync, pinfold_client_sync_async,
-                                        path.c_str());
+        return this->template invoke<void>(pinfold_client_sync, pinfold_client_sync_async,
+                                           path.c_str());
     }
     /// Applies a list of create, delete, set and check operations atomically. If one operation
     /// fails, none is applied, and the error contains the index of the failed operation.
@@ -3628,47 +3702,47 @@ public:
     /// PINFOLD_ERR_NOT_EMPTY, PINFOLD_ERR_NO_AUTH.
     Answer<std::vector<MultiResult>> multi(const Multi& ops) const {
         if (ops.refused()) return Mode::template refuse<std::vector<MultiResult>>(*ops.refused());
-        return this->template run<std::vector<MultiResult>>(pinfold_client_multi,
-                                                            pinfold_client_multi_async,
-                                                            ops.native_handle());
+        return this->template invoke<std::vector<MultiResult>>(pinfold_client_multi,
+                                                               pinfold_client_multi_async,
+                                                               ops.native_handle());
     }
     /// Reads the data or children of several znodes in one request. All reads see the same state of
     /// the tree. Each read succeeds or fails independently and has its own result.
     /// - `ops`: The reads to perform, in order.
     Answer<std::vector<ReadResult>> multi_read(const MultiRead& ops) const {
         if (ops.refused()) return Mode::template refuse<std::vector<ReadResult>>(*ops.refused());
-        return this->template run<std::vector<ReadResult>>(pinfold_client_multi_read,
-                                                           pinfold_client_multi_read_async,
-                                                           ops.native_handle());
+        return this->template invoke<std::vector<ReadResult>>(pinfold_client_multi_read,
+                                                              pinfold_client_multi_read_async,
+                                                              ops.native_handle());
     }
     /// Returns the sorted paths of this session's ephemeral znodes that start with a prefix.
     /// - `prefix`: The prefix to match. Paths are compared as strings, so `/a` also matches `/ab`,
     ///   and `/` matches every path.
     Answer<std::vector<std::string>> get_ephemerals(const Text& prefix) const {
-        return this->template run<std::vector<std::string>>(pinfold_client_get_ephemerals,
-                                                            pinfold_client_get_ephemerals_async,
-                                                            prefix.c_str());
+        return this->template invoke<std::vector<std::string>>(pinfold_client_get_ephemerals,
+                                                               pinfold_client_get_ephemerals_async,
+                                                               prefix.c_str());
     }
     /// Returns the number of descendants of a znode, at any depth.
     /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
     /// Errors: PINFOLD_ERR_NO_NODE, PINFOLD_ERR_NO_AUTH.
     Answer<std::int32_t> get_all_children_number(const Text& path) const {
-        return this->template run<std::int32_t>(pinfold_client_get_all_children_number,
-                                                pinfold_client_get_all_children_number_async,
-                                                path.c_str());
+        return this->template invoke<std::int32_t>(pinfold_client_get_all_children_number,
+                                                   pinfold_client_get_all_children_number_async,
+                                                   path.c_str());
     }
     /// Returns the identities that the server has authenticated for this connection.
     Answer<std::vector<Identity>> who_am_i() const {
-        return this->template run<std::vector<Identity>>(pinfold_client_who_am_i,
-                                                         pinfold_client_who_am_i_async);
+        return this->template invoke<std::vector<Identity>>(pinfold_client_who_am_i,
+                                                            pinfold_client_who_am_i_async);
     }
     /// Adds credentials to the session. The client sends them again each time it reconnects.
     /// - `scheme`: The authentication scheme, such as `digest`.
     /// - `auth`: The credentials. The `digest` scheme expects `user:password`.
     /// Errors: PINFOLD_ERR_AUTH_FAILED.
     Answer<void> add_auth(const Text& scheme, const Bytes& auth) const {
-        return this->template run<void>(pinfold_client_add_auth, pinfold_client_add_auth_async,
-                                        scheme.c_str(), auth.data(), auth.size());
+        return this->template invoke<void>(pinfold_client_add_auth, pinfold_client_add_auth_async,
+                                           scheme.c_str(), auth.data(), auth.size());
     }
     /// Sets a persistent watch, which stays active until it is removed or the client is closed. The
     /// znode does not need to exist.
@@ -3677,10 +3751,11 @@ public:
     /// - `mode`: Whether the watch also covers the znode's descendants.
     Answer<BasicWatch<Waiting>> add_watch(const Text& path, Watcher watcher,
                                           WatchMode mode = WatchMode::persistent) const {
-        return this->template run<BasicWatch<Waiting>>(pinfold_client_add_watch,
-                                                       pinfold_client_add_watch_async, path.c_str(),
-                                                       static_cast<std::int32_t>(mode),
-                                                       watcher.give());
+        return this->template invoke<BasicWatch<Waiting>>(pinfold_client_add_watch,
+                                                          pinfold_client_add_watch_async,
+                                                          path.c_str(),
+                                                          static_cast<std::int32_t>(mode),
+                                                          watcher.give());
     }
     /// Removes all of this client's watches of the given type from a znode, including watches set
     /// by recipes. Each watch delivers a final removal event before the call completes.
@@ -3688,9 +3763,9 @@ public:
     /// - `watch_type`: The type of watch to match.
     /// Errors: PINFOLD_ERR_NO_WATCHER.
     Answer<void> remove_all_watches(const Text& path, WatchType watch_type = WatchType::any) const {
-        return this->template run<void>(pinfold_client_remove_all_watches,
-                                        pinfold_client_remove_all_watches_async, path.c_str(),
-                                        static_cast<std::int32_t>(watch_type));
+        return this->template invoke<void>(pinfold_client_remove_all_watches,
+                                           pinfold_client_remove_all_watches_async, path.c_str(),
+                                           static_cast<std::int32_t>(watch_type));
     }
     /// Asks the server whether this connection has a watch of the given type on a znode. Fails with
     /// `PINFOLD_ERR_NO_WATCHER` if there is no such watch.
@@ -3698,9 +3773,9 @@ public:
     /// - `watch_type`: The type of watch to match.
     /// Errors: PINFOLD_ERR_NO_WATCHER.
     Answer<void> check_watches(const Text& path, WatchType watch_type = WatchType::any) const {
-        return this->template run<void>(pinfold_client_check_watches,
-                                        pinfold_client_check_watches_async, path.c_str(),
-                                        static_cast<std::int32_t>(watch_type));
+        return this->template invoke<void>(pinfold_client_check_watches,
+                                           pinfold_client_check_watches_async, path.c_str(),
+                                           static_cast<std::int32_t>(watch_type));
     }
     /// Starts caching a znode and its descendants, and waits until the cache is populated. The
     /// znode does not need to exist. The returned handle emits an event for each existing znode,
@@ -3716,10 +3791,10 @@ public:
     /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
     Answer<BasicCache<Waiting>> cache(const Text& path, std::int32_t max_depth = -1,
                                       bool asked = false, Listener listener = {}) const {
-        return this->template run<BasicCache<Waiting>>(pinfold_cache_start_asked,
-                                                       pinfold_cache_start_asked_async,
-                                                       path.c_str(), max_depth, std::int32_t{asked},
-                                                       listener.give());
+        return this->template invoke<BasicCache<Waiting>>(pinfold_cache_start_asked,
+                                                          pinfold_cache_start_asked_async,
+                                                          path.c_str(), max_depth,
+                                                          std::int32_t{asked}, listener.give());
     }
     /// Creates a znode, along with any missing parents, and recreates it whenever it is deleted or
     /// its session ends. The recipe opens a new session if necessary. The returned handle emits an
@@ -3733,12 +3808,12 @@ public:
     Answer<BasicPersistentNode<Waiting>> persistent_node(const Text& path, const Bytes& data = {},
                                                          CreateMode mode = CreateMode::ephemeral,
                                                          Listener listener = {}) const {
-        return this->template run<BasicPersistentNode<Waiting>>(pinfold_persistent_node_start,
-                                                                pinfold_persistent_node_start_async,
-                                                                path.c_str(),
-                                                                data.data(), data.size(),
-                                                                static_cast<std::int32_t>(mode),
-                                                                listener.give());
+        return this->template invoke<BasicPersistentNode<Waiting>>(pinfold_persistent_node_start,
+                                                                   pinfold_persistent_node_start_async,
+                                                                   path.c_str(),
+                                                                   data.data(), data.size(),
+                                                                   static_cast<std::int32_t>(mode),
+                                                                   listener.give());
     }
     /// Joins a group whose live members divide a set of items among themselves. Each item has at
     /// most one owner at a time. The returned handle emits an event when this member gains an item,
@@ -3756,11 +3831,11 @@ public:
     Answer<BasicPartitioner<Waiting>> partitioner(const Text& path, const Text& id,
                                                   const Texts& items, std::uint32_t capacity = 1,
                                                   Listener listener = {}) const {
-        return this->template run<BasicPartitioner<Waiting>>(pinfold_partitioner_start,
-                                                             pinfold_partitioner_start_async,
-                                                             path.c_str(), id.c_str(),
-                                                             items.data(), items.size(), capacity,
-                                                             listener.give());
+        return this->template invoke<BasicPartitioner<Waiting>>(pinfold_partitioner_start,
+                                                                pinfold_partitioner_start_async,
+                                                                path.c_str(), id.c_str(),
+                                                                items.data(), items.size(),
+                                                                capacity, listener.give());
     }
     /// Starts a master, which campaigns for leadership of a task queue. While it is the leader, the
     /// master assigns waiting tasks to workers. The master runs until it is stopped, and the
@@ -3780,12 +3855,12 @@ public:
                                         AssignmentStrategy strategy = AssignmentStrategy::least_loaded,
                                         milliseconds keep_results = {}, milliseconds keep_dead = {},
                                         Listener listener = {}) const {
-        return this->template run<BasicMaster<Waiting>>(pinfold_master_start,
-                                                        pinfold_master_start_async, root.c_str(),
-                                                        id.c_str(), max_attempts,
-                                                        static_cast<std::int32_t>(strategy),
-                                                        keep_results.count(), keep_dead.count(),
-                                                        listener.give());
+        return this->template invoke<BasicMaster<Waiting>>(pinfold_master_start,
+                                                           pinfold_master_start_async, root.c_str(),
+                                                           id.c_str(), max_attempts,
+                                                           static_cast<std::int32_t>(strategy),
+                                                           keep_results.count(), keep_dead.count(),
+                                                           listener.give());
     }
     /// Registers a worker. The returned handle emits an `assigned` event for each task that the
     /// worker receives. If a live worker has the same ID, the call waits until that worker is gone.
@@ -3801,11 +3876,11 @@ public:
     Answer<BasicWorker<Waiting>> worker(const Text& root, const Text& id, Listener listener,
                                         std::uint32_t capacity = 1,
                                         const Texts& abilities = {}) const {
-        return this->template run<BasicWorker<Waiting>>(pinfold_worker_start,
-                                                        pinfold_worker_start_async, root.c_str(),
-                                                        id.c_str(), capacity,
-                                                        abilities.data(), abilities.size(),
-                                                        listener.give());
+        return this->template invoke<BasicWorker<Waiting>>(pinfold_worker_start,
+                                                           pinfold_worker_start_async, root.c_str(),
+                                                           id.c_str(), capacity,
+                                                           abilities.data(), abilities.size(),
+                                                           listener.give());
     }
     /// Leader election among the clients that campaign at the same path.
     ElectionCalls<Mode> election(const Text& path) const {
@@ -3934,9 +4009,11 @@ public:
     /// Creates an empty client that has no session.
     BasicClient() = default;
     /// Connects to `hosts`, and throws on failure.
+    template <class Own = Mode>
     explicit BasicClient(const std::string& hosts) : BasicClient(options_for(hosts)) {}
+    template <class Own = Mode>
     explicit BasicClient(const ClientOptions& options) : BasicClient(connect(options)) {
-        static_assert(std::is_same_v<Mode, Throwing>, "a nothrow client must use connect()");
+        static_assert(std::is_same_v<Own, Throwing>, "a nothrow client must use connect()");
     }
     BasicClient(BasicClient&& other) noexcept : ClientCalls<Mode>(other) { other.client_ = nullptr; }
     BasicClient& operator=(BasicClient&& other) noexcept {
@@ -4064,8 +4141,9 @@ public:
 
     /// Starts a server and waits until it is serving, or throws on failure. By default the server
     /// listens on a free loopback port.
+    template <class Own = Mode>
     explicit BasicServer(const ServerOptions& options = {}) : BasicServer(start(options)) {
-        static_assert(std::is_same_v<Mode, Throwing>, "a nothrow server must use start()");
+        static_assert(std::is_same_v<Own, Throwing>, "a nothrow server must use start()");
     }
     BasicServer(BasicServer&& other) noexcept : server_(std::exchange(other.server_, nullptr)) {}
     BasicServer& operator=(BasicServer&& other) noexcept {
@@ -4157,7 +4235,8 @@ private:
 }  // namespace detail
 
 /// Calls `function(level, source, message)` for each log record of severity `level` or higher from
-/// the clients, recipes and servers in this process. Replaces any previous log listener.
+/// the clients, recipes and servers in this process. Replaces any previous log listener, and
+/// waits until that has been destroyed.
 template <class Function>
 Result<void> listen_to_log(LogLevel level, Function function) {
     const auto call = [](void* data, std::int32_t severity, const char* source,
@@ -4173,6 +4252,9 @@ Result<void> listen_to_log(LogLevel level, Function function) {
     if (status != PINFOLD_OK) return detail::last_error(status);
     return {};
 }
+
+/// Removes the log listener, and waits until it has been destroyed.
+inline void ignore_log() { pinfold_log_listen(0, nullptr, nullptr, nullptr); }
 
 using Client = detail::BasicClient<detail::Throwing>;
 using Server = detail::BasicServer<detail::Throwing>;

@@ -1,11 +1,13 @@
-//! Sets the name under which programs load the shared library.
+//! Sets the name under which programs load the shared library, and keeps it from being unloaded.
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     // The number is the ABI version. See include/ABI.md for when to increment it.
     let argument = match std::env::var("CARGO_CFG_TARGET_OS").as_deref() {
         Ok("macos") => "-install_name,@rpath/libpinfold.0.dylib",
-        _ => "-soname,libpinfold.so.0",
+        // The I/O thread outlives a plugin that has used the library. macOS never unloads a library
+        // that has thread-locals.
+        _ => "-soname,libpinfold.so.0,-z,nodelete",
     };
     println!("cargo::rustc-cdylib-link-arg=-Wl,{argument}");
 }

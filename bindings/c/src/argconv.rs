@@ -8,12 +8,49 @@
 //! the call. All borrowed data is copied before the call returns.
 
 use crate::exceptions::{self, Word};
-use crate::failure::Failure;
+use crate::failure::{BAD_ARGUMENTS, Failure, INVALID_ARGUMENT};
 use crate::generated::options::{pinfold_client_options_t, pinfold_submit_options_t};
-use crate::kinds::{pinfold_acl_t, pinfold_bytes_t, pinfold_destroy_fn};
+use crate::kinds::{pinfold_acl_t, pinfold_bytes_t, pinfold_destroy_fn, pinfold_status_t};
 use bytes::Bytes;
 use pinfold_glue::{Acl, Argument};
 use std::ffi::{CStr, c_char, c_void};
+
+/// The largest length or count that the protocol can express. A larger one is usually a negative
+/// number that was converted to an unsigned type.
+const MAX_LENGTH: usize = i32::MAX as usize;
+
+/// The number of bytes above which a buffer is rejected without being read.
+#[derive(Clone, Copy)]
+pub(crate) struct SizeLimit {
+    bytes: usize,
+    code: pinfold_status_t,
+}
+
+impl SizeLimit {
+    /// The limit of a buffer that belongs to no client yet.
+    pub(crate) const ANY: SizeLimit = SizeLimit::recipe(MAX_LENGTH);
+
+    /// Returns the limit for an argument of a session request.
+    pub(crate) const fn request(max_request_bytes: usize) -> SizeLimit {
+        SizeLimit { bytes: max_request_bytes, code: BAD_ARGUMENTS }
+    }
+
+    /// Returns the limit for an argument of a recipe operation.
+    pub(crate) const fn recipe(max_request_bytes: usize) -> SizeLimit {
+        SizeLimit { bytes: max_request_bytes, code: INVALID_ARGUMENT }
+    }
+
+    pub(crate) fn check(self, length: usize, name: &str) -> Result<(), Failure> {
+        let SizeLimit { bytes, code } = self;
+        let (code, limit) = match length {
+            _ if length > MAX_LENGTH => (INVALID_ARGUMENT, MAX_LENGTH.to_string()),
+            _ if length > bytes => (code, format!("{bytes}, the client's max_request_bytes")),
+            _ => return Ok(()),
+        };
+        let text = format!("{name} is too large: it has {length} bytes, but the limit is {limit}");
+        Err(Failure::new(code, &text))
+    }
+}
 
 /// A `const char *` argument that points to a NUL-terminated UTF-8 string. The library borrows the
 /// string for the duration of the call.
@@ -28,14 +65,22 @@ impl CText {
         self.optional(name)?.ok_or_else(|| Failure::argument(format!("{name} is NULL")))
     }
 
-    /// Copies the string, or returns `None` if the pointer is NULL.
-    pub(crate) fn optional(self, name: &str) -> Result<Option<String>, Failure> {
-        if self.0.is_null() {
-            return Ok(None);
-        }
+    /// Copies the description of a failure. Invalid UTF-8 is replaced with U+FFFD, because
+    /// rejecting the description would lose the failure.
+    pub(crate) fn lossy(self, name: &str) -> Result<String, Failure> {
+        let text = self.borrowed().ok_or_else(|| Failure::argument(format!("{name} is NULL")))?;
+        Ok(text.to_string_lossy().into_owned())
+    }
+
+    fn borrowed(&self) -> Option<&CStr> {
         // Safety: the pointer is not NULL, and the caller guarantees that it points to a
         // NUL-terminated string for the duration of the call.
-        let text = unsafe { CStr::from_ptr(self.0) };
+        (!self.0.is_null()).then(|| unsafe { CStr::from_ptr(self.0) })
+    }
+
+    /// Copies the string, or returns `None` if the pointer is NULL.
+    pub(crate) fn optional(self, name: &str) -> Result<Option<String>, Failure> {
+        let Some(text) = self.borrowed() else { return Ok(None) };
         match text.to_str() {
             Ok(text) => Ok(Some(text.to_owned())),
             Err(error) => Err(Failure::argument(format!(
@@ -55,25 +100,38 @@ pub struct CBytes(*const c_void);
 impl CBytes {
     /// Copies the buffer. Returns `None` for a NULL pointer with length 0, which represents
     /// ZooKeeper's null data.
-    pub(crate) fn nullable(self, length: usize, name: &str) -> Result<Option<Bytes>, Failure> {
+    pub(crate) fn nullable(
+        self,
+        length: usize,
+        name: &str,
+        limit: SizeLimit,
+    ) -> Result<Option<Bytes>, Failure> {
         if self.0.is_null() {
             return match length {
                 0 => Ok(None),
                 _ => Err(Failure::argument(format!("{name} is NULL, but its length is {length}"))),
             };
         }
-        if length > isize::MAX as usize {
-            return Err(Failure::argument(format!("{name} is too large: {length} bytes")));
-        }
+        limit.check(length, name)?;
+        let mut copy = Vec::new();
+        copy.try_reserve_exact(length).map_err(|_| {
+            Failure::new(-1, &format!("cannot allocate {length} bytes for a copy of {name}"))
+        })?;
         // Safety: the pointer is not NULL, and the caller guarantees that `length` bytes are
         // readable for the duration of the call.
         let bytes = unsafe { std::slice::from_raw_parts(self.0.cast::<u8>(), length) };
-        Ok(Some(Bytes::copy_from_slice(bytes)))
+        copy.extend_from_slice(bytes);
+        Ok(Some(copy.into()))
     }
 
     /// Copies the buffer, treating a NULL pointer with length 0 as empty data.
-    pub(crate) fn copied(self, length: usize, name: &str) -> Result<Bytes, Failure> {
-        Ok(self.nullable(length, name)?.unwrap_or_default())
+    pub(crate) fn copied(
+        self,
+        length: usize,
+        name: &str,
+        limit: SizeLimit,
+    ) -> Result<Bytes, Failure> {
+        Ok(self.nullable(length, name, limit)?.unwrap_or_default())
     }
 }
 
@@ -98,9 +156,18 @@ pub struct CPayloads(*const pinfold_bytes_t);
 
 impl CPayloads {
     /// Copies the buffers, treating a NULL pointer with count 0 as an empty list.
-    pub(crate) fn copied(self, count: usize, name: &str) -> Result<Vec<Bytes>, Failure> {
+    pub(crate) fn copied(
+        self,
+        count: usize,
+        name: &str,
+        limit: SizeLimit,
+    ) -> Result<Vec<Bytes>, Failure> {
         let buffers = borrow_array(self.0, count, name)?;
-        buffers.iter().map(|buffer| CBytes(buffer.data).copied(buffer.length, name)).collect()
+        buffers.iter().try_for_each(|buffer| limit.check(buffer.length, name))?;
+        buffers
+            .iter()
+            .map(|buffer| CBytes(buffer.data).copied(buffer.length, name, limit))
+            .collect()
     }
 }
 
@@ -141,8 +208,11 @@ fn borrow_array<'a, T>(first: *const T, count: usize, name: &str) -> Result<&'a 
             "{name} is NULL or misaligned, but its count is {count}"
         )));
     }
-    if count > isize::MAX as usize / size_of::<T>() {
-        return Err(Failure::argument(format!("{name} is too large: {count} elements")));
+    let limit = MAX_LENGTH.min(isize::MAX as usize / size_of::<T>());
+    if count > limit {
+        return Err(Failure::argument(format!(
+            "{name} is too large: it has {count} elements, but the limit is {limit}"
+        )));
     }
     // Safety: the pointer is non-null and aligned, and the caller guarantees that `count` elements
     // are readable. The slice never leaves this module, so it cannot outlive the call.
@@ -335,7 +405,8 @@ pub(crate) fn credentials(options: &pinfold_client_options_t) -> Result<Argument
     let Some(scheme) = text(options.auth_scheme).optional("options.auth_scheme")? else {
         return Ok(Argument::Credentials(Vec::new()));
     };
-    let auth = CBytes(options.auth).copied(options.auth_length, "options.auth")?;
+    let limit = SizeLimit::recipe(options.max_request_bytes as usize);
+    let auth = CBytes(options.auth).copied(options.auth_length, "options.auth", limit)?;
     Ok(Argument::Credentials(vec![(scheme, auth)]))
 }
 

@@ -3,12 +3,13 @@
 
 use crate::argconv::UserData;
 use crate::exceptions::{Word, word};
-use crate::failure::{Failure, c_string};
+use crate::failure::{CLOSED, Failure, SESSION_EXPIRED, c_string};
 use crate::kinds::{
     pinfold_client_t, pinfold_destroy_fn, pinfold_listener_t, pinfold_recipe_event_t,
     pinfold_recipe_fn, pinfold_reply_fn, pinfold_reply_t, pinfold_state_fn, pinfold_watch_event_t,
     pinfold_watch_fn, pinfold_watcher_t,
 };
+use crate::latch::{Latch, Opener};
 use pinfold_glue::{AttemptDetails, RecipeEvent, WatchEvent};
 use rustc_hash::FxHashMap;
 use std::ffi::c_void;
@@ -137,13 +138,26 @@ impl StateListener {
 }
 
 /// Describes how an operation changes the client's callback tables. An operation can add a watcher,
-/// add a recipe listener or remove a watcher.
+/// add a recipe listener, remove watchers or end a recipe.
 pub(crate) enum Armed {
     Nothing,
     Watch(Watcher),
     Recipe(Listener),
     /// The operation removes the watch with this ID.
     Removal(u64),
+    /// The operation removes the watches of a path, each of which receives a last event.
+    PathRemoval,
+    /// The operation ends the recipe with this handle.
+    Ending(u64),
+}
+
+/// The callbacks that an operation removes. A blocking call waits for them.
+#[derive(Clone, Copy)]
+pub(crate) enum Removed {
+    Watcher(u64),
+    /// Watchers whose IDs are unknown.
+    Watchers,
+    Listener(u64),
 }
 
 impl Armed {
@@ -169,13 +183,22 @@ impl Armed {
         })
     }
 
+    pub(crate) fn removed(&self) -> Option<Removed> {
+        match *self {
+            Armed::Removal(watch) => Some(Removed::Watcher(watch)),
+            Armed::PathRemoval => Some(Removed::Watchers),
+            Armed::Ending(recipe) => Some(Removed::Listener(recipe)),
+            Armed::Nothing | Armed::Watch(_) | Armed::Recipe(_) => None,
+        }
+    }
+
     /// Returns an error if a watcher or listener has a NULL callback. Without this check, we would
     /// silently drop the events for that watcher or listener.
     pub(crate) fn check(&self) -> Result<(), Failure> {
         let missing = match self {
             Armed::Watch(watcher) => watcher.callback.is_none(),
             Armed::Recipe(listener) => listener.callback.is_none(),
-            Armed::Nothing | Armed::Removal(_) => false,
+            Armed::Nothing | Armed::Removal(_) | Armed::PathRemoval | Armed::Ending(_) => false,
         };
         match missing {
             true => Err(Failure::argument("the watcher's or listener's callback is NULL".into())),
@@ -216,6 +239,12 @@ pub(crate) struct Tables {
     /// The pending requests to remove a watch. The key is the request's ticket, and the value is
     /// the ID of the watch.
     removals: FxHashMap<u64, u64>,
+    /// The ID of the watch or recipe whose callback is running.
+    running: Option<u64>,
+    /// The threads that wait for the end of a callback, with its ID, or for a completion, with its
+    /// ticket. The field comes last, so that dropping the tables wakes them after the destroy
+    /// functions have run.
+    waiters: Vec<(u64, Opener)>,
 }
 
 /// Callbacks that have been removed from the tables.
@@ -238,7 +267,7 @@ impl Tables {
             self.completions.insert(ticket, completion);
         }
         match armed {
-            Armed::Nothing => {}
+            Armed::Nothing | Armed::PathRemoval | Armed::Ending(_) => {}
             Armed::Watch(watcher) => {
                 self.watchers.insert(ticket, Arc::new(watcher));
             }
@@ -252,27 +281,64 @@ impl Tables {
     }
 
     /// Removes the callbacks that are no longer needed once the operation `ticket` has completed.
-    pub(crate) fn complete(&mut self, ticket: u64, succeeded: bool) -> Retired {
+    pub(crate) fn complete(&mut self, ticket: u64, error: Option<i32>) -> Retired {
         let mut retired =
             Retired { completion: self.completions.remove(&ticket), ..Retired::default() };
-        let removed = self.removals.remove(&ticket);
-        match succeeded {
-            true => {
-                let watcher = removed.and_then(|watch| self.watchers.remove(&watch));
-                retired.watchers.extend(watcher);
-            }
-            false => {
-                retired.watchers.extend(self.watchers.remove(&ticket));
-                retired.listener = self.listeners.remove(&ticket);
-            }
+        // A watch ends with its session, even though the request to remove it fails then.
+        if let Some(watch) = self.removals.remove(&ticket)
+            && matches!(error, None | Some(CLOSED | SESSION_EXPIRED))
+        {
+            retired.watchers.extend(self.watchers.remove(&watch));
         }
+        if error.is_some() {
+            retired.watchers.extend(self.watchers.remove(&ticket));
+            retired.listener = self.listeners.remove(&ticket);
+        }
+        self.wake_waiters(ticket);
         retired
+    }
+
+    /// Returns a latch that opens when the callback or the operation `id` has ended.
+    pub(crate) fn add_waiter(&mut self, id: u64) -> Arc<Latch> {
+        let (latch, opener) = Latch::new();
+        self.waiters.push((id, opener));
+        latch
+    }
+
+    fn wake_waiters(&mut self, id: u64) {
+        if !self.waiters.is_empty() && !self.has_listener(id) {
+            self.waiters.retain(|(awaited, _)| *awaited != id);
+        }
+    }
+
+    /// Records that the running callback has returned, and has been dropped if it was removed. In
+    /// poll mode, no thread waits for more than that.
+    pub(crate) fn end_callback(&mut self, is_polled: bool) {
+        match self.running.take() {
+            _ if is_polled => self.waiters.clear(),
+            Some(id) => self.wake_waiters(id),
+            None => {}
+        }
+    }
+
+    /// Returns the ID of the watch or recipe whose callback is running.
+    pub(crate) fn running(&self) -> Option<u64> {
+        self.running
+    }
+
+    pub(crate) fn has_listener(&self, recipe: u64) -> bool {
+        self.listeners.contains_key(&recipe)
+    }
+
+    pub(crate) fn has_watchers(&self) -> bool {
+        !self.watchers.is_empty()
     }
 
     /// Returns the watcher that should receive an event. This method also unregisters the watcher
     /// if the watch is one-shot, or if the watch will have no more events.
     pub(crate) fn watcher(&mut self, watch: u64, is_last: bool) -> Option<Arc<Watcher>> {
         let watcher = self.watchers.get(&watch)?.clone();
+        self.running = Some(watch);
         if watcher.is_one_shot || is_last {
             self.watchers.remove(&watch);
         }
@@ -287,9 +353,10 @@ impl Tables {
     /// Returns the listener for a recipe event, and unregisters it if this is the recipe's last
     /// event.
     pub(crate) fn listener(&mut self, recipe: u64, is_last: bool) -> Option<Arc<Listener>> {
-        match is_last {
+        let listener = match is_last {
             true => self.listeners.remove(&recipe),
             false => self.listeners.get(&recipe).cloned(),
-        }
+        };
+        listener.inspect(|_| self.running = Some(recipe))
     }
 }

@@ -7,8 +7,8 @@
 //! The callback tables are never locked while a callback runs. A callback can therefore call back
 //! into the library, and can even close or free its own client.
 
-use crate::argconv::CText;
-use crate::callbacks::{Armed, Completion, StateListener, Tables};
+use crate::argconv::{CText, SizeLimit};
+use crate::callbacks::{Armed, Completion, Removed, StateListener, Tables};
 use crate::exceptions;
 use crate::failure::{
     CLOSED, Failure, INVALID_ARGUMENT, INVALID_STATE, WOULD_DEADLOCK, catch_panic, guard,
@@ -17,8 +17,9 @@ use crate::failure::{
 use crate::kinds::{pinfold_client_t, pinfold_reply_t, pinfold_status_t};
 use crate::registry::{self, HandleType};
 use crate::reply::{Reply, store_reply, with_reply_handle};
+use crate::thread_state::thread_state;
 use pinfold_glue::{self as glue, Item, Op, RecipeEvent, RecipeEventKind};
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::collections::VecDeque;
 use std::mem::MaybeUninit;
 use std::ptr::without_provenance_mut;
@@ -34,11 +35,18 @@ const BATCH_SIZE: usize = 256;
 /// requests that the callbacks have submitted.
 const FLUSH_INTERVAL: Duration = Duration::from_millis(1);
 
-thread_local! {
+/// How long a call without a timeout waits for a callback that it has removed. The wait needs a
+/// limit, because the callback may itself be waiting for the caller.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
+
+thread_state! {
     /// The clients that are currently running a callback on this thread. If callbacks are nested,
     /// the innermost one comes last. Each entry identifies its `Client` by memory address.
-    static ACTIVE_CLIENTS: RefCell<Vec<(usize, glue::Client)>> = const { RefCell::new(Vec::new()) };
+    static ACTIVE_CLIENTS: Vec<(usize, glue::Client)> = Vec::new();
+    on_exit = Vec::shrink_to_fit;
+}
 
+thread_local! {
     /// The ticket of the last operation that this thread submitted.
     static LAST_TICKET: Cell<u64> = const { Cell::new(0) };
 
@@ -81,6 +89,11 @@ pub(crate) fn flush_batches() {
     ACTIVE_CLIENTS.with_borrow(|clients| clients.iter().for_each(|(_, client)| client.end_turn()));
 }
 
+/// Returns `true` if this thread is running a callback of any client.
+fn is_in_any_callback() -> bool {
+    ACTIVE_CLIENTS.with_borrow(|clients| !clients.is_empty())
+}
+
 /// Locks `mutex` and ignores poisoning. This is safe because a panic in this crate never leaves the
 /// guarded data partially updated.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -111,6 +124,7 @@ impl Client {
             return Ok(handle);
         }
         let events = std::thread::Builder::new().name("pinfold-events".into());
+        let events = events.stack_size(glue::runtime::stack_size());
         if let Err(error) = events.spawn(move || client.deliver_until_closed()) {
             registry::remove::<Client>(handle)?;
             return Err(Failure::new(-1, &format!("cannot spawn the callback thread: {error}")));
@@ -135,9 +149,46 @@ impl Client {
 
     /// Unregisters the callbacks of a completed operation. Returns the operation's reply callback
     /// without invoking it.
-    fn complete(&self, ticket: u64, succeeded: bool) -> Option<Completion> {
-        let mut retired = lock(&self.tables).complete(ticket, succeeded);
+    fn complete(&self, ticket: u64, error: Option<i32>) -> Option<Completion> {
+        let mut retired = lock(&self.tables).complete(ticket, error);
         retired.completion.take()
+    }
+
+    /// Blocks until the callbacks that an operation has removed have returned for the last time,
+    /// and their `user_data` has been destroyed.
+    ///
+    /// A callback never waits, because it would delay the events that it waits for. In poll mode,
+    /// those events need the application, so only a running callback is awaited.
+    fn await_removal(&self, removed: Removed, timeout: Duration) {
+        if is_in_any_callback()
+            || matches!(removed, Removed::Listener(recipe) if self.glue.is_running(recipe))
+        {
+            return;
+        }
+        let mut tables = lock(&self.tables);
+        let (running, has_thread) = (tables.running(), !self.is_polled);
+        let (id, needs_mark) = match removed {
+            Removed::Watcher(id) | Removed::Listener(id) if running == Some(id) => (id, false),
+            Removed::Listener(id) if has_thread && tables.has_listener(id) => (id, false),
+            // The last events of the watchers are in the inbox by now.
+            Removed::Watchers if running.is_some() || has_thread && tables.has_watchers() => {
+                (self.glue.reserve(), has_thread)
+            }
+            _ => return,
+        };
+        let ended = tables.add_waiter(id);
+        drop(tables);
+        if needs_mark {
+            self.glue.mark(id);
+        }
+        if !ended.wait(timeout) {
+            let text = format!(
+                "a removed callback has not ended within {} ms, so its user_data is still in use; \
+                 a callback must not wait for the thread that removes it",
+                timeout.as_millis()
+            );
+            Failure::new(WOULD_DEADLOCK, &text).report();
+        }
     }
 
     /// Returns `true` if the current thread is running a callback of this client.
@@ -167,8 +218,12 @@ impl Client {
         let (mut last_flush, mut failed) = (Instant::now(), None);
         while let Some(item) = items.pop_front() {
             // A failure in one callback must not prevent the remaining items from being delivered.
+            let is_event = matches!(item, Item::Watch { .. } | Item::Recipe { .. });
             if let Err(failure) = catch_panic(|| self.deliver_item(item)) {
                 failed = Some(failure);
+            }
+            if is_event {
+                lock(&self.tables).end_callback(self.is_polled);
             }
             if last_flush.elapsed() >= FLUSH_INTERVAL {
                 self.glue.end_turn();
@@ -187,7 +242,7 @@ impl Client {
     fn deliver_item(&self, item: Item) -> Result<(), Failure> {
         match item {
             Item::Reply { ticket, result } => {
-                let completion = self.complete(ticket, result.is_ok());
+                let completion = self.complete(ticket, result.as_ref().err().map(|it| it.code));
                 let Some(completion) = completion.filter(Completion::has_callback) else {
                     return Ok(());
                 };
@@ -307,7 +362,11 @@ impl Client {
             self.is_freed.store(true, Ordering::SeqCst);
             self.drain_if_freed();
         }
-        if ACTIVE_CLIENTS.with_borrow(|clients| !clients.is_empty()) {
+        if is_in_any_callback() {
+            // A callback that has called `exit` never returns, so close the session first.
+            if ACTIVE_CLIENTS.is_thread_exiting() {
+                self.glue.close_and_wait(None);
+            }
             return;
         }
         let mut is_drained = lock(&self.is_drained);
@@ -317,16 +376,17 @@ impl Client {
     }
 }
 
-/// Implements the `_async` form of an operation.
+/// Implements the `_async` form of an operation. `op` receives the client's limit on the size of a
+/// request.
 pub(crate) fn submit<T: Into<Op>>(
     client: *mut pinfold_client_t,
     completion: Completion,
     armed: Armed,
-    op: impl FnOnce() -> Result<T, Failure>,
+    op: impl FnOnce(usize) -> Result<T, Failure>,
 ) -> pinfold_status_t {
     guard(|| {
         let client = registry::get::<Client>(client)?;
-        let op = op()?.into().with_late_as_error();
+        let op = op(client.glue.max_request_bytes())?.into().with_late_as_error();
         let ticket = client.register(Some(completion), armed)?;
         // Requests from callbacks are batched until `deliver` or `flush_batches` flushes them.
         let submitted = match client.is_in_callback() {
@@ -336,7 +396,7 @@ pub(crate) fn submit<T: Into<Op>>(
         submitted.map_err(|error| {
             // The caller receives this error as the return status. Unregister the reply callback,
             // so that the error is not reported twice.
-            drop(client.complete(ticket, false));
+            drop(client.complete(ticket, Some(error.code)));
             Failure::from(error)
         })
     })
@@ -348,12 +408,13 @@ pub(crate) fn call<T: Into<Op>>(
     timeout_ms: i64,
     target: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
     armed: Armed,
-    op: impl FnOnce() -> Result<T, Failure>,
+    op: impl FnOnce(usize) -> Result<T, Failure>,
 ) -> pinfold_status_t {
     let mut ticket = 0;
     let result = catch_panic(|| {
         let client = registry::get::<Client>(client)?;
-        let op = op()?.into().with_late_as_error();
+        let op = op(client.glue.max_request_bytes())?.into().with_late_as_error();
+        let removal = armed.removed().map(|removed| (removed, Instant::now()));
         ticket = client.register(None, armed)?;
         let timeout = u64::try_from(timeout_ms).ok().map(Duration::from_millis);
         let is_recipe = matches!(op, Op::Recipe(_));
@@ -364,7 +425,13 @@ pub(crate) fn call<T: Into<Op>>(
         let in_flight = matches!(&result, Err(failure) if failure.code == crate::failure::TIMEOUT)
             && !is_recipe;
         if !in_flight {
-            client.complete(ticket, result.is_ok());
+            client.complete(ticket, result.as_ref().err().map(|failure| failure.code));
+        }
+        if let Some((removed, since)) = removal
+            && !result.as_ref().is_err_and(|failure| failure.code == crate::failure::TIMEOUT)
+        {
+            let left = timeout.map(|timeout| timeout.saturating_sub(since.elapsed()));
+            client.await_removal(removed, left.unwrap_or(REMOVAL_TIMEOUT));
         }
         result
     });
@@ -375,6 +442,20 @@ pub(crate) fn call<T: Into<Op>>(
     let status = reply.status();
     store_reply(reply, target);
     status
+}
+
+/// Rejects a task's result that is too large to be copied, and fails the attempt with the operation
+/// that `fail` builds from the reason. The task would otherwise never end.
+pub(crate) fn check_result(
+    client: *mut pinfold_client_t,
+    length: usize,
+    fail: impl FnOnce(String) -> Result<Op, Failure>,
+) -> Result<(), Failure> {
+    let client = registry::get::<Client>(client)?;
+    let limit = SizeLimit::recipe(client.glue.max_request_bytes());
+    let Err(failure) = limit.check(length, "result") else { return Ok(()) };
+    client.glue.submit(fail(failure.message.to_string_lossy().into_owned())?)?;
+    Err(failure)
 }
 
 /// Returns an error if a blocking drain call would deadlock.
@@ -429,7 +510,7 @@ pub extern "C" fn pinfold_client_cancel(
 /// Errors: `PINFOLD_ERR_INVALID_STATE` if no callback is running on this thread.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_callback_failed(reason: CText) -> pinfold_status_t {
-    guard(|| match exceptions::fail(reason.required("reason")?) {
+    guard(|| match exceptions::fail(reason.lossy("reason")?) {
         true => Ok(()),
         false => Err(Failure::new(INVALID_STATE, "no callback is running on this thread")),
     })

@@ -7,18 +7,19 @@
 //! from a callback terminates the process, like any other uncaught exception.
 
 use crate::failure::{Failure, INVALID_CALLBACK};
-use std::cell::RefCell;
+use crate::thread_state::thread_state;
 use std::ffi::c_void;
 use std::ptr;
 
 /// A callback argument. Every argument is a pointer or an integer, so it fits in one register.
 pub(crate) type Word = *const c_void;
 
-thread_local! {
+thread_state! {
     /// The failure state of the callbacks that are running on this thread. Each callback has one
     /// entry, and the innermost callback comes last. When a callback is marked as failed, we store
     /// the reason in its entry.
-    static RUNNING_CALLBACKS: RefCell<Vec<Option<String>>> = const { RefCell::new(Vec::new()) };
+    static RUNNING_CALLBACKS: Vec<Option<String>> = Vec::new();
+    on_exit = Vec::shrink_to_fit;
 }
 
 /// Marks the innermost running callback as failed. Returns `false` if no callback is running on
@@ -39,12 +40,9 @@ pub(crate) fn word(number: i32) -> Word {
 ///
 /// `arguments` must match the callback's signature. Pass null pointers for the unused arguments.
 pub(crate) fn call(callback: Word, arguments: [Word; 4]) -> Result<(), Failure> {
-    // The thread-local may already have been destroyed, because a callback can run while its thread
-    // exits.
-    let _ = RUNNING_CALLBACKS.try_with(|callbacks| callbacks.borrow_mut().push(None));
+    RUNNING_CALLBACKS.with_borrow_mut(|callbacks| callbacks.push(None));
     let has_thrown = guarded::call(callback, arguments);
-    let reason = RUNNING_CALLBACKS.try_with(|callbacks| callbacks.borrow_mut().pop());
-    match reason.ok().flatten().flatten() {
+    match RUNNING_CALLBACKS.with_borrow_mut(Vec::pop).flatten() {
         Some(reason) => Err(reason),
         None if has_thrown => Err("uncaught exception".to_owned()),
         None => Ok(()),

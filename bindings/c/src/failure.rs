@@ -4,9 +4,9 @@
 //! that the caller can retrieve the details afterwards.
 
 use crate::kinds::pinfold_status_t;
+use crate::thread_state::thread_state;
 use pinfold_glue::Error;
 use pinfold_glue::api::API;
-use std::cell::RefCell;
 use std::ffi::{CStr, CString, c_char};
 use std::io::Write as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -14,7 +14,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The status of a successful call.
 pub(crate) const OK: pinfold_status_t = 0;
+pub(crate) const BAD_ARGUMENTS: pinfold_status_t = -8;
 pub(crate) const INVALID_STATE: pinfold_status_t = -9;
+pub(crate) const SESSION_EXPIRED: pinfold_status_t = -112;
 pub(crate) const INVALID_CALLBACK: pinfold_status_t = -113;
 pub(crate) const CLOSED: pinfold_status_t = -1000;
 pub(crate) const FORKED: pinfold_status_t = -1002;
@@ -94,26 +96,20 @@ pub(crate) fn c_string(text: &str) -> CString {
         .unwrap_or_else(|_| CString::new(text.replace('\0', "\u{fffd}")).unwrap_or_default())
 }
 
-thread_local! {
-    static LAST_ERROR: RefCell<Option<Failure>> = const { RefCell::new(None) };
+thread_state! {
+    static LAST_ERROR: Option<Failure> = None;
+    on_exit = Option::take;
 }
 
 /// Stores `failure` as this thread's last error, for [`pinfold_last_message`] and the related
 /// functions.
 pub(crate) fn set_last_error(failure: &Failure) {
-    // The thread-local may already be destroyed if the thread is exiting. Nothing can read the
-    // error in that case.
-    let _ = LAST_ERROR.try_with(|last| last.replace(Some(failure.clone())));
+    LAST_ERROR.with_borrow_mut(|last| *last = Some(failure.clone()));
 }
 
 /// Applies `read` to this thread's last error, or returns `fallback` if there is none.
 fn read_last_error<T>(fallback: T, read: impl FnOnce(&Failure) -> T) -> T {
-    let mut read = Some(read);
-    LAST_ERROR
-        .try_with(|last| Some(read.take()?(last.borrow().as_ref()?)))
-        .ok()
-        .flatten()
-        .unwrap_or(fallback)
+    LAST_ERROR.with_borrow(|last| last.as_ref().map_or(fallback, read))
 }
 
 /// Runs the body of an entry point, and converts an error or a panic into a status code.

@@ -3,7 +3,7 @@
 //!
 //! Locations in a document are addressed with JSON pointers (RFC 6901).
 
-use crate::argconv::{CBytes, CText};
+use crate::argconv::{CBytes, CText, SizeLimit};
 use crate::failure::{Failure, catch_panic, guard, set_last_error};
 use crate::kinds::{pinfold_json_t, pinfold_status_t};
 use crate::registry::{self, HandleType};
@@ -61,7 +61,7 @@ fn kind(value: &Value) -> (&'static str, i32) {
 }
 
 fn parse(data: CBytes, length: usize) -> Result<Value, Failure> {
-    let data = data.copied(length, "data")?;
+    let data = data.copied(length, "data", SizeLimit::ANY)?;
     serde_json::from_slice(&data).map_err(|error| {
         let lines = data.split(|byte| *byte == b'\n').take(error.line().saturating_sub(1));
         let line_start: usize = lines.map(|line| line.len() + 1).sum();

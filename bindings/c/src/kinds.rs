@@ -49,9 +49,8 @@ pub struct pinfold_server_t {
 /// The function normally runs on the thread that runs the callbacks. There are two exceptions:
 ///
 /// - If the call that received the `user_data` fails, the function can run inside that call.
-/// - A successful blocking `pinfold_client_remove_watches` runs the function on the calling thread.
-///   If the watch's callback is still running, the function runs on the callback's thread instead,
-///   possibly after the call has returned.
+/// - A blocking `pinfold_client_remove_watches` runs the function on the calling thread, unless the
+///   watch's callback is running.
 pub type pinfold_destroy_fn = Option<extern "C" fn(user_data: *mut c_void)>;
 
 /// Receives the reply to an asynchronous operation. The library owns the reply, which is valid only

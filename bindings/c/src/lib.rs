@@ -10,7 +10,8 @@
 //! - Panics and failed assertions never propagate to C.
 //! - NULL pointers and invalid UTF-8 are reported with a status code, as are handles that are
 //!   unknown, freed, closed or inherited through a fork.
-//! - Borrowed arguments are copied before the call returns.
+//! - Borrowed arguments are copied before the call returns, and only after their size is checked.
+//! - The call also works in an exit handler, where ordinary thread-locals have been destroyed.
 //! - Each `user_data` is destroyed exactly once.
 
 #![allow(non_camel_case_types, reason = "the type names must match the C header")]
@@ -29,6 +30,7 @@ pub mod failure;
 pub mod generated;
 pub mod json;
 pub mod kinds;
+mod latch;
 pub mod log;
 pub mod multi;
 pub mod multi_read;
@@ -38,4 +40,5 @@ pub mod reply;
 pub mod result;
 pub mod server;
 mod signals;
+mod thread_state;
 pub mod version;

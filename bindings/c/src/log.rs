@@ -20,6 +20,9 @@ use std::ffi::c_void;
 ///
 /// The callback runs on a dedicated thread and receives one record at a time. A forked child
 /// process must call this function again to receive records.
+///
+/// This function blocks until the previous callback has returned and its `user_data` has been
+/// destroyed, unless that callback calls it.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_log_listen(
     level: i32,
@@ -32,10 +35,13 @@ pub extern "C" fn pinfold_log_listen(
         let level = if callback.is_some() { level } else { 0 };
         set_has_log_listener(level > 0);
         let log = Log::listen(level);
+        let Some(callback) = callback else {
+            log.remove_listener();
+            return Ok(());
+        };
         let _blocked = BlockedSignals::block();
         let spawned = log.set_listener(move |record: &LogRecord| {
             let (source, message) = (c_string(&record.source), c_string(&record.message));
-            let Some(callback) = callback else { return };
             let arguments = [word(record.level), source.as_ptr().cast(), message.as_ptr().cast()];
             if let Err(failure) = user_data.call(callback as Word, arguments) {
                 // Logging this failure would invoke the failing callback again.

@@ -1,6 +1,6 @@
 //! Functions that build a multi, which is a list of operations that the server applies atomically.
 
-use crate::argconv::{CAcls, CBytes, CText};
+use crate::argconv::{CAcls, CBytes, CText, SizeLimit};
 use crate::failure::{Failure, catch_panic, guard, set_last_error};
 use crate::kinds::{pinfold_multi_t, pinfold_status_t};
 use crate::registry::{self, HandleType};
@@ -76,7 +76,7 @@ pub extern "C" fn pinfold_multi_create(
     add(multi, || {
         Ok(MultiOp::Create {
             path: path.required("path")?,
-            data: data.nullable(data_length, "data")?,
+            data: data.nullable(data_length, "data", SizeLimit::ANY)?,
             mode: create_mode(mode)?,
             acl: acl.copied(acl_count)?,
             ttl_ms: 0,
@@ -100,7 +100,7 @@ pub extern "C" fn pinfold_multi_create_ttl(
     add(multi, || {
         Ok(MultiOp::Create {
             path: path.required("path")?,
-            data: data.nullable(data_length, "data")?,
+            data: data.nullable(data_length, "data", SizeLimit::ANY)?,
             mode: create_mode(mode)?,
             acl: acl.copied(acl_count)?,
             ttl_ms,
@@ -130,7 +130,7 @@ pub extern "C" fn pinfold_multi_set(
     version: i32,
 ) -> pinfold_status_t {
     add(multi, || {
-        let data = data.nullable(data_length, "data")?;
+        let data = data.nullable(data_length, "data", SizeLimit::ANY)?;
         Ok(MultiOp::SetData { path: path.required("path")?, data, version })
     })
 }

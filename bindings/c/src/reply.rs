@@ -10,10 +10,10 @@ use crate::kinds::{
 };
 use crate::part_result::PartResult;
 use crate::registry::{self, HandleType};
+use crate::thread_state::thread_state;
 use bytes::Bytes;
 use pinfold_glue::enumeration::value_of;
 use pinfold_glue::{Acl, ClientInfo, Field, Record, Value};
-use std::cell::RefCell;
 use std::ffi::{CString, c_char};
 use std::mem::MaybeUninit;
 use std::ptr::{self, without_provenance};
@@ -207,10 +207,11 @@ impl From<&Acl> for AclEntry {
     }
 }
 
-thread_local! {
+thread_state! {
     /// The replies that this thread's running callbacks have received, with the innermost one last.
     /// Accessors search here first, because a registry lookup costs more than reading a field.
-    static CALLBACK_REPLIES: RefCell<Vec<(usize, Arc<Reply>)>> = const { RefCell::new(Vec::new()) };
+    static CALLBACK_REPLIES: Vec<(usize, Arc<Reply>)> = Vec::new();
+    on_exit = Vec::shrink_to_fit;
 }
 
 /// Calls `callback` with a handle to `reply` that is valid only for the duration of the call.

@@ -70,10 +70,10 @@ impl Client {
         let inbox = Arc::new(Inbox::default());
         let (sender, ended) = watch::channel(false);
         let sink = Arc::new(SessionSink { inbox: inbox.clone(), ended: sender });
-        let session = {
+        let session = runtime::on_live_thread(|| {
             let _runtime_guard = runtime.enter();
-            builder.start(Some(sink))?
-        };
+            Ok(builder.start(Some(sink))?)
+        })?;
         let recipes = Recipes::new(session.clone(), inbox.clone(), runtime.clone());
         if !host_silence.is_zero() {
             let (session, inbox) = (session.clone(), inbox.clone());
@@ -187,6 +187,22 @@ impl Client {
     /// regularly to decide whether to continue.
     pub fn holds(&self, recipe: u64) -> bool {
         self.check_open().is_ok() && self.0.recipes.holds(recipe)
+    }
+
+    /// Returns `true` if the recipe with this handle has started, and is neither ending nor ended.
+    pub fn is_running(&self, recipe: u64) -> bool {
+        self.0.owner.is_here() && self.0.recipes.is_running(recipe)
+    }
+
+    /// Completes `ticket` behind the items that are in the inbox now. When the binding receives
+    /// the completion, it has delivered all of them.
+    pub fn mark(&self, ticket: Ticket) {
+        self.0.inbox.complete(ticket, Ok(Value::Done));
+    }
+
+    /// Returns the size limit of a request, in bytes.
+    pub fn max_request_bytes(&self) -> usize {
+        self.0.session.options().max_request
     }
 
     /// Submits an operation and blocks until it completes.

@@ -5,7 +5,8 @@
 //! module therefore buffers the records. The binding collects them from its own thread or event
 //! loop. Until a binding listens, the most important records are printed to standard error.
 
-use std::collections::VecDeque;
+use std::cell::Cell;
+use std::collections::{BTreeSet, VecDeque};
 use std::fmt::{self, Write};
 use std::io::Write as _;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
@@ -21,6 +22,7 @@ use tracing::{Event, Level, Metadata};
 
 use crate::Waker;
 use crate::fork::{Owner, without_forks};
+use crate::runtime::stack_size;
 
 /// The maximum number of buffered records. When the buffer is full, the oldest record is dropped.
 const MAX_RECORDS: usize = 16_384;
@@ -39,6 +41,11 @@ static DEFAULT_LOG: ArcSwapOption<Log> = ArcSwapOption::const_empty();
 /// We use this flag to attempt the installation only once. Each attempt takes a lock inside
 /// `tracing`, and the application could fork while that lock is held.
 static IS_INSTALLED: AtomicBool = AtomicBool::new(false);
+
+thread_local! {
+    /// Whether this thread calls a listener, and therefore must not wait for one.
+    static IS_LISTENER_THREAD: Cell<bool> = const { Cell::new(false) };
+}
 
 /// Installs the global `tracing` subscriber.
 ///
@@ -94,6 +101,8 @@ struct State {
     /// The number of listeners registered with [`Log::set_listener`] so far. Only the latest one
     /// receives records.
     listener_generation: u64,
+    /// The generations whose listener has not been dropped yet.
+    live_listeners: BTreeSet<u64>,
     /// Whether [`Log::end`] has been called.
     is_ended: bool,
 }
@@ -170,7 +179,8 @@ impl Log {
         waited.unwrap_or_else(PoisonError::into_inner).0.records.pop_front()
     }
 
-    /// Spawns a thread that calls `listener` for each record. This replaces any previous listener.
+    /// Spawns a thread that calls `listener` for each record. This replaces any previous listener,
+    /// and waits for it like [`Log::remove_listener`].
     ///
     /// # Errors
     ///
@@ -179,18 +189,55 @@ impl Log {
         self: &Arc<Log>,
         listener: impl Fn(&LogRecord) + Send + 'static,
     ) -> std::io::Result<()> {
-        let mut state = self.state();
-        state.listener_generation += 1;
-        let generation = state.listener_generation;
-        drop(state);
-        self.filled.notify_all();
+        let generation = self.replace_listener(|state| {
+            state.live_listeners.insert(state.listener_generation);
+        });
         let log = self.clone();
         let forward = move || {
+            // Two listeners never run at once, even if one has replaced itself.
+            log.wait_for_listeners_before(generation);
+            IS_LISTENER_THREAD.set(true);
             while let Some(record) = log.next_for(generation) {
                 listener(&record);
             }
+            drop(listener);
+            log.forget_listener(generation);
         };
-        std::thread::Builder::new().name("pinfold-log".to_owned()).spawn(forward).map(drop)
+        let thread = std::thread::Builder::new().name("pinfold-log".to_owned());
+        let spawned = thread.stack_size(stack_size()).spawn(forward);
+        if spawned.is_err() {
+            self.forget_listener(generation);
+        }
+        self.wait_for_listeners_before(generation);
+        spawned.map(drop)
+    }
+
+    /// Removes the listener, and discards the records that it has not received. Blocks until the
+    /// listener has returned and has been dropped, unless the listener itself calls this method.
+    pub fn remove_listener(&self) {
+        let generation = self.replace_listener(|state| state.records.clear());
+        self.wait_for_listeners_before(generation);
+    }
+
+    /// Asks the current listener to end, and returns the next generation.
+    fn replace_listener(&self, update: impl FnOnce(&mut State)) -> u64 {
+        let mut state = self.state();
+        state.listener_generation += 1;
+        update(&mut state);
+        self.filled.notify_all();
+        state.listener_generation
+    }
+
+    fn forget_listener(&self, generation: u64) {
+        self.state().live_listeners.remove(&generation);
+        self.filled.notify_all();
+    }
+
+    fn wait_for_listeners_before(&self, generation: u64) {
+        if !IS_LISTENER_THREAD.get() {
+            let is_live = |state: &mut State| state.live_listeners.range(..generation).count() > 0;
+            drop(self.filled.wait_while(self.state(), is_live));
+        }
     }
 
     /// Blocks until the next record arrives. Returns `None` once the listener has been replaced.

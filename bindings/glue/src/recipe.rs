@@ -191,7 +191,7 @@ impl Recipes {
         let mut work = self.clone().run_catching_panics(ticket, call).boxed();
         // A handler may report progress in a tight loop. Most of those reports only replace a value
         // in memory, which is far cheaper on this thread than a round trip to the I/O thread.
-        if is_progress {
+        if is_progress && !crate::runtime::is_thread_exiting() {
             let runtime_guard = self.runtime.enter();
             let result = work.as_mut().now_or_never();
             drop(runtime_guard);
@@ -386,6 +386,10 @@ impl Recipes {
         lock(&self.running).get(&recipe).is_some_and(|running| running.is_held())
     }
 
+    pub(crate) fn is_running(&self, recipe: u64) -> bool {
+        lock(&self.running).contains_key(&recipe)
+    }
+
     /// Returns the error for a handle that does not refer to a running recipe.
     ///
     /// The error is normally `INVALID_HANDLE`. If the recipe recently lost its resource, we return
@@ -419,7 +423,7 @@ impl Recipes {
         release: impl Future<Output = Result<Value, Error>>,
     ) -> Result<Value, Error> {
         // A handle is the ticket of an earlier operation, so we need no list of ended holds.
-        if !(1..ticket).contains(&recipe) || lock(&self.running).contains_key(&recipe) {
+        if !(1..ticket).contains(&recipe) || self.is_running(recipe) {
             return release.await;
         }
         let mut lost = lock(&self.lost);

@@ -9,6 +9,8 @@
 pub(crate) mod signal_pipe;
 
 use std::cell::Cell;
+use std::mem::MaybeUninit;
+use std::panic::resume_unwind;
 use std::sync::{Arc, mpsc};
 use std::{io, thread};
 
@@ -21,6 +23,9 @@ use crate::{Error, log};
 
 /// The name of the runtime's I/O thread.
 const THREAD_NAME: &str = "pinfold-io";
+
+/// The smallest stack of a thread that runs the application's code, which is Rust's default.
+const MIN_STACK_BYTES: usize = 2 << 20;
 
 /// The current runtime. We don't use a mutex here. If one thread held the mutex while another
 /// thread forked, the mutex would stay locked in the child.
@@ -89,6 +94,40 @@ fn build() -> io::Result<(Arc<ProcessRuntime>, mpsc::Sender<Arc<ProcessRuntime>>
     })?;
     let owned = ProcessRuntime { owner: Owner::this_process(), runtime };
     Ok((Arc::new(owned), start_sender))
+}
+
+/// Returns the stack size for a thread that runs the application's code. It is at least that of a
+/// pthread with default attributes.
+pub fn stack_size() -> usize {
+    let (mut attributes, mut size) = (MaybeUninit::uninit(), 0);
+    // SAFETY: The attributes are only used after they have been initialized.
+    #[allow(unsafe_code, reason = "no safe wrapper reads the default attributes of a thread")]
+    unsafe {
+        if libc::pthread_attr_init(attributes.as_mut_ptr()) == 0 {
+            libc::pthread_attr_getstacksize(attributes.as_ptr(), &mut size);
+            libc::pthread_attr_destroy(attributes.as_mut_ptr());
+        }
+    }
+    size.max(MIN_STACK_BYTES)
+}
+
+/// Returns `true` if this thread can no longer enter a runtime, because its thread-locals have been
+/// destroyed. That is the case in exit handlers and static destructors.
+pub(crate) fn is_thread_exiting() -> bool {
+    Handle::try_current().is_err_and(|error| error.is_thread_local_destroyed())
+}
+
+/// Runs `work`, which enters a runtime. If this thread is exiting, a temporary thread runs it.
+pub(crate) fn on_live_thread<T: Send>(
+    work: impl FnOnce() -> Result<T, Error> + Send,
+) -> Result<T, Error> {
+    if !is_thread_exiting() {
+        return work();
+    }
+    thread::scope(|scope| match thread::Builder::new().spawn_scoped(scope, work) {
+        Ok(thread) => thread.join().unwrap_or_else(|panic| resume_unwind(panic)),
+        Err(error) => Err(Error::new(-1, format!("cannot spawn a thread: {error}"))),
+    })
 }
 
 /// Calls a function that the binding has provided.

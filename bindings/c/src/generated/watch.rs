@@ -34,7 +34,7 @@ pub extern "C" fn pinfold_client_add_watch(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::watch(watcher, false);
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         watched(watcher)?;
         Ok(Request::AddWatch { path: path.required("path")?, mode: enumeration::watch_mode(mode)? })
     })
@@ -56,7 +56,7 @@ pub extern "C" fn pinfold_client_add_watch_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::watch(watcher, false);
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         watched(watcher)?;
         Ok(Request::AddWatch { path: path.required("path")?, mode: enumeration::watch_mode(mode)? })
     })
@@ -78,7 +78,7 @@ pub extern "C" fn pinfold_client_remove_watches(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Removal(watch);
-    call(client, timeout_ms, reply, armed, || Ok(Request::RemoveWatches { ticket: watch }))
+    call(client, timeout_ms, reply, armed, |_| Ok(Request::RemoveWatches { ticket: watch }))
 }
 
 /// Asynchronous form of `pinfold_client_remove_watches`. Returns immediately and passes the reply
@@ -95,7 +95,7 @@ pub extern "C" fn pinfold_client_remove_watches_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Removal(watch);
-    submit(client, completion, armed, || Ok(Request::RemoveWatches { ticket: watch }))
+    submit(client, completion, armed, |_| Ok(Request::RemoveWatches { ticket: watch }))
 }
 
 /// Removes all of this client's watches of the given type from a znode, including watches set by
@@ -116,8 +116,8 @@ pub extern "C" fn pinfold_client_remove_all_watches(
     timeout_ms: i64,
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
-    let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    let armed = Armed::PathRemoval;
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Request::RemoveAllWatches {
             path: path.required("path")?,
             kind: enumeration::watch_type(watch_type)?,
@@ -139,8 +139,8 @@ pub extern "C" fn pinfold_client_remove_all_watches_async(
     destroy: pinfold_destroy_fn,
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
-    let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    let armed = Armed::PathRemoval;
+    submit(client, completion, armed, |_| {
         Ok(Request::RemoveAllWatches {
             path: path.required("path")?,
             kind: enumeration::watch_type(watch_type)?,
@@ -167,7 +167,7 @@ pub extern "C" fn pinfold_client_check_watches(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Request::CheckWatches {
             path: path.required("path")?,
             kind: enumeration::watch_type(watch_type)?,
@@ -190,7 +190,7 @@ pub extern "C" fn pinfold_client_check_watches_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Request::CheckWatches {
             path: path.required("path")?,
             kind: enumeration::watch_type(watch_type)?,

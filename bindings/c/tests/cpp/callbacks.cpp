@@ -53,11 +53,6 @@ static void test_watch_callbacks(pinfold::Client& client) {
         EXPECT(event.path == "/a" && event.kind == pinfold::EventKind::data_changed);
         EXPECT(alive == 1);
     }
-    // Destroying the watch submits its removal. Requests complete in order, so the removal is done
-    // once this sync completes.
-    std::promise<void> later;
-    client.async([&](const pinfold::Result<void>&) { later.set_value(); }).sync("/a");
-    wait_for_value(later.get_future());
     EXPECT(events == 1 && alive == 0);
 }
 

@@ -2,6 +2,7 @@
 // handlers.
 
 #include "expect.hpp"
+#include <thread>
 
 static void test_locks(pinfold::Client& client, pinfold::Client& other) {
     {
@@ -89,6 +90,28 @@ static void test_unsettled_claims(pinfold::Client& client) {
     EXPECT_ERROR(PINFOLD_ERR_TASK_FAILED, "exception", queue.result(task));
 }
 
+static void test_worker_waits_for_its_handler(pinfold::Client& client) {
+    const pinfold::Master master = client.master("/slow", "m");
+    client.task_queue("/slow").submit("");
+    std::promise<void> started;
+    bool has_returned = false;
+    {
+        const pinfold::Worker worker = client.work("/slow", [&](const pinfold::Task&) {
+            started.set_value();
+            std::this_thread::sleep_for(200ms);
+            has_returned = true;
+        });
+        wait_for_value(started.get_future());
+    }
+    EXPECT(has_returned);
+}
+
+static void test_schedules(pinfold::Client& client) {
+    const auto schedules = client.schedules("/timed");
+    schedules.add("hourly", "", {}, {}, 1h);
+    EXPECT(schedules.list().size() == 1 && !schedules.run("hourly").empty());
+}
+
 int main() {
     alarm(120);
     pinfold::Server server;
@@ -97,4 +120,6 @@ int main() {
     test_data_recipes(client, other);
     test_task_handlers(client, other);
     test_unsettled_claims(client);
+    test_worker_waits_for_its_handler(client);
+    test_schedules(client);
 }

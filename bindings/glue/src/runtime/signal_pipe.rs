@@ -17,7 +17,7 @@ use std::os::unix::net::UnixDatagram;
 use std::sync::Mutex;
 
 use rustix::fs::{FileType, stat};
-use rustix::io::fcntl_dupfd_cloexec;
+use rustix::io::{Errno, fcntl_dupfd_cloexec};
 use rustix::process::{Resource, getrlimit};
 use tokio::runtime::Builder;
 
@@ -32,8 +32,11 @@ const FLOOR: RawFd = 512;
 /// entries.
 const THREADED_FLOOR: RawFd = 40;
 
-/// The number of descriptors to examine after building a runtime, which opens six of them.
-const CANDIDATES: usize = 12;
+/// The number of descriptors that the first runtime opens.
+const RUNTIME_DESCRIPTORS: usize = 6;
+
+/// The number of descriptors to examine after building a runtime.
+const CANDIDATES: usize = 2 * RUNTIME_DESCRIPTORS;
 
 /// The receiving end of the pair. It is only locked while forks are prevented.
 static RECEIVER: Mutex<Option<OpenSocket>> = Mutex::new(None);
@@ -83,8 +86,12 @@ fn create() -> io::Result<Option<OpenSocket>> {
     // A new descriptor always gets the lowest free number, so occupy the numbers below the floor.
     let (placeholder, floor) = (OwnedFd::from(io::pipe()?.0), floor());
     let duplicates = || repeat_with(|| placeholder.try_clone()).map_while(Result::ok);
-    let _occupied: Vec<OwnedFd> = duplicates().take_while(|fd| fd.as_raw_fd() < floor).collect();
-    let free: Vec<OwnedFd> = duplicates().take(CANDIDATES).collect();
+    let mut occupied: Vec<OwnedFd> = duplicates().take_while(|fd| fd.as_raw_fd() < floor).collect();
+    let mut free: Vec<OwnedFd> = duplicates().take(CANDIDATES).collect();
+    // If the high numbers are in use, lower ones must do. Tokio panics if it cannot open the pair.
+    while free.len() < RUNTIME_DESCRIPTORS {
+        free.push(occupied.pop().ok_or(Errno::MFILE)?);
+    }
     let candidates: Vec<RawFd> = free.iter().map(AsRawFd::as_raw_fd).collect();
     drop(free);
 

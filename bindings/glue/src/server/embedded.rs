@@ -11,7 +11,7 @@ use crate::api::API;
 use crate::argument::validate_arguments;
 use crate::error::code;
 use crate::fork::Owner;
-use crate::runtime::signal_pipe;
+use crate::runtime::{on_live_thread, signal_pipe};
 use crate::{Argument, Error, log};
 
 /// A running embedded server. The server stops when this value is dropped.
@@ -43,7 +43,7 @@ impl Server {
         signal_pipe::prepare().map_err(|error| {
             Error::new(code::SERVER, format!("cannot start the server's runtime: {error}"))
         })?;
-        let server = builder.start().map_err(server_error)?;
+        let server = on_live_thread(|| builder.start().map_err(server_error))?;
         Ok(Server {
             address: server.address(),
             owner: Owner::this_process(),
@@ -91,7 +91,7 @@ impl Server {
             ("restore_link", [session]) => server.set_link(client(*session), Link::Open),
             ("step_clock", [by_ms]) => server.step_clock(*by_ms),
             ("crash", []) => server.crash(),
-            ("restart", []) => server.restart().map_err(server_error)?,
+            ("restart", []) => on_live_thread(|| server.restart().map_err(server_error))?,
             _ => return Err(Error::panic(format!("server operation {name} is not implemented"))),
         }
         Ok(())

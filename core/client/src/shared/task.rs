@@ -51,6 +51,10 @@ impl Task {
 
     /// Polls the task on the current thread, unless another thread is already polling it.
     pub(crate) fn poll_inline(&self) {
+        // A thread that runs exit handlers has lost its thread-locals, which Tokio needs.
+        if Handle::try_current().is_err_and(|error| error.is_thread_local_destroyed()) {
+            return;
+        }
         let mut state = self.state();
         // We must poll the future with the runtime's waker. That waker is only available after the
         // runtime has polled the task once.

@@ -65,21 +65,23 @@ impl Function {
     fn write_body(&self, out: &mut String, prelude: &str, call_prefix: &str) {
         let Function { armed, op, .. } = self;
         let prelude = format!("{prelude}{}", self.prelude);
-        let _ = match prelude.is_empty() {
-            true => writeln!(out, "let armed = {armed}; {call_prefix}, || Ok({op})) }}\n"),
-            false => writeln!(
-                out,
-                "let armed = {armed}; {call_prefix}, || {{ {prelude} Ok({op}) }}) }}\n"
-            ),
+        let body = match prelude.is_empty() {
+            true => format!("Ok({op})"),
+            false => format!("{{ {prelude} Ok({op}) }}"),
         };
+        let limit = if has_word(&body, "max_bytes") { "max_bytes" } else { "_" };
+        let _ = writeln!(out, "let armed = {armed}; {call_prefix}, |{limit}| {body}) }}\n");
     }
 }
 
 /// The items that generated functions may need to import, grouped by module.
 const IMPORTS: &[(&str, &[&str])] = &[
-    ("crate::argconv", &["CAcls", "CBytes", "CPayloads", "CSubmitOptions", "CText", "CTexts"]),
+    (
+        "crate::argconv",
+        &["CAcls", "CBytes", "CPayloads", "CSubmitOptions", "CText", "CTexts", "SizeLimit"],
+    ),
     ("crate::callbacks", &["Armed", "Completion", "check_listener", "watched"]),
-    ("crate::dispatch", &["call", "may_drain", "submit"]),
+    ("crate::dispatch", &["call", "check_result", "may_drain", "submit"]),
     (
         "crate::kinds",
         &[

@@ -214,6 +214,14 @@ const PREAMBLE: &str = "\
  * Pinfold uses the wire protocol of Apache ZooKeeper, so this client works with both Pinfold and
  * ZooKeeper servers.
  *
+ * Most programs need only these functions:
+ *
+ * - Sessions: pinfold_client_options_init, pinfold_client_connect, pinfold_client_free.
+ * - Znodes: pinfold_client_create, pinfold_client_get, pinfold_client_set, pinfold_client_delete.
+ * - Results: pinfold_reply_data, pinfold_reply_free, pinfold_last_message.
+ * - Locks: pinfold_lock_acquire, pinfold_client_holds, pinfold_hold_release.
+ * - Elections: pinfold_election_terms, pinfold_election_next_term, pinfold_client_holds.
+ *
 @CONTENTS@
  * The following rules apply to every function unless its documentation states otherwise.
  *
@@ -251,6 +259,13 @@ const PREAMBLE: &str = "\
  * failure, and the caller must free it with pinfold_reply_free. Pointers obtained from a reply are
  * valid until the reply is freed.
  *
+ * Removal. A blocking call that removes a watch or ends a recipe returns after the last call of its
+ * callback, and after its user_data has been destroyed. It waits for that until timeout_ms elapses,
+ * or for 10 seconds if timeout_ms is negative, and then logs an error. The callback must therefore
+ * not wait for the caller, for example on a mutex. A call from a callback does not wait. In poll
+ * mode, the call only waits for a running callback, and a recipe's last event arrives in a later
+ * poll.
+ *
  * Timeouts. timeout_ms limits how long a blocking form waits, in milliseconds. A negative value
  * means no limit. After PINFOLD_ERR_TIMEOUT, a session request stays in flight and may still be
  * applied, while a recipe operation is cancelled and may have been partially applied. A call also
@@ -271,10 +286,14 @@ const PREAMBLE: &str = "\
  * PINFOLD_ERR_IN_FLIGHT_FULL. Use pinfold_reply_outcome to find out whether a failed call may have
  * taken effect.
  *
- * Strings. All strings are NUL-terminated UTF-8.
+ * Strings and buffers. All strings are NUL-terminated UTF-8. Invalid UTF-8 in the reason or trace
+ * of a failure is replaced with U+FFFD. A buffer that exceeds the client's max_request_bytes is
+ * rejected without being read. A multi or a JSON document has no client, and accepts up to 2 GiB.
  *
- * Threads. Every function may be called from any thread. The library's threads block signals, so
- * signal handlers run on the application's threads. A process spawned from a callback inherits the
- * blocked signals. Unblock them with sigprocmask between fork and exec.
+ * Threads. Every function may be called from any thread, including in exit handlers and static
+ * destructors. Callbacks have the default stack size of a pthread, and at least 2 MiB. The
+ * library's threads block signals, so signal handlers run on the application's threads. A process
+ * spawned from a callback inherits the blocked signals. Unblock them with sigprocmask between fork
+ * and exec.
  */
 ";

@@ -32,6 +32,9 @@ fn list() -> String {
 /// The arguments that were added to an operation after its C function had been released.
 const LATER_ARGUMENTS: &[&str] = &["trace", "grace_ms", "asked", "remove_when_empty"];
 
+/// The expression for the size limit of a buffer.
+const LIMIT: &str = "SizeLimit::recipe(max_bytes)";
+
 /// Returns the arguments of `operation` that C and C++ offer.
 ///
 /// A released function cannot gain a parameter, so `max_results` needs an options struct first.
@@ -82,7 +85,7 @@ fn function(operation: &Operation, name: &str, args: &'static [Arg]) -> Function
     let (operation_name, values) = (operation.name, values.join(", "));
     let (prelude, op) = match set {
         None => (
-            listener_check(operation),
+            listener_check(operation) + &result_check(operation),
             format!("Op::recipe(\"{operation_name}\", vec![{values}])?"),
         ),
         Some(_) => (
@@ -93,6 +96,7 @@ fn function(operation: &Operation, name: &str, args: &'static [Arg]) -> Function
     let armed = match operation_name {
         "worker_start" => "Armed::worker(listener)",
         _ if emits_events(operation) => "Armed::recipe(listener)",
+        _ if ends_recipe(operation) => "Armed::Ending(recipe)",
         _ => "Armed::Nothing",
     };
     Function {
@@ -141,6 +145,28 @@ pub(super) fn requires_listener(operation: &Operation) -> bool {
         "worker_start",
     ];
     NAMES.contains(&operation.name)
+}
+
+/// Returns `true` if `operation` ends the recipe whose handle it takes.
+fn ends_recipe(operation: &Operation) -> bool {
+    const OTHERS: &[&str] =
+        &["claim_complete", "claim_fail", "locking_queue_complete", "worker_drain"];
+    OTHERS.contains(&operation.name) || super::wrapper::is_called_by_destructor(operation)
+}
+
+/// Returns the statement that fails an attempt whose result is too large to be copied.
+fn result_check(operation: &Operation) -> String {
+    let (fail, arguments) = match operation.name {
+        "claim_complete" => ("claim_fail", "reason.into()"),
+        "worker_complete" => {
+            ("worker_fail", "task.required(\"task\")?.into(), reason.into(), token.into()")
+        }
+        _ => return String::new(),
+    };
+    format!(
+        "check_result(client, result_length, |reason| {{\
+         Ok(Op::recipe({fail:?}, vec![recipe.into(), {arguments}, false.into()])?) }})?;"
+    )
 }
 
 /// Returns `true` if `operation` waits for running tasks to finish.
@@ -210,10 +236,14 @@ fn parameter(arg: &Arg) -> String {
 fn value(arg: &Arg) -> String {
     let name = arg.name;
     match arg.kind {
+        Kind::Text if ["reason", "trace"].contains(&name) => {
+            format!("{name}.lossy(\"{name}\")?.into()")
+        }
         Kind::Path | Kind::Text => format!("{name}.required(\"{name}\")?.into()"),
-        Kind::Bytes => format!("{name}.copied({name}_length, \"{name}\")?.into()"),
-        Kind::TextList | Kind::BytesList => {
-            format!("{name}.copied({}_count, \"{name}\")?.into()", singular(name))
+        Kind::Bytes => format!("{name}.copied({name}_length, \"{name}\", {LIMIT})?.into()"),
+        Kind::TextList => format!("{name}.copied({}_count, \"{name}\")?.into()", singular(name)),
+        Kind::BytesList => {
+            format!("{name}.copied({}_count, \"{name}\", {LIMIT})?.into()", singular(name))
         }
         Kind::MultiOps if arg.default.is_some() => {
             format!("Multi::copies_or_none({name})?.into()")

@@ -22,6 +22,9 @@ pub(super) fn outputs() -> Outputs {
     MODULES.iter().map(file).collect()
 }
 
+/// The expression for the size limit of a buffer.
+const LIMIT: &str = "SizeLimit::request(max_bytes)";
+
 /// Chooses the module for `operation` based on its arguments.
 fn module_of(operation: &Operation) -> &'static str {
     let has = |kinds: &[Kind]| operation.args.iter().any(|arg| kinds.contains(&arg.kind));
@@ -75,6 +78,7 @@ fn function(operation: &Operation, name: &str, args: &[Arg]) -> Function {
             "Armed::watch(watcher, true)"
         }
         [only] if only.kind == Kind::Watch => "Armed::Removal(watch)",
+        _ if name == "remove_all_watches" => "Armed::PathRemoval",
         _ => "Armed::Nothing",
     };
     Function {
@@ -156,8 +160,8 @@ fn value(arg: &Arg) -> String {
     let name = parameter_name(arg);
     match arg.kind {
         Kind::Path | Kind::Text => format!("{name}.required(\"{name}\")?"),
-        Kind::Bytes => format!("{name}.copied({name}_length, \"{name}\")?"),
-        Kind::NullableBytes => format!("{name}.nullable({name}_length, \"{name}\")?"),
+        Kind::Bytes => format!("{name}.copied({name}_length, \"{name}\", {LIMIT})?"),
+        Kind::NullableBytes => format!("{name}.nullable({name}_length, \"{name}\", {LIMIT})?"),
         Kind::AclList => format!("{name}.copied({name}_count)?"),
         Kind::MultiOps => format!("Multi::copies({name})?"),
         Kind::ReadOps => format!("MultiRead::copies({name})?"),

@@ -8,6 +8,7 @@ mod options;
 mod parameter;
 mod records;
 
+pub(super) use self::calls::is_called_by_destructor;
 use crate::Outputs;
 use pinfold_glue::api::{API, Default, Enum};
 use std::fmt::Write as _;

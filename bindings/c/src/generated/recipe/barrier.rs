@@ -28,7 +28,7 @@ pub extern "C" fn pinfold_barrier_set(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe("barrier_set", vec![path.required("path")?.into()])?)
     })
 }
@@ -47,7 +47,7 @@ pub extern "C" fn pinfold_barrier_set_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe("barrier_set", vec![path.required("path")?.into()])?)
     })
 }
@@ -67,7 +67,7 @@ pub extern "C" fn pinfold_barrier_remove(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe("barrier_remove", vec![path.required("path")?.into()])?)
     })
 }
@@ -86,7 +86,7 @@ pub extern "C" fn pinfold_barrier_remove_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe("barrier_remove", vec![path.required("path")?.into()])?)
     })
 }
@@ -104,7 +104,7 @@ pub extern "C" fn pinfold_barrier_is_set(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe("barrier_is_set", vec![path.required("path")?.into()])?)
     })
 }
@@ -123,7 +123,7 @@ pub extern "C" fn pinfold_barrier_is_set_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe("barrier_is_set", vec![path.required("path")?.into()])?)
     })
 }
@@ -144,7 +144,7 @@ pub extern "C" fn pinfold_barrier_wait(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe("barrier_wait", vec![path.required("path")?.into()])?)
     })
 }
@@ -163,7 +163,7 @@ pub extern "C" fn pinfold_barrier_wait_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe("barrier_wait", vec![path.required("path")?.into()])?)
     })
 }
@@ -191,7 +191,7 @@ pub extern "C" fn pinfold_double_barrier_enter(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::recipe(listener);
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe("double_barrier_enter", vec![path.required("path")?.into(), members.into()])?)
     })
 }
@@ -212,7 +212,7 @@ pub extern "C" fn pinfold_double_barrier_enter_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::recipe(listener);
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe("double_barrier_enter", vec![path.required("path")?.into(), members.into()])?)
     })
 }
@@ -233,8 +233,8 @@ pub extern "C" fn pinfold_double_barrier_leave(
     timeout_ms: i64,
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
-    let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    let armed = Armed::Ending(recipe);
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe("double_barrier_leave", vec![recipe.into()])?)
     })
 }
@@ -252,8 +252,8 @@ pub extern "C" fn pinfold_double_barrier_leave_async(
     destroy: pinfold_destroy_fn,
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
-    let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    let armed = Armed::Ending(recipe);
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe("double_barrier_leave", vec![recipe.into()])?)
     })
 }

@@ -36,7 +36,7 @@ pub extern "C" fn pinfold_cache_start(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::recipe(listener);
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe(
             "cache_start",
             vec![path.required("path")?.into(), i64::from(max_depth).into()],
@@ -60,7 +60,7 @@ pub extern "C" fn pinfold_cache_start_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::recipe(listener);
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe(
             "cache_start",
             vec![path.required("path")?.into(), i64::from(max_depth).into()],
@@ -94,7 +94,7 @@ pub extern "C" fn pinfold_cache_start_asked(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::recipe(listener);
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe(
             "cache_start",
             vec![path.required("path")?.into(), i64::from(max_depth).into(), (asked != 0).into()],
@@ -119,7 +119,7 @@ pub extern "C" fn pinfold_cache_start_asked_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::recipe(listener);
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe(
             "cache_start",
             vec![path.required("path")?.into(), i64::from(max_depth).into(), (asked != 0).into()],
@@ -149,7 +149,7 @@ pub extern "C" fn pinfold_cache_next(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe("cache_next", vec![recipe.into(), wait_ms.into()])?)
     })
 }
@@ -171,7 +171,7 @@ pub extern "C" fn pinfold_cache_next_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe("cache_next", vec![recipe.into(), wait_ms.into()])?)
     })
 }
@@ -195,7 +195,7 @@ pub extern "C" fn pinfold_cache_get(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe("cache_get", vec![recipe.into(), path.required("path")?.into()])?)
     })
 }
@@ -216,7 +216,7 @@ pub extern "C" fn pinfold_cache_get_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe("cache_get", vec![recipe.into(), path.required("path")?.into()])?)
     })
 }
@@ -239,7 +239,7 @@ pub extern "C" fn pinfold_cache_children(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe("cache_children", vec![recipe.into(), path.required("path")?.into()])?)
     })
 }
@@ -259,7 +259,7 @@ pub extern "C" fn pinfold_cache_children_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe("cache_children", vec![recipe.into(), path.required("path")?.into()])?)
     })
 }
@@ -279,8 +279,8 @@ pub extern "C" fn pinfold_cache_stop(
     timeout_ms: i64,
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
-    let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || Ok(Op::recipe("cache_stop", vec![recipe.into()])?))
+    let armed = Armed::Ending(recipe);
+    call(client, timeout_ms, reply, armed, |_| Ok(Op::recipe("cache_stop", vec![recipe.into()])?))
 }
 
 /// Asynchronous form of `pinfold_cache_stop`. Returns immediately and passes the reply to
@@ -296,6 +296,6 @@ pub extern "C" fn pinfold_cache_stop_async(
     destroy: pinfold_destroy_fn,
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
-    let armed = Armed::Nothing;
-    submit(client, completion, armed, || Ok(Op::recipe("cache_stop", vec![recipe.into()])?))
+    let armed = Armed::Ending(recipe);
+    submit(client, completion, armed, |_| Ok(Op::recipe("cache_stop", vec![recipe.into()])?))
 }

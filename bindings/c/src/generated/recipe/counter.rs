@@ -27,7 +27,7 @@ pub extern "C" fn pinfold_counter_get(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe("counter_get", vec![path.required("path")?.into()])?)
     })
 }
@@ -46,7 +46,7 @@ pub extern "C" fn pinfold_counter_get_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe("counter_get", vec![path.required("path")?.into()])?)
     })
 }
@@ -69,7 +69,7 @@ pub extern "C" fn pinfold_counter_add(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe("counter_add", vec![path.required("path")?.into(), addend.into()])?)
     })
 }
@@ -89,7 +89,7 @@ pub extern "C" fn pinfold_counter_add_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe("counter_add", vec![path.required("path")?.into(), addend.into()])?)
     })
 }
@@ -112,7 +112,7 @@ pub extern "C" fn pinfold_counter_set(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe("counter_set", vec![path.required("path")?.into(), number.into()])?)
     })
 }
@@ -132,7 +132,7 @@ pub extern "C" fn pinfold_counter_set_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe("counter_set", vec![path.required("path")?.into(), number.into()])?)
     })
 }
@@ -156,7 +156,7 @@ pub extern "C" fn pinfold_counter_compare_and_set(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe(
             "counter_compare_and_set",
             vec![path.required("path")?.into(), expected.into(), number.into()],
@@ -180,7 +180,7 @@ pub extern "C" fn pinfold_counter_compare_and_set_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe(
             "counter_compare_and_set",
             vec![path.required("path")?.into(), expected.into(), number.into()],

@@ -46,7 +46,7 @@ pub extern "C" fn pinfold_master_start(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::recipe(listener);
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         if strategy == 2 {
             check_listener(listener)?;
         }
@@ -84,7 +84,7 @@ pub extern "C" fn pinfold_master_start_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::recipe(listener);
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         if strategy == 2 {
             check_listener(listener)?;
         }
@@ -125,7 +125,7 @@ pub extern "C" fn pinfold_master_assign(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe(
             "master_assign",
             vec![recipe.into(), task.required("task")?.into(), worker.required("worker")?.into()],
@@ -149,7 +149,7 @@ pub extern "C" fn pinfold_master_assign_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe(
             "master_assign",
             vec![recipe.into(), task.required("task")?.into(), worker.required("worker")?.into()],
@@ -173,8 +173,8 @@ pub extern "C" fn pinfold_master_stop(
     timeout_ms: i64,
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
-    let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || Ok(Op::recipe("master_stop", vec![recipe.into()])?))
+    let armed = Armed::Ending(recipe);
+    call(client, timeout_ms, reply, armed, |_| Ok(Op::recipe("master_stop", vec![recipe.into()])?))
 }
 
 /// Asynchronous form of `pinfold_master_stop`. Returns immediately and passes the reply to
@@ -190,6 +190,6 @@ pub extern "C" fn pinfold_master_stop_async(
     destroy: pinfold_destroy_fn,
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
-    let armed = Armed::Nothing;
-    submit(client, completion, armed, || Ok(Op::recipe("master_stop", vec![recipe.into()])?))
+    let armed = Armed::Ending(recipe);
+    submit(client, completion, armed, |_| Ok(Op::recipe("master_stop", vec![recipe.into()])?))
 }

@@ -44,7 +44,7 @@ pub extern "C" fn pinfold_partitioner_start(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::recipe(listener);
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe(
             "partitioner_start",
             vec![
@@ -76,7 +76,7 @@ pub extern "C" fn pinfold_partitioner_start_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::recipe(listener);
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe(
             "partitioner_start",
             vec![
@@ -105,7 +105,7 @@ pub extern "C" fn pinfold_partitioner_held(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe("partitioner_held", vec![recipe.into()])?)
     })
 }
@@ -125,7 +125,7 @@ pub extern "C" fn pinfold_partitioner_held_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Nothing;
-    submit(client, completion, armed, || Ok(Op::recipe("partitioner_held", vec![recipe.into()])?))
+    submit(client, completion, armed, |_| Ok(Op::recipe("partitioner_held", vec![recipe.into()])?))
 }
 
 /// Releases an item. Once the call completes, another member can acquire the item. If the item is
@@ -147,7 +147,7 @@ pub extern "C" fn pinfold_partitioner_release(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe("partitioner_release", vec![recipe.into(), item.required("item")?.into()])?)
     })
 }
@@ -167,7 +167,7 @@ pub extern "C" fn pinfold_partitioner_release_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe("partitioner_release", vec![recipe.into(), item.required("item")?.into()])?)
     })
 }
@@ -193,7 +193,7 @@ pub extern "C" fn pinfold_partitioner_write(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe(
             "partitioner_write",
             vec![recipe.into(), item.required("item")?.into(), Multi::copies(ops)?.into()],
@@ -218,7 +218,7 @@ pub extern "C" fn pinfold_partitioner_write_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe(
             "partitioner_write",
             vec![recipe.into(), item.required("item")?.into(), Multi::copies(ops)?.into()],
@@ -241,8 +241,8 @@ pub extern "C" fn pinfold_partitioner_close(
     timeout_ms: i64,
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
-    let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    let armed = Armed::Ending(recipe);
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe("partitioner_close", vec![recipe.into()])?)
     })
 }
@@ -260,6 +260,6 @@ pub extern "C" fn pinfold_partitioner_close_async(
     destroy: pinfold_destroy_fn,
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
-    let armed = Armed::Nothing;
-    submit(client, completion, armed, || Ok(Op::recipe("partitioner_close", vec![recipe.into()])?))
+    let armed = Armed::Ending(recipe);
+    submit(client, completion, armed, |_| Ok(Op::recipe("partitioner_close", vec![recipe.into()])?))
 }

@@ -35,7 +35,7 @@ pub extern "C" fn pinfold_task_queue_dead_letters(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe(
             "task_queue_dead_letters",
             vec![root.required("root")?.into(), after.required("after")?.into(), limit.into()],
@@ -62,7 +62,7 @@ pub extern "C" fn pinfold_task_queue_dead_letters_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe(
             "task_queue_dead_letters",
             vec![root.required("root")?.into(), after.required("after")?.into(), limit.into()],
@@ -92,7 +92,7 @@ pub extern "C" fn pinfold_task_queue_dead_letters_of(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe(
             "task_queue_dead_letters_of",
             vec![root.required("root")?.into(), tasks.copied(task_count, "tasks")?.into()],
@@ -119,7 +119,7 @@ pub extern "C" fn pinfold_task_queue_dead_letters_of_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe(
             "task_queue_dead_letters_of",
             vec![root.required("root")?.into(), tasks.copied(task_count, "tasks")?.into()],
@@ -145,7 +145,7 @@ pub extern "C" fn pinfold_task_queue_replay(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe(
             "task_queue_replay",
             vec![root.required("root")?.into(), task.required("task")?.into()],
@@ -168,7 +168,7 @@ pub extern "C" fn pinfold_task_queue_replay_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe(
             "task_queue_replay",
             vec![root.required("root")?.into(), task.required("task")?.into()],
@@ -197,7 +197,7 @@ pub extern "C" fn pinfold_task_queue_replay_dead(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe(
             "task_queue_replay_dead",
             vec![root.required("root")?.into(), causes.copied(cause_count, "causes")?.into()],
@@ -221,7 +221,7 @@ pub extern "C" fn pinfold_task_queue_replay_dead_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe(
             "task_queue_replay_dead",
             vec![root.required("root")?.into(), causes.copied(cause_count, "causes")?.into()],
@@ -245,7 +245,7 @@ pub extern "C" fn pinfold_task_queue_forget(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe(
             "task_queue_forget",
             vec![root.required("root")?.into(), task.required("task")?.into()],
@@ -268,7 +268,7 @@ pub extern "C" fn pinfold_task_queue_forget_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe(
             "task_queue_forget",
             vec![root.required("root")?.into(), task.required("task")?.into()],
@@ -293,7 +293,7 @@ pub extern "C" fn pinfold_task_queue_forget_results(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe(
             "task_queue_forget_results",
             vec![root.required("root")?.into(), age_ms.into()],
@@ -316,7 +316,7 @@ pub extern "C" fn pinfold_task_queue_forget_results_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe(
             "task_queue_forget_results",
             vec![root.required("root")?.into(), age_ms.into()],
@@ -342,7 +342,7 @@ pub extern "C" fn pinfold_task_queue_forget_dead(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe(
             "task_queue_forget_dead",
             vec![root.required("root")?.into(), age_ms.into()],
@@ -365,7 +365,7 @@ pub extern "C" fn pinfold_task_queue_forget_dead_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe(
             "task_queue_forget_dead",
             vec![root.required("root")?.into(), age_ms.into()],

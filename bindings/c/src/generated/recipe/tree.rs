@@ -29,7 +29,7 @@ pub extern "C" fn pinfold_tree_ensure(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe("tree_ensure", vec![path.required("path")?.into()])?)
     })
 }
@@ -48,7 +48,7 @@ pub extern "C" fn pinfold_tree_ensure_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe("tree_ensure", vec![path.required("path")?.into()])?)
     })
 }
@@ -71,7 +71,7 @@ pub extern "C" fn pinfold_tree_delete(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe("tree_delete", vec![path.required("path")?.into()])?)
     })
 }
@@ -90,7 +90,7 @@ pub extern "C" fn pinfold_tree_delete_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe("tree_delete", vec![path.required("path")?.into()])?)
     })
 }
@@ -117,7 +117,7 @@ pub extern "C" fn pinfold_tree_copy(
     reply: Option<&mut MaybeUninit<*mut pinfold_reply_t>>,
 ) -> pinfold_status_t {
     let armed = Armed::Nothing;
-    call(client, timeout_ms, reply, armed, || {
+    call(client, timeout_ms, reply, armed, |_| {
         Ok(Op::recipe("tree_copy", vec![path.required("path")?.into(), to.required("to")?.into()])?)
     })
 }
@@ -137,7 +137,7 @@ pub extern "C" fn pinfold_tree_copy_async(
 ) -> pinfold_status_t {
     let completion = Completion::new(callback, user_data, destroy);
     let armed = Armed::Nothing;
-    submit(client, completion, armed, || {
+    submit(client, completion, armed, |_| {
         Ok(Op::recipe("tree_copy", vec![path.required("path")?.into(), to.required("to")?.into()])?)
     })
 }

@@ -30,8 +30,10 @@
 // has no time limit.
 //
 // Ownership. Handles are move-only, and each destructor releases its resource. Destroying a client
-// closes its session, destroying a hold releases its lock, and destroying a worker stops it. Only
-// the destructors of clients and servers wait for the release to finish.
+// closes its session, destroying a hold releases its lock, and destroying a worker stops it. The
+// destructor of a handle with a callback waits as the blocking forms in pinfold.h do, so the
+// callback can refer to anything that outlives the handle. A worker waits for its handler without a
+// limit. Any other handle, except a client or a server, releases its resource in the background.
 //
 // Contents: enumerations, errors and results, arguments, records, options, calls, recipes, the
 // client, the server and the log.
@@ -123,8 +125,9 @@ inline std::string text(const char* text) { return text == nullptr ? "" : text; 
 
 /// Returns the placeholder that Result::error() yields for a successful result.
 inline const Error& no_error() {
-    static const Error none(PINFOLD_OK, "no error");
-    return none;
+    // It is never destroyed, because the destructor of a global object may still need it.
+    static const Error* const none = new Error(PINFOLD_OK, "no error");
+    return *none;
 }
 
 /// Builds an Error from the most recent failure on the calling thread.

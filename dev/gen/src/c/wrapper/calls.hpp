@@ -102,19 +102,21 @@ struct Async {
         static void call(void* data, const pinfold_reply_t* reply) {
             auto* completion = static_cast<Completion*>(data);
             guarded([&] {
-                completion->function(result<T, timeout_is_null>({reply, completion->client}));
+                const Source source{reply, completion->client, completion->has_callback};
+                completion->function(result<T, timeout_is_null>(source));
             });
         }
         static void destroy(void* data) { delete static_cast<Completion*>(data); }
 
         pinfold_client_t* client;
+        bool has_callback;
         Function function;
     };
 
     template <class T, bool timeout_is_null, class Call, class CallAsync, class... Args>
     Answer<T> run(pinfold_client_t* client, Call, CallAsync call, Args... args) const {
         using ThisCompletion = Completion<T, timeout_is_null>;
-        auto* completion = new ThisCompletion{client, take_function()};
+        auto* completion = new ThisCompletion{client, any_callback(args...), take_function()};
         const auto status =
             call(client, args..., &ThisCompletion::call, completion, &ThisCompletion::destroy);
         if (status != PINFOLD_OK) return refuse<T>(last_error(status));
@@ -168,12 +170,12 @@ public:
 
 protected:
     template <class T, class... Args>
-    Answer<T> run(Args... args) const {
+    Answer<T> invoke(Args... args) const {
         return mode_.template run<T, false>(client_, args...);
     }
-    /// Like run(), but returns std::nullopt if the resource is not available within the wait time.
+    /// Like invoke(), but returns std::nullopt if the wait time elapses first.
     template <class T, class... Args>
-    Answer<std::optional<T>> try_run(Args... args) const {
+    Answer<std::optional<T>> try_invoke(Args... args) const {
         return mode_.template run<std::optional<T>, true>(client_, args...);
     }
 
@@ -182,22 +184,35 @@ protected:
     Mode mode_{};
 };
 
+/// Ends a recipe or watch with the blocking form of a C function, or with the asynchronous form if
+/// `limit` is 0.
+template <class Call, class CallAsync, class... Args>
+void finish(std::int64_t limit, Call call, CallAsync call_async, Args... args) noexcept {
+    if (limit == 0) call_async(args..., nullptr, nullptr, nullptr);
+    else call(args..., limit, nullptr);
+}
+
 /// A move-only owner of a recipe or watch handle. The destructor ends the recipe or watch if it is
-/// still active.
+/// still active. If the handle has a callback, the destructor waits until that has been destroyed.
 template <template <class> class Calls, class Fields, class Mode>
 class [[nodiscard]] Owned : public Calls<Mode>, public Fields {
 public:
     /// Creates an object that owns no handle.
     Owned() = default;
-    Owned(pinfold_client_t* client, std::uint64_t recipe, Fields fields)
-        : Calls<Mode>(client, recipe, Mode{}), Fields(std::move(fields)) {}
+    Owned(Source source, std::uint64_t recipe, Fields fields)
+        : Calls<Mode>(source.client, recipe, Mode{}), Fields(std::move(fields)),
+          has_callback_(source.has_callback) {}
     Owned(Owned&& other) noexcept
-        : Calls<Mode>(std::move(other)), Fields(std::move(other)) { other.client_ = nullptr; }
+        : Calls<Mode>(std::move(other)), Fields(std::move(other)),
+          has_callback_(other.has_callback_) {
+        other.client_ = nullptr;
+    }
     Owned& operator=(Owned&& other) noexcept {
         if (this == &other) return *this;
         end();
         Calls<Mode>::operator=(std::move(other));
         Fields::operator=(std::move(other));
+        has_callback_ = other.has_callback_;
         other.client_ = nullptr;
         return *this;
     }
@@ -211,8 +226,10 @@ public:
 
 private:
     void end() noexcept {
-        if (this->client_ != nullptr) Calls<Mode>::end(this->client_, this->target_);
+        if (this->client_ != nullptr) Calls<Mode>::end(this->client_, this->target_, has_callback_);
     }
+
+    bool has_callback_ = false;
 };
 
 inline void read(Source, Nothing&) {}
@@ -223,8 +240,7 @@ void read(Source source, Owned<Calls, Fields, Mode>& value) {
     read(source, fields);
     const std::uint64_t recipe = pinfold_reply_recipe(source.reply);
     // A watch has no recipe handle and is identified by its ticket.
-    value = {source.client, recipe != 0 ? recipe : pinfold_reply_ticket(source.reply),
-             std::move(fields)};
+    value = {source, recipe != 0 ? recipe : pinfold_reply_ticket(source.reply), std::move(fields)};
 }
 
 template <template <class> class Calls, class Fields, class Mode>

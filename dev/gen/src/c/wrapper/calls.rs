@@ -119,7 +119,8 @@ const HANDLES: &[Handle] = &[
     },
     Handle {
         name: "Worker",
-        doc: "A worker that receives tasks from a master.",
+        doc: "A worker that receives tasks from a master. Destroying it returns its unfinished \
+              tasks to the queue, and waits for the running handler.",
         created_by: &["worker_start"],
         calls: &[
             "worker_complete",
@@ -189,6 +190,11 @@ fn all_operations() -> impl Iterator<Item = &'static Operation> {
 fn find_operation(name: &str) -> &'static Operation {
     let found = all_operations().find(|operation| operation.name == name);
     found.unwrap_or_else(|| panic!("the API table has no operation named {name}"))
+}
+
+/// Returns `true` if the destructor of a handle calls `operation`.
+pub(in crate::c) fn is_called_by_destructor(operation: &Operation) -> bool {
+    HANDLES.iter().any(|handle| handle.calls.last() == Some(&operation.name))
 }
 
 pub(super) fn source() -> String {
@@ -295,11 +301,9 @@ fn open_class(out: &mut String, class: &str, summary: &str, target: Target) {
 }
 
 /// The statement that fails the attempt if an exception destroys an unsettled claim.
-const FAIL_CLAIM_ON_EXCEPTION: &str = r#"        if (std::uncaught_exceptions() > 0) {
-            pinfold_claim_fail_async(client, handle, "an exception destroyed the claim", 1, nullptr,
-                                     nullptr, nullptr);
-            return;
-        }
+const FAIL_CLAIM_ON_EXCEPTION: &str = r#"        if (std::uncaught_exceptions() > 0)
+            return finish(limit, pinfold_claim_fail, pinfold_claim_fail_async, client, handle,
+                          "an exception destroyed the claim", 1);
 "#;
 
 /// Closes the class for `handle` and declares the `Owned` alias that manages its lifetime.
@@ -307,12 +311,19 @@ fn close_handle_class(out: &mut String, handle: &Handle) {
     let name = handle.name;
     let (last, fields) = (handle.calls.last().unwrap_or(&""), fields(handle));
     let prefix = if API.recipe(last).is_some() { "" } else { "client_" };
-    out.push_str("\nprotected:\n    static void end(pinfold_client_t* client, ");
-    let unwinding = if name == "Claim" { FAIL_CLAIM_ON_EXCEPTION } else { "" };
+    let (limit, unwinding) = match name {
+        "Claim" => ("PINFOLD_FOREVER", FAIL_CLAIM_ON_EXCEPTION),
+        // Without a timeout, the library would stop waiting for a handler after 10 seconds.
+        "Worker" => ("std::numeric_limits<std::int64_t>::max()", ""),
+        _ => ("PINFOLD_FOREVER", ""),
+    };
     let _ = writeln!(
         out,
-        "std::uint64_t handle) noexcept {{\n{unwinding}        \
-         pinfold_{prefix}{last}_async(client, handle, nullptr, nullptr, nullptr);\n    }}\n}};\n\n\
+        "\nprotected:\n    \
+         static void end(pinfold_client_t* client, std::uint64_t handle, bool waits) noexcept {{\n        \
+         const std::int64_t limit = waits ? {limit} : 0;\n{unwinding}        \
+         finish(limit, pinfold_{prefix}{last}, pinfold_{prefix}{last}_async,\n               \
+         client, handle);\n    }}\n}};\n\n\
          template <class Mode>\nusing Basic{name} = Owned<{name}Calls, {fields}, Mode>;\n"
     );
 }
@@ -491,8 +502,8 @@ impl Signature {
     fn write(&self, out: &mut String, name: &str) {
         let Signature { result_type, function, .. } = self;
         let (return_type, run) = match self.is_try {
-            true => (format!("std::optional<{result_type}>"), "try_run"),
-            false => (result_type.clone(), "run"),
+            true => (format!("std::optional<{result_type}>"), "try_invoke"),
+            false => (result_type.clone(), "invoke"),
         };
         let parameters: Vec<String> = self.parameters.iter().map(|it| it.text.clone()).collect();
         out.push_str(&list(

@@ -70,9 +70,11 @@ public:
     /// Creates an empty client that has no session.
     BasicClient() = default;
     /// Connects to `hosts`, and throws on failure.
+    template <class Own = Mode>
     explicit BasicClient(const std::string& hosts) : BasicClient(options_for(hosts)) {}
+    template <class Own = Mode>
     explicit BasicClient(const ClientOptions& options) : BasicClient(connect(options)) {
-        static_assert(std::is_same_v<Mode, Throwing>, "a nothrow client must use connect()");
+        static_assert(std::is_same_v<Own, Throwing>, "a nothrow client must use connect()");
     }
     BasicClient(BasicClient&& other) noexcept : ClientCalls<Mode>(other) { other.client_ = nullptr; }
     BasicClient& operator=(BasicClient&& other) noexcept {
@@ -200,8 +202,9 @@ public:
 
     /// Starts a server and waits until it is serving, or throws on failure. By default the server
     /// listens on a free loopback port.
+    template <class Own = Mode>
     explicit BasicServer(const ServerOptions& options = {}) : BasicServer(start(options)) {
-        static_assert(std::is_same_v<Mode, Throwing>, "a nothrow server must use start()");
+        static_assert(std::is_same_v<Own, Throwing>, "a nothrow server must use start()");
     }
     BasicServer(BasicServer&& other) noexcept : server_(std::exchange(other.server_, nullptr)) {}
     BasicServer& operator=(BasicServer&& other) noexcept {
@@ -240,7 +243,8 @@ private:
 }  // namespace detail
 
 /// Calls `function(level, source, message)` for each log record of severity `level` or higher from
-/// the clients, recipes and servers in this process. Replaces any previous log listener.
+/// the clients, recipes and servers in this process. Replaces any previous log listener, and
+/// waits until that has been destroyed.
 template <class Function>
 Result<void> listen_to_log(LogLevel level, Function function) {
     const auto call = [](void* data, std::int32_t severity, const char* source,
@@ -256,6 +260,9 @@ Result<void> listen_to_log(LogLevel level, Function function) {
     if (status != PINFOLD_OK) return detail::last_error(status);
     return {};
 }
+
+/// Removes the log listener, and waits until it has been destroyed.
+inline void ignore_log() { pinfold_log_listen(0, nullptr, nullptr, nullptr); }
 
 @ALIASES@
 }  // namespace pinfold

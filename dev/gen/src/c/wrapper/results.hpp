@@ -26,7 +26,17 @@ namespace detail {
 struct Source {
     const pinfold_reply_t* reply;
     pinfold_client_t* client;
+    /// Whether the call has registered a watcher or a listener.
+    bool has_callback = false;
 };
+
+template <class T>
+bool is_callback(T) { return false; }
+inline bool is_callback(const pinfold_watcher_t* watcher) { return watcher != nullptr; }
+inline bool is_callback(const pinfold_listener_t* listener) { return listener != nullptr; }
+
+template <class... Args>
+bool any_callback(Args... args) { return (is_callback(args) || ...); }
 
 inline std::optional<std::string> data_or_null(const pinfold_reply_t* reply) {
     std::size_t length = 0;
@@ -150,7 +160,7 @@ Result<T> wait(pinfold_client_t* client, std::int64_t limit, Call call, Args... 
         void operator()(pinfold_reply_t* reply) const noexcept { pinfold_reply_free(reply); }
     };
     const std::unique_ptr<pinfold_reply_t, Free> owner(reply);
-    return result<T, timeout_is_null>({reply, client});
+    return result<T, timeout_is_null>({reply, client, any_callback(args...)});
 }
 
 }  // namespace detail

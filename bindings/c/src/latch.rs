@@ -1,0 +1,36 @@
+//! Lets a thread wait until another thread has dropped a value.
+
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::time::Duration;
+
+/// A signal that is set once. It is built on a `Condvar`, because a channel does not survive a fork
+/// on macOS.
+#[derive(Default)]
+pub(crate) struct Latch {
+    is_open: Mutex<bool>,
+    opened: Condvar,
+}
+
+/// Opens a [`Latch`] when it is dropped.
+pub(crate) struct Opener(Arc<Latch>);
+
+impl Latch {
+    pub(crate) fn new() -> (Arc<Latch>, Opener) {
+        let latch = Arc::new(Latch::default());
+        (latch.clone(), Opener(latch))
+    }
+
+    /// Blocks until the latch is open. Returns `false` if `timeout` elapses first.
+    pub(crate) fn wait(&self, timeout: Duration) -> bool {
+        let is_open = self.is_open.lock().unwrap_or_else(PoisonError::into_inner);
+        let waited = self.opened.wait_timeout_while(is_open, timeout, |is_open| !*is_open);
+        *waited.unwrap_or_else(PoisonError::into_inner).0
+    }
+}
+
+impl Drop for Opener {
+    fn drop(&mut self) {
+        *self.0.is_open.lock().unwrap_or_else(PoisonError::into_inner) = true;
+        self.0.opened.notify_all();
+    }
+}
