@@ -8,8 +8,8 @@ packages=${2:?$usage}
 
 case $target in
 *-musl)
-    apk add --no-cache bash build-base cmake coreutils git nodejs npm pkgconf procps python3 \
-        tar tzdata util-linux-misc
+    apk add --no-cache bash build-base clang cmake coreutils git nodejs npm pkgconf procps \
+        python3 tar tzdata util-linux-misc
     git config --global --add safe.directory "$PWD"
     # rustc builds shared libraries for musl only with this flag.
     export CARGO_BUILD_RUSTFLAGS=-Ctarget-feature=-crt-static

@@ -61,7 +61,7 @@ jobs:
           rustup component add clippy rustfmt
           apt-get update
           apt-get install --yes --no-install-recommends \
-            chromium cmake iproute2 maven openjdk-17-jdk-headless python3-dev python3-venv
+            chromium clang cmake iproute2 maven openjdk-17-jdk-headless python3-dev python3-venv
       # The tests with Django take Python 3.12 and PostgreSQL from conda-forge.
       - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
       - run: cargo x ${{ matrix.command }}

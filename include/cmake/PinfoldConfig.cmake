@@ -1,5 +1,8 @@
-# find_package(Pinfold) defines two targets: Pinfold::pinfold (shared) and Pinfold::static.
-# pinfold.h requires C99 or C++11, and pinfold.hpp requires C++17.
+# find_package(Pinfold) defines these targets:
+#
+# - Pinfold::pinfold and Pinfold::static are the shared and the static library. pinfold.h requires
+#   C99 or C++11.
+# - Pinfold::cpp and Pinfold::cpp_static also request C++17, which pinfold.hpp requires.
 
 include(CMakeFindDependencyMacro)
 find_dependency(Threads)
@@ -15,5 +18,13 @@ if(NOT TARGET Pinfold::pinfold)
     IMPORTED_LOCATION "${pinfold_prefix}/lib/libpinfold.a"
     INTERFACE_INCLUDE_DIRECTORIES "${pinfold_prefix}/include"
     INTERFACE_LINK_LIBRARIES "Threads::Threads;${CMAKE_DL_LIBS};m")
+  add_library(Pinfold::cpp INTERFACE IMPORTED)
+  set_target_properties(Pinfold::cpp PROPERTIES
+    INTERFACE_COMPILE_FEATURES cxx_std_17
+    INTERFACE_LINK_LIBRARIES Pinfold::pinfold)
+  add_library(Pinfold::cpp_static INTERFACE IMPORTED)
+  set_target_properties(Pinfold::cpp_static PROPERTIES
+    INTERFACE_COMPILE_FEATURES cxx_std_17
+    INTERFACE_LINK_LIBRARIES Pinfold::static)
 endif()
 unset(pinfold_prefix)

@@ -99,6 +99,7 @@ fn test(prefix: &Path, is_selected: impl Fn(&str) -> bool) -> Result<()> {
     };
     run("symbols", &|| checks::symbols(prefix));
     run("headers", &|| checks::headers(prefix));
+    run("members.cpp", &|| checks::members(prefix));
     for program in programs::tests()? {
         run(&program.name(), &|| program.run(prefix));
     }

@@ -33,13 +33,5 @@ pub(crate) fn run() -> Result<()> {
 
 /// Returns the path of Chromium. When running as root on Debian, installs it if it is missing.
 fn browser() -> Option<PathBuf> {
-    let find = || BROWSERS.iter().find_map(|name| step::find_on_path(name));
-    if find().is_none() && rustix::process::getuid().is_root() && step::is_on_path("apt-get") {
-        eprintln!("installing chromium from Debian");
-        let mut install = Command::new("apt-get");
-        install.args(["-q", "install", "-y", "--no-install-recommends"]);
-        install.args(["chromium", "fonts-dejavu-core"]).env("DEBIAN_FRONTEND", "noninteractive");
-        debian::run_apt(&mut install).ok()?;
-    }
-    find()
+    debian::find_or_install(&BROWSERS, &["chromium", "fonts-dejavu-core"])
 }

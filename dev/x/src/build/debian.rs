@@ -93,3 +93,18 @@ pub fn find_file(dir: &Path, name: &str) -> Option<PathBuf> {
         if path.is_dir() { find_file(&path, name) } else { path.ends_with(name).then_some(path) }
     })
 }
+
+/// Returns the path of the first of `programs` that is on the `PATH`. If there is none and this
+/// process runs as root on Debian, it installs `packages` first.
+pub(crate) fn find_or_install(programs: &[&str], packages: &[&str]) -> Option<PathBuf> {
+    let find = || programs.iter().find_map(|name| step::find_on_path(name));
+    if find().is_none() && rustix::process::getuid().is_root() && step::is_on_path("apt-get") {
+        eprintln!("installing {} from Debian", packages.join(", "));
+        let mut install = Command::new("apt-get");
+        // Another part of the tests may be installing packages at the same time.
+        install.args(["-q", "-o", "DPkg::Lock::Timeout=600", "install", "-y"]);
+        install.arg("--no-install-recommends").args(packages);
+        run_apt(install.env("DEBIAN_FRONTEND", "noninteractive")).ok()?;
+    }
+    find()
+}

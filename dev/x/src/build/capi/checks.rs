@@ -2,7 +2,7 @@
 
 use crate::build::binary::Binary;
 use crate::build::target::Target;
-use crate::build::workspace;
+use crate::build::{debian, workspace};
 use crate::step;
 use anyhow::{Result, ensure};
 use fs_err as fs;
@@ -47,6 +47,54 @@ pub(super) fn headers(prefix: &Path) -> Result<()> {
     Ok(())
 }
 
+/// Checks that every member of the C++ wrapper compiles, with the default compiler and with clang.
+///
+/// A compiler checks little of a template that is never instantiated. `members.cpp` calls the member
+/// templates, and this function appends an explicit instantiation of each class.
+pub(super) fn members(prefix: &Path) -> Result<()> {
+    let header = fs::read_to_string(prefix.join("include/pinfold.hpp"))?;
+    let mut text = fs::read_to_string(workspace::root().join("bindings/c/tests/members.cpp"))?;
+    text.push_str("namespace pinfold::detail {\n");
+    let instantiations: Vec<String> = header.lines().flat_map(instantiations).collect();
+    ensure!(instantiations.len() > 100, "found too few classes in pinfold.hpp");
+    instantiations.iter().for_each(|class| text.extend(["template class ", class, ";\n"]));
+    let dir = tempfile::tempdir()?;
+    let source = dir.path().join("members.cpp");
+    fs::write(&source, text + "}\n")?;
+    debian::find_or_install(&["clang++"], &["clang"]);
+    for compiler in ["c++", "clang++"] {
+        if step::skip_without(&[compiler], format!("the members of pinfold.hpp with {compiler}")) {
+            continue;
+        }
+        let mut command = Command::new(compiler);
+        command.args(["-std=c++17", "-pedantic", "-Wall", "-Wextra", "-Werror", "-fsyntax-only"]);
+        command.args(["-Wconversion", "-Wsign-conversion", "-Wshadow"]);
+        step::output(command.arg("-I").arg(prefix.join("include")).arg(&source))?;
+    }
+    Ok(())
+}
+
+/// Returns the instantiations of the class template that `line` of the C++ wrapper declares, in
+/// each call mode.
+fn instantiations(line: &str) -> Vec<String> {
+    let blocking = |class: &str| ["Throwing", "Returning"].map(|mode| class.replace("Mode", mode));
+    let words: Vec<&str> = line.split(' ').collect();
+    match words[..] {
+        ["class", name, ":", "public", ..] if name.ends_with("Calls") => {
+            let base = line.split_once("public ").map_or("", |(_, base)| base);
+            let classes = [&format!("{name}<Mode>"), &format!("{name}<Async<Mode, Ignore>>")];
+            [classes[0], classes[1], base.trim_end_matches(" {")].map(blocking).concat()
+        }
+        ["class", name, ..] if name.starts_with("Basic") => {
+            blocking(&format!("{name}<Mode>")).into()
+        }
+        ["using", _, "=", class, ..] if class.starts_with("Owned<") => {
+            blocking(words[3..].join(" ").trim_end_matches(';')).into()
+        }
+        _ => Vec::new(),
+    }
+}
+
 /// Builds a CMake project that uses the package, and runs a program for each library target.
 pub(super) fn cmake(prefix: &Path) -> Result<()> {
     if step::skip_without(&["cmake"], "the CMake package") {
@@ -59,7 +107,7 @@ pub(super) fn cmake(prefix: &Path) -> Result<()> {
     configure.arg(format!("-DCMAKE_PREFIX_PATH={}", prefix.display()));
     step::output(configure.arg(format!("-DSOURCES={}", hello.display())))?;
     step::output(Command::new("cmake").arg("--build").arg(&build))?;
-    for program in ["shared", "archive"] {
+    for program in ["shared", "archive", "wrapper"] {
         step::expect_output(&mut Command::new(build.join(program)), &hello.join("expected.txt"))?;
     }
     Ok(())

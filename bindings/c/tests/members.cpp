@@ -1,0 +1,32 @@
+// Calls the member templates of pinfold.hpp. The test appends an explicit instantiation of each
+// class, which covers all other members, and compiles the result with gcc and clang.
+
+#include <pinfold.hpp>
+
+// A callback that accepts any result or event.
+struct Ignore {
+    template <class... Args>
+    void operator()(const Args&...) const {}
+};
+
+template class pinfold::Result<int>;
+template class pinfold::Result<std::string>;
+
+template <class Client>
+void call_member_templates(const Client& client) {
+    const std::vector<std::string> texts;
+    (void)client.async(Ignore()).get("/a", Ignore());
+    (void)client.work("/a", [](const pinfold::Task&) {}, "id", texts);
+    (void)client.work("/a", [](const pinfold::Task& task) { return task.payload; });
+    (void)client.worker("/a", "id", Ignore());
+    (void)client.set("/a", std::vector<char>());
+    (void)client.task_queue("/a").submit_many(texts);
+}
+
+void call_all() {
+    call_member_templates(pinfold::Client(pinfold::Server().address()));
+    call_member_templates(pinfold::Client(pinfold::ClientOptions()));
+    call_member_templates(pinfold::nothrow::Client());
+    (void)pinfold::listen_to_log(pinfold::LogLevel::info, Ignore());
+}
+
