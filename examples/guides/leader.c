@@ -1,15 +1,20 @@
 /* A service that works only while it is the leader. Run several copies. */
 
+#define _POSIX_C_SOURCE 200809L
 #include <inttypes.h>
 #include <pinfold.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <time.h>
 #include <unistd.h>
 
 static atomic_bool is_stopping;
-static _Atomic uint64_t lost_term;
+static sigset_t stop_signals;
+/* Held during a term, so that the leader finishes its step before it resigns. */
+static pthread_mutex_t leading = PTHREAD_MUTEX_INITIALIZER;
 
 static void check(pinfold_status_t status)
 {
@@ -19,34 +24,35 @@ static void check(pinfold_status_t status)
     }
 }
 
-static void on_signal(int number)
+/* Closes the session after SIGTERM or Ctrl-C, so that another process takes over at once. */
+static void *stop_on_signal(void *client)
 {
-    (void)number;
+    int number;
+    sigwait(&stop_signals, &number);
     is_stopping = 1;
-}
-
-/* Runs on the client's callback thread, before another process can be elected. */
-static void on_event(void *user_data, const pinfold_recipe_event_t *event)
-{
-    (void)user_data;
-    if (event->kind == PINFOLD_RECIPE_EVENT_LEADERSHIP_LOST)
-        lost_term = event->recipe;
+    pthread_mutex_lock(&leading);
+    pinfold_client_close(client);
+    pthread_mutex_unlock(&leading);
+    return NULL;
 }
 
 static void lead_one_term(pinfold_client_t *client, uint64_t terms)
 {
-    pinfold_listener_t listener = {.callback = on_event};
     pinfold_reply_t *reply;
-    check(pinfold_election_next_term(client, terms, &listener, PINFOLD_FOREVER, &reply));
+    pinfold_status_t status =
+        pinfold_election_next_term(client, terms, NULL, PINFOLD_FOREVER, &reply);
     uint64_t term = pinfold_reply_recipe(reply);
     int64_t token = pinfold_reply_token(reply);
     pinfold_reply_free(reply);
+    if (is_stopping)
+        return;
+    check(status);
 
-    signal(SIGINT, on_signal); /* A leader resigns before it exits. */
+    pthread_mutex_lock(&leading);
     printf("leading with token %" PRId64 "\n", token);
-    while (lost_term != term && !is_stopping)
-        usleep(100000); /* Do the leader's work here, in short steps. */
-    signal(SIGINT, SIG_DFL);
+    while (!is_stopping && pinfold_client_holds(client, term))
+        nanosleep(&(struct timespec){.tv_nsec = 100000000}, NULL); /* one short step of work */
+    pthread_mutex_unlock(&leading);
     printf("lost leadership\n");
 }
 
@@ -65,10 +71,20 @@ int main(void)
                                  PINFOLD_NO_PRIORITY, NULL, PINFOLD_FOREVER, &reply));
     uint64_t terms = pinfold_reply_recipe(reply);
     pinfold_reply_free(reply);
+
+    sigemptyset(&stop_signals);
+    sigaddset(&stop_signals, SIGINT);
+    sigaddset(&stop_signals, SIGTERM);
+    pthread_sigmask(SIG_BLOCK, &stop_signals, NULL);
+    pthread_t stopper;
+    if (pthread_create(&stopper, NULL, stop_on_signal, client) != 0)
+        return 1;
+
     printf("process %d is a candidate\n", (int)getpid());
 
     while (!is_stopping)
         lead_one_term(client, terms);
-    check(pinfold_client_free(client)); /* closes the session */
+    pthread_join(stopper, NULL);
+    check(pinfold_client_free(client)); /* waits until the session is closed */
     return 0;
 }

@@ -125,7 +125,11 @@ fn check_leadership(name: &'static str) -> Result<()> {
 
     let second = Background::start(name, &server)?;
     second.expect("is a candidate")?;
-    first.interrupt()?;
+    // The C program handles the signals itself, so it is tested with both.
+    match name.ends_with(".c") {
+        true => first.terminate()?,
+        false => first.interrupt()?,
+    }
     second.expect("leading")?;
     second.interrupt()
 }
@@ -189,6 +193,14 @@ impl Background {
     fn expect(&self, text: &str) -> Result<()> {
         let line = self.next_line()?;
         ensure!(line.contains(text), "{}: expected {text:?}, got {line:?}", self.name);
+        Ok(())
+    }
+
+    /// Sends SIGTERM, and checks that the program handles it.
+    fn terminate(self) -> Result<()> {
+        self.process.signal(Signal::TERM)?;
+        let status = self.process.wait(TIMEOUT)?;
+        ensure!(status.success(), "{} failed after SIGTERM ({status})", self.name);
         Ok(())
     }
 
