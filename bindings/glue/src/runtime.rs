@@ -9,7 +9,6 @@
 pub(crate) mod signal_pipe;
 
 use std::cell::Cell;
-use std::mem::MaybeUninit;
 use std::panic::resume_unwind;
 use std::sync::{Arc, mpsc};
 use std::{io, thread};
@@ -99,16 +98,7 @@ fn build() -> io::Result<(Arc<ProcessRuntime>, mpsc::Sender<Arc<ProcessRuntime>>
 /// Returns the stack size for a thread that runs the application's code. It is at least that of a
 /// pthread with default attributes.
 pub fn stack_size() -> usize {
-    let (mut attributes, mut size) = (MaybeUninit::uninit(), 0);
-    // SAFETY: The attributes are only used after they have been initialized.
-    #[allow(unsafe_code, reason = "no safe wrapper reads the default attributes of a thread")]
-    unsafe {
-        if libc::pthread_attr_init(attributes.as_mut_ptr()) == 0 {
-            libc::pthread_attr_getstacksize(attributes.as_ptr(), &mut size);
-            libc::pthread_attr_destroy(attributes.as_mut_ptr());
-        }
-    }
-    size.max(MIN_STACK_BYTES)
+    pinfold_system::default_stack_size().max(MIN_STACK_BYTES)
 }
 
 /// Returns `true` if this thread can no longer enter a runtime, because its thread-locals have been

@@ -25,7 +25,9 @@ pub use platform::{
     machine_memory, private_memory, proportional_memory, set_ack_timeout, shared_memory,
     start_time, unreclaimable_memory, usage,
 };
-pub use posix::{continuous_time, is_signal_ignored, monotonic_time, user_name};
+pub use posix::{
+    continuous_time, default_stack_size, is_signal_ignored, monotonic_time, user_name,
+};
 
 /// The resources that the current process uses.
 #[derive(Clone, Copy, Debug)]

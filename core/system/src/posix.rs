@@ -60,3 +60,17 @@ mod tests {
         assert!(!is_signal_ignored(Signal::KILL));
     }
 }
+
+/// Returns the stack size of a pthread with default attributes in bytes, or 0 if it is unknown.
+#[allow(unsafe_code, reason = "no safe wrapper reads the default attributes of a thread")]
+pub fn default_stack_size() -> usize {
+    let (mut attributes, mut size) = (MaybeUninit::uninit(), 0);
+    // SAFETY: The attributes are only used after they have been initialised.
+    unsafe {
+        if libc::pthread_attr_init(attributes.as_mut_ptr()) == 0 {
+            libc::pthread_attr_getstacksize(attributes.as_ptr(), &mut size);
+            libc::pthread_attr_destroy(attributes.as_mut_ptr());
+        }
+    }
+    size
+}

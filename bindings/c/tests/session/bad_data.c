@@ -20,7 +20,8 @@ static void test_sizes(pinfold_client_t *client)
     EXPECT_STATUS(error, pinfold_task_queue_submit_async(client, ROOT, unreadable, LENGTH, NULL,
                                                          NULL, NULL, NULL));
     pinfold_bytes_t payloads[] = {{unreadable, 1}, {unreadable, LENGTH}};
-    EXPECT_STATUS(error, pinfold_task_queue_submit_many(client, ROOT, payloads, 2, NULL, SOON, NULL));
+    EXPECT_STATUS(error,
+                  pinfold_task_queue_submit_many(client, ROOT, payloads, 2, NULL, SOON, NULL));
     EXPECT_STATUS(error, pinfold_task_queue_submit_many(client, ROOT, unreadable, UINT32_MAX, NULL,
                                                         SOON, NULL));
     pinfold_multi_t *multi = pinfold_multi_new();

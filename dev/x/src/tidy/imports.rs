@@ -42,7 +42,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "core/replication",
         ],
     ),
-    ("bindings/glue", &["core/client", "core/recipes", "server"]),
+    ("bindings/glue", &["core/client", "core/recipes", "core/system", "server"]),
     ("bindings/c", &["bindings/glue"]),
     ("bindings/python", &["bindings/glue"]),
     ("bindings/node", &["bindings/glue"]),

@@ -320,7 +320,8 @@ fn close_handle_class(out: &mut String, handle: &Handle) {
     let _ = writeln!(
         out,
         "\nprotected:\n    \
-         static void end(pinfold_client_t* client, std::uint64_t handle, bool waits) noexcept {{\n        \
+         static void end(pinfold_client_t* client, std::uint64_t handle, bool waits) \
+         noexcept {{\n        \
          const std::int64_t limit = waits ? {limit} : 0;\n{unwinding}        \
          finish(limit, pinfold_{prefix}{last}, pinfold_{prefix}{last}_async,\n               \
          client, handle);\n    }}\n}};\n\n\

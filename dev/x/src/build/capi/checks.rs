@@ -49,8 +49,8 @@ pub(super) fn headers(prefix: &Path) -> Result<()> {
 
 /// Checks that every member of the C++ wrapper compiles, with the default compiler and with clang.
 ///
-/// A compiler checks little of a template that is never instantiated. `members.cpp` calls the member
-/// templates, and this function appends an explicit instantiation of each class.
+/// A compiler checks little of a template that is never instantiated. `members.cpp` calls the
+/// member templates, and this function appends an explicit instantiation of each class.
 pub(super) fn members(prefix: &Path) -> Result<()> {
     let header = fs::read_to_string(prefix.join("include/pinfold.hpp"))?;
     let mut text = fs::read_to_string(workspace::root().join("bindings/c/tests/members.cpp"))?;
