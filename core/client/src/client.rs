@@ -149,6 +149,13 @@ impl Client {
         self.chain.outlast_outages();
     }
 
+    /// Returns the value of type `T` that all handles of the current session share. The value must
+    /// not hold a client, which would keep the session open.
+    #[doc(hidden)]
+    pub fn session_local<T: std::any::Any + Default + Send + Sync>(&self) -> Arc<T> {
+        self.shared().local()
+    }
+
     /// Submits a request without blocking, and delivers the result to the sink.
     ///
     /// The sink receives the result together with `ticket`. If the request sets a watch, the

@@ -13,8 +13,9 @@ mod queue;
 mod sleep;
 mod task;
 
-use std::sync::Arc;
+use std::any::Any;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::time::Instant;
 
@@ -40,6 +41,8 @@ pub(crate) struct Shared {
     pub(crate) last_failure: LastFailure,
     /// The next watch ID. All sessions of a client share it, because watches can outlive a session.
     next_watch: Arc<AtomicU64>,
+    /// The values of [`Shared::local`], at most one of each type.
+    locals: Mutex<Vec<Arc<dyn Any + Send + Sync>>>,
 }
 
 impl Shared {
@@ -76,7 +79,19 @@ impl Shared {
             sink,
             lifecycle,
             next_watch,
+            locals: Mutex::default(),
         }
+    }
+
+    /// Returns the session's value of type `T`, which is created on first use.
+    pub(crate) fn local<T: Any + Default + Send + Sync>(&self) -> Arc<T> {
+        let mut locals = self.locals.lock().unwrap_or_else(PoisonError::into_inner);
+        let found = locals.iter().find(|local| local.is::<T>());
+        found.and_then(|local| Arc::clone(local).downcast().ok()).unwrap_or_else(|| {
+            let local = Arc::<T>::default();
+            locals.push(local.clone());
+            local
+        })
     }
 
     /// Closes the session and reports it as expired. The client does not connect a new session

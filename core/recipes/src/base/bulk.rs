@@ -1,22 +1,19 @@
 //! Fits bulk work into a client's limits: `max_request` for multis, `in_flight_limit` and the
-//! speed of the connection for reads.
+//! speed of the connection for reads and large writes.
 
+mod byte_window;
 mod reads;
+mod transfers;
 
-use bytes::Bytes;
-use futures::future::{Either, FutureExt, ready};
-use pinfold_client::ErrorCode::QuotaExceeded;
-use pinfold_client::{Client, Error, MultiOp, Pending, ReadOp, ReadResult, Stat};
+use futures::future::FutureExt;
+use pinfold_client::{Client, Error, MultiOp, Pending};
 
-use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::none_if_missing;
 pub(crate) use reads::{Reads, ReplySize};
+pub(crate) use transfers::{get, get_sized, is_paced, multi, multi_in_order};
 
 /// The preferred number of concurrent reads in a [`Reads`].
 const MAX_READS_IN_FLIGHT: usize = 256;
-/// The maximum number of znodes that one request reads, and their preferred total size in bytes.
-const MAX_READ_BATCH_LEN: usize = 32;
-const READ_BATCH_BYTES: usize = 256 << 10;
 
 /// Returns how many steps of a bulk operation may run at once, which is at most `preferred`.
 ///
@@ -86,48 +83,4 @@ pub(crate) fn split_into_batches(
         }
     }
     batches
-}
-
-/// Returns how many znodes of about `expected_bytes` one call of [`get_batch`] should read.
-///
-/// The fallback of that function sends a request for each znode, so a client with a low
-/// `in_flight_limit` reads fewer.
-pub(crate) fn read_batch_len(client: &Client, expected_bytes: usize) -> usize {
-    let by_requests = client.options().in_flight_limit / (4 * MAX_READS_IN_FLIGHT);
-    (READ_BATCH_BYTES / expected_bytes.max(1)).min(by_requests).clamp(1, MAX_READ_BATCH_LEN)
-}
-
-/// Reads the data of several znodes with one request, which is sent before this function returns.
-///
-/// The znodes that this request cannot return are read one at a time. That happens if the server
-/// predates `multiRead`, or if the response would be too large.
-pub(crate) fn get_batch(
-    client: &Client,
-    paths: Vec<String>,
-) -> impl Future<Output = Vec<Result<(Bytes, Stat), Error>>> + use<> {
-    if let [path] = &paths[..] {
-        return Either::Left(client.get(path).map(|outcome| vec![outcome]));
-    }
-    let ops = paths.iter().map(|path| ReadOp::GetData { path: path.clone() });
-    let (pending, client) = (client.multi_read(ops.collect()), client.clone());
-    Either::Right(async move {
-        let mut results = match pending.await {
-            Ok(results) => results.into_iter(),
-            Err(error) if classify(&error) == ErrorClass::Rejected => Vec::new().into_iter(),
-            Err(error) => return vec![Err(error); paths.len()],
-        };
-        let reads = paths.iter().map(|path| match results.next() {
-            Some(Ok(ReadResult::Data { data, stat })) => {
-                Either::Left(ready(Ok((data.unwrap_or_default(), stat))))
-            }
-            Some(Err(error)) if !error.is(QuotaExceeded) => Either::Left(ready(Err(error))),
-            _ => Either::Right(client.get(path)),
-        });
-        let reads: Vec<_> = reads.collect();
-        let mut outcomes = Vec::with_capacity(reads.len());
-        for read in reads {
-            outcomes.push(read.await);
-        }
-        outcomes
-    })
 }

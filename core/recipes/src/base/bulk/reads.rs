@@ -1,28 +1,18 @@
-//! Paces bulk reads, so that their replies do not delay the rest of the session.
+//! Paces the reads of one bulk operation, so that their replies do not delay the rest of the
+//! session.
 //!
-//! The server answers in order, so a ping waits behind every reply that is in flight. If that takes
-//! almost a session timeout, the client must give up its locks. The reads in flight are therefore
-//! limited to a window of bytes. It doubles with each round trip while replies arrive promptly, and
-//! is halved when they queue up.
+//! These reads can be of any kind and are sent in order, but their sizes are only estimated. Use
+//! `transfers` for records whose sizes vary widely.
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::{FuturesOrdered, StreamExt};
 use pinfold_client::{Client, Error, Stat};
 use tokio::time::Instant;
 
+use super::byte_window::{ByteWindow, Departure, OVERHEAD_BYTES};
 use super::{MAX_READS_IN_FLIGHT, window};
-use crate::base::failpoint::{Failpoint, is_planted};
-
-const MIN_WINDOW_BYTES: usize = 8 << 10;
-const INITIAL_WINDOW_BYTES: usize = 32 << 10;
-const MAX_WINDOW_BYTES: usize = 8 << 20;
-/// The size of a reply's header and stat.
-const OVERHEAD_BYTES: usize = 100;
-/// Replies may queue for the session timeout divided by this number.
-const DELAY_DIVISOR: u32 = 20;
 
 /// The size of the result of a read.
 pub(crate) trait ReplySize {
@@ -84,22 +74,18 @@ pub(crate) struct Reads<F: Future> {
     /// One entry for each of `replies`.
     sent: VecDeque<Sent>,
     max_len: usize,
-    window_bytes: usize,
+    window: ByteWindow,
     /// The total size of the replies in flight whose size is known.
     known_bytes: usize,
     /// The number of the other replies in flight.
     unknown_len: usize,
     /// The size to assume for each of those. It follows the largest recent reply.
     estimate_bytes: usize,
-    /// The shortest time that a reply has taken. The rest of a reply's time is spent in a queue.
-    fastest: Duration,
-    max_delay: Duration,
 }
 
 struct Sent {
-    at: Instant,
+    departure: Departure,
     bytes: Option<usize>,
-    window_bytes: usize,
 }
 
 impl<F: Future<Output: ReplySize>> Reads<F> {
@@ -108,21 +94,16 @@ impl<F: Future<Output: ReplySize>> Reads<F> {
             replies: FuturesOrdered::new(),
             sent: VecDeque::new(),
             max_len: window(client, MAX_READS_IN_FLIGHT),
-            window_bytes: match is_planted(client, Failpoint::UnpacedReads) {
-                true => MAX_WINDOW_BYTES,
-                false => INITIAL_WINDOW_BYTES,
-            },
+            window: ByteWindow::new(client),
             known_bytes: 0,
             unknown_len: 0,
             estimate_bytes: F::Output::EXPECTED_BYTES,
-            fastest: Duration::MAX,
-            max_delay: client.session_timeout() / DELAY_DIVISOR,
         }
     }
 
     /// Returns `true` if the caller may send another read.
     pub(crate) fn has_room(&self) -> bool {
-        self.sent.len() < self.max_len && self.bytes_in_flight() < self.window_bytes
+        self.sent.len() < self.max_len && self.window.room(self.bytes_in_flight()) > 0
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -144,7 +125,7 @@ impl<F: Future<Output: ReplySize>> Reads<F> {
             Some(bytes) => self.known_bytes += bytes,
             None => self.unknown_len += 1,
         }
-        self.sent.push_back(Sent { at: Instant::now(), bytes, window_bytes: self.window_bytes });
+        self.sent.push_back(Sent { departure: self.window.depart(Instant::now()), bytes });
         self.replies.push_back(reply);
     }
 
@@ -152,7 +133,7 @@ impl<F: Future<Output: ReplySize>> Reads<F> {
     /// safe.
     pub(crate) async fn next(&mut self) -> Option<F::Output> {
         let reply = self.replies.next().await?;
-        let was_limiting = self.bytes_in_flight() >= self.window_bytes / 2;
+        let bytes_in_flight = self.bytes_in_flight();
         let sent = self.sent.pop_front()?;
         match sent.bytes {
             Some(bytes) => self.known_bytes -= bytes,
@@ -161,14 +142,8 @@ impl<F: Future<Output: ReplySize>> Reads<F> {
                 self.estimate_bytes = reply.bytes().max(self.estimate_bytes * 3 / 4);
             }
         }
-        let took = sent.at.elapsed();
-        self.fastest = self.fastest.min(took);
-        if took - self.fastest > self.max_delay {
-            self.window_bytes = self.window_bytes.min(sent.window_bytes / 2).max(MIN_WINDOW_BYTES);
-        } else if was_limiting {
-            let wider = self.window_bytes + reply.bytes() + OVERHEAD_BYTES;
-            self.window_bytes = wider.min(MAX_WINDOW_BYTES);
-        }
+        let bytes = reply.bytes() + OVERHEAD_BYTES;
+        self.window.arrive(sent.departure, bytes, bytes_in_flight, Instant::now());
         Some(reply)
     }
 }
