@@ -14,6 +14,7 @@ use pinfold_client::{Client, Error, MultiOp, Watch};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
+use crate::base::bulk;
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::retry::Backoff;
 use crate::base::session::{ErrorClass, classify, wait_for_watch};
@@ -136,8 +137,12 @@ impl<'a> Submitter<'a> {
     /// Reads a schedule, waits until it is next due, and submits its tasks. Returns early if the
     /// schedule changes. `previous` is the result of the previous call.
     async fn poll_schedule(&self, name: &str, previous: Change) -> Result<Change, Error> {
-        let found = self.client.get_watch(&self.layout.schedule(name)).await;
-        let Some((data, stat, watch)) = none_if_missing(found)? else { return Ok(Change::Removed) };
+        let path = self.layout.schedule(name);
+        let (Some(stat), watch) = self.client.exists_watch(&path).await? else {
+            return Ok(Change::Removed);
+        };
+        let found = bulk::get_sized(self.client, &path, &stat).await;
+        let Some((data, stat)) = none_if_missing(found)? else { return Ok(Change::Removed) };
         let mut change = std::pin::pin!(wait_for_watch(self.client, watch));
         let mut record = match ScheduleRecord::read(&data, &stat) {
             Ok(record) => record,
@@ -161,7 +166,7 @@ impl<'a> Submitter<'a> {
                 && let Some(task) = self.latest.unfinished(name).await?
             {
                 record.mark_skipped(due);
-                self.client.multi(self.update_ops(name, &record, version)).await?;
+                bulk::multi(self.client, self.update_ops(name, &record, version)).await?;
                 tracing::info!(name, due, %task, "skipped a run; the previous task is unfinished");
             } else {
                 record.mark_submitted(due)?;
@@ -182,13 +187,15 @@ impl<'a> Submitter<'a> {
         let mut readings = self.clock.subscribe();
         let mut set_back = SetBack::new(record, written_ms, now(self.client), Instant::now())?;
         loop {
-            let Plan { due, next } = record.plan(now(self.client))?;
+            let planned_ms = now(self.client);
+            let Plan { due, next } = record.plan(planned_ms)?;
             if !due.is_empty() {
                 return Ok(due);
             }
             let Some(next) = next else { return std::future::pending().await };
+            // If the clock goes back, there may be an earlier due time than `next`.
             while let now_ms = now(self.client)
-                && now_ms < next
+                && (planned_ms..next).contains(&now_ms)
             {
                 match set_back.poll(now_ms, Instant::now()) {
                     Some(Continuation::Early) => return Ok(vec![next]),
@@ -242,7 +249,7 @@ impl<'a> Submitter<'a> {
         let path = new_task_path(self.client, self.layout).await?;
         let mut ops = self.update_ops(name, record, version);
         ops.push(new_task_op(path, &task[0].0, payload));
-        let submitted = self.client.multi(ops).await;
+        let submitted = bulk::multi(self.client, ops).await;
         self.latest.on_submit_reply(name, &submitted);
         submitted.map(drop)
     }
