@@ -248,7 +248,7 @@ fn append_key(mut path: String, key: &str) -> String {
 }
 
 /// The kind of record that a finished task has: a result or a dead letter.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RecordKind {
     Done,
     Dead,

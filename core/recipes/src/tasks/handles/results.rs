@@ -1,7 +1,7 @@
 //! A stream of all results and dead letters in a queue. The stream does not need a separate watch
 //! for each task.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -15,7 +15,7 @@ use pinfold_client::{
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use crate::base::bulk::window;
+use crate::base::bulk::{self, window};
 use crate::base::payload::decode;
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{session_ended_error, wait_for_connection};
@@ -52,7 +52,7 @@ pub(crate) async fn read_result(
     task: &TaskId,
     kind: RecordKind,
 ) -> Result<Option<(TaskResult, Option<Cause>)>, Error> {
-    let found = none_if_missing(client.get(&kind.path(layout, task)).await)?;
+    let found = none_if_missing(bulk::get(client, &kind.path(layout, task)).await)?;
     Ok(found.map(|(data, _)| parse_result(task.clone(), kind, &data)))
 }
 
@@ -75,7 +75,7 @@ pub(crate) fn parse_result(
 }
 
 /// A stream of a queue's results and dead letters, returned by [`crate::TaskQueue::results`]. Each
-/// task appears once.
+/// record appears once, so a task that fails and is then retried appears again.
 ///
 /// The stream reads at most 80 results ahead of its reader. It misses a result that is deleted
 /// before then, and logs a warning the first time that this happens.
@@ -89,7 +89,7 @@ impl Results {
     pub(crate) fn open(client: Client, layout: Layout) -> Results {
         let (sender, results) = mpsc::channel(CHANNEL_CAPACITY);
         let task = tokio::spawn(async move {
-            let (seen, todo) = (BTreeSet::new(), BTreeMap::new());
+            let (seen, todo) = (BTreeSet::new(), BTreeSet::new());
             let mut follower = Follower { client, layout, sender, seen, todo, has_warned: false };
             if let Err(error) = follower.run().await {
                 // Sending only fails if the stream has been dropped.
@@ -131,11 +131,11 @@ struct Follower {
     client: Client,
     layout: Layout,
     sender: mpsc::Sender<Result<TaskResult, Error>>,
-    /// The tasks that we have delivered or queued for delivery. We use this set to filter out
-    /// duplicates, because a task can appear in a watch event and in several listings.
-    seen: BTreeSet<TaskId>,
-    /// The tasks that have not been read yet, and the kind of their records.
-    todo: BTreeMap<TaskId, RecordKind>,
+    /// The records that we have delivered or queued for delivery. We use this set to filter out
+    /// duplicates, because a record can appear in a watch event and in several listings.
+    seen: BTreeSet<Found>,
+    /// The records that have not been read yet.
+    todo: BTreeSet<Found>,
     /// Whether we have logged that a result was deleted before it was read.
     has_warned: bool,
 }
@@ -172,9 +172,9 @@ impl Follower {
             tokio::select! {
                 Some((permit, ((task, kind), outcome))) = deliverable => match outcome {
                     Ok(Some((data, _))) => permit.send(Ok(parse_result(task, kind, &data).0)),
-                    Ok(None) => self.skip(&task),
+                    Ok(None) => self.skip(&(task, kind)),
                     Err(error) => {
-                        self.todo.insert(task, kind);
+                        self.todo.insert((task, kind));
                         self.requeue(reads).await;
                         return Err(error);
                     }
@@ -209,53 +209,48 @@ impl Follower {
 
     /// Requeues the reads in flight after an error, so that they are retried later.
     async fn requeue(&mut self, mut reads: Reads) {
-        while let Some(((task, kind), _)) = reads.next().await {
-            self.todo.insert(task, kind);
+        while let Some((found, _)) = reads.next().await {
+            self.todo.insert(found);
         }
     }
 
     async fn list(&mut self) -> Result<(), Error> {
         let list = |parent| Listing::ascending(parent, FULL_PAGE).collect(&self.client);
         let (done, dead) = (list(self.layout.results()).await?, list(self.layout.dead()).await?);
-        let lists = [(done, RecordKind::Done), (dead, RecordKind::Dead)]
-            .map(|(tasks, kind)| (BTreeSet::from_iter(tasks), kind));
-        // Remove deleted tasks from `seen`. If the queue's root was deleted, task numbering starts
-        // over. Stale entries would then make new tasks look like duplicates.
-        self.seen.retain(|task| lists.iter().any(|(tasks, _)| tasks.contains(task)));
-        for (tasks, kind) in lists {
-            tasks.into_iter().for_each(|task| self.enqueue(task, kind));
-        }
+        let done = done.into_iter().map(|task| (task, RecordKind::Done));
+        let dead = dead.into_iter().map(|task| (task, RecordKind::Dead));
+        let listed: BTreeSet<Found> = done.chain(dead).collect();
+        // Remove deleted records from `seen`. If the queue's root was deleted, task numbering
+        // starts over. Stale entries would then make new tasks look like duplicates.
+        self.seen.retain(|found| listed.contains(found));
+        listed.into_iter().for_each(|found| self.enqueue(found));
         Ok(())
     }
 
-    fn enqueue(&mut self, task: TaskId, kind: RecordKind) {
-        if self.seen.insert(task.clone()) {
-            self.todo.insert(task, kind);
+    fn enqueue(&mut self, found: Found) {
+        if self.seen.insert(found.clone()) {
+            self.todo.insert(found);
         }
     }
 
     fn handle_event(&mut self, event: WatchEvent) {
-        match (self.layout.parse_path(&event.path), event.kind) {
-            (Some(QueueNode::Result(task)), EventKind::Created) => {
-                self.enqueue(task, RecordKind::Done)
-            }
-            (Some(QueueNode::Dead(task)), EventKind::Created) => {
-                self.enqueue(task, RecordKind::Dead)
-            }
-            (Some(QueueNode::Result(task) | QueueNode::Dead(task)), EventKind::Deleted) => {
-                // A deleted task cannot appear in a later listing, so stop tracking it.
-                self.seen.remove(&task);
-                if self.todo.remove(&task).is_some() {
-                    self.skip(&task);
-                }
-            }
+        let found = match self.layout.parse_path(&event.path) {
+            Some(QueueNode::Result(task)) => (task, RecordKind::Done),
+            Some(QueueNode::Dead(task)) => (task, RecordKind::Dead),
+            _ => return,
+        };
+        match event.kind {
+            EventKind::Created => self.enqueue(found),
+            EventKind::Deleted if self.todo.remove(&found) => self.skip(&found),
+            // A deleted record cannot appear in a later listing, so stop tracking it.
+            EventKind::Deleted => _ = self.seen.remove(&found),
             _ => {}
         }
     }
 
-    /// Stops tracking a task whose record cannot be read anymore.
-    fn skip(&mut self, task: &TaskId) {
-        self.seen.remove(task);
+    /// Stops tracking a record that cannot be read anymore.
+    fn skip(&mut self, found @ (task, _): &Found) {
+        self.seen.remove(found);
         if !std::mem::replace(&mut self.has_warned, true) {
             let root = self.layout.root();
             let advice = "read faster, or keep results for longer";
@@ -264,7 +259,7 @@ impl Follower {
     }
 
     fn read(&self, found: Found) -> Pin<Box<dyn Future<Output = Read> + Send>> {
-        let pending = self.client.get(&found.1.path(&self.layout, &found.0));
+        let pending = bulk::get(&self.client, &found.1.path(&self.layout, &found.0));
         Box::pin(async move { (found, none_if_unreadable(pending.await)) })
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_recipes::{SubmitOptions, TaskQueue};
 
-use crate::fixture::{Fixture, next_assignment, start_master, start_worker};
+use crate::fixture::{Fixture, connect, next_assignment, start_master, start_worker};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -36,4 +36,20 @@ async fn explicit_delay_replaces_the_backoff_and_the_attempt_counts() {
     assert_eq!([retry(Duration::from_millis(1)).await, retry(HOUR).await], [1, 2]);
     let letter = queue.dead_letter(&hastened).await.expect("read").expect("find the dead letter");
     assert_eq!((letter.reason.as_str(), letter.trace.as_str()), ("busy", "trace"));
+}
+
+#[tokio::test]
+async fn stream_reports_a_retry_that_succeeded_while_it_was_disconnected() {
+    let fixture = Fixture::start();
+    let (root, relay) = (fixture.root("stream"), fixture.proxy());
+    let queue = TaskQueue::new(fixture.client().await, &root);
+    let task = queue.submit("".into(), SubmitOptions::default()).await.unwrap();
+    queue.cancel(&task, "").await.unwrap();
+    let mut results = TaskQueue::new(connect(relay.address()).await, &root).results();
+    assert!(results.next().await.unwrap().unwrap().result.is_err());
+    relay.close();
+    queue.retry(&task).await.unwrap();
+    queue.claim("w").await.unwrap().complete("done".into()).await.unwrap();
+    relay.open();
+    assert_eq!(results.next().await.unwrap().unwrap().result, Ok("done".into()));
 }
