@@ -162,6 +162,13 @@ pub(crate) struct Scheduling {
     pub(crate) alone: bool,
 }
 
+impl Scheduling {
+    /// Returns the `turn` of a waiting task's next assignment.
+    pub(crate) fn next_turn(&self) -> u32 {
+        self.turn.wrapping_add(1)
+    }
+}
+
 /// The times and the failures of a task so far.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct History {
@@ -259,7 +266,7 @@ pub(crate) fn assigned_head(head: &TaskHead, started: i64) -> TaskHead {
     history.due = history.due.max(scheduling.not_before.min(started));
     history.started = started;
     *scheduling = Scheduling {
-        turn: scheduling.turn.wrapping_add(1),
+        turn: scheduling.next_turn(),
         assigned_attempt: if history.last.is_some() { *attempt } else { 0 },
         progress: scheduling.progress,
         apart: scheduling.apart,

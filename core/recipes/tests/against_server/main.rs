@@ -49,6 +49,7 @@ mod tasks {
     mod retention;
     mod schedule;
     mod schedules;
+    mod slow_link;
     mod status;
     mod submission;
     mod waiting;

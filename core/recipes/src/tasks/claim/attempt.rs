@@ -7,6 +7,7 @@ use pinfold_client::ErrorCode::{BadVersion, NoNode, NotEmpty};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp, Pending, Stat};
 
+use crate::base::bulk;
 use crate::base::in_transit::InTransit;
 use crate::base::registration::Registration;
 use crate::base::retry::retry_on_disconnect;
@@ -45,7 +46,7 @@ pub(super) enum ClaimOutcome {
 }
 
 impl ClaimAttempt {
-    /// Sends the multi that claims a task, followed immediately by the reads that verify the claim.
+    /// Sends the multi that claims a task, followed by the reads that verify the claim.
     ///
     /// The caller must poll the future to completion, because the requests have already been sent.
     /// Otherwise, the task could stay assigned to a worker that is unaware of the assignment.
@@ -64,11 +65,17 @@ impl ClaimAttempt {
             MultiOp::Delete { path: self.layout.task(&self.task), version: ready.version },
         ];
         ops.extend(create_assignment_ops(path.clone(), &head, &payload));
-        let sent = try_join(self.client.multi(ops), self.verify(&path));
+        let (is_paced, written) = (bulk::is_paced(&ops), bulk::multi(&self.client, ops));
+        // The reads would overtake a write that waits for room.
+        let verified = (!is_paced).then(|| self.verify(&path));
         async move {
             let ClaimAttempt { client, layout, worker, task, .. } = &self;
+            let sent = async {
+                written.await?;
+                verified.unwrap_or_else(|| self.verify(&path)).await
+            };
             let (assigned, registered) = match sent.await {
-                Ok((_, stats)) => stats,
+                Ok(stats) => stats,
                 // We must never report a claim as failed if the server could still apply it. After
                 // a lost reply, the claim may be in flight until a `sync` completes.
                 Err(error) if classify(&error) == ErrorClass::Connection => {

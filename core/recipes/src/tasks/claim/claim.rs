@@ -83,13 +83,13 @@ async fn enforce_deadlines(
     mut heartbeats: watch::Receiver<()>,
 ) {
     let (task, mut deadlines) = (&held_task.task, Deadlines::default());
-    let limits = held_task.head.options.limits;
+    let limits = held_task.head.options.limits.into();
     deadlines.start(task, &held_task.worker, limits, Duration::ZERO, Instant::now());
     while let Some(at) = deadlines.next_timer() {
         tokio::select! {
             () = sleep_until(at) => {}
             heartbeat = heartbeats.changed() => match heartbeat {
-                Ok(()) => deadlines.heartbeat(task, Instant::now()),
+                Ok(()) => deadlines.heartbeat(task, -1, Instant::now()),
                 Err(_) => return,
             }
         }

@@ -15,7 +15,7 @@ use pinfold_client::{AddWatchMode, Client, Error, EventKind, SessionState, Watch
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
-use crate::base::bulk::window;
+use crate::base::bulk::{self, window};
 use crate::base::in_transit::Transits;
 use crate::base::payload::encode;
 use crate::base::registration::Registration;
@@ -48,6 +48,8 @@ const CACHE_BYTES: usize = 4 << 20;
 /// tasks that it has read.
 const LOOKAHEAD: usize = 1_024;
 const LOOKAHEAD_BYTES: usize = 64 << 20;
+/// The time after which a pass stops reading ahead, so that a slow link still gets to its claims.
+const LOOKAHEAD_TIME: Duration = Duration::from_secs(5);
 /// The maximum delay before reclaiming the tasks of a vanished worker, in milliseconds. The actual
 /// delay is random.
 const MAX_RECLAIM_DELAY_MS: u64 = 500;
@@ -413,7 +415,7 @@ impl Dispatcher {
     /// If a worker can run none of the tasks, the whole queue must be read. One pass reads only
     /// twice the lookahead, so that the other workers are served in the meantime.
     async fn read_ahead(&mut self) -> Result<(), Error> {
-        let mut read_count = 0;
+        let (mut read_count, began) = (0, Instant::now());
         loop {
             self.run_steps().await?;
             let (client, layout) = (&self.client, &self.layout);
@@ -428,7 +430,7 @@ impl Dispatcher {
                 !request.reply.is_closed()
                     && self.backlog.count(|lane| lane.accepts(&request.abilities)) < ahead
             });
-            let may_read = read_count < 2 * ahead;
+            let may_read = read_count < 2 * ahead && began.elapsed() < LOOKAHEAD_TIME;
             self.has_more_to_read = needs_more && !may_read;
             let wanted =
                 self.backlog.next_reads(if needs_more && may_read { CACHE_BYTES } else { 0 });
@@ -439,7 +441,7 @@ impl Dispatcher {
             }
             read_count += wanted.len();
             let reads = wanted.iter().map(|(task, generation)| {
-                let read = client.get(&layout.task(task));
+                let read = bulk::get(client, &layout.task(task));
                 async { decode_task(client, layout, None, (task, *generation, read.await)).await }
             });
             for ((task, generation), read) in wanted.iter().zip(join_all(reads).await) {

@@ -8,6 +8,7 @@ use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, CreateMode, Error, MultiOp, Outcome};
 
+use crate::base::bulk;
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::invalid_argument;
 use crate::base::znode::{create_at_version_ops, create_path, none_if_missing, none_if_unreadable};
@@ -241,7 +242,8 @@ impl Schedules {
         let names = self.names().await?;
         let now_ms = now(&self.client);
         let read = async |name: String| {
-            let found = none_if_unreadable(self.client.get(&self.layout.schedule(&name)).await)?;
+            let found =
+                none_if_unreadable(bulk::get(&self.client, &self.layout.schedule(&name)).await)?;
             let record = found.map(|(data, stat)| ScheduleRecord::read(&data, &stat));
             Ok::<_, Error>(match record {
                 Some(Ok(record)) => {

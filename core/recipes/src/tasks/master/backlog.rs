@@ -23,6 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use pinfold_client::{Client, Error, ErrorCode};
+use rustc_hash::FxHashMap;
 use tokio::time::Instant;
 
 use self::blocked::BlockedRecords;
@@ -83,6 +84,9 @@ pub(crate) struct Backlog {
     delayed: Delays,
     /// The start deadlines of the tasks that have become due.
     expiring: PackedMap<(Moment, CompactId)>,
+    /// The version and the start deadline that tasks had before the master reconnected, until they
+    /// are read again. Their age on the servers' clock would be wrong after a step of that clock.
+    earlier_deadlines: FxHashMap<CompactId, (i32, Moment)>,
     bytes: usize,
     /// The maximum number of concurrent reads.
     window: usize,
@@ -116,6 +120,7 @@ impl Backlog {
             blocked: BlockedRecords::default(),
             delayed: Delays::default(),
             expiring: PackedMap::default(),
+            earlier_deadlines: FxHashMap::default(),
             bytes: 0,
             window,
             budget,
@@ -195,6 +200,7 @@ impl Backlog {
     }
 
     fn remove_slot(&mut self, task: CompactId) {
+        self.earlier_deadlines.remove(&task);
         match self.slots.remove(task) {
             Some(Slot::Unread { generation, source }) => {
                 self.unread.remove(task);
@@ -280,7 +286,13 @@ impl Backlog {
                 self.rounds.on_read(generation);
             }
             let profile = self.profiles.acquire(&ready);
-            *slot = Slot::Read(Metadata::new(&ready, (generation, source), profile, now));
+            let mut metadata = Metadata::new(&ready, (generation, source), profile, now);
+            if let Some((version, expires)) = self.earlier_deadlines.remove(&task)
+                && version == ready.version
+            {
+                metadata.expires = expires;
+            }
+            *slot = Slot::Read(metadata);
         }
         let Some(metadata) = slot.metadata_mut() else { return };
         // The record may have changed since the first read, in which case an event will follow.
@@ -398,17 +410,27 @@ impl Backlog {
         Some(Arc::clone(id))
     }
 
-    /// Continues the count of an earlier backlog. Otherwise, a master that often reconnects would
-    /// never promote a task.
-    pub(crate) fn resume_promotions(&mut self, before: &Backlog) {
+    /// Continues the start deadlines of an earlier backlog, and its count towards a promotion.
+    /// Otherwise, a master that often reconnects would never promote a task.
+    pub(crate) fn resume(&mut self, before: &Backlog) {
         let is_pending = before.lanes.served.values().any(|lane| lane.has_promoted());
         self.since_promotion = if is_pending { PROMOTION_INTERVAL } else { before.since_promotion };
+        self.earlier_deadlines.clone_from(&before.earlier_deadlines);
+        for (expires, task) in before.expiring.keys() {
+            let version = before.metadata(task).map(|metadata| metadata.version);
+            self.earlier_deadlines.extend(version.map(|version| (task, (version, expires))));
+        }
     }
 
-    /// Removes all tasks, but keeps the count that [`Backlog::resume_promotions`] continues.
+    /// Forgets the earlier deadlines of the tasks that a listing has not found.
+    pub(crate) fn forget_unlisted(&mut self) {
+        self.earlier_deadlines.retain(|task, _| self.slots.contains(*task));
+    }
+
+    /// Removes all tasks, but keeps what [`Backlog::resume`] continues.
     pub(crate) fn clear(&mut self) {
         let before = std::mem::replace(self, Backlog::new(self.window, self.budget, 0));
-        self.resume_promotions(&before);
+        self.resume(&before);
     }
 
     /// Returns the promoted task of a lane to its normal position and resets its waiting time. This

@@ -10,14 +10,15 @@ use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::FutureExt;
-use futures::stream::StreamExt;
+use futures::future::OptionFuture;
+use futures::stream::{FuturesUnordered, Stream, StreamExt};
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
 use pinfold_client::ErrorKind::Protocol;
-use pinfold_client::{AddWatchMode, Client, Error, SessionState, Watch, WatchEvent};
+use pinfold_client::{AddWatchMode, Client, Error, EventKind, SessionState, Watch, WatchEvent};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-use crate::base::bulk::{read_batch_len, window};
+use crate::base::bulk::window;
 use crate::base::events::EventQueue;
 use crate::base::retry::Backoff;
 use crate::base::session::{ErrorClass, classify};
@@ -183,6 +184,8 @@ impl LeaderLoop<'_> {
         // Requests beyond this window are queued, because `IN_FLIGHT_FULL` would force a new scan.
         let max_in_flight = window(self.client, usize::MAX);
         let (mut unsent, mut in_flight) = (VecDeque::new(), InFlight::new());
+        // The session paces these reads itself, and the next scan makes them obsolete.
+        let mut fetches = FuturesUnordered::new();
         let mut clock = self.clock.subscribe();
         let (mut disconnected, mut ended, mut work) = (false, false, 0);
         // Tasks that were submitted during the scan must be ranked together with the listed ones.
@@ -197,10 +200,8 @@ impl LeaderLoop<'_> {
             for action in out.drain(..) {
                 match action {
                     Action::Emit(event) => self.events.push(event),
-                    Action::Fetch(tasks) => {
-                        work += tasks.len();
-                        let len = read_batch_len(self.client, scheduler.average_task_size());
-                        unsent.extend(tasks.chunks(len).map(|it| Action::Fetch(it.to_vec())));
+                    Action::Fetch(all) => {
+                        fetches.extend(all.into_iter().map(|it| requests.fetch(it)))
                     }
                     action => unsent.push_back(action),
                 }
@@ -208,16 +209,19 @@ impl LeaderLoop<'_> {
             let room = if disconnected { 0 } else { max_in_flight - in_flight.len() };
             let sendable = unsent.drain(..room.min(unsent.len()));
             in_flight.extend(sendable.filter_map(|action| requests.send(action)));
-            if disconnected && in_flight.is_empty() {
-                return Ok(ended);
+            if disconnected {
+                scheduler.on_disconnected(self.blind_since());
+                fetches.clear();
+                if in_flight.is_empty() {
+                    return Ok(ended);
+                }
             }
             if work >= WORK_PER_YIELD {
                 work = 0;
                 tokio::task::yield_now().await;
             }
             let (mut first, mut replies) = (None, Vec::new());
-            let timer = scheduler.next_timer();
-            let timer_expired = async { sleep_until(timer?).map(Some).await };
+            let timer_expired = OptionFuture::from(scheduler.next_timer().map(sleep_until));
             tokio::select! {
                 biased;
                 _ = states.changed(), if !disconnected => disconnected = true,
@@ -226,6 +230,7 @@ impl LeaderLoop<'_> {
                     None => (disconnected, ended) = (true, true),
                 },
                 Some(next) = in_flight.next() => replies.push(next),
+                Some(next) = fetches.next() => replies.push(next),
                 Some((task, worker)) = self.answers.next(), if !disconnected => {
                     scheduler.on_answer(&task, worker);
                 }
@@ -233,8 +238,7 @@ impl LeaderLoop<'_> {
                 Some(()) = timer_expired, if !disconnected => {}
             }
             // Take the other replies that have arrived, so that one plan serves them all.
-            let arrived = std::iter::from_fn(|| in_flight.next().now_or_never().flatten());
-            replies.extend(arrived.take(WORK_PER_YIELD));
+            replies.extend(arrived(&mut in_flight).chain(arrived(&mut fetches)));
             work += replies.len();
             scheduler.set_now(Instant::now());
             scheduler.is_muted = self.is_muted.load(Ordering::Relaxed);
@@ -251,6 +255,14 @@ impl LeaderLoop<'_> {
         }
     }
 
+    /// Returns the time since which the master may have missed events, once it is disconnected.
+    fn blind_since(&self) -> Instant {
+        let last_contact = Instant::from_std(self.client.last_contact());
+        // An idle client pings after a third of the timeout, so a longer silence was an outage.
+        let was_silent = last_contact.elapsed() > self.client.session_timeout() / 2;
+        if was_silent { last_contact } else { Instant::now() }
+    }
+
     fn handle_event(
         &self,
         scheduler: &mut Scheduler,
@@ -262,6 +274,9 @@ impl LeaderLoop<'_> {
         match &node {
             QueueNode::Result(task) => expiries.results.on_event(task, event.kind),
             QueueNode::Dead(task) => expiries.dead.on_event(task, event.kind),
+            QueueNode::Progress(task) if event.kind != EventKind::Deleted => {
+                scheduler.on_progress(task, event.zxid);
+            }
             _ => {}
         }
         scheduler.on_event(node, event.kind, out);
@@ -275,15 +290,11 @@ impl LeaderLoop<'_> {
         out: &mut Vec<Action>,
     ) -> Result<bool, TermEnd> {
         match reply {
-            Reply::Fetched(fetched) => {
-                let mut disconnected = false;
-                for (task, generation, outcome) in fetched {
-                    let (ready, is_lost) = self.classify_outcome(outcome, task.as_str())?;
-                    match ready {
-                        Some(ready) => scheduler.on_task_read(&task, generation, ready),
-                        None => scheduler.on_read_rejected(&task, generation),
-                    }
-                    disconnected |= is_lost;
+            Reply::Fetched(task, generation, outcome) => {
+                let (ready, disconnected) = self.classify_outcome(outcome, task.as_str())?;
+                match ready {
+                    Some(ready) => scheduler.on_task_read(&task, generation, ready),
+                    None => scheduler.on_read_rejected(&task, generation),
                 }
                 Ok(disconnected)
             }
@@ -450,6 +461,11 @@ impl LeaderLoop<'_> {
             }
         }))
     }
+}
+
+/// Returns the replies that can be taken without waiting, up to [`WORK_PER_YIELD`].
+fn arrived(replies: &mut (impl Stream<Item = Reply> + Unpin)) -> impl Iterator<Item = Reply> {
+    std::iter::from_fn(|| replies.next().now_or_never().flatten()).take(WORK_PER_YIELD)
 }
 
 fn deposed() -> TermEnd {

@@ -14,7 +14,7 @@ use pinfold_client::ErrorCode::NodeExists;
 use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, Stat};
 use tokio::sync::Semaphore;
 
-use crate::base::bulk::{get_batch, window};
+use crate::base::bulk::{self, window};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::{decode, encode};
 use crate::base::session::{ErrorClass, classify};
@@ -51,8 +51,8 @@ const MAX_CONCURRENT_LOOKUPS: usize = 256;
 
 /// The result of executing an action.
 pub(crate) enum Reply {
-    /// The waiting tasks that were read, each with its generation.
-    Fetched(Vec<(TaskId, u64, Result<Option<Ready>, Error>)>),
+    /// A waiting task that was read, with its generation.
+    Fetched(TaskId, u64, Result<Option<Ready>, Error>),
     Assigned {
         worker: String,
         ready: Ready,
@@ -127,12 +127,11 @@ impl<'a> Requests<'a> {
         Requests { client, layout, check, max_attempts, lookups }
     }
 
-    /// Starts executing an action. Assignments and writes of windows are sent before this method
-    /// returns, so the server applies them in the order in which they were planned.
+    /// Starts executing an action. The server applies assignments and writes of windows in the
+    /// order in which they were planned.
     pub(crate) fn send(&self, action: Action) -> Option<Request> {
         match action {
-            Action::Emit(_) => None,
-            Action::Fetch(tasks) => Some(self.fetch(tasks)),
+            Action::Emit(_) | Action::Fetch(_) => None,
             Action::Assign { worker, ready, window } => Some(self.assign(worker, ready, window)),
             Action::WriteWindows(writes) => Some(self.write_windows(writes)),
             Action::CreateWindowParent => Some(self.create_parent(&self.layout.limits())),
@@ -166,22 +165,18 @@ impl<'a> Requests<'a> {
         }
     }
 
-    fn fetch(&self, tasks: Vec<(TaskId, u64)>) -> Request {
-        let (client, layout) = (self.client.clone(), self.layout.clone());
-        let pending = get_batch(&client, tasks.iter().map(|(task, _)| layout.task(task)).collect());
-        let (check, max_attempts) = (self.check.clone(), self.max_attempts);
-        Box::pin(async move {
-            let mut fetched = Vec::with_capacity(tasks.len());
-            for ((task, generation), read) in tasks.into_iter().zip(pending.await) {
-                let read = (&task, generation, read);
-                let mut outcome = decode_task(&client, &layout, Some(&check), read).await;
-                if let Ok(Some(ready)) = &mut outcome {
-                    prepare_for_assignment(&client, ready, max_attempts);
-                }
-                fetched.push((task, generation, outcome));
+    /// Starts reading a waiting task. The future can be dropped at any time.
+    pub(crate) fn fetch(&self, (task, generation): (TaskId, u64)) -> impl Future<Output = Reply> {
+        let Requests { client, layout, check, max_attempts, .. } = self;
+        let pending = bulk::get(client, &layout.task(&task));
+        async move {
+            let read = (&task, generation, pending.await);
+            let mut outcome = decode_task(client, layout, Some(check), read).await;
+            if let Ok(Some(ready)) = &mut outcome {
+                prepare_for_assignment(client, ready, *max_attempts);
             }
-            Reply::Fetched(fetched)
-        })
+            Reply::Fetched(task, generation, outcome)
+        }
     }
 
     fn assign(&self, worker: String, ready: Ready, window: Option<WindowWrite>) -> Request {
@@ -195,7 +190,7 @@ impl<'a> Requests<'a> {
         ];
         let creation = create_assignment_ops(assignment, &head, &ready.payload);
         let ops = removal.into_iter().chain(creation).chain(window.map(|it| self.window_op(&it)));
-        let pending = self.client.multi(ops.collect());
+        let pending = bulk::multi_in_order(self.client, ops.collect());
         Box::pin(async move {
             let outcome = pending.await.map(drop);
             Reply::Assigned { worker, ready, outcome }
@@ -213,12 +208,13 @@ impl<'a> Requests<'a> {
 
     fn write_windows(&self, writes: Vec<WindowWrite>) -> Request {
         let ops = writes.iter().map(|write| self.window_op(write));
-        let pending = self.client.multi(std::iter::once(self.check.clone()).chain(ops).collect());
+        let ops = std::iter::once(self.check.clone()).chain(ops).collect();
+        let pending = bulk::multi_in_order(self.client, ops);
         Box::pin(async move { Reply::WindowsWritten { outcome: pending.await.map(drop), writes } })
     }
 
     fn read_assignment(&self, worker: String, task: TaskId) -> Request {
-        let pending = self.client.get(&self.layout.assignment(&worker, &task));
+        let pending = bulk::get(self.client, &self.layout.assignment(&worker, &task));
         Box::pin(async move {
             let found = none_if_missing(pending.await);
             let outcome = found.map(|found| found.and_then(|(data, _)| assignment_terms(&data)));
@@ -338,7 +334,7 @@ impl<'a> Requests<'a> {
     }
 
     fn read_dead(&self, task: TaskId) -> Request {
-        let pending = self.client.get(&self.layout.dead_letter(&task));
+        let pending = bulk::get(self.client, &self.layout.dead_letter(&task));
         Box::pin(async move {
             let dead = none_if_missing(pending.await);
             let outcome = dead.map(|found| found.map(|(data, _)| dead_head(&data)));
@@ -348,7 +344,7 @@ impl<'a> Requests<'a> {
 
     fn read_outcome(&self, worker: String, task: TaskId) -> Request {
         let result = self.client.exists(&self.layout.result(&task));
-        let dead = self.client.get(&self.layout.dead_letter(&task));
+        let dead = bulk::get(self.client, &self.layout.dead_letter(&task));
         Box::pin(async move {
             let event = async {
                 if result.await?.is_some() {

@@ -29,12 +29,12 @@ use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::graph::Graph;
 use crate::tasks::master::limiter::{Limiter, WindowWrite};
 use crate::tasks::master::workers::{AssignmentTerms, Workers};
-use crate::tasks::model::deadlines::{Deadlines, FoundStarts, Overdue};
+use crate::tasks::model::deadlines::{Deadlines, FoundStarts, OfferWait, Overdue, TimeLimits};
 use crate::tasks::model::delays::ClockReading;
 use crate::tasks::record::{Cause, TaskId, WorkerHead};
 
 /// The maximum number of waiting tasks that are read concurrently.
-const FETCH_WINDOW: usize = 256;
+const FETCH_WINDOW: usize = 512;
 /// The maximum total size of cached task records, in bytes. For other tasks, only the scheduling
 /// data is kept.
 const READY_BYTES: usize = 16 << 20;
@@ -57,6 +57,8 @@ pub(crate) struct Scheduler {
     have_abilities_changed: bool,
     limiter: Limiter,
     deadlines: Deadlines,
+    /// The time from which the master has missed events, once it has lost its connection.
+    disconnected_at: Option<Instant>,
     /// The tasks that must be read before any is assigned, and the deadline for reading them. This
     /// is `None` while the queue is paused or has no workers.
     ranking: Option<(ReadMarks, Instant)>,
@@ -114,6 +116,7 @@ impl Scheduler {
             have_abilities_changed: true,
             limiter: Limiter::new(now),
             deadlines: Deadlines::default(),
+            disconnected_at: None,
             ranking: None,
             replan_at: None,
             is_paused: false,
@@ -151,6 +154,11 @@ impl Scheduler {
                 out.push(Action::Reclaim { worker, task });
             }
         }
+    }
+
+    /// Handles the watch event for a progress report.
+    pub(crate) fn on_progress(&mut self, task: &TaskId, zxid: i64) {
+        self.deadlines.heartbeat(task, zxid, self.now);
     }
 
     /// Reclaims a task that missed its heartbeat deadline, unless the task has reported progress in
@@ -195,16 +203,19 @@ impl Scheduler {
     fn track(&mut self, worker: &str, task: &TaskId, terms: &AssignmentTerms, age: Duration) {
         let Some(state) = self.workers.states.get_mut(worker) else { return };
         state.suspects.insert(task, terms.suspicion, self.now);
+        let limits = TimeLimits::new(terms.limits, terms.turn, state.isolates());
         // An offer can reach a worker of an earlier release that has just taken over the ID.
         if terms.is_offer && state.head.as_ref().is_none_or(|head| head.records_starts) {
             let check_delay = self.limiter.start_check_delay(task);
-            self.deadlines.offer((task, worker), terms.limits, age, check_delay, self.now);
-            if state.head.as_ref().is_some_and(|head| head.isolates) {
-                self.deadlines.allow_slack(task);
+            let wait = OfferWait { check_delay, transfer_time: state.downloads.transfer_time() };
+            self.deadlines.offer((task, worker), limits, age, wait, self.now);
+            if state.downloads.contains(task) {
+                self.deadlines.watch(task, worker);
             }
         } else {
+            state.downloads.remove(task);
             self.limiter.on_started(task, self.now);
-            self.deadlines.start(task, worker, terms.limits, age, self.now);
+            self.deadlines.start(task, worker, limits, age, self.now);
         }
     }
 
@@ -280,9 +291,6 @@ impl Scheduler {
                     out.push(Action::ReadDead { task });
                 }
             }
-            (QueueNode::Progress(task), EventKind::Created | EventKind::DataChanged) => {
-                self.deadlines.heartbeat(&task, self.now);
-            }
             (QueueNode::Paused, EventKind::Created) => {
                 self.is_paused = true;
                 self.ranking = None;
@@ -299,6 +307,9 @@ impl Scheduler {
             state.assigned.remove(task);
             state.suspects.remove(task);
             is_assigned_again = state.pending.contains_key(task);
+            if !is_assigned_again {
+                state.downloads.remove(task);
+            }
         }
         if !is_assigned_again {
             self.limiter.on_assignment_deleted(task, worker, self.now);
@@ -363,6 +374,9 @@ impl Scheduler {
         let (started, mut overdue) = self.deadlines.finish_read(worker, found, self.now);
         for task in &started {
             self.limiter.on_started(task, self.now);
+        }
+        if let Some(state) = self.workers.states.get_mut(worker) {
+            started.iter().for_each(|task| state.downloads.remove(task));
         }
         overdue.retain(|task| self.is_owner(worker, task));
         if !overdue.is_empty() {
@@ -492,6 +506,7 @@ impl Scheduler {
             } else {
                 state.pending.remove(&ready.task);
                 state.suspects.remove(&ready.task);
+                state.downloads.remove(&ready.task);
             }
         }
         match failure {

@@ -11,7 +11,7 @@ use pinfold_client::ErrorCode::{BadVersion, NoAuth, NoNode};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp, Stat};
 
-use crate::base::bulk::window;
+use crate::base::bulk::{self, window};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::{decode, encode};
 use crate::base::session::{ErrorClass, classify};
@@ -235,13 +235,13 @@ impl StepRunner {
         input: CompactId,
     ) -> Result<Option<WaitingRecord>, Error> {
         let task = task.expand();
-        let found = none_if_missing(self.client.get(&self.layout.task(&task)).await)?;
+        let found = none_if_missing(bulk::get(&self.client, &self.layout.task(&task)).await)?;
         Ok(found.and_then(|(data, stat)| WaitingRecord::waiting_for(input, task, &data, stat)))
     }
 
     async fn forward(&self, waiting: WaitingRecord, input: CompactId) -> Result<(), Error> {
         let StepRunner { client, layout, .. } = self;
-        let reason = match client.get(&layout.result(&input.expand())).await {
+        let reason = match bulk::get(client, &layout.result(&input.expand())).await {
             Err(error) if error.is(NoNode) => missing_input(input),
             Err(error) if error.is(NoAuth) => unreadable_input(input),
             read => match decode::<ResultHead>(&read?.0) {
@@ -313,7 +313,7 @@ impl StepRunner {
         dependents: &[CompactId],
     ) -> Result<Option<Consequence>, Error> {
         let path = self.layout.dead_letter(&input.expand());
-        let Some((data, stat)) = none_if_missing(self.client.get(&path).await)? else {
+        let Some((data, stat)) = none_if_missing(bulk::get(&self.client, &path).await)? else {
             return Ok(None);
         };
         let Ok((mut letter, payload)) = decode::<DeadHead>(&data) else {
@@ -326,7 +326,7 @@ impl StepRunner {
         if std::mem::replace(&mut letter.dependents, range) != range {
             let set = MultiOp::set(path, encode(&letter, &payload), version);
             let ops = self.check.iter().cloned().chain([set]).collect();
-            if self.skip_conflict(self.client.multi(ops).await)?.is_none() {
+            if self.skip_conflict(bulk::multi(&self.client, ops).await)?.is_none() {
                 return Ok(None);
             }
             version = version.wrapping_add(1);

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use crate::tasks::master::backlog::{AbilitySets, LaneId, Ready};
 use crate::tasks::master::strategy::{Strategy, WaitingTask, WorkerLoad};
 use crate::tasks::model::isolation::{ISOLATION_PATIENCE, Suspects, Suspicion};
-use crate::tasks::model::offers::MAX_PREFETCHED_PAYLOAD;
+use crate::tasks::model::offers::{Downloads, MAX_PREFETCHED_PAYLOAD};
 use crate::tasks::model::placement::{Objection, Throttle, acceptable, preferred};
 use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::links::Links;
@@ -23,6 +23,8 @@ pub(crate) const RETRY_PATIENCE: Duration = Duration::from_secs(30);
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AssignmentTerms {
     pub(crate) limits: Limits,
+    /// The number that distinguishes this assignment from the task's others.
+    pub(crate) turn: u32,
     pub(crate) is_offer: bool,
     pub(crate) suspicion: Option<Suspicion>,
     pub(crate) key_limit: Option<Arc<KeyLimit>>,
@@ -34,6 +36,7 @@ impl From<&TaskHead> for AssignmentTerms {
         let key_limit = head.options.limit.clone();
         AssignmentTerms {
             limits: head.options.limits,
+            turn: head.scheduling.turn,
             is_offer: head.scheduling.offer,
             suspicion: Suspicion::of(head),
             key_limit,
@@ -54,6 +57,7 @@ pub(crate) struct WorkerState {
     /// The assignments in flight.
     pub(crate) pending: FxHashMap<TaskId, AssignmentTerms>,
     pub(crate) assigned: FxHashSet<TaskId>,
+    pub(crate) downloads: Downloads,
     pub(crate) suspects: Suspects,
     pub(crate) throttle: Throttle,
 }
@@ -80,7 +84,7 @@ impl WorkerState {
         }
     }
 
-    fn isolates(&self) -> bool {
+    pub(crate) fn isolates(&self) -> bool {
         self.head.as_ref().is_some_and(|head| head.isolates)
     }
 
@@ -168,6 +172,7 @@ impl Workers {
                 state.has_room() && is_safe && !is_reserved(reservations, id)
             });
         }
+        pool.retain(|(_, (_, state))| state.downloads.admits(ready.payload.len()));
         // A task only waits at a busy worker if no other worker can start it at once.
         if !prefer(&mut pool, WorkerState::has_free_slot) && !pool.is_empty() {
             *awaits_slot |= ready.payload.len() > MAX_PREFETCHED_PAYLOAD;

@@ -5,8 +5,8 @@
 //! attempt, the timer enforces the task's own limits.
 //!
 //! Most tasks finish before the master needs to know whether they have started. The master only
-//! reads a start record for an offer that has a short deadline, counts against a rate limit or has
-//! become overdue.
+//! reads a start record for an offer that is large, has a short deadline, counts against a rate
+//! limit or has become overdue.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -51,16 +51,54 @@ pub(crate) struct Overdue {
     pub(crate) reason: String,
 }
 
-#[derive(Debug)]
-struct Tracked {
-    worker: String,
+/// The time limits of one assignment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct TimeLimits {
     limits: Limits,
     /// The time that is added to each of the limits.
     slack: Duration,
-    stage: Stage,
+    /// The number that distinguishes this assignment from the task's others.
+    turn: u32,
+}
+
+impl TimeLimits {
+    /// Returns the limits of assignment number `turn`. `is_supervised` means that the worker
+    /// enforces them itself.
+    pub(crate) fn new(limits: Limits, turn: u32, is_supervised: bool) -> TimeLimits {
+        let slack = if is_supervised { SUPERVISOR_SLACK } else { Duration::ZERO };
+        TimeLimits { limits, slack, turn }
+    }
+
+    fn next_beat(&self, now: Instant) -> Option<Instant> {
+        after(now + self.slack, self.limits.beat)
+    }
+}
+
+impl From<Limits> for TimeLimits {
+    fn from(limits: Limits) -> TimeLimits {
+        TimeLimits::new(limits, 0, false)
+    }
+}
+
+/// How long the master waits for the start of an offer.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct OfferWait {
+    /// The time after which the master must find out whether the offer has started, if any.
+    pub(crate) check_delay: Option<Duration>,
+    /// The time for downloads that is added to [`WITHDRAWAL_DELAY`].
+    pub(crate) transfer_time: Duration,
 }
 
 #[derive(Debug)]
+struct Tracked {
+    worker: String,
+    limits: TimeLimits,
+    /// The zxid of the latest progress report that is known.
+    reported: Option<i64>,
+    stage: Stage,
+}
+
+#[derive(Clone, Copy, Debug)]
 enum Stage {
     /// The assignment is not known to have started.
     Offered {
@@ -116,30 +154,28 @@ fn after(from: Instant, ms: u64) -> Option<Instant> {
 }
 
 impl Deadlines {
-    /// Starts tracking an offer that was made `age` ago. If `check_delay` is set, the master finds
-    /// out after that time whether the offer has started.
+    /// Starts tracking an offer that was made `age` ago.
     pub(crate) fn offer(
         &mut self,
         (task, worker): (&TaskId, &str),
-        limits: Limits,
+        limits: TimeLimits,
         age: Duration,
-        check_delay: Option<Duration>,
+        wait: OfferWait,
         now: Instant,
     ) {
-        let check_at = now + check_delay.unwrap_or(WITHDRAWAL_DELAY).min(WITHDRAWAL_DELAY);
-        let stage = Stage::Offered { check_at, withdraw_at: now + WITHDRAWAL_DELAY, age };
-        let slack = Duration::ZERO;
-        self.insert(task, Tracked { worker: worker.to_owned(), limits, slack, stage });
-        if [limits.close, limits.beat].iter().any(|ms| (1..LONG_LIMIT_MS).contains(ms)) {
-            self.watched.entry(worker.to_owned()).or_default().entry(task.clone()).or_default();
+        let check_at = now + wait.check_delay.unwrap_or(WITHDRAWAL_DELAY).min(WITHDRAWAL_DELAY);
+        let withdraw_at = now + WITHDRAWAL_DELAY + wait.transfer_time;
+        let stage = Stage::Offered { check_at, withdraw_at, age };
+        self.insert(task, Tracked { worker: worker.to_owned(), limits, reported: None, stage });
+        let Limits { close, beat, .. } = limits.limits;
+        if [close, beat].iter().any(|ms| (1..LONG_LIMIT_MS).contains(ms)) {
+            self.watch(task, worker);
         }
     }
 
-    /// Notes that the worker of a tracked offer enforces the task's limits itself.
-    pub(crate) fn allow_slack(&mut self, task: &TaskId) {
-        if let Some(tracked) = self.tracked.get_mut(task) {
-            tracked.slack = SUPERVISOR_SLACK;
-        }
+    /// Makes the master find out about the start of a tracked offer as soon as it is recorded.
+    pub(crate) fn watch(&mut self, task: &TaskId, worker: &str) {
+        self.watched.entry(worker.to_owned()).or_default().entry(task.clone()).or_default();
     }
 
     /// Starts tracking an attempt that began `age` ago.
@@ -150,17 +186,58 @@ impl Deadlines {
         &mut self,
         task: &TaskId,
         worker: &str,
-        limits: Limits,
+        limits: TimeLimits,
         age: Duration,
         now: Instant,
     ) {
-        let slack = self.tracked.get(task).map_or(Duration::ZERO, |offer| offer.slack);
-        let now = now + slack;
-        let remaining = Duration::from_millis(limits.close).saturating_sub(age);
-        let close = (limits.close > 0).then(|| now.checked_add(remaining)).flatten();
-        let stage =
-            Stage::Running { close, beat: after(now, limits.beat), missed_heartbeat: false };
-        self.insert(task, Tracked { worker: worker.to_owned(), limits, slack, stage });
+        let close = limits.limits.close;
+        let remaining = Duration::from_millis(close).saturating_sub(age);
+        let close = (now + limits.slack).checked_add(remaining).filter(|_| close > 0);
+        let stage = Stage::Running { close, beat: limits.next_beat(now), missed_heartbeat: false };
+        let reported = self.tracked.get(task).and_then(|offer| offer.reported);
+        self.insert(task, Tracked { worker: worker.to_owned(), limits, reported, stage });
+    }
+
+    /// Gives a tracked task the timers that its assignment had in `earlier`, after which the master
+    /// was disconnected for `gap`. `reported` is the zxid of the task's latest progress report.
+    ///
+    /// The gap counts towards a time limit. It does not count towards a heartbeat timeout or the
+    /// withdrawal of an offer, because the worker may have been unable to write.
+    pub(crate) fn resume(
+        &mut self,
+        task: &TaskId,
+        (earlier, gap): (&Deadlines, Duration),
+        reported: Option<i64>,
+        now: Instant,
+    ) {
+        let Some(tracked) = self.tracked.get_mut(task) else { return };
+        tracked.reported = reported;
+        let (worker, limits) = (tracked.worker.clone(), tracked.limits);
+        let is_same = |it: &&Tracked| it.worker == worker && it.limits.turn == limits.turn;
+        let Some(earlier) = earlier.tracked.get(task).filter(is_same) else { return };
+        match (earlier.stage, tracked.stage) {
+            (Stage::Running { close, beat, .. }, _) => {
+                let beat = match reported > earlier.reported {
+                    true => limits.next_beat(now),
+                    false => beat.and_then(|at| at.checked_add(gap)),
+                };
+                let stage = Stage::Running { close, beat, missed_heartbeat: false };
+                self.insert(task, Tracked { worker, limits, reported, stage });
+            }
+            (Stage::Offered { check_at, withdraw_at, age }, Stage::Offered { .. }) => {
+                let withdraw_at = withdraw_at + gap;
+                self.set_stage(task, Stage::Offered { check_at, withdraw_at, age });
+            }
+            (Stage::Offered { .. }, Stage::Running { .. }) => {}
+        }
+    }
+
+    fn set_stage(&mut self, task: &TaskId, stage: Stage) {
+        let Some(tracked) = self.tracked.get_mut(task) else { return };
+        if let Some(timer) = std::mem::replace(&mut tracked.stage, stage).timer() {
+            self.timers.remove(&(timer, task.clone()));
+        }
+        self.timers.extend(stage.timer().map(|timer| (timer, task.clone())));
     }
 
     fn insert(&mut self, task: &TaskId, tracked: Tracked) {
@@ -183,16 +260,14 @@ impl Deadlines {
         }
     }
 
-    /// Resets the heartbeat deadline of a task that has reported progress.
-    pub(crate) fn heartbeat(&mut self, task: &TaskId, now: Instant) {
-        let Some(Tracked { limits, slack, stage, .. }) = self.tracked.get_mut(task) else { return };
-        let Stage::Running { close, .. } = *stage else { return };
-        if let Some(timer) = stage.timer() {
-            self.timers.remove(&(timer, task.clone()));
-        }
-        let beat = after(now + *slack, limits.beat);
-        *stage = Stage::Running { close, beat, missed_heartbeat: false };
-        self.timers.extend(stage.timer().map(|timer| (timer, task.clone())));
+    /// Resets the heartbeat deadline of a task that has reported progress. `zxid` is negative if
+    /// the zxid of the report is unknown.
+    pub(crate) fn heartbeat(&mut self, task: &TaskId, zxid: i64, now: Instant) {
+        let Some(tracked) = self.tracked.get_mut(task) else { return };
+        tracked.reported = tracked.reported.max(Some(zxid));
+        let Stage::Running { close, .. } = tracked.stage else { return };
+        let beat = tracked.limits.next_beat(now);
+        self.set_stage(task, Stage::Running { close, beat, missed_heartbeat: false });
     }
 
     /// Returns `true` if the task missed its heartbeat deadline and has made no progress report
@@ -233,10 +308,10 @@ impl Deadlines {
                     *missed_heartbeat = close.is_none_or(|close| close > now);
                     let reason = if *missed_heartbeat {
                         *beat = retry_at;
-                        format!("no sign of progress for {} ms", limits.beat)
+                        format!("no sign of progress for {} ms", limits.limits.beat)
                     } else {
                         (*close, *beat) = (retry_at, None);
-                        format!("not done within {} ms", limits.close)
+                        format!("not done within {} ms", limits.limits.close)
                     };
                     overdue.push(Overdue { task: task.clone(), worker: worker.clone(), reason });
                 }
@@ -325,12 +400,12 @@ mod tests {
         let mut deadlines = Deadlines::default();
         let start = Instant::now();
         let limits = Limits { start: 0, close: 3_000, beat: 1_000 };
-        deadlines.start(&task(1), "w", limits, Duration::ZERO, start);
+        deadlines.start(&task(1), "w", limits.into(), Duration::ZERO, start);
         assert_eq!(deadlines.next_timer(), Some(start + SECOND));
         for step in 1..=3 {
             let now = start + step * SECOND * 4 / 5;
             assert_eq!(deadlines.tick(now), []);
-            deadlines.heartbeat(&task(1), now);
+            deadlines.heartbeat(&task(1), -1, now);
         }
         assert_eq!(deadlines.next_timer(), Some(start + 3 * SECOND));
         let overdue = deadlines.tick(start + 3 * SECOND);
@@ -339,7 +414,7 @@ mod tests {
         assert_eq!(deadlines.tick(start + 3 * SECOND + EXPIRY_RETRY_DELAY).len(), 1);
         deadlines.remove(&task(1));
         // A heartbeat for a removed task does not restart its deadlines.
-        deadlines.heartbeat(&task(1), start + 3 * SECOND);
+        deadlines.heartbeat(&task(1), -1, start + 3 * SECOND);
         assert_eq!(deadlines.next_timer(), None);
     }
 
@@ -349,10 +424,10 @@ mod tests {
         let start = Instant::now();
         let limits = Limits { start: 0, close: 0, beat: 1_000 };
         for n in 1..=2 {
-            deadlines.start(&task(n), "w", limits, Duration::ZERO, start);
+            deadlines.start(&task(n), "w", limits.into(), Duration::ZERO, start);
         }
         let unlimited = Limits { beat: 0, ..limits };
-        deadlines.start(&task(3), "w", unlimited, Duration::ZERO, start);
+        deadlines.start(&task(3), "w", unlimited.into(), Duration::ZERO, start);
         deadlines.remove(&task(1));
         let overdue = deadlines.tick(start + SECOND);
         let reason = "no sign of progress for 1000 ms".to_owned();
@@ -364,7 +439,13 @@ mod tests {
         let (mut deadlines, start) = (Deadlines::default(), Instant::now());
         for (n, close) in [(1, LONG_LIMIT_MS - 1), (2, LONG_LIMIT_MS)] {
             let limits = Limits { start: 0, close, beat: 0 };
-            deadlines.offer((&task(n), "w"), limits, Duration::ZERO, None, start);
+            deadlines.offer(
+                (&task(n), "w"),
+                limits.into(),
+                Duration::ZERO,
+                OfferWait::default(),
+                start,
+            );
         }
         deadlines.mark_outdated("w");
         assert_eq!(deadlines.next_reads(), [("w".to_owned(), vec![task(1)])]);
@@ -374,12 +455,32 @@ mod tests {
     }
 
     #[test]
+    fn reconnect_continues_the_timers_of_the_same_assignment() {
+        let start = Instant::now();
+        let limits =
+            |turn| TimeLimits::new(Limits { start: 0, close: 9_000, beat: 4_000 }, turn, false);
+        let mut earlier = Deadlines::default();
+        earlier.start(&task(1), "w", limits(1), Duration::ZERO, start);
+        earlier.heartbeat(&task(1), 7, start);
+        let next_timer = |turn, reported, seconds| {
+            let (mut deadlines, now) = (Deadlines::default(), start + seconds * SECOND);
+            deadlines.start(&task(1), "w", limits(turn), Duration::ZERO, now);
+            deadlines.resume(&task(1), (&earlier, SECOND), Some(reported), now);
+            deadlines.next_timer().map(|at| (at - start).as_secs())
+        };
+        assert_eq!(next_timer(1, 7, 3), Some(5), "only the gap extends the heartbeat");
+        assert_eq!(next_timer(1, 8, 3), Some(7), "a report from the gap counts");
+        assert_eq!(next_timer(1, 8, 8), Some(9), "the time limit is unchanged");
+        assert_eq!(next_timer(2, 7, 8), Some(12), "another assignment starts over");
+    }
+
+    #[test]
     fn age_of_an_assignment_shortens_its_deadline() {
         let mut deadlines = Deadlines::default();
         let start = Instant::now();
         let limits = Limits { start: 0, close: 3_000, beat: 0 };
-        deadlines.start(&task(1), "w", limits, 2 * SECOND, start);
-        deadlines.start(&task(2), "w", limits, 9 * SECOND, start);
+        deadlines.start(&task(1), "w", limits.into(), 2 * SECOND, start);
+        deadlines.start(&task(2), "w", limits.into(), 9 * SECOND, start);
         assert_eq!(deadlines.tick(start).len(), 1);
         assert_eq!(deadlines.next_timer(), Some(start + SECOND));
     }

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use crate::tasks::record::Limits;
+use rustc_hash::FxHashMap;
+
+use crate::tasks::record::{Limits, TaskId};
 
 /// The time within which the application must start a task that was assigned to its worker.
 ///
@@ -13,6 +15,52 @@ pub const OFFER_TIMEOUT: Duration = Duration::from_secs(3);
 /// The size of the largest payload that is prefetched, in bytes. This bounds the memory of a worker
 /// whose small tasks are followed by large ones.
 pub(crate) const MAX_PREFETCHED_PAYLOAD: usize = 16 << 10;
+
+/// The total size of a worker's large unstarted offers at which it receives no more, in bytes.
+const MAX_DOWNLOAD_BYTES: usize = 1 << 20;
+/// The lowest rate at which a worker is expected to download its offers, in bytes per second.
+const MIN_DOWNLOAD_RATE: usize = 128 << 10;
+
+/// The large offers that one worker is not known to have started.
+///
+/// A worker on a slow link would otherwise receive more than it can download before the offers are
+/// withdrawn, and keep them from faster workers.
+#[derive(Debug, Default)]
+pub(crate) struct Downloads {
+    /// The size of each payload, in bytes.
+    sizes: FxHashMap<TaskId, usize>,
+}
+
+impl Downloads {
+    /// Records an offer with a payload of `bytes`. Does nothing if the payload is small.
+    pub(crate) fn insert(&mut self, task: &TaskId, bytes: usize) {
+        if bytes > MAX_PREFETCHED_PAYLOAD {
+            self.sizes.insert(task.clone(), bytes);
+        }
+    }
+
+    pub(crate) fn remove(&mut self, task: &TaskId) {
+        self.sizes.remove(task);
+    }
+
+    pub(crate) fn contains(&self, task: &TaskId) -> bool {
+        self.sizes.contains_key(task)
+    }
+
+    /// Returns `true` if the worker may be offered a payload of `bytes`.
+    pub(crate) fn admits(&self, bytes: usize) -> bool {
+        bytes <= MAX_PREFETCHED_PAYLOAD || self.bytes() < MAX_DOWNLOAD_BYTES
+    }
+
+    /// Returns the time that the worker may need for these offers before it sees a later one.
+    pub(crate) fn transfer_time(&self) -> Duration {
+        Duration::from_secs((self.bytes() / MIN_DOWNLOAD_RATE) as u64)
+    }
+
+    fn bytes(&self) -> usize {
+        self.sizes.values().sum()
+    }
+}
 
 /// Returns how long a started task with these limits may wait for its handler.
 ///

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
 use pinfold_client::{Client, Error, MultiOp, Stat};
 
+use crate::base::bulk;
 use crate::base::payload::{decode, encode};
 use crate::base::retry::retry_on_disconnect;
 use crate::base::session::invalid_argument;
@@ -142,7 +143,7 @@ pub(crate) async fn read_dead(
     task: TaskId,
 ) -> Result<Option<DeadTask>, Error> {
     let path = layout.dead_letter(&task);
-    let found = none_if_missing(retry_on_disconnect(client, || client.get(&path)).await)?;
+    let found = none_if_missing(retry_on_disconnect(client, || bulk::get(client, &path)).await)?;
     Ok(found.map(|(data, stat)| DeadTask::decode(task, data, stat)))
 }
 

@@ -9,9 +9,9 @@ use pinfold_client::{Client, Error};
 use rustc_hash::FxHashMap;
 use serde::de::IgnoredAny;
 
-use crate::base::bulk::{get_batch, read_batch_len, window};
+use crate::base::bulk::{self, window};
 use crate::base::failpoint::{Failpoint, is_planted};
-use crate::base::payload::{MAX_PAYLOAD, split};
+use crate::base::payload::split;
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, classify, invalid_argument};
 use crate::tasks::layout::Layout;
@@ -179,32 +179,27 @@ impl HeldTask {
         client: &Client,
     ) -> Result<FxHashMap<CompactId, Bytes>, Unresolved> {
         let inputs = self.head.options.links.outputs();
-        let (mut unsent, mut in_flight, mut sent) = (&inputs[..], VecDeque::new(), 0);
+        let get = |input: CompactId| bulk::get(client, &self.layout.result(&input.expand()));
+        let (mut unsent, mut in_flight) = (inputs.iter().copied(), VecDeque::new());
         let (mut results, mut bytes) = (FxHashMap::default(), 0_usize);
         loop {
-            let average = bytes.checked_div(results.len()).unwrap_or(MAX_PAYLOAD);
-            while !unsent.is_empty() && sent - results.len() < window(client, MAX_IN_FLIGHT) {
-                let batch;
-                (batch, unsent) =
-                    unsent.split_at(read_batch_len(client, average).min(unsent.len()));
-                let paths = batch.iter().map(|input| self.layout.result(&input.expand()));
-                in_flight.push_back((batch, get_batch(client, paths.collect())));
-                sent += batch.len();
+            while in_flight.len() < MAX_IN_FLIGHT
+                && let Some(input) = unsent.next()
+            {
+                in_flight.push_back((input, get(input)));
             }
-            let Some((batch, reads)) = in_flight.pop_front() else { return Ok(results) };
-            for (&input, mut read) in batch.iter().zip(reads.await) {
-                if read.as_ref().is_err_and(|error| classify(error) == ErrorClass::Connection) {
-                    let path = self.layout.result(&input.expand());
-                    read = retry_on_disconnect(client, || client.get(&path)).await;
-                }
-                let (record, _) = read.map_err(|error| unreadable(input, error))?;
-                let result = json_result(input, &record)?;
-                bytes += result.len();
-                if bytes > MAX_RESOLVED_BYTES {
-                    return Err(too_large().into());
-                }
-                results.insert(input, result);
+            let Some((input, read)) = in_flight.pop_front() else { return Ok(results) };
+            let mut read = read.await;
+            if read.as_ref().is_err_and(|error| classify(error) == ErrorClass::Connection) {
+                read = retry_on_disconnect(client, || get(input)).await;
             }
+            let (record, _) = read.map_err(|error| unreadable(input, error))?;
+            let result = json_result(input, &record)?;
+            bytes += result.len();
+            if bytes > MAX_RESOLVED_BYTES {
+                return Err(too_large().into());
+            }
+            results.insert(input, result);
         }
     }
 }

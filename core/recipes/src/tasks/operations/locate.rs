@@ -12,7 +12,7 @@ use pinfold_client::ErrorCode::NoNode;
 use pinfold_client::{Client, Error, EventKind, Stat};
 use tokio::sync::Semaphore;
 
-use crate::base::bulk::window;
+use crate::base::bulk::{self, window};
 use crate::base::payload::decode;
 use crate::base::retry::Backoff;
 use crate::base::session::{wait_for_connection, wait_for_watch};
@@ -214,7 +214,7 @@ async fn search_once(
 
 /// Finds out why a task was revoked, and returns the cause and the reason.
 ///
-/// This function sends its requests immediately, without waiting for the future to be polled. It
+/// This function starts its requests immediately, without waiting for the future to be polled. It
 /// looks for the reason in the task's dead letter and in its record in the queue. If neither has a
 /// reason, the task has already been reassigned, and we report `Vanished` as the cause.
 pub(crate) fn revocation_reason(
@@ -222,8 +222,8 @@ pub(crate) fn revocation_reason(
     layout: &Layout,
     task: &TaskId,
 ) -> impl Future<Output = (Cause, String)> + Send + use<> {
-    let dead = client.get(&layout.dead_letter(task));
-    let waiting = client.get(&layout.task(task));
+    let dead = bulk::get(client, &layout.dead_letter(task));
+    let waiting = bulk::get(client, &layout.task(task));
     async move {
         if let Ok((data, _)) = dead.await
             && let Ok((head, _)) = decode::<DeadHead>(&data)

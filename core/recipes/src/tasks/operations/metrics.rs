@@ -4,7 +4,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use pinfold_client::{Client, Error, Stat};
 
-use crate::base::bulk::{read_each, window};
+use crate::base::bulk::{self, read_each, window};
 use crate::base::payload::decode;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::lock::election::LeaderElection;
@@ -171,7 +171,8 @@ pub(crate) async fn latencies(
         if bytes > SAMPLE_BYTES {
             break;
         }
-        let reads: Vec<_> = batch.iter().map(|task| client.get(&layout.result(task))).collect();
+        let reads: Vec<_> =
+            batch.iter().map(|task| bulk::get(client, &layout.result(task))).collect();
         for read in join_all(reads).await {
             let Some((data, _)) = none_if_unreadable(read)? else { continue };
             bytes += data.len();

@@ -5,6 +5,7 @@
 use bytes::Bytes;
 use pinfold_client::{Client, Error, MultiOp, Stat};
 
+use crate::base::bulk;
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::decode;
 use crate::base::znode::none_if_unreadable;
@@ -75,21 +76,27 @@ impl Reclaim<'_> {
     /// request.
     pub(crate) async fn run(&self) -> Result<Reclaimed, Error> {
         let &Reclaim { client, layout, worker, task, .. } = self;
+        let path = layout.assignment(worker, task);
+        let registered =
+            matches!(self.keep, Keep::Registered).then(|| client.exists(&layout.worker(worker)));
+        let assigned = client.exists(&path);
+        let since = match (self.keep, registered) {
+            (Keep::Since(czxid), _) => Some(czxid),
+            (_, Some(registered)) => registered.await?.map(|stat| stat.czxid),
+            _ => None,
+        };
+        let Some(assigned) = none_if_unreadable(assigned.await)?.flatten() else {
+            return Ok(Reclaimed::Gone);
+        };
+        if since.is_some_and(|since| since < assigned.czxid) {
+            return Ok(Reclaimed::Kept);
+        }
         loop {
-            let registered = matches!(self.keep, Keep::Registered)
-                .then(|| client.exists(&layout.worker(worker)));
-            let assigned = client.get(&layout.assignment(worker, task));
-            let since = match (self.keep, registered) {
-                (Keep::Since(czxid), _) => Some(czxid),
-                (_, Some(registered)) => registered.await?.map(|stat| stat.czxid),
-                _ => None,
-            };
-            let Some((data, stat)) = none_if_unreadable(assigned.await)? else {
+            let found = none_if_unreadable(bulk::get_sized(client, &path, &assigned).await)?;
+            // The task may have been assigned to the same worker again.
+            let Some((data, stat)) = found.filter(|(_, stat)| stat.czxid == assigned.czxid) else {
                 return Ok(Reclaimed::Gone);
             };
-            if since.is_some_and(|since| since < stat.czxid) {
-                return Ok(Reclaimed::Kept);
-            }
             // The handler has returned, so running it again would not help.
             if self.failure.cause == Cause::Deadline
                 && decode::<TaskHead>(&data).is_ok_and(|(head, _)| head.has_ended())

@@ -9,6 +9,7 @@ use pinfold_client::ErrorCode::{BadVersion, NoNode};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, ErrorCode, MultiOp, Outcome};
 
+use crate::base::bulk;
 use crate::base::payload::decode;
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, after_partial_write, classify, wait_for_connection};
@@ -171,7 +172,7 @@ impl Replay<'_> {
             let (path, data) = (key.path.clone(), Some(key.record("")));
             ops.push(MultiOp::SetData { path, data, version: *version });
         }
-        let task = created_task(self.client.multi(ops).await?.get(1))?;
+        let task = created_task(bulk::multi_in_order(self.client, ops).await?.get(1))?;
         if let Some((key, version)) = key {
             key.complete(self.client, &task, version.wrapping_add(1)).await;
         }

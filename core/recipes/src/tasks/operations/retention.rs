@@ -13,6 +13,7 @@ use pinfold_client::{Client, Error, MultiOp};
 use tokio::time::sleep;
 
 use self::records::{BATCH_LEN, Deleted, RecordHead};
+use crate::base::bulk;
 use crate::base::payload::decode;
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::after_partial_write;
@@ -67,7 +68,7 @@ impl RetentionSweep {
     /// Returns the operations that delete the record and its idempotence key, or `None` if the
     /// record does not exist.
     async fn ops(&self, path: &str, task: &TaskId) -> Result<Option<Vec<MultiOp>>, Error> {
-        let Some((data, stat)) = none_if_missing(self.client.get(path).await)? else {
+        let Some((data, stat)) = none_if_missing(bulk::get(&self.client, path).await)? else {
             return Ok(None);
         };
         let mut ops: Vec<MultiOp> = self.check.iter().cloned().collect();

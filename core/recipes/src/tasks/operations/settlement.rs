@@ -22,6 +22,7 @@ use self::batcher::Batcher;
 pub(crate) use self::commit::{commit_settlement, expire_waiting_task, is_conflict_at};
 use self::commit::{find_dead_letter, log_dead_letter};
 use self::reports::Reports;
+use crate::base::bulk;
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::{decode, encode};
 use crate::base::retry::{Backoff, retry_on_disconnect};
@@ -554,7 +555,8 @@ impl HeldTask {
                 ClaimStatus::Lost => return Err(self.uncertain_loss_error(client).await),
                 ClaimStatus::Held => {}
             }
-            let found = none_if_missing(retry_on_disconnect(client, || client.get(&path)).await)?;
+            let found =
+                none_if_missing(retry_on_disconnect(client, || bulk::get(client, &path)).await)?;
             let Some((data, stat)) = found.filter(|(_, stat)| stat.czxid == self.czxid) else {
                 continue;
             };
@@ -582,7 +584,7 @@ impl HeldTask {
         let read = retry_on_disconnect(client, || async {
             let synced = client.sync(&path);
             let assignment = client.exists(&path);
-            let result = client.get(&self.layout.result(&self.task));
+            let result = bulk::get(client, &self.layout.result(&self.task));
             synced.await?;
             Ok((assignment.await?, none_if_missing(result.await)?))
         });

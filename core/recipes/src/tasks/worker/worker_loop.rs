@@ -21,7 +21,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use crate::base::bulk::window;
+use crate::base::bulk::{self, window};
 use crate::base::events::EventQueue;
 use crate::base::guard::{wait_for_removal, wait_for_session_lapse};
 use crate::base::payload::decode;
@@ -317,7 +317,7 @@ impl WorkerLoop {
     /// the zxid `registered`, in which case the master must reclaim it.
     async fn return_task(&self, task: &TaskId, registered: i64) -> Result<bool, Error> {
         let id = &self.options.id;
-        let read = self.client.get(&self.layout.assignment(id, task));
+        let read = bulk::get(&self.client, &self.layout.assignment(id, task));
         let Some((data, stat)) = none_if_unreadable(read.await)? else { return Ok(true) };
         match decode::<TaskHead>(&data) {
             Ok(record) if stat.czxid > registered => {

@@ -1,13 +1,17 @@
-//! Tests of delays and schedules when the servers' clock is stepped. They always use an embedded
-//! server, because an external server's clock cannot be controlled.
+//! Tests of delays, schedules and time limits when the servers' clock is stepped or the master
+//! reconnects. They always use an embedded server, because an external server's clock cannot be
+//! controlled.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Client, Options};
-use pinfold_recipes::{Master, Schedule, Schedules, SubmitOptions, TaskQueue, Worker};
+use pinfold_recipes::{
+    Master, MissedTimes, Schedule, Schedules, SubmitOptions, TaskQueue, TaskState, Worker,
+};
 use pinfold_server::embedded::Server;
-use tokio::time::timeout;
+use pinfold_testkit::relay::Relay;
+use tokio::time::{sleep, timeout};
 
 use crate::fixture::{next_assignment, start_master, start_worker, wait_until_elected};
 
@@ -22,6 +26,7 @@ struct Setup {
     queue: TaskQueue,
     worker: Worker,
     _master: Master,
+    master_link: Relay,
     server: Server,
 }
 
@@ -36,12 +41,14 @@ fn delayed(hours: i64) -> SubmitOptions {
 impl Setup {
     async fn start() -> Setup {
         let server = Server::start().expect("start a server");
-        let master = start_master(&connect(&server).await, ROOT, "m").await;
+        let master_link = Relay::to(&server.address()).expect("start a relay");
+        let master =
+            start_master(&crate::fixture::connect(master_link.address()).await, ROOT, "m").await;
         wait_until_elected(&master).await;
         let worker = start_worker(&connect(&server).await, ROOT, "w", 64).await;
         let client = connect(&server).await;
         let queue = TaskQueue::new(client.clone(), ROOT);
-        Setup { client, queue, worker, _master: master, server }
+        Setup { client, queue, worker, _master: master, master_link, server }
     }
 
     async fn submit(&self, payload: &'static str, options: SubmitOptions) {
@@ -145,5 +152,67 @@ async fn interval_keeps_running_after_a_step_back() {
             setup.next_payload().await;
         }
         assert_eq!(last_ms().await < before, is_correction);
+    }
+}
+
+#[tokio::test]
+async fn schedule_that_skips_missed_times_continues_after_a_correction() {
+    let setup = Setup::start().await;
+    let hourly = |payload| Schedule::every(HOUR_MS.unsigned_abs(), payload);
+    setup.schedule("skip", Schedule { missed: MissedTimes::Skip, ..hourly("skip") }).await;
+    setup.schedule("once", hourly("once")).await;
+    setup.assert_none_due().await;
+    let error_ms = 720 * HOUR_MS + HOUR_MS / 2;
+    setup.server.step_clock(error_ms);
+    assert_eq!(setup.next_payload().await, "once");
+    setup.server.step_clock(HOUR_MS - error_ms);
+    assert_eq!(setup.next_payload().await, "skip");
+}
+
+#[tokio::test]
+async fn reconnect_after_a_step_forward_keeps_the_time_limits() {
+    let setup = Setup::start().await;
+    let submit = async |options| setup.queue.submit("".into(), options).await.expect("submit");
+    let (needs, limit_ms) = (vec!["gpu".to_owned()], 300_000);
+    let waiting =
+        submit(SubmitOptions { needs, schedule_to_start_ms: limit_ms, ..SubmitOptions::default() })
+            .await;
+    let running =
+        submit(SubmitOptions { start_to_close_ms: limit_ms, ..SubmitOptions::default() }).await;
+    setup.next_payload().await;
+    setup.server.step_clock(HOUR_MS);
+    setup.master_link.cut();
+    // This task fails once the master enforces time limits again.
+    let overdue =
+        SubmitOptions { start_to_close_ms: 100, max_attempts: Some(1), ..SubmitOptions::default() };
+    let overdue = submit(overdue).await;
+    while next_assignment(&setup.worker).await.task != overdue {}
+    setup.queue.result(&overdue).await.expect("an outcome");
+    for (task, state) in [(waiting, TaskState::Waiting), (running, TaskState::Assigned)] {
+        let status = setup.queue.status(&task).await.expect("status").expect("a task");
+        assert_eq!((status.state(), status.setback), (state, None));
+    }
+}
+
+#[tokio::test]
+async fn frequent_reconnects_do_not_hide_a_missed_heartbeat() {
+    let setup = Setup::start().await;
+    let options =
+        SubmitOptions { heartbeat_ms: 600, max_attempts: Some(1), ..SubmitOptions::default() };
+    let task = setup.queue.submit("hangs".into(), options).await.expect("submit");
+    setup.worker.progress(&next_assignment(&setup.worker).await, b"").await.expect("progress");
+    let reconnects = async {
+        for _ in 0..20 {
+            setup.master_link.cut();
+            setup.assert_none_due().await;
+            sleep(Duration::from_millis(200)).await;
+        }
+    };
+    tokio::select! {
+        () = reconnects => panic!("the task is still running"),
+        outcome = setup.queue.result(&task) => {
+            let reason = outcome.expect("an outcome").result.expect_err("a failure");
+            assert!(reason.starts_with("no sign of progress"), "{reason}");
+        }
     }
 }

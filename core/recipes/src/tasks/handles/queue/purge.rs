@@ -12,7 +12,7 @@ use pinfold_client::{Client, Error, MultiOp};
 use serde::Deserialize;
 
 use super::{Inner, TaskQueue};
-use crate::base::bulk::window;
+use crate::base::bulk::{self, window};
 use crate::base::payload::decode;
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, after_partial_write, classify};
@@ -192,7 +192,9 @@ impl Purge<'_> {
     /// selected. A znode that is not a valid record counts as an unnamed task.
     async fn ops(&self, path: &str, task: &TaskId) -> Result<Option<Vec<MultiOp>>, Error> {
         let (client, layout) = (self.client, self.layout);
-        let Some((data, stat)) = none_if_missing(client.get(path).await)? else { return Ok(None) };
+        let Some((data, stat)) = none_if_missing(bulk::get(client, path).await)? else {
+            return Ok(None);
+        };
         let outer = decode::<PurgedHead>(&data).map(|(head, _)| head).unwrap_or_default();
         let head = outer.task.as_deref().unwrap_or(&outer);
         let name = if head.name.is_empty() { head.needs.function() } else { &head.name };

@@ -8,7 +8,7 @@ use futures::stream::{self, StreamExt, TryStreamExt};
 use pinfold_client::{Error, Stat, Watch};
 
 use super::LeaderLoop;
-use crate::base::bulk::window;
+use crate::base::bulk::{self, window};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::decode;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
@@ -78,9 +78,12 @@ impl LeaderLoop<'_> {
         let lists = stream::iter(parents).map(list).buffered(self.scan_window());
         let assigned: Vec<_> = lists.try_collect().await?;
         let read = async |(worker, task): (String, TaskId)| {
-            let found =
-                none_if_unreadable(self.client.get(&self.layout.assignment(&worker, &task)).await)?;
-            Ok((worker, task, found.map(|(data, stat)| self.assignment_details(&data, &stat))))
+            let read = bulk::get(self.client, &self.layout.assignment(&worker, &task));
+            let found = match none_if_unreadable(read.await)? {
+                Some((data, stat)) => Some(self.assignment_details(&task, &data, &stat).await?),
+                None => None,
+            };
+            Ok((worker, task, found))
         };
         stream::iter(assigned.into_iter().flatten())
             .map(read)
@@ -89,14 +92,25 @@ impl LeaderLoop<'_> {
             .await
     }
 
-    fn assignment_details(&self, data: &Bytes, stat: &Stat) -> FoundAssignment {
+    async fn assignment_details(
+        &self,
+        task: &TaskId,
+        data: &Bytes,
+        stat: &Stat,
+    ) -> Result<FoundAssignment, Error> {
         let mut terms = assignment_terms(data).unwrap_or_default();
         if is_planted(self.client, Failpoint::ForgetRunningTasks) {
             terms.key_limit.take_if(|limit| limit.max_starts == 0);
         }
         let age = now(self.client).saturating_sub(stat.ctime);
         let age = Duration::from_millis(u64::try_from(age).unwrap_or(0));
-        FoundAssignment { czxid: stat.czxid, terms, age }
+        let report = match terms.limits.beat {
+            0 => None,
+            _ => none_if_unreadable(self.client.exists(&self.layout.progress_of(task)).await)?,
+        };
+        // An older report belongs to an earlier attempt.
+        let reported = report.flatten().map(|it| it.mzxid).filter(|zxid| *zxid > stat.czxid);
+        Ok(FoundAssignment { czxid: stat.czxid, terms, age, reported })
     }
 
     /// Marks the offers with a rate limit that have started. Their windows include them already.

@@ -69,11 +69,6 @@ impl Scheduler {
         out.extend((!fetches.is_empty()).then_some(Action::Fetch(fetches)));
     }
 
-    /// Returns the moving average of the sizes of the waiting tasks, in bytes.
-    pub(crate) fn average_task_size(&self) -> usize {
-        self.backlog.average_size()
-    }
-
     /// Lets only those limited tasks into the lanes that may be assigned now. Returns the lanes
     /// that have changed.
     fn apply_limits(&mut self) -> BTreeSet<LaneId> {
@@ -176,7 +171,11 @@ impl Scheduler {
         let Some(state) = self.workers.states.get_mut(&worker) else { return };
         let Some(mut ready) = self.backlog.take(lane, position) else { return };
         ready.head.scheduling.offer = state.head.as_ref().is_some_and(|head| head.records_starts);
-        let terms = AssignmentTerms::from(&*ready.head);
+        let turn = ready.head.scheduling.next_turn();
+        let terms = AssignmentTerms { turn, ..AssignmentTerms::from(&*ready.head) };
+        if terms.is_offer {
+            state.downloads.insert(&ready.task, ready.payload.len());
+        }
         state.suspects.insert(&ready.task, terms.suspicion, self.now);
         state.pending.insert(ready.task.clone(), terms);
         let window = ready.limit.as_ref().and_then(|limit| {

@@ -20,6 +20,8 @@ pub(crate) struct FoundAssignment {
     pub(crate) terms: AssignmentTerms,
     /// How long the worker has held the task, according to the servers' clock.
     pub(crate) age: Duration,
+    /// The zxid of the attempt's latest progress report, if it has a heartbeat timeout.
+    pub(crate) reported: Option<i64>,
 }
 
 /// The state of the queue, which the master reads when it is elected and after every reconnect.
@@ -60,6 +62,11 @@ impl Scheduler {
         self.graph = Graph::default();
     }
 
+    /// Notes that the master receives no events from `since` until the next scan.
+    pub(crate) fn on_disconnected(&mut self, since: Instant) {
+        self.disconnected_at.get_or_insert(since);
+    }
+
     /// Reads a waiting task again after a delay, because the server has rejected a read.
     pub(crate) fn on_read_rejected(&mut self, task: &TaskId, generation: u64) {
         self.backlog.on_read_rejected(task, generation, self.now);
@@ -68,7 +75,9 @@ impl Scheduler {
     /// Builds a scheduler from a scan of the queue.
     ///
     /// `before` is the previous scheduler, which was in use until the connection was lost. The new
-    /// scheduler compares the scan with `before`, and reports only the differences as events.
+    /// scheduler compares the scan with `before`, and reports only the differences as events. It
+    /// continues the timers of `before`, so that only a newly elected master relies on the servers'
+    /// clock for the age of an assignment.
     pub(crate) fn from_scan(
         scan: Scan,
         before: &Scheduler,
@@ -77,7 +86,9 @@ impl Scheduler {
     ) -> Scheduler {
         let mut scheduler =
             Scheduler { backlog: scan.backlog, is_paused: scan.is_paused, ..Scheduler::new(now) };
-        scheduler.backlog.resume_promotions(&before.backlog);
+        scheduler.backlog.resume(&before.backlog);
+        scheduler.backlog.forget_unlisted();
+        let gap = before.disconnected_at.map(|since| now.duration_since(since));
         scheduler.graph.pins().set_marks(scheduler.backlog.read_marks());
         for (worker, task, found) in &scan.assignments {
             let Some(FoundAssignment { terms, .. }) = found else { continue };
@@ -114,7 +125,10 @@ impl Scheduler {
                     out.push(Action::Emit(MasterEvent::Assigned { task, worker }));
                 }
                 if let Some(found) = found {
-                    scheduler.track(&worker, &task, &found.terms, found.age);
+                    let age = if gap.is_some() { Duration::ZERO } else { found.age };
+                    scheduler.track(&worker, &task, &found.terms, age);
+                    let earlier = (&before.deadlines, gap.unwrap_or_default());
+                    scheduler.deadlines.resume(&task, earlier, found.reported, now);
                     scheduler.deadlines.mark_outdated(&worker);
                 }
                 scheduler.record_owner(worker, task);

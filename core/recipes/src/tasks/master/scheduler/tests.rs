@@ -51,7 +51,12 @@ fn started_through(through: i64, tasks: &[u32]) -> Option<FoundStarts> {
 }
 
 fn found() -> FoundAssignment {
-    FoundAssignment { czxid: 5, terms: AssignmentTerms::default(), age: Duration::ZERO }
+    FoundAssignment {
+        czxid: 5,
+        terms: AssignmentTerms::default(),
+        age: Duration::ZERO,
+        reported: None,
+    }
 }
 
 /// Returns a scheduler with the given workers and capacities, in which tasks `1..=tasks` have been
@@ -468,7 +473,7 @@ fn missed_heartbeat_reclaims_task_unless_progress_arrives() {
     out.clear();
     scheduler.set_now(start + Duration::from_millis(600));
     scheduler.tick(&mut out);
-    scheduler.on_event(QueueNode::Progress(task(1)), EventKind::DataChanged, &mut out);
+    scheduler.on_progress(&task(1), -1);
     scheduler.set_now(start + Duration::from_millis(1_200));
     scheduler.tick(&mut out);
     assert!(out.is_empty());
@@ -483,7 +488,7 @@ fn missed_heartbeat_reclaims_task_unless_progress_arrives() {
     // The progress event arrives after the deadline, but before the master has finished checking
     // for late events. The task must not be reclaimed.
     out.clear();
-    scheduler.on_event(QueueNode::Progress(task(1)), EventKind::DataChanged, &mut out);
+    scheduler.on_progress(&task(1), -1);
     scheduler.on_progress_checked(overdue, &mut out);
     assert!(out.is_empty());
 }

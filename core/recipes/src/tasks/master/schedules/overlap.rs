@@ -12,7 +12,7 @@ use futures::stream::{self, StreamExt, TryStreamExt};
 use pinfold_client::{Client, Error, MultiResult, Outcome};
 use tokio::sync::Semaphore;
 
-use crate::base::bulk::window;
+use crate::base::bulk::{self, window};
 use crate::base::packed_map::PackedMap;
 use crate::base::payload::decode;
 use crate::base::znode::none_if_unreadable;
@@ -117,7 +117,7 @@ impl<'a> LatestTasks<'a> {
     /// Records the task `id` if a schedule has submitted it. Returns `None` if the task has moved.
     async fn read_task(&self, parent: &str, id: CompactId) -> Result<Option<CompactId>, Error> {
         let task = id.expand();
-        let found = none_if_unreadable(self.client.get(&format!("{parent}/{task}")).await)?;
+        let found = none_if_unreadable(bulk::get(self.client, &format!("{parent}/{task}")).await)?;
         let Some((data, _)) = found else { return Ok(None) };
         if let Ok((head, _)) = decode::<IdHead>(&data)
             && let Some((schedule, _)) = head.id.rsplit_once('@')

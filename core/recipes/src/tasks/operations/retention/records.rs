@@ -7,7 +7,7 @@ use pinfold_client::{Client, Error, MultiOp, Outcome, Stat};
 use serde::Deserialize;
 
 use super::RetentionSweep;
-use crate::base::bulk::window;
+use crate::base::bulk::{self, window};
 use crate::base::payload::decode;
 use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::{none_if_missing, none_if_unreadable};
@@ -101,7 +101,8 @@ impl RetentionSweep {
             {
                 bytes += usize::try_from(record.stat.data_length).unwrap_or(0);
                 let path = kind.path(&self.layout, &record.task.expand());
-                reads.push((record, self.client.get(&path)));
+                let read = bulk::get_sized(&self.client, &path, &record.stat);
+                reads.push((record, read));
             }
             if reads.is_empty() {
                 return Ok(());

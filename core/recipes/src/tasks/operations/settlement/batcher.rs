@@ -7,7 +7,7 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use pinfold_client::{Client, Error, MultiOp, SessionState};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::base::bulk::max_batch_bytes;
+use crate::base::bulk::{self, max_batch_bytes};
 use crate::base::session::{ErrorClass, classify, session_ended_error};
 
 /// The preferred size of a batch in bytes, which is far below ZooKeeper's default request limit.
@@ -25,6 +25,7 @@ pub(crate) struct Batcher {
 
 struct QueuedWrite {
     ops: Vec<MultiOp>,
+    bytes: usize,
     /// Receives `None` if the server has rejected a batch that also contained other writes.
     reply: oneshot::Sender<Option<Result<(), Error>>>,
 }
@@ -43,12 +44,17 @@ impl Batcher {
         ops: Vec<MultiOp>,
         rebuild: impl FnOnce() -> Vec<MultiOp>,
     ) -> Result<(), Error> {
+        let bytes = ops.iter().map(|op| self.client.multi_op_size(op)).sum();
+        // Small writes, such as starts, must not wait behind a series of large ones.
+        if bytes > batch_limit(&self.client) {
+            return bulk::multi(&self.client, ops).await.map(drop);
+        }
         let (reply, outcome) = oneshot::channel();
         // Both channels only close early if the runtime shuts down.
-        drop(self.writes.send(QueuedWrite { ops, reply }));
+        drop(self.writes.send(QueuedWrite { ops, bytes, reply }));
         match outcome.await {
             Ok(Some(outcome)) => outcome,
-            Ok(None) => self.client.multi(rebuild()).await.map(drop),
+            Ok(None) => bulk::multi(&self.client, rebuild()).await.map(drop),
             Err(_) => Err(session_ended_error(SessionState::Closed)),
         }
     }
@@ -71,13 +77,12 @@ async fn run(client: Client, mut queued: mpsc::UnboundedReceiver<QueuedWrite>) {
         let (mut batch, mut bytes) = (Vec::new(), 0);
         let mut next = Some(first);
         while let Some(write) = next {
-            let size = write.ops.iter().map(|op| client.multi_op_size(op)).sum::<usize>();
-            let is_full = !batch.is_empty() && bytes + size > batch_limit(&client);
+            let is_full = !batch.is_empty() && bytes + write.bytes > batch_limit(&client);
             if is_full {
                 in_flight.push(send(&client, std::mem::take(&mut batch)));
                 bytes = 0;
             }
-            bytes += size;
+            bytes += write.bytes;
             batch.push(write);
             next = if is_full { None } else { queued.try_recv().ok() };
         }

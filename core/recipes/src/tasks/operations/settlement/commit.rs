@@ -4,6 +4,7 @@ use pinfold_client::ErrorCode::{BadVersion, NoNode};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp, MultiResult};
 
+use crate::base::bulk;
 use crate::base::payload::decode;
 use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::none_if_missing;
@@ -32,9 +33,9 @@ pub(crate) async fn commit_settlement(
         .iter()
         .any(|op| op.path() == progress)
         .then(|| ops.iter().filter(|op| op.path() != progress).cloned().collect::<Vec<MultiOp>>());
-    let results = match (client.multi(ops).await, rest) {
+    let results = match (bulk::multi(client, ops).await, rest) {
         (Err(error), Some(rest)) if error.is(NoNode) && error.path() == Some(&progress) => {
-            client.multi(rest).await?
+            bulk::multi(client, rest).await?
         }
         (outcome, _) => outcome?,
     };
@@ -86,7 +87,7 @@ pub(crate) async fn expire_waiting_task(
     (task, version): (&TaskId, i32),
 ) -> Result<(), Error> {
     let path = layout.task(task);
-    let found = none_if_missing(client.get(&path).await)?;
+    let found = none_if_missing(bulk::get(client, &path).await)?;
     let Some((data, stat)) = found.filter(|(_, stat)| stat.version == version) else {
         return Ok(());
     };

@@ -14,6 +14,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 use super::{ClaimState, HeldTask, MAX_CONFLICT_RETRIES};
+use crate::base::bulk;
 use crate::base::payload::{decode, encode};
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, classify, wait_for_connection};
@@ -146,7 +147,7 @@ impl HeldTask {
         let (mut backoff, mut form) = (Backoff::new(), Form::Whole);
         loop {
             let ops = self.progress_ops(state, progress_exists, client, (data, form));
-            let Err(error) = client.multi(ops).await else {
+            let Err(error) = bulk::multi(client, ops).await else {
                 state.version += i32::from(!state.progress);
                 state.progress = true;
                 return Ok(());
@@ -212,7 +213,7 @@ impl HeldTask {
         let read = retry_on_disconnect(client, || async {
             let synced = client.sync(&path);
             let report = client.exists(&self.layout.progress_of(&self.task));
-            let claim = client.get(&path);
+            let claim = bulk::get(client, &path);
             synced.await?;
             self.layout.prepare(client).await?;
             Ok((none_if_missing(claim.await)?, report.await?))

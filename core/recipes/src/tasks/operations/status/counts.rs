@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use pinfold_client::{Client, Error};
 
 use super::{MAX_IN_FLIGHT, StateReader};
-use crate::base::bulk::{read_each, window};
+use crate::base::bulk::{self, read_each, window};
 use crate::base::retry::retry_on_disconnect;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::layout::listing::Listing;
@@ -118,7 +118,8 @@ impl StateReader {
         let read = || async {
             let mut reads = Vec::with_capacity(batch.len());
             for (id, (place, worker)) in batch {
-                reads.push(self.client.get(&FoundTask::path_of(&self.layout, id, *place, worker)));
+                let path = FoundTask::path_of(&self.layout, id, *place, worker);
+                reads.push(bulk::get(&self.client, &path));
             }
             let mut found = Vec::with_capacity(batch.len());
             for (index, read) in reads.into_iter().enumerate() {

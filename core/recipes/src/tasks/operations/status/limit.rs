@@ -3,6 +3,7 @@
 use futures::future::join_all;
 use pinfold_client::{Client, Error};
 
+use crate::base::bulk;
 use crate::base::payload::decode;
 use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::Layout;
@@ -42,7 +43,7 @@ pub(super) async fn read_usage(
         if usage.explain(limit).is_some() {
             break;
         }
-        for read in join_all(paths.iter().map(|path| client.get(path))).await {
+        for read in join_all(paths.iter().map(|path| bulk::get(client, path))).await {
             let record = none_if_unreadable(read)?.and_then(|(data, _)| decode(&data).ok());
             let other = record.and_then(|(head, _): (TaskHead, _)| head.options.limit);
             usage.running += u32::from(other.is_some_and(|other| other.key == limit.key));

@@ -2,8 +2,10 @@
 //! records the starts.
 
 use std::collections::{BTreeMap, HashSet, VecDeque};
+use std::future::ready;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -13,11 +15,12 @@ use pinfold_client::{
     AddWatchMode, Client, Error, ErrorKind, EventKind, MultiOp, SessionState, Stat, WatchEvent,
 };
 use tokio::sync::watch;
+use tokio::time::timeout;
 
 use super::WorkerLoop;
 use super::starts::{StartOutcome, StartWriter};
-use crate::base::bulk::{get_batch, read_batch_len, window};
-use crate::base::payload::{MAX_PAYLOAD, decode};
+use crate::base::bulk;
+use crate::base::payload::decode;
 use crate::base::retry::Backoff;
 use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::{none_if_missing, none_if_unreadable};
@@ -32,6 +35,10 @@ use crate::tasks::record::{Cause, TaskHead, TaskId};
 use crate::tasks::worker::assignment::WorkerEvent;
 use crate::tasks::worker::held_tasks::HeldTasks;
 use crate::tasks::worker::table::TaskTable;
+
+/// How long a handler may keep running while the worker reads why its task was revoked. The reason
+/// is stored with the payload, which can take long to read.
+const REASON_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl WorkerLoop {
     /// Follows the worker's assignments until the session ends or the server rejects a request.
@@ -76,12 +83,10 @@ impl WorkerLoop {
             batcher,
             starts: StartWriter::new(starts.await?),
             fetches: Fetches::new(),
-            unsent: VecDeque::new(),
             latest: BTreeMap::new(),
             revoked: VecDeque::new(),
             count: 0,
             answered: 0,
-            average_bytes: MAX_PAYLOAD,
         };
         let open = self.held_tasks.read(TaskTable::open_tasks);
         for task in open.into_iter().filter(|task| !listed.contains(task)) {
@@ -92,7 +97,6 @@ impl WorkerLoop {
         listed.into_iter().for_each(|task| reads.read_assignment(task));
         let (last_listed, mut writes) = (reads.count, FuturesUnordered::new());
         loop {
-            reads.send_reads();
             // A start record describes every older assignment, so they must all have been read.
             if writes.is_empty() && reads.answered >= last_listed {
                 writes.extend(reads.write_starts());
@@ -120,10 +124,8 @@ impl WorkerLoop {
             }
             for fetched in fetched {
                 match fetched {
-                    Fetched::Assignments(sent, outcomes) => {
-                        for ((task, count), outcome) in sent.into_iter().zip(outcomes) {
-                            reads.on_assignment_read(task, count, none_if_unreadable(outcome)?);
-                        }
+                    Fetched::Assignment(task, count, outcome) => {
+                        reads.on_assignment_read(task, count, none_if_unreadable(outcome)?);
                     }
                     Fetched::Revocation(cause, reason) => reads.emit_revocation(cause, reason),
                     Fetched::Rejected(outcome) => reads.on_rejected(outcome)?,
@@ -157,8 +159,8 @@ async fn resolve_inputs(held_tasks: Arc<HeldTasks>, client: Client, held_task: A
 /// The result of a background request. Results are processed in the order in which the requests
 /// were sent.
 enum Fetched {
-    /// The assignments that were read, each with the serial number of its read, and the results.
-    Assignments(Vec<(TaskId, u64)>, Vec<Result<(Bytes, Stat), Error>>),
+    /// An assignment that was read, with the serial number of the read.
+    Assignment(TaskId, u64, Result<(Bytes, Stat), Error>),
     /// The cause and reason for the oldest pending revocation.
     Revocation(Cause, String),
     /// The result of declining or dead-lettering an assignment that this worker cannot run.
@@ -174,8 +176,6 @@ struct PendingReads<'a> {
     batcher: &'a Batcher,
     starts: StartWriter,
     fetches: Fetches,
-    /// The reads that wait for room within the client's `in_flight_limit`, with their numbers.
-    unsent: VecDeque<(TaskId, u64)>,
     /// The number of the latest read for each task. The results of older reads are ignored.
     latest: BTreeMap<TaskId, u64>,
     /// The revoked tasks and their fencing tokens, oldest first. Each task is waiting for the
@@ -185,8 +185,6 @@ struct PendingReads<'a> {
     count: u64,
     /// The number of the last read that was answered.
     answered: u64,
-    /// A moving average of the sizes of the assignments, in bytes.
-    average_bytes: usize,
 }
 
 impl Drop for PendingReads<'_> {
@@ -209,9 +207,12 @@ impl PendingReads<'_> {
             return;
         };
         match event.kind {
-            // A start record covers all older assignments, so none may overtake a pending read.
-            EventKind::Created => match node.filter(|_| self.answered == self.count) {
-                Some((data, stat)) => self.add_assignment(task, &data, &stat),
+            EventKind::Created => match node {
+                Some((data, stat)) if self.answered == self.count => {
+                    self.add_assignment(task, &data, &stat);
+                }
+                // A start record covers all older assignments, so none may overtake a pending read.
+                Some(node) => self.await_assignment(task, ready(Ok(node))),
                 None => self.read_assignment(task),
             },
             EventKind::Deleted => {
@@ -259,7 +260,10 @@ impl PendingReads<'_> {
         let lookup = revocation_reason(&self.worker.client, &self.worker.layout, &task);
         self.revoked.push_back((task, token));
         self.fetches.push_back(Box::pin(async move {
-            let (cause, reason) = lookup.await;
+            let unknown = |_| {
+                (Cause::Vanished, "revoked for a reason that could not be read in time".to_owned())
+            };
+            let (cause, reason) = timeout(REASON_TIMEOUT, lookup).await.unwrap_or_else(unknown);
             Fetched::Revocation(cause, reason)
         }));
     }
@@ -306,25 +310,20 @@ impl PendingReads<'_> {
     }
 
     fn read_assignment(&mut self, task: TaskId) {
-        self.count += 1;
-        self.latest.insert(task.clone(), self.count);
-        self.unsent.push_back((task, self.count));
+        let WorkerLoop { client, layout, options, .. } = self.worker;
+        let read = bulk::get(client, &layout.assignment(&options.id, &task));
+        self.await_assignment(task, read);
     }
 
-    fn send_reads(&mut self) {
-        let WorkerLoop { client, layout, options, .. } = self.worker;
-        loop {
-            let in_flight = (self.count - self.answered) as usize - self.unsent.len();
-            let room = window(client, usize::MAX).saturating_sub(in_flight);
-            let len = self.unsent.len().min(room).min(read_batch_len(client, self.average_bytes));
-            if len == 0 {
-                return;
-            }
-            let sent: Vec<_> = self.unsent.drain(..len).collect();
-            let paths = sent.iter().map(|(task, _)| layout.assignment(&options.id, task));
-            let pending = get_batch(client, paths.collect());
-            self.fetches.push_back(Box::pin(pending.map(|it| Fetched::Assignments(sent, it))));
-        }
+    fn await_assignment(
+        &mut self,
+        task: TaskId,
+        read: impl Future<Output = Result<(Bytes, Stat), Error>> + Send + 'static,
+    ) {
+        self.count += 1;
+        let count = self.count;
+        self.latest.insert(task.clone(), count);
+        self.fetches.push_back(Box::pin(read.map(move |it| Fetched::Assignment(task, count, it))));
     }
 
     fn on_assignment_read(&mut self, task: TaskId, count: u64, found: Option<(Bytes, Stat)>) {
@@ -338,7 +337,6 @@ impl PendingReads<'_> {
     }
 
     fn add_assignment(&mut self, task: TaskId, data: &Bytes, stat: &Stat) {
-        self.average_bytes = (self.average_bytes + data.len()) / 2;
         if stat.czxid <= self.registered {
             return self.starts.inherit(task, stat.czxid);
         }
