@@ -173,7 +173,7 @@ export function taskTests() {
     await confirm("Retry all dead letters of resize");
     const numbers = Array.from({ length: DEAD }, (_, at) => DONE + at);
     const retried = numbers.filter((number) => number % 3 === 0).length;
-    await waitForText(`${count(retried)} tasks were resubmitted.`);
+    await waitForText(`${count(retried)} tasks were retried.`);
     await tab(`Dead ${count(DEAD - retried)}`).waitFor();
     await tab(`Waiting ${count(WAITING + retried)}`).waitFor();
   });

@@ -16,4 +16,4 @@ with pinfold.Client(os.environ.get("PINFOLD_HOSTS", "127.0.0.1:2181")) as client
         print("small:", error)
     for letter in queue.dead_letters():
         print("dead letter:", letter.payload.decode(), letter.reason)
-        queue.forget(letter.task)  # Call `replay` instead to run the task again.
+        queue.forget(letter.task)  # Or keep it for `pinfold queue retry`.

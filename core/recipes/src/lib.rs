@@ -127,6 +127,7 @@ pub use tasks::operations::dead_letter::DeadLetter;
 pub use tasks::operations::identity::default_id;
 pub use tasks::operations::metrics::QueueReport;
 pub use tasks::operations::metrics::{Latency, QueueCounts, QueueMetrics};
+pub use tasks::operations::retry::RetryOutcome;
 #[doc(hidden)]
 pub use tasks::operations::settlement::FAILED_ATTEMPT;
 pub use tasks::operations::settlement::Failure;

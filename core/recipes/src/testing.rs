@@ -16,6 +16,7 @@ mod agenda;
 mod attempts;
 mod dependencies;
 mod queue;
+mod retry;
 mod submission;
 mod views;
 

@@ -172,6 +172,25 @@ fn planted_workflow_bugs_are_caught() {
 }
 
 #[test]
+fn planted_retry_bugs_are_caught() {
+    for (name, expected) in [
+        ("rerun-returned-handler", "which had returned the output"),
+        ("retry-without-causes", "but its cause"),
+        ("revive-cancelled", "although it was cancelled"),
+        ("drop-inputs-of-failed", "was deleted while the failed"),
+        ("retry-ignores-key", "which has its key"),
+        ("retry-ignores-overlap", "which has its schedule"),
+        ("retry-drops-limit", "lost options"),
+        ("hide-cancelled-handlers", "while its cancelled handler was running"),
+        ("after-needs-result", "does not exist or has expired"),
+        ("skip-discards", "was assigned before its input"),
+        ("replay-renames", "new IDs in a queue with a workflow"),
+    ] {
+        assert_caught(JOBS, 200, name, expected);
+    }
+}
+
+#[test]
 fn ensemble_survives_operator_changes() {
     let report = assert_passes(LIFECYCLE, 4);
     assert!(report.replies > 10_000, "{report:?}");

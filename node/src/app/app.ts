@@ -22,7 +22,7 @@ import { checkId, Job } from "./job";
 import { onAppCreated, refuseWhileLoading } from "./loading";
 import { checkJobOptions, checkSubmitTimeout, type JobOptions } from "./options";
 import type { IfUntyped, Open } from "./parameters";
-import { checkRetention, type Retention, type RetentionOptions } from "./retention";
+import { checkRetention, expectedPeriods, type Retention, type RetentionOptions } from "./retention";
 import { type Declaration, declare, type TaskSchedule } from "./schedule";
 import { type Conversions, type Serializer, toConversions } from "./serializer";
 import { type JobResult, type RemoteTask, type Route, submitter, type Task } from "./task";
@@ -136,7 +136,7 @@ export class App {
     optionFields("", client);
     this.#retention = checkRetention({ keepResultsMs, keepFailedMs, maxResults });
     this.root = root;
-    this.connection = new Connection(root, { hosts, client });
+    this.connection = new Connection(root, { hosts, client }, expectedPeriods(given));
     this.#abilities = argument.texts("options.abilities", abilities);
     this.#jobDefaults = {
       maxWaiting: argument.uint32("options.maxWaiting", maxWaiting),

@@ -33,8 +33,11 @@ export class Connection {
   /** The queue of a test that uses no server. It receives every job. */
   testQueue: TestQueue | undefined;
   #session: Session | undefined;
+  /** The App's retention periods, which each session compares with those of the workers. */
+  readonly #periods: readonly bigint[] | undefined;
 
-  constructor(root: string, configured: Target) {
+  constructor(root: string, configured: Target, periods?: readonly bigint[]) {
+    this.#periods = periods;
     this.root = root;
     this.configured = configured;
   }
@@ -111,8 +114,18 @@ export class Connection {
   #open(): Session {
     // A client does not recover from rejected credentials, but their file may have been corrected.
     if (this.#session?.client.state === "auth_failed") void this.close();
-    this.#session ??= { client: this.#openClient(), users: 0 };
+    if (!this.#session) {
+      this.#session = { client: this.#openClient(), users: 0 };
+      this.#expectRetention(this.#session.client);
+    }
     return this.#session;
+  }
+
+  #expectRetention({ inbox }: Client): void {
+    if (!this.#periods) return;
+    const [args, ignore] = [[this.root, ...this.#periods], (): void => {}];
+    // The caller's own operation reports a client that cannot be used.
+    inbox.recipe("task_queue_expect_retention", () => args, ignore, undefined, SIGNAL).catch(ignore);
   }
 
   #openClient(): Client {

@@ -181,8 +181,13 @@ export class Job<Result = unknown> {
   }
 
   /**
-   * Runs a failed or cancelled job again, with the same ID and all of its attempts. The jobs that
-   * failed because of this one wait for it again. Resolves to `false` if it is unfinished or done.
+   * Runs a failed or cancelled job again, with the same ID and all of its attempts.
+   *
+   * Finished work is not repeated. If the job failed because of other jobs, those are retried,
+   * unless they were cancelled. The jobs that failed because of a retried one wait for it again.
+   *
+   * Resolves to `false` if the job is unfinished or done. It also does so, with a warning, if the
+   * job needs a cancelled job, or if an unfinished job has its key or blocks its schedule.
    */
   retry(options?: WaitOptions): Promise<boolean> {
     return this.#change("task_queue_retry", [], options);

@@ -31,6 +31,13 @@ export function checkRetention(options: RetentionOptions): Retention {
   };
 }
 
+/** @internal Returns the periods that the workers must keep jobs for, if the App has set any. */
+export function expectedPeriods(options: RetentionOptions): readonly bigint[] | undefined {
+  const periods = [options.keepResultsMs, options.keepFailedMs];
+  // No master keeps a job for less than 1 ms.
+  return periods.some((ms) => ms !== undefined) ? periods.map((ms) => BigInt(ms ?? 1)) : undefined;
+}
+
 function period(name: string, value: unknown): number {
   if (argument.int64(name, value) < 0n) throw argument.invalid(`${name} must not be negative`);
   return Number(value);

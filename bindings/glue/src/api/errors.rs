@@ -325,7 +325,7 @@ pub(super) static ERRORS: &[ErrorCode] = &[
         "TASK_FAILED",
         "The task failed permanently and became a dead letter. The error carries the cause, and \
          its message contains the reason.",
-        "No. Replay the dead letter to run the task again.",
+        "No. `pinfold queue retry` runs the task again.",
     ),
     error(
         -1011,

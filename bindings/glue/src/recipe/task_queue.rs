@@ -17,6 +17,7 @@ use serde::Deserialize;
 use serde::de::value::MapDeserializer;
 use serde_json::Value as Json;
 
+use super::master::retention_period;
 use super::{Recipes, not_implemented};
 use crate::api::{API, Kind};
 use crate::argument::RecipeCall;
@@ -117,6 +118,10 @@ impl Recipes {
             "counts" => return Ok(Value::Record(counts(queue.counts().await?))),
             "drain" => return Ok(Value::Record(counts(queue.drain().await?))),
             "metrics" => return Ok(Value::Record(metrics(&queue.report().await?))),
+            "expect_retention" => queue.expect_retention(
+                retention_period(call.milliseconds("keep_results_ms")?),
+                retention_period(call.milliseconds("keep_failed_ms")?),
+            ),
             "retry" => return Ok(Value::Bool(queue.retry(&task_id(&call.text("task"))?).await?)),
             "cancel" => {
                 let task = task_id(&call.text("task"))?;

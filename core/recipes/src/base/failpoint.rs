@@ -58,6 +58,28 @@ pub(crate) enum Failpoint {
     RetryAlone,
     /// Creates a dead letter without submitting its `on_failure` task.
     SkipFailureTask,
+    /// Runs the handler of a revived task again although it has returned an output.
+    RerunReturnedHandler,
+    /// Retries a task without the inputs that have made it fail.
+    RetryWithoutCauses,
+    /// Lets a retry revive the cancelled inputs of its task.
+    ReviveCancelled,
+    /// Lets retention delete the inputs of a failed task.
+    DropInputsOfFailed,
+    /// Revives a task although an unfinished task has its key.
+    RetryIgnoresKey,
+    /// Revives a scheduled task although another run is unfinished.
+    RetryIgnoresOverlap,
+    /// Revives a task without its limit.
+    RetryDropsLimit,
+    /// Keeps a worker from reporting the tasks of revoked handlers that are still running.
+    HideCancelledHandlers,
+    /// Treats an input as missing once its result is deleted, even for `after`.
+    AfterNeedsResult,
+    /// Deletes a task that has no result without recording that.
+    SkipDiscards,
+    /// Lets a replay give new IDs in a queue with workflows.
+    ReplayRenames,
 }
 
 /// Returns `true` if the simulation that runs `client` has planted `failpoint`.
@@ -89,6 +111,17 @@ pub(crate) fn is_planted(client: &Client, failpoint: Failpoint) -> bool {
         Failpoint::IgnorePins => "ignore-pins",
         Failpoint::RetryAlone => "retry-alone",
         Failpoint::SkipFailureTask => "skip-failure-task",
+        Failpoint::RerunReturnedHandler => "rerun-returned-handler",
+        Failpoint::RetryWithoutCauses => "retry-without-causes",
+        Failpoint::ReviveCancelled => "revive-cancelled",
+        Failpoint::DropInputsOfFailed => "drop-inputs-of-failed",
+        Failpoint::RetryIgnoresKey => "retry-ignores-key",
+        Failpoint::RetryIgnoresOverlap => "retry-ignores-overlap",
+        Failpoint::RetryDropsLimit => "retry-drops-limit",
+        Failpoint::HideCancelledHandlers => "hide-cancelled-handlers",
+        Failpoint::AfterNeedsResult => "after-needs-result",
+        Failpoint::SkipDiscards => "skip-discards",
+        Failpoint::ReplayRenames => "replay-renames",
     };
     client.options().world.as_ref().is_some_and(|world| world.is_planted(name))
 }

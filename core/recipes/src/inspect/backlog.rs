@@ -104,7 +104,7 @@ impl Inspector<'_> {
         let mut inputs = Inputs::default();
         // The newest input is the most likely to be unfinished.
         for input in task.head.awaited().into_iter().rev() {
-            self.add_input(&mut inputs, input);
+            self.add_input(&mut inputs, &task, input);
             if inputs.pending.is_some() {
                 break;
             }

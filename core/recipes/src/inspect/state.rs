@@ -60,16 +60,22 @@ impl Inspector<'_> {
         let awaited =
             if task.place == TaskState::Waiting { task.head.awaited() } else { Vec::new() };
         let mut inputs = Inputs::default();
-        awaited.into_iter().for_each(|input| self.add_input(&mut inputs, input));
+        awaited.into_iter().for_each(|input| self.add_input(&mut inputs, task, input));
         let holder = (task.place == TaskState::Assigned).then(|| self.holder(&task.worker));
         classify(task, &Facts { now_ms: self.tree.now_ms(), inputs, holder: holder.as_ref() })
     }
 
-    pub(super) fn add_input(&self, inputs: &mut Inputs, input: CompactId) {
+    pub(super) fn add_input(&self, inputs: &mut Inputs, task: &FoundTask, input: CompactId) {
         // A result that the user may not read does exist.
         let result = self.tree.get(&self.layout.result(&input.expand()));
         let stat = result.map_or(Some(Stat::default()), |found| found.map(|it| it.stat));
-        inputs.add(input, stat.as_ref());
+        let has_expired = || {
+            let id = input.expand();
+            task.head.options.links.only_follows(input)
+                && !self.has_marker(&self.layout.task(&id))
+                && self.locate(&id).is_err()
+        };
+        inputs.add(input, stat.or_else(|| has_expired().then(Stat::default)).as_ref());
     }
 
     pub(super) fn holder(&self, worker: &str) -> Holder {

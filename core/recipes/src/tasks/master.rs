@@ -8,6 +8,7 @@ pub(crate) mod assignment_request;
 pub(crate) mod backlog;
 pub(crate) mod event;
 pub(crate) mod expiry;
+mod failed_tasks;
 pub(crate) mod graph;
 pub(crate) mod leader_loop;
 pub(crate) mod limiter;

@@ -4,11 +4,13 @@
 
 pub(crate) mod clock;
 pub(crate) mod dead_letter;
+pub(crate) mod discards;
 pub(crate) mod failure_task;
 pub(crate) mod identity;
 pub(crate) mod inputs;
 pub(crate) mod locate;
 pub(crate) mod metrics;
+pub(crate) mod overlap;
 pub(crate) mod reclaim;
 pub(crate) mod replay;
 pub(crate) mod retention;

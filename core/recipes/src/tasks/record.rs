@@ -160,6 +160,18 @@ pub(crate) struct Scheduling {
     /// processes gives such a task one to itself.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) alone: bool,
+    /// The cancelled attempt whose handler must return before the task is assigned again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) cancelled_run: Option<CancelledRun>,
+}
+
+/// An attempt that was cancelled while a worker held it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CancelledRun {
+    /// The ID under which the task ran, which a replay can change.
+    pub(crate) task: CompactId,
+    /// The time of the cancellation, in milliseconds since the Unix epoch.
+    pub(crate) at: i64,
 }
 
 impl Scheduling {
@@ -195,6 +207,10 @@ pub(crate) struct History {
     /// assignment that it declined.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) declined_by: BTreeMap<String, i64>,
+    /// The version at which the task's next dead letter starts. It continues from the previous one,
+    /// so that a version check tells the two apart.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) letter_version: u8,
 }
 
 impl TaskHead {
@@ -507,6 +523,16 @@ pub(crate) struct WorkerHead {
     /// The limit key of each handler that is still running although its task has been revoked.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) lingering: Vec<String>,
+    /// The task of each such handler, whether or not it has a limit.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) lingering_tasks: Vec<CompactId>,
+}
+
+impl WorkerHead {
+    /// Returns `true` if the worker still runs the cancelled handler that `task` must wait for.
+    pub(crate) fn runs(&self, task: &TaskHead) -> bool {
+        task.scheduling.cancelled_run.is_some_and(|run| self.lingering_tasks.contains(&run.task))
+    }
 }
 
 /// Decodes a worker's registration. Returns `None` if the data is not a valid record.

@@ -50,6 +50,7 @@ impl MemoryQueue {
                     Some(Location::Done(..)) => Finding::Done { age: Duration::ZERO },
                     Some(Location::Dead(..)) => Finding::Ended(Ending::Dead),
                     Some(_) => Finding::Unfinished,
+                    None if self.expired.contains(&task.expand()) => Finding::Expired,
                     None => Finding::Ended(Ending::Missing),
                 };
             }

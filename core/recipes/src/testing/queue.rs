@@ -1,6 +1,6 @@
 //! The records of a queue in memory, and the operations that an operator applies to them.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use bytes::Bytes;
 use pinfold_client::{EventKind, MultiOp, Stat};
@@ -14,7 +14,6 @@ use crate::tasks::master::graph::Graph;
 use crate::tasks::operations::dead_letter::{DeadTask, NewDeadLetter, last_trace};
 use crate::tasks::operations::failure_task::failure_task;
 use crate::tasks::operations::locate::Location;
-use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::{Cause, TaskHead, TaskId};
 
 /// A task queue in memory. See the [module documentation](super).
@@ -29,6 +28,10 @@ pub struct MemoryQueue {
     pub(super) keys: HashMap<String, TaskId>,
     /// The number of tasks that have been created.
     pub(super) created: u64,
+    /// The tasks whose results have been forgotten.
+    pub(super) expired: HashSet<TaskId>,
+    /// The number of records that have been written, which stands in for the zxid.
+    writes: i64,
     pub(super) graph: Graph,
     /// The time that the graph is given. It never advances, because no step has to be repeated.
     pub(super) instant: Instant,
@@ -62,6 +65,8 @@ impl MemoryQueue {
             tasks: BTreeMap::new(),
             keys: HashMap::new(),
             created: 0,
+            expired: HashSet::new(),
+            writes: 0,
             graph: Graph::default(),
             instant: Instant::now(),
         }
@@ -120,26 +125,11 @@ impl MemoryQueue {
         true
     }
 
-    /// Revives a task and those that failed because of it, like [`crate::TaskQueue::retry`].
-    pub fn retry(&mut self, agenda: &mut Agenda, task: &TaskId) -> bool {
-        let Some(first) = self.dead_task(task) else { return false };
-        let mut failed_by = HashMap::<_, Vec<_>>::new();
-        for letter in self.tasks.keys().filter(|it| *it != task).filter_map(|it| self.dead_task(it))
-        {
-            failed_by.entry(letter.head.failed_input).or_default().push(letter);
-        }
-        let mut todo = VecDeque::from([first]);
-        while let Some(letter) = todo.pop_front() {
-            let ops = letter.retry_ops(&self.layout, letter.task != *task, self.now_ms);
-            self.write(agenda, &letter.task, ops);
-            todo.extend(failed_by.remove(&CompactId::of(&letter.task)).unwrap_or_default());
-        }
-        self.follow_dependencies(agenda);
-        true
-    }
-
     /// Deletes a finished task and frees its key, like [`crate::TaskQueue::forget`].
     pub fn forget(&mut self, task: &TaskId) -> bool {
+        if let Some(Location::Done(..)) = self.record(task) {
+            self.expired.insert(task.clone());
+        }
         self.is_finished(task) && self.tasks.remove(task).is_some()
     }
 
@@ -190,7 +180,9 @@ impl MemoryQueue {
         let Some((node, data)) = written else { return };
         let previous = self.tasks.remove(task);
         let (mut token, progress) = previous.map_or((0, None), |it| (it.token, it.progress));
-        let stat = Stat { ctime: self.now_ms, mtime: self.now_ms, ..Stat::default() };
+        self.writes += 1;
+        let stat =
+            Stat { czxid: self.writes, ctime: self.now_ms, mtime: self.now_ms, ..Stat::default() };
         let (record, progress) = match &node {
             QueueNode::Assignment(worker, _) => {
                 token += 1;

@@ -12,6 +12,7 @@ use crate::tasks::handles::batch::{CallOrder, JobBatch};
 use crate::tasks::model::options::key_policy::{HolderStage, KeyDecision, KeyPolicy};
 use crate::tasks::operations::inputs::missing_input;
 use crate::tasks::operations::submission::{check_payload_of_batch, is_first_attempt};
+use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::{TaskHead, TaskId, create_task_ops};
 
 /// A valid batch whose tasks have not all been stored.
@@ -43,7 +44,12 @@ impl MemoryQueue {
             let head = options.head(&payload, self.now_ms, MAX_PAYLOAD)?;
             let is_repeated = options.key.as_ref().is_some_and(|key| self.holder(key).is_some());
             let mut inputs = head.awaited().into_iter().filter(|_| !is_repeated);
-            if let Some(input) = inputs.find(|input| self.record(&input.expand()).is_none()) {
+            let outputs = head.options.links.outputs();
+            let is_missing = |input: &CompactId| {
+                let is_enough = self.expired.contains(&input.expand()) && !outputs.contains(input);
+                !is_enough && self.record(&input.expand()).is_none()
+            };
+            if let Some(input) = inputs.find(is_missing) {
                 return Err(invalid_argument(missing_input(input)).with_path(self.layout.root()));
             }
             check_payload_of_batch(&self.layout, (index, count), &payload, MAX_PAYLOAD)?;

@@ -1,6 +1,6 @@
 //! Describes the tasks of a queue in memory, in the types that a real queue returns.
 
-use pinfold_client::Error;
+use pinfold_client::{Error, Stat};
 
 use super::MemoryQueue;
 use crate::inspect::{JobCounts, JobFilter, JobView, KeyedTask};
@@ -91,6 +91,9 @@ impl MemoryQueue {
         for input in found.head.awaited() {
             match self.record(&input.expand()) {
                 Some(Location::Done(_, stat)) => inputs.add(input, Some(stat)),
+                None if found.head.options.links.only_follows(input) => {
+                    inputs.add(input, Some(&Stat::default()));
+                }
                 _ => inputs.add(input, None),
             }
         }

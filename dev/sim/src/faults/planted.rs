@@ -25,7 +25,7 @@ enum Planted {
 
 impl Bug {
     /// All available bugs, each with its command-line name and a description.
-    pub const ALL: [(&'static str, Bug, &'static str); 52] = [
+    pub const ALL: [(&'static str, Bug, &'static str); 63] = [
         (
             "ack-before-fsync",
             server(Fault::AckBeforeFsync),
@@ -285,6 +285,57 @@ impl Bug {
             "skip-failure-task",
             jobs("skip-failure-task"),
             "a dead letter is created without its on_failure task",
+        ),
+        (
+            "rerun-returned-handler",
+            jobs("rerun-returned-handler"),
+            "a retry runs a handler again that has returned an output",
+        ),
+        (
+            "retry-without-causes",
+            jobs("retry-without-causes"),
+            "a retry leaves out the inputs that have made its task fail",
+        ),
+        (
+            "revive-cancelled",
+            jobs("revive-cancelled"),
+            "a retry revives a cancelled input that it was not asked for",
+        ),
+        (
+            "drop-inputs-of-failed",
+            jobs("drop-inputs-of-failed"),
+            "retention deletes the inputs of a failed task",
+        ),
+        (
+            "retry-ignores-key",
+            jobs("retry-ignores-key"),
+            "a retry revives a task beside another one with its key",
+        ),
+        (
+            "retry-ignores-overlap",
+            jobs("retry-ignores-overlap"),
+            "a retry revives a task beside another run of its schedule",
+        ),
+        ("retry-drops-limit", jobs("retry-drops-limit"), "a retry drops the limit of its task"),
+        (
+            "hide-cancelled-handlers",
+            jobs("hide-cancelled-handlers"),
+            "a retried task starts while its cancelled handler is running",
+        ),
+        (
+            "after-needs-result",
+            jobs("after-needs-result"),
+            "after only works while the result of the input exists",
+        ),
+        (
+            "skip-discards",
+            jobs("skip-discards"),
+            "a deleted task counts as done although it never succeeded",
+        ),
+        (
+            "replay-renames",
+            jobs("replay-renames"),
+            "a replay gives a new ID in a queue with a workflow",
         ),
     ];
 

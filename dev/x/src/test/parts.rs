@@ -103,6 +103,8 @@ const CROSS_LANGUAGE_LANE: &[Part] = &[
     Part::new("demo", "Run masters and workers in four languages and kill some of them")
         .runs("demo")
         .options("--tasks 600", "--tasks 600"),
+    Part::new("repairs", "Retry failed workflows from the App, the shell and the console at once")
+        .runs("build python --test -- -m extended"),
     Part::new("outages", "Use every recipe in every language while the server goes down")
         .runs("chaos outages")
         .options("--rounds 6", ""),

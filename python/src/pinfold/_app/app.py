@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Coroutine, Sequence
-from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, TypeVar, overload
 
@@ -23,7 +22,7 @@ from .json_form.signature import Signature, any_call
 from .local_worker import LocalWorker
 from .management import Management
 from .options import TaskOptions, timeout_seconds
-from .retention import Retention
+from .retention import DEFAULT_KEEP_RESULTS, Retention
 from .task import AsyncTask, DefinedTask, RemoteTask, Task
 
 if TYPE_CHECKING:
@@ -88,7 +87,7 @@ class App(Management):
         root: str,
         hosts: str | None = None,
         *,
-        keep_results: Duration | None = timedelta(days=1),
+        keep_results: Duration | None = DEFAULT_KEEP_RESULTS,
         keep_failed: Duration | None = None,
         max_results: int | None = None,
         abilities: Sequence[str] = (),
@@ -111,7 +110,8 @@ class App(Management):
             raise ValueError(f"max_waiting is {max_waiting!r}, but must be a positive int or None")
         self._submit_timeout = timeout_seconds("submit_timeout", submit_timeout)
         self._serializer = Serializer(serializer)
-        self._connection = Connection(root, hosts, client_options)
+        expectation = self._retention.expectation(root, keep_results is not DEFAULT_KEEP_RESULTS)
+        self._connection = Connection(root, hosts, client_options, expectation)
         self._tasks: dict[str, DefinedTask[..., Any]] = {}
         self._schedules: dict[str, dict[str, Any]] = {}
         self._hooks = Hooks()

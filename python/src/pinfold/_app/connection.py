@@ -63,8 +63,15 @@ class Endpoint(Protocol):
 class Connection:
     """Opens a client on first use, and another after a fork or after that client has ended."""
 
-    def __init__(self, root: str, hosts: str | None, options: Mapping[str, Any]) -> None:
-        self._root = root
+    def __init__(
+        self,
+        root: str,
+        hosts: str | None,
+        options: Mapping[str, Any],
+        first_op: Callable[[], Op] | None = None,
+    ) -> None:
+        """``first_op`` creates an operation to start on first use. Its outcome is ignored."""
+        self._root, self._first_op = root, first_op
         self._options = _checked(options) | {"hosts": hosts or ""}
         self.test_hosts: str | None = None
         """The address of a test's server. It replaces the hosts and the client options."""
@@ -100,6 +107,8 @@ class Connection:
             settings = self.test_hosts or json.dumps(self.describe(), sort_keys=True)
             membership = Membership((self._root, settings), self.open)
             self._memberships[process] = membership
+            if self._first_op is not None:
+                membership.client._dispatcher.submit(self._first_op(), lambda *_: None)
         return membership.client
 
     def close(self) -> None:

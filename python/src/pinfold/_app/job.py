@@ -137,8 +137,11 @@ class Job(Generic[R_co]):
     def retry(self, timeout: float | None = None) -> bool:
         """Runs a failed or cancelled job again, with the same ID and all of its attempts.
 
-        The jobs that failed because of this one wait for it again. Returns ``False`` if the job is
-        unfinished or done.
+        Finished work is not repeated. If the job failed because of other jobs, those are retried,
+        unless they were cancelled. The jobs that failed because of a retried one wait for it again.
+
+        Returns ``False`` if the job is unfinished or done. Also returns ``False``, and logs why, if
+        it needs a cancelled job, or if an unfinished job has its key or blocks its schedule.
         """
         return complete(self._change(self._connection.call_blocking, timeout, "retry"))
 

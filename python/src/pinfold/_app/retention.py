@@ -3,9 +3,15 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from dataclasses import dataclass
+from datetime import timedelta
+from functools import partial
 
 from .._client.duration import Duration, to_milliseconds
+from .._native import Op
+
+DEFAULT_KEEP_RESULTS = timedelta(days=1)
 
 # The retention that stands for "forever". Every language represents it exactly.
 _FOREVER_MS = 2**53 - 1
@@ -36,6 +42,14 @@ class Retention:
             _period_ms("keep_failed", keep_failed, "failed jobs"),
             max_results or 0,
         )
+
+    def expectation(self, root: str, is_results_set: bool) -> Callable[[], Op] | None:
+        """Returns the operation that warns if the workers keep jobs for less time than was set."""
+        if not is_results_set and not self.keep_failed_ms:
+            return None
+        # No master keeps a job for less than 1 ms.
+        periods = (self.keep_results_ms if is_results_set else 1, self.keep_failed_ms or 1)
+        return partial(Op.recipe, "task_queue_expect_retention", root, *periods)
 
 
 def _period_ms(name: str, period: Duration | None, records: str) -> int:

@@ -20,6 +20,7 @@ mod log;
 mod metadata;
 mod operator;
 mod purge;
+mod retry;
 mod schedule;
 mod stdin;
 mod worker;
@@ -68,10 +69,16 @@ pub(crate) enum QueueCommand {
     Cancel(Cancel),
     /// Lists the dead letters and the reason why each task failed.
     Dead(DeadArgs),
-    /// Resubmits dead letters and prints the new task IDs.
+    /// Runs failed tasks again under their IDs, and prints the IDs.
     ///
-    /// Once any task of the queue has failed because of another, a replayed task keeps its ID. The
-    /// tasks that failed because of it wait for it again.
+    /// Without task IDs or --cause, selects all dead letters except the cancelled ones. Finished
+    /// work is not repeated: for a task that failed because of other tasks, the command retries
+    /// those, and the task waits for them again. Exits with status 1 if a task that is given by its
+    /// ID is not retried.
+    Retry(retry::Retry),
+    /// Resubmits dead letters and prints the new task IDs. Prefer `retry`.
+    ///
+    /// In a queue that has ever had a workflow, the tasks are retried and keep their IDs.
     Replay(Replay),
     /// Deletes results and dead letters, along with their idempotency keys.
     Forget(Selection),
@@ -237,6 +244,7 @@ pub(crate) async fn run(command: &QueueCommand) -> Result<u8, Failure> {
         QueueCommand::Drain(drain) => operator::drain(drain).await,
         QueueCommand::Cancel(cancel) => operator::cancel(cancel).await,
         QueueCommand::Dead(args) => operator::dead(args).await,
+        QueueCommand::Retry(args) => retry::run(args).await,
         QueueCommand::Replay(args) => operator::replay(args).await,
         QueueCommand::Forget(args) => operator::forget(args).await,
         QueueCommand::Purge(args) => purge::purge(args).await,

@@ -68,8 +68,19 @@ static TASK_QUEUE: &[Operation] = &[
         errors: &["INVALID_ARGUMENT"],
     },
     Operation {
+        name: "task_queue_expect_retention",
+        doc: "Logs a warning, now or later, if the masters keep finished jobs for less time.",
+        args: &[
+            ROOT,
+            arg("keep_results_ms", Kind::I64, "The period for results, or 0 for no limit."),
+            arg("keep_failed_ms", Kind::I64, "The period for failed jobs, or 0 for no limit."),
+        ],
+        result: "done",
+        errors: &[],
+    },
+    Operation {
         name: "task_queue_retry",
-        doc: "Runs a failed task again under its ID. Returns false if it has no dead letter.",
+        doc: "Runs a failed task again under its ID. Returns false if it is not revived.",
         args: &[ROOT, TASK],
         result: "truth",
         errors: &["INVALID_ARGUMENT"],

@@ -29,6 +29,7 @@ use crate::tasks::model::options::submit_options::SubmitOptions;
 use crate::tasks::model::state::JobState;
 use crate::tasks::model::waiting::WaitReason;
 use crate::tasks::operations::clock::{ensure_server_time, now, refresh_server_time};
+use crate::tasks::operations::discards::DiscardLog;
 use crate::tasks::operations::identity::generate_id;
 use crate::tasks::operations::inputs::check_inputs;
 use crate::tasks::operations::locate::{Location, locate, wait_until_finished};
@@ -73,6 +74,7 @@ struct Inner {
     last_check: Mutex<Option<Instant>>,
     /// The generated worker ID for claims that do not specify one.
     generated_id: OnceLock<String>,
+    discards: Arc<DiscardLog>,
 }
 
 impl Inner {
@@ -85,6 +87,7 @@ impl Inner {
             searches: Arc::new(Semaphore::new(1)),
             last_check: Mutex::default(),
             generated_id: OnceLock::new(),
+            discards: Arc::default(),
         }
     }
 }

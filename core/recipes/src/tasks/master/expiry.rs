@@ -23,6 +23,7 @@ use crate::base::packed_map::PackedMap;
 use crate::base::session::{ErrorClass, classify};
 use crate::tasks::layout::RecordKind;
 use crate::tasks::layout::listing::Listing;
+use crate::tasks::master::failed_tasks::FailedTasks;
 use crate::tasks::master::pins::Pins;
 use crate::tasks::operations::clock::{now, refresh_server_time};
 use crate::tasks::operations::retention::records::{BATCH_LEN, Deleted, Record};
@@ -56,14 +57,13 @@ pub(crate) struct Policy {
 pub(crate) struct Expiry {
     kind: RecordKind,
     policy: Policy,
-    pins: Pins,
     /// The records that were created or changed since the last step, and whether each was changed.
     written: Mutex<Vec<(TaskId, bool)>>,
 }
 
 impl Expiry {
-    pub(crate) fn new(kind: RecordKind, policy: Policy, pins: Pins) -> Expiry {
-        Expiry { kind, policy, pins, written: Mutex::default() }
+    pub(crate) fn new(kind: RecordKind, policy: Policy) -> Expiry {
+        Expiry { kind, policy, written: Mutex::default() }
     }
 
     fn written(&self) -> MutexGuard<'_, Vec<(TaskId, bool)>> {
@@ -80,10 +80,10 @@ impl Expiry {
     /// Deletes records as they expire. The future can be dropped at any time.
     ///
     /// It survives every error, because the leader loop notices a lost session or leadership.
-    pub(crate) async fn run(&self, sweep: &RetentionSweep) -> Infallible {
+    pub(crate) async fn run(&self, sweep: &RetentionSweep, failed: &FailedTasks) -> Infallible {
         loop {
             self.written().clear();
-            let Err(error) = self.follow(sweep).await;
+            let Err(error) = self.follow(sweep, failed).await;
             if classify(&error) == ErrorClass::Rejected && error.op_index() != Some(0) {
                 tracing::warn!(%error, "cannot delete expired task records; retrying later");
             }
@@ -91,8 +91,12 @@ impl Expiry {
         }
     }
 
-    async fn follow(&self, sweep: &RetentionSweep) -> Result<Infallible, Error> {
-        let mut state = Progress::start(sweep, self.kind, self.policy, &self.pins).await?;
+    async fn follow(
+        &self,
+        sweep: &RetentionSweep,
+        failed: &FailedTasks,
+    ) -> Result<Infallible, Error> {
+        let mut state = Progress::start(sweep, self.kind, self.policy, failed).await?;
         loop {
             let written = std::mem::take(&mut *self.written());
             state.on_written(written);
@@ -108,6 +112,7 @@ struct Progress<'a> {
     policy: Policy,
     /// The records that are kept beyond the policy, and do not count towards `max_count`.
     pins: &'a Pins,
+    failed: &'a FailedTasks,
     walk: Listing,
     /// The last task that the walk has reviewed. The listing is further ahead if the server has
     /// returned all names at once.
@@ -133,12 +138,13 @@ impl<'a> Progress<'a> {
         sweep: &'a RetentionSweep,
         kind: RecordKind,
         policy: Policy,
-        pins: &'a Pins,
+        failed: &'a FailedTasks,
     ) -> Result<Progress<'a>, Error> {
         let parent = kind.parent_path(&sweep.layout);
         let stat = sweep.client.exists(&parent).await?.unwrap_or_default();
         // The walk finds every result that is older than the queue's retention.
-        let needs_search = stat.mzxid != stat.czxid
+        let needs_search = kind == RecordKind::Done
+            && stat.mzxid != stat.czxid
             && policy
                 .age
                 .is_none_or(|age| stat.mtime.saturating_add(millis(age)) > now(&sweep.client));
@@ -146,7 +152,8 @@ impl<'a> Progress<'a> {
             sweep,
             kind,
             policy,
-            pins,
+            pins: failed.pins(),
+            failed,
             walk: Listing::ascending(parent.clone(), BATCH_LEN),
             walked: None,
             listed_ms: i64::MIN,
@@ -171,7 +178,7 @@ impl<'a> Progress<'a> {
 
     /// Handles a batch of each kind of work that is due, and returns the time of the next step.
     async fn step(&mut self) -> Result<Instant, Error> {
-        for (created_ms, task) in self.pins.take_released() {
+        for (created_ms, task) in self.pins.take_released(self.kind) {
             self.by_expiry.add((i64::MIN, task));
             if self.policy.max_count.is_some() {
                 self.by_age.add((created_ms, task));
@@ -263,7 +270,7 @@ impl<'a> Progress<'a> {
         };
         let parent = self.kind.parent_path(&self.sweep.layout);
         let count = self.sweep.client.exists(&parent).await?.map_or(0, |stat| stat.num_children);
-        let allowed = max_count.saturating_add(self.pins.deferred() as u64);
+        let allowed = max_count.saturating_add(self.pins.deferred(self.kind) as u64);
         let excess = u64::try_from(count).unwrap_or(0).saturating_sub(allowed);
         let wanted = excess.min(BATCH_LEN.into()) as usize;
         let mut oldest = pop_until(&mut self.by_age, self.horizon_ms, wanted);
@@ -326,6 +333,29 @@ impl<'a> Progress<'a> {
         Ok(kept.len())
     }
 
+    /// Removes the records that an unfinished or a failed task needs.
+    ///
+    /// A task has no pins from when it fails or is revived until its new record has been read. It
+    /// can do so at any time, so the pins are checked before and after each kind of read.
+    async fn defer_pinned(&self, records: &mut Vec<Record>) -> Result<(), Error> {
+        let defer = |records: &mut Vec<Record>| {
+            records.retain(|record| !self.pins.defer(self.kind, record.task, &record.stat));
+        };
+        defer(records);
+        while !records.is_empty() {
+            let missed = self.failed.missed();
+            self.pins.catch_up().await;
+            defer(records);
+            let has_workflows =
+                self.failed.catch_up(&self.sweep.client, &self.sweep.layout).await?;
+            defer(records);
+            if !has_workflows || self.failed.missed() == missed {
+                break;
+            }
+        }
+        Ok(())
+    }
+
     /// Deletes the records that are not pinned, and drops all of them from the index, even if the
     /// server rejects a deletion.
     async fn delete(&mut self, mut records: Vec<Record>) -> Result<(), Error> {
@@ -335,9 +365,8 @@ impl<'a> Progress<'a> {
                 self.by_expiry.remove((expiry_ms, record.task));
             }
         }
-        if !records.is_empty() && !is_planted(&self.sweep.client, Failpoint::IgnorePins) {
-            self.pins.catch_up().await;
-            records.retain(|record| !self.pins.defer(record.task, record.stat.ctime));
+        if !is_planted(&self.sweep.client, Failpoint::IgnorePins) {
+            self.defer_pinned(&mut records).await?;
         }
         let mut deleted = Deleted::default();
         self.sweep.delete(records, self.kind, &mut deleted).await?;

@@ -15,7 +15,7 @@ use pinfold_client::EventKind;
 use tokio::time::Instant;
 
 use super::pins::Pins;
-use super::step::{Finding, Step, Work};
+use super::step::{Ending, Finding, Step, Work};
 use crate::base::packed_map::PackedMap;
 use crate::tasks::layout::QueueNode;
 use crate::tasks::master::backlog::{Backlog, Ready};
@@ -62,6 +62,8 @@ pub(crate) struct Graph {
     inputs: PackedMap<CompactId, Moment>,
     /// Each input, paired with each of its dependents.
     edges: PackedMap<(CompactId, CompactId)>,
+    /// The inputs that have moved while they were awaited. An event would report their results.
+    observed: PackedMap<CompactId>,
     /// The tasks that may need a step.
     due: PackedMap<CompactId>,
     postponed: PackedMap<(Moment, CompactId)>,
@@ -185,6 +187,7 @@ impl Graph {
             self.edges.remove((input, task));
             if self.dependents_of(input).next().is_none() {
                 self.inputs.remove(input);
+                self.observed.remove(input);
                 self.pins.unpin(input);
             }
         }
@@ -247,6 +250,9 @@ impl Graph {
             (Task(_) | Assignment(..), EventKind::Created) => _ = self.due.remove(task),
             (Task(_) | Assignment(..), EventKind::Deleted) => {}
             _ => return,
+        }
+        if self.is_awaited(task) {
+            self.observed.add(task);
         }
         self.in_flight.entry(task).and_modify(|is_outdated| *is_outdated = true);
         if (kind == EventKind::Deleted || matches!(node, Dead(_))) && self.is_tracked(task) {
@@ -327,12 +333,21 @@ impl Graph {
     pub(crate) fn on_step(&mut self, task: CompactId, finding: Option<Finding>, now: Instant) {
         let Some(is_outdated) = self.in_flight.remove(&task) else { return };
         let now = Moment::from(now);
+        let finding = match finding {
+            // A client of an earlier release deletes a task without recording that.
+            Some(Finding::Expired) if self.observed.contains(task) => {
+                Some(Finding::Ended(Ending::Missing))
+            }
+            finding => finding,
+        };
         match finding {
             Some(Finding::Done { age }) => self.on_done(task, now.minus(age)),
             None => self.postponed.add((now.plus(REJECTION_DELAY), task)),
             _ if !self.is_tracked(task) => {}
             // The step may have missed a task that moved while it was looked up.
             _ if is_outdated => self.due.add(task),
+            // A dependent that needs the result fails when it tries to read it.
+            Some(Finding::Expired) => self.on_done(task, now),
             Some(Finding::Written) => self.postponed.add((now.plus(CONFLICT_DELAY), task)),
             // The task may have returned an output that has become available during the step.
             Some(Finding::Unfinished) => {

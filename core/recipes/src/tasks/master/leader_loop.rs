@@ -7,6 +7,7 @@ mod scan;
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::FutureExt;
@@ -28,8 +29,8 @@ use crate::tasks::layout::{Layout, QueueNode, RecordKind};
 use crate::tasks::master::assignment_request::Answer;
 use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::expiry::{Expiry, Policy};
+use crate::tasks::master::failed_tasks::FailedTasks;
 use crate::tasks::master::limiter::WindowWrite;
-use crate::tasks::master::pins::Pins;
 use crate::tasks::master::requests::{InFlight, Reply, Requests, is_deposed};
 use crate::tasks::master::scheduler::{Action, AssignFailure, Scheduler};
 use crate::tasks::master::schedules::Submitter;
@@ -38,6 +39,7 @@ use crate::tasks::operations::clock::poller::ClockPoller;
 use crate::tasks::operations::clock::refresh_server_time;
 use crate::tasks::operations::reclaim::Reclaimed;
 use crate::tasks::operations::retention::RetentionSweep;
+use crate::tasks::operations::retention::periods::Periods;
 use crate::tasks::record::{DeadHead, TaskId};
 
 /// The number of replies and actions after which the loop yields. Its thread may also have to send
@@ -57,6 +59,7 @@ pub(crate) enum TermEnd {
 struct Expiries {
     results: Expiry,
     dead: Expiry,
+    failed: FailedTasks,
 }
 
 pub(crate) struct LeaderLoop<'a> {
@@ -85,17 +88,27 @@ impl LeaderLoop<'_> {
             biased;
             reason = self.leadership.lost() => TermEnd::Deposed(reason),
             end = self.lead() => end,
-            never = self.warn_on_many_results() => match never {},
+            never = self.announce_retention() => match never {},
             never = submitter.run() => match never {},
         }
     }
 
     fn sweep(&self) -> RetentionSweep {
         let (client, layout) = (self.client.clone(), self.layout.clone());
-        RetentionSweep { client, layout, check: Some(self.leadership.check()) }
+        RetentionSweep {
+            client,
+            layout,
+            check: Some(self.leadership.check()),
+            discards: Arc::default(),
+        }
     }
 
-    async fn warn_on_many_results(&self) -> Infallible {
+    /// Tells the submitters how long records are kept, and warns if results accumulate for ever.
+    async fn announce_retention(&self) -> Infallible {
+        let periods = Periods::new(self.retention.age, self.dead_retention.age);
+        if let Err(error) = periods.publish(self.client, self.layout).await {
+            tracing::debug!(%error, "cannot publish the master's retention");
+        }
         if self.retention.age.is_none() && self.retention.max_count.is_none() {
             self.sweep().warn_on_many_results().await;
         }
@@ -147,15 +160,16 @@ impl LeaderLoop<'_> {
                 *scheduler = Scheduler::from_scan(scan, scheduler, Instant::now(), &mut out);
                 // Retention relies on the watch, so it starts over after a disconnect too.
                 let sweep = self.sweep();
-                let results =
-                    Expiry::new(RecordKind::Done, self.retention, scheduler.graph.pins().clone());
-                let dead = Expiry::new(RecordKind::Dead, self.dead_retention, Pins::default());
-                let expiries = Expiries { results, dead };
+                let expiries = Expiries {
+                    results: Expiry::new(RecordKind::Done, self.retention),
+                    dead: Expiry::new(RecordKind::Dead, self.dead_retention),
+                    failed: FailedTasks::new(scheduler.graph.pins().clone()),
+                };
                 // A busy `follow` uses up the task's cooperative budget, so it is polled last.
                 tokio::select! {
                     biased;
-                    never = expiries.results.run(&sweep) => match never {},
-                    never = expiries.dead.run(&sweep) => match never {},
+                    never = expiries.results.run(&sweep, &expiries.failed) => match never {},
+                    never = expiries.dead.run(&sweep, &expiries.failed) => match never {},
                     ended = self.follow(scheduler, (&mut active, &expiries), states, out) => ended?,
                 }
             }
@@ -273,7 +287,10 @@ impl LeaderLoop<'_> {
         let Some(node) = self.layout.parse_path(&event.path) else { return };
         match &node {
             QueueNode::Result(task) => expiries.results.on_event(task, event.kind),
-            QueueNode::Dead(task) => expiries.dead.on_event(task, event.kind),
+            QueueNode::Dead(task) => {
+                expiries.dead.on_event(task, event.kind);
+                expiries.failed.on_event(task, event.kind);
+            }
             QueueNode::Progress(task) if event.kind != EventKind::Deleted => {
                 scheduler.on_progress(task, event.zxid);
             }

@@ -16,13 +16,10 @@ use tokio::time::Instant;
 
 use self::windows::Windows;
 pub(crate) use self::windows::{WindowWrite, WriteKind};
+use crate::tasks::model::offers::REPORT_DELAY;
 use crate::tasks::record::TaskId;
 use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::window::WindowRecord;
-
-/// The time that a worker has to report that the handler of a revoked task is still running. A
-/// responsive worker needs less than a second.
-pub(crate) const REPORT_DELAY: Duration = Duration::from_secs(2);
 
 /// An assignment of a limited task, which may still be in flight.
 #[derive(Debug)]
@@ -45,6 +42,8 @@ struct EndedAssignment {
     assignment: LimitedAssignment,
     at: Instant,
     holds_slot: bool,
+    /// Whether the task has become a dead letter, which may be a cancellation.
+    may_be_cancelled: bool,
 }
 
 /// The usage of all limit keys. A key that uses nothing has no entry.
@@ -244,7 +243,8 @@ impl Limiter {
             self.windows.confirm(&assignment.limit, now);
         }
         self.endings.push_back((now, task.clone()));
-        let ended = EndedAssignment { assignment, at: now, holds_slot: true };
+        let ended =
+            EndedAssignment { assignment, at: now, holds_slot: true, may_be_cancelled: false };
         if let Some(earlier) = self.ended.insert(task.clone(), ended).filter(|it| it.holds_slot) {
             self.unreported.push_back((now + REPORT_DELAY, earlier.assignment.limit.key.clone()));
         }
@@ -259,9 +259,21 @@ impl Limiter {
         }
     }
 
-    /// Frees the slot of a task that has returned to the queue or failed, unless it was revoked.
+    /// Keeps a retry from freeing the slot of a task whose handler may still be running.
+    pub(crate) fn on_dead_letter(&mut self, task: &TaskId) {
+        self.ended.get_mut(task).into_iter().for_each(|ended| ended.may_be_cancelled = true);
+    }
+
+    /// Frees the slot of a task whose dead letter shows that its handler has failed.
+    pub(crate) fn on_failed(&mut self, task: &TaskId) {
+        self.ended.get_mut(task).into_iter().for_each(|ended| ended.may_be_cancelled = false);
+        self.on_returned(task);
+    }
+
+    /// Frees the slot of a task that has returned to the queue, unless it was revoked.
     pub(crate) fn on_returned(&mut self, task: &TaskId) {
-        if let Some(ended) = self.ended.get_mut(task).filter(|ended| !ended.assignment.is_revoked)
+        if let Some(ended) = self.ended.get_mut(task)
+            && !(ended.assignment.is_revoked || ended.may_be_cancelled)
             && std::mem::take(&mut ended.holds_slot)
         {
             let limit = Arc::clone(&ended.assignment.limit);
@@ -272,7 +284,8 @@ impl Limiter {
     /// Takes back an offer that has returned to the queue without being started.
     pub(crate) fn on_withdrawn(&mut self, task: &TaskId, now: Instant) {
         if !self.assigned.contains_key(task)
-            && let Some(EndedAssignment { assignment, at, holds_slot }) = self.ended.remove(task)
+            && let Some(EndedAssignment { assignment, at, holds_slot, .. }) =
+                self.ended.remove(task)
         {
             if holds_slot {
                 self.free_slot(&assignment.limit.key);

@@ -286,6 +286,7 @@ impl Scheduler {
                 }
             }
             (QueueNode::Dead(task), EventKind::Created) => {
+                self.limiter.on_dead_letter(&task);
                 self.finish(&task);
                 if !self.pending_outcomes.remove(&task) {
                     out.push(Action::ReadDead { task });
@@ -469,7 +470,7 @@ impl Scheduler {
     /// Handles a new dead letter.
     pub(crate) fn on_dead_letter_read(&mut self, task: &TaskId, worker: &str, cause: Cause) {
         if cause == Cause::Failed {
-            self.limiter.on_returned(task);
+            self.limiter.on_failed(task);
         }
         if matches!(cause, Cause::Failed | Cause::Deadline) {
             self.on_attempt_failed(worker);

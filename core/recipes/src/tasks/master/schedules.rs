@@ -1,6 +1,5 @@
 //! Submits scheduled tasks when they are due. This runs in the leading master.
 
-pub(crate) mod overlap;
 pub(crate) mod set_back;
 
 use std::collections::BTreeSet;
@@ -20,13 +19,13 @@ use crate::base::retry::Backoff;
 use crate::base::session::{ErrorClass, classify, wait_for_watch};
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
-use crate::tasks::master::schedules::overlap::{LatestTasks, submission_id};
 use crate::tasks::master::schedules::set_back::{Continuation, SetBack};
 use crate::tasks::model::schedule::definition::Overlap;
 use crate::tasks::model::schedule::due::Plan;
 use crate::tasks::model::schedule::record::ScheduleRecord;
 use crate::tasks::operations::clock::poller::ClockPoller;
 use crate::tasks::operations::clock::{now, refresh_server_time};
+use crate::tasks::operations::overlap::{LatestTasks, submission_id};
 use crate::tasks::operations::submission::{Admission, new_task_op, new_task_path};
 use crate::tasks::record::TaskHead;
 
@@ -163,7 +162,7 @@ impl<'a> Submitter<'a> {
         for (count, due) in (0..).zip(due) {
             let version = stat.version.wrapping_add(count);
             if record.overlap() == Overlap::Skip
-                && let Some(task) = self.latest.unfinished(name).await?
+                && let Some(task) = self.latest.unfinished(name, &mut record).await?
             {
                 record.mark_skipped(due);
                 bulk::multi(self.client, self.update_ops(name, &record, version)).await?;

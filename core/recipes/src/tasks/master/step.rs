@@ -14,12 +14,12 @@ use pinfold_client::{Client, Error, MultiOp, Stat};
 use crate::base::bulk::{self, window};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::{decode, encode};
-use crate::base::session::{ErrorClass, classify};
-use crate::base::znode::{create_path, none_if_missing};
+use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::dead_letter::NewDeadLetter;
-use crate::tasks::operations::inputs::missing_input;
+use crate::tasks::operations::discards::has_succeeded;
+use crate::tasks::operations::inputs::{keep_ids, missing_input};
 use crate::tasks::operations::locate::{Location, locate};
 use crate::tasks::operations::settlement::{HeldTask, Settlement, commit_settlement};
 use crate::tasks::record::compact::CompactId;
@@ -62,6 +62,8 @@ pub(crate) enum Finding {
     Done {
         age: Duration,
     },
+    /// The task has succeeded, and its result has been deleted.
+    Expired,
     Ended(Ending),
     Unfinished,
     /// The step has tried its writes. Watch events report the ones that were applied.
@@ -219,6 +221,7 @@ impl StepRunner {
                 }
                 Some(Location::Dead(..)) => Finding::Ended(Ending::Dead),
                 Some(_) => Finding::Unfinished,
+                None if has_succeeded(client, layout, &task).await? => Finding::Expired,
                 None => Finding::Ended(Ending::Missing),
             })
         };
@@ -261,7 +264,8 @@ impl StepRunner {
         dependents: &[CompactId],
         ending: Ending,
     ) -> Result<(), Error> {
-        self.keep_ids().await?;
+        // The submitter may be of an earlier release, or may lack the permission.
+        keep_ids(&self.client, &self.layout).await?;
         let consequence = match ending {
             Ending::Missing => Consequence::of_missing(input),
             Ending::Unreadable => Consequence::new(unreadable_input(input)),
@@ -280,19 +284,6 @@ impl StepRunner {
             outcome = join_all(writes).await.into_iter().fold(outcome, Result::and);
         }
         outcome
-    }
-
-    /// Makes all replays in the queue keep IDs. A failed dependent leaves the graph, so the dead
-    /// letters of its other inputs do not show that it knows them by their IDs.
-    async fn keep_ids(&self) -> Result<(), Error> {
-        match create_path(&self.client, &self.layout.keep_ids()).await {
-            // The dependents must not keep waiting because the queue is full.
-            Err(error) if classify(&error) == ErrorClass::Rejected => {
-                tracing::warn!(%error, "cannot make replays keep IDs; use retry for workflows");
-                Ok(())
-            }
-            outcome => outcome,
-        }
     }
 
     async fn fail_dependent(

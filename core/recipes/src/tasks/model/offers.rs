@@ -69,3 +69,7 @@ pub(crate) fn delivery_timeout(limits: Limits) -> Duration {
     let limits = [limits.close, limits.beat].into_iter().filter(|limit_ms| *limit_ms > 0);
     limits.map(|limit_ms| Duration::from_millis(limit_ms) / 4).fold(OFFER_TIMEOUT, Duration::min)
 }
+
+/// The time that a worker has to report that the handler of a revoked task is still running. A
+/// responsive worker needs less than a second.
+pub(crate) const REPORT_DELAY: Duration = Duration::from_secs(2);

@@ -152,6 +152,8 @@ fn explain_due(head: &TaskHead, workforce: &Workforce, usage: LimitUsage) -> Wai
         WaitReason::unserved(NO_WORKER_FOR_LIMIT)
     } else if knows_all && !head.options.links.is_empty() && all(|worker| !worker.head.links) {
         WaitReason::unserved(NO_WORKER_FOR_LINKS)
+    } else if workers.iter().any(|worker| worker.head.runs(head)) {
+        WaitReason::expected("the task waits for its cancelled handler to return")
     } else if let Some(reason) = reached_limit {
         WaitReason::expected(reason)
     } else if knows_all && all(|worker| worker.is_paused || worker.is_full()) {

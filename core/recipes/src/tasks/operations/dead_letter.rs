@@ -6,25 +6,33 @@ use std::str::FromStr;
 
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
-use pinfold_client::{Client, Error, MultiOp, Stat};
+use pinfold_client::{Client, CreateMode, Error, MultiOp, Stat};
 
 use crate::base::bulk;
 use crate::base::payload::{decode, encode};
 use crate::base::retry::retry_on_disconnect;
 use crate::base::session::invalid_argument;
-use crate::base::znode::{create_persistent_op, none_if_missing, none_if_unreadable};
+use crate::base::znode::{
+    create_at_version_ops, create_persistent_op, none_if_missing, none_if_unreadable,
+};
 use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::{FULL_PAGE, Listing};
-use crate::tasks::model::options::TaskOptions;
+use crate::tasks::model::offers::REPORT_DELAY;
 use crate::tasks::model::options::submit_options::SubmitOptions;
+use crate::tasks::model::options::{TaskOptions, millis};
 use crate::tasks::operations::clock::now;
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::{
-    Cause, DeadHead, History, LastFailure, Scheduling, TaskHead, TaskId, truncate_reason,
+    CancelledRun, Cause, DeadHead, History, LastFailure, Scheduling, TaskHead, TaskId,
+    truncate_reason,
 };
 
 /// The maximum number of concurrent dead letter reads.
 const MAX_IN_FLIGHT: usize = 64;
+
+/// The number of initial versions through which a task's dead letters cycle. Each version above 0
+/// costs an operation.
+const LETTER_VERSIONS: i32 = 16;
 
 const CAUSES: [Cause; 5] =
     [Cause::Failed, Cause::Vanished, Cause::Deadline, Cause::Cancelled, Cause::Unreadable];
@@ -78,6 +86,48 @@ impl DeadTask {
         DeadTask { task, head, payload, stat }
     }
 
+    /// Returns `true` if a client has cancelled this task itself, rather than one of its inputs.
+    pub(crate) fn is_cancelled(&self) -> bool {
+        self.head.cause == Cause::Cancelled && self.head.failed_input.is_none()
+    }
+
+    /// Returns the cancelled attempt whose handler may still be running.
+    pub(crate) fn cancelled_run(&self) -> Option<CancelledRun> {
+        match self.is_cancelled() && !self.head.worker.is_empty() {
+            true => Some(CancelledRun { task: CompactId::of(&self.task)?, at: self.stat.ctime }),
+            false => self.head.task.as_ref()?.scheduling.cancelled_run,
+        }
+    }
+
+    /// Returns the task whose output the handler has returned. Returns `None` if that output was
+    /// itself the fault, because it had been deleted or would have closed a cycle.
+    pub(crate) fn returned_output(&self) -> Option<CompactId> {
+        let is_own_fault = self.head.failed_input.is_none() && !self.is_cancelled();
+        self.head.task.as_ref()?.options.links.forward().filter(|_| !is_own_fault)
+    }
+
+    /// Returns the tasks whose results this task needs after a retry, in ascending order.
+    pub(crate) fn needed_results(&self) -> Vec<CompactId> {
+        match (self.returned_output(), &self.head.task) {
+            (Some(output), _) => vec![output],
+            (None, Some(task)) => task.options.links.outputs(),
+            (None, None) => Vec::new(),
+        }
+    }
+
+    /// Returns the tasks that must succeed before this task can, in ascending order.
+    pub(crate) fn needed_inputs(&self) -> Vec<CompactId> {
+        match &self.head.task {
+            Some(task) if task.scheduling.turn == 0 => task.awaited(),
+            _ => self.needed_results(),
+        }
+    }
+
+    /// Returns the version at which the task's next dead letter starts.
+    pub(crate) fn next_version(&self) -> u8 {
+        (self.stat.version.wrapping_add(1) & (LETTER_VERSIONS - 1)) as u8
+    }
+
     /// Returns the header for a replay of this task. The header records why the original task
     /// failed.
     pub(crate) fn replay_head(&self, submitted: i64) -> TaskHead {
@@ -87,11 +137,25 @@ impl DeadTask {
         let task = self.head.task.as_deref().cloned().unwrap_or_else(TaskHead::without_deadlines);
         let TaskHead { mut options, scheduling, unknown, .. } = task;
         options.links = options.links.with_forward(None);
+        let cancelled_run = self.cancelled_run();
+        // Until then, the worker may not have reported a handler that is still running.
+        let report_ms = millis(REPORT_DELAY);
+        let delay = cancelled_run.map_or(0, |run| {
+            report_ms.saturating_sub(u64::try_from(submitted.saturating_sub(run.at)).unwrap_or(0))
+        });
+        let not_before = if delay == 0 { 0 } else { submitted.saturating_add_unsigned(delay) };
         TaskHead {
             attempt: 1,
             id: format!("replay-{:x}", self.stat.czxid),
             options,
-            scheduling: Scheduling { turn: 0, not_before: 0, delay: 0, apart: 0, ..scheduling },
+            scheduling: Scheduling {
+                turn: 0,
+                not_before,
+                delay,
+                apart: 0,
+                cancelled_run,
+                ..scheduling
+            },
             history: History { submitted, ..History::default() }.with_failure(last, error_type),
             unknown,
         }
@@ -203,8 +267,9 @@ impl NewDeadLetter<'_> {
             failed_input,
             ..DeadHead::default()
         };
-        let mut ops =
-            vec![create_persistent_op(layout.dead_letter(self.task), encode(&dead, self.payload))];
+        let (path, record) = (layout.dead_letter(self.task), encode(&dead, self.payload));
+        let version = self.head.history.letter_version.into();
+        let mut ops = create_at_version_ops(path, CreateMode::Persistent, record, version);
         ops.extend(self.head.scheduling.progress.then(|| delete_progress(layout, self.task)));
         ops
     }

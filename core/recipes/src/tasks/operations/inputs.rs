@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::future::try_join_all;
 use pinfold_client::ErrorCode::NoNode;
 use pinfold_client::{Client, Error};
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 use serde::de::IgnoredAny;
 
 use crate::base::bulk::{self, window};
@@ -14,13 +14,15 @@ use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::split;
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, classify, invalid_argument};
+use crate::base::znode::create_path;
 use crate::tasks::layout::Layout;
+use crate::tasks::operations::discards::has_succeeded;
 use crate::tasks::operations::locate::locate;
 use crate::tasks::operations::settlement::{Failure, HeldTask};
-use crate::tasks::record::TaskHead;
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::links::Placeholder;
 use crate::tasks::record::pointers::PLACEHOLDER;
+use crate::tasks::record::{TaskHead, TaskId};
 
 /// The maximum size of a payload together with the results of its inputs, in bytes. It keeps one
 /// task from exhausting its worker's memory.
@@ -38,6 +40,32 @@ pub(crate) fn missing_input(input: CompactId) -> String {
     format!("input {} does not exist or has expired", input.expand())
 }
 
+/// Records that the queue has a workflow, so that replays keep the IDs by which tasks know each
+/// other. A rejection is ignored, because a workflow must continue in a full queue.
+pub(crate) async fn keep_ids(client: &Client, layout: &Layout) -> Result<(), Error> {
+    let (path, is_skipped) = (layout.keep_ids(), is_planted(client, Failpoint::ReplayRenames));
+    let create = || async {
+        match is_skipped || client.exists(&path).await?.is_some() {
+            true => Ok(()),
+            false => create_path(client, &path).await,
+        }
+    };
+    match retry_on_disconnect(client, create).await {
+        Err(error) if classify(&error) == ErrorClass::Rejected => {
+            tracing::debug!(%error, "cannot make replays keep IDs");
+            Ok(())
+        }
+        outcome => outcome,
+    }
+}
+
+/// Returns `true` if the queue has a record of `task`.
+pub(crate) async fn exists(client: &Client, layout: &Layout, task: &TaskId) -> Result<bool, Error> {
+    let reads = [layout.task(task), layout.result(task)].map(|path| client.exists(&path));
+    let is_found = try_join_all(reads).await?.iter().any(Option::is_some);
+    Ok(is_found || locate(client, layout, task).await?.is_some())
+}
+
 /// Returns `INVALID_ARGUMENT` if an input of the new tasks is found to be missing.
 pub(crate) async fn check_inputs(
     client: &Client,
@@ -49,7 +77,15 @@ pub(crate) async fn check_inputs(
     }
     let (mut client, mut backoff) = (client.clone(), Backoff::new());
     loop {
-        match Box::pin(find_missing(&client, layout, tasks)).await {
+        let check = async {
+            let marker = client.exists(&layout.keep_ids());
+            let missing = find_missing(&client, layout, tasks).await?;
+            if missing.is_none() && marker.await?.is_none() {
+                keep_ids(&client, layout).await?;
+            }
+            Ok(missing)
+        };
+        match Box::pin(check).await {
             Ok(Some(input)) => {
                 return Err(invalid_argument(missing_input(input)).with_path(layout.root()));
             }
@@ -73,12 +109,15 @@ async fn find_missing(
     if inputs.len() > 2 * CHECKED_AT_EACH_END {
         inputs.drain(CHECKED_AT_EACH_END..inputs.len() - CHECKED_AT_EACH_END);
     }
+    let outputs: FxHashSet<_> =
+        tasks.iter().flat_map(|(head, _)| head.options.links.outputs()).collect();
     let check = |input: &CompactId| {
-        let task = input.expand();
-        let reads = [layout.task(&task), layout.result(&task)].map(|path| client.exists(&path));
+        let (task, needs_result) = (input.expand(), outputs.contains(input));
         async move {
-            let is_found = try_join_all(reads).await?.iter().any(Option::is_some);
-            Ok::<_, Error>(is_found || locate(client, layout, &task).await?.is_some())
+            Ok::<_, Error>(
+                exists(client, layout, &task).await?
+                    || (!needs_result && has_succeeded(client, layout, &task).await?),
+            )
         }
     };
     for inputs in inputs.chunks(window(client, MAX_IN_FLIGHT).div_ceil(4)) {

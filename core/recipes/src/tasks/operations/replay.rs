@@ -15,9 +15,11 @@ use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, after_partial_write, classify, wait_for_connection};
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
-use crate::tasks::operations::clock::now;
+use crate::tasks::operations::clock::{ensure_server_time, now};
 use crate::tasks::operations::dead_letter::{DeadTask, read_dead};
-use crate::tasks::operations::retry::Retry;
+use crate::tasks::operations::discards::DiscardLog;
+use crate::tasks::operations::retry::exclusion::exclusive_schedule;
+use crate::tasks::operations::retry::{RetryOutcome, retry_many};
 use crate::tasks::operations::submission::{Key, created_task, find, new_task_op, new_task_path};
 use crate::tasks::record::{KeyHead, StoredOptions, TaskHead, TaskId};
 
@@ -26,13 +28,24 @@ const MAX_IN_FLIGHT: usize = 64;
 
 /// Replays several dead letters with pipelined requests, and returns the outcome for each.
 pub(crate) async fn replay_many(
-    client: &Client,
-    layout: &Layout,
+    (client, layout): (&Client, &Layout),
+    discards: &DiscardLog,
     tasks: &[TaskId],
 ) -> Vec<Result<TaskId, Error>> {
-    let mut outcomes = Vec::with_capacity(tasks.len());
-    for tasks in tasks.chunks(MAX_IN_FLIGHT) {
-        let replays: Vec<_> = tasks.iter().map(|task| Replay { client, layout, task }).collect();
+    // The caller may have learned of a workflow from another server.
+    let has_workflow = || async {
+        let (synced, marker) = (client.sync(layout.root()), client.exists(&layout.keep_ids()));
+        none_if_missing(synced.await)?;
+        Ok(marker.await?.is_some())
+    };
+    let mut outcomes = match retry_on_disconnect(client, has_workflow).await {
+        Ok(true) => vec![Ok(None); tasks.len()],
+        Ok(false) => Vec::with_capacity(tasks.len()),
+        Err(error) => return vec![Err(error); tasks.len()],
+    };
+    for tasks in tasks[outcomes.len()..].chunks(MAX_IN_FLIGHT) {
+        let replays: Vec<_> =
+            tasks.iter().map(|task| Replay { client, layout, discards, task }).collect();
         let since = latest_task_zxid(client, layout);
         // Finish all reads before the first write, so that the new tasks are numbered in order.
         let plans = join_all(replays.iter().map(Replay::plan)).await;
@@ -40,7 +53,28 @@ pub(crate) async fn replay_many(
         let commits = replays.iter().zip(plans).map(|(replay, plan)| replay.commit(plan, since));
         outcomes.extend(join_all(commits).await);
     }
-    outcomes
+    let kept = tasks.iter().zip(&outcomes).filter(|(_, outcome)| matches!(outcome, Ok(None)));
+    let kept: Vec<_> = kept.map(|(task, _)| task.clone()).collect();
+    let retried =
+        if kept.is_empty() { Vec::new() } else { retry_many(client, layout, &kept).await };
+    let mut retried = retried.into_iter();
+    let finish = |(task, outcome): (&TaskId, Result<Option<TaskId>, Error>)| {
+        if let Some(new) = outcome? {
+            return Ok(new);
+        }
+        match retried.next().transpose()? {
+            Some(outcome) if outcome.is_revived(task) || outcome != RetryOutcome::NotFailed => {
+                Ok(task.clone())
+            }
+            _ => Err(missing_error(layout, task)),
+        }
+    };
+    tasks.iter().zip(outcomes).map(finish).collect()
+}
+
+fn missing_error(layout: &Layout, task: &TaskId) -> Error {
+    let message = format!("task {task} has no dead letter");
+    Error::new(ErrorCode::NoNode, message).with_path(layout.dead_letter(task))
 }
 
 /// Returns the zxid of the latest change to the waiting tasks, or 0 if it is unknown. The request
@@ -53,7 +87,8 @@ fn latest_task_zxid(client: &Client, layout: &Layout) -> impl Future<Output = i6
 /// Everything that the multi of a replay needs.
 struct ReplayPlan {
     dead: DeadTask,
-    /// Whether other tasks may know this one by its ID, so that a new ID would break a workflow.
+    /// Whether the task is retried instead. Other tasks may know it by its ID, or it must not run
+    /// beside another task.
     keeps_id: bool,
     /// The idempotence key that the new task takes over, and the version of its znode.
     key: Option<(Key, i32)>,
@@ -63,41 +98,49 @@ struct ReplayPlan {
     path: String,
 }
 
-/// The arguments of one call to `TaskQueue::replay`.
-pub(crate) struct Replay<'a> {
-    pub(crate) client: &'a Client,
-    pub(crate) layout: &'a Layout,
-    pub(crate) task: &'a TaskId,
+/// The replay of one task in a queue without workflows.
+struct Replay<'a> {
+    client: &'a Client,
+    layout: &'a Layout,
+    discards: &'a DiscardLog,
+    task: &'a TaskId,
 }
 
 impl Replay<'_> {
-    /// Resubmits the task and deletes its dead letter in the same multi. Returns the ID of the new
-    /// task.
-    pub(crate) async fn run(&self) -> Result<TaskId, Error> {
-        let since = latest_task_zxid(self.client, self.layout);
-        self.commit(self.plan().await, since.await).await
-    }
-
     /// Reads the dead letter and its idempotence key.
     async fn plan(&self) -> Result<ReplayPlan, Error> {
         let found = read_dead(self.client, self.layout, self.task.clone()).await?;
-        self.plan_for(found.ok_or_else(|| self.missing_error())?).await
+        self.plan_for(found.ok_or_else(|| missing_error(self.layout, self.task))?).await
     }
 
     async fn plan_for(&self, dead: DeadTask) -> Result<ReplayPlan, Error> {
-        let head = dead.replay_head(now(self.client));
-        let (key, head) = retry_on_disconnect(self.client, || self.key_of(&dead, &head)).await?;
-        let path =
-            retry_on_disconnect(self.client, || new_task_path(self.client, self.layout)).await?;
-        let marker = self.layout.keep_ids();
+        let &Replay { client, layout, task, .. } = self;
+        if dead.cancelled_run().is_some() {
+            ensure_server_time(client, layout).await;
+        }
+        let head = dead.replay_head(now(client));
+        let (key, head) = retry_on_disconnect(client, || self.key_of(&dead, &head)).await?;
+        let path = retry_on_disconnect(client, || new_task_path(client, layout)).await?;
+        let has_key = dead.head.task.as_ref().is_some_and(|it| !it.options.key.is_empty());
         let keeps_id = dead.head.dependents.is_some()
-            || dead.head.failed_input.is_some()
-            || retry_on_disconnect(self.client, || self.client.exists(&marker)).await?.is_some();
+            || dead.head.task.as_ref().is_some_and(|it| it.options.links.has_dependencies())
+            || (has_key && key.is_none())
+            || retry_on_disconnect(client, || exclusive_schedule(client, layout, &dead))
+                .await?
+                .is_some();
+        if !keeps_id {
+            self.discards.record(client, layout, std::slice::from_ref(task)).await?;
+        }
         Ok(ReplayPlan { dead, keeps_id, key, head, path })
     }
 
-    /// Carries out a plan. The first multi is sent when the future is first polled.
-    async fn commit(&self, plan: Result<ReplayPlan, Error>, since: i64) -> Result<TaskId, Error> {
+    /// Carries out a plan. The first multi is sent when the future is first polled. Returns the
+    /// new task, or `None` if the task must keep its ID.
+    async fn commit(
+        &self,
+        plan: Result<ReplayPlan, Error>,
+        since: i64,
+    ) -> Result<Option<TaskId>, Error> {
         let mut is_reply_lost = false;
         let outcome = self.commit_with_retries(plan?, since, &mut is_reply_lost).await;
         outcome.map_err(|error| after_partial_write(error, is_reply_lost))
@@ -108,15 +151,14 @@ impl Replay<'_> {
         mut plan: ReplayPlan,
         since: i64,
         is_reply_lost: &mut bool,
-    ) -> Result<TaskId, Error> {
+    ) -> Result<Option<TaskId>, Error> {
         let mut backoff = Backoff::new();
         loop {
             if plan.keeps_id {
-                Box::pin(Retry::run(self.client, self.layout, self.task)).await?;
-                return Ok(self.task.clone());
+                return Ok(None);
             }
             let error = match self.attempt(&plan).await {
-                Ok(task) => return Ok(task),
+                Ok(task) => return Ok(Some(task)),
                 Err(error) => error,
             };
             *is_reply_lost |= error.outcome() == Outcome::MaybeApplied;
@@ -134,7 +176,7 @@ impl Replay<'_> {
                     backoff.wait().await;
                     plan = self.plan_for(*dead).await?;
                 }
-                ReplayState::Created(task) => return Ok(task),
+                ReplayState::Created(task) => return Ok(Some(task)),
             }
         }
     }
@@ -158,7 +200,7 @@ impl Replay<'_> {
         let found = retry_on_disconnect(self.client, search).await?;
         // We do not update the task's idempotence key here. The next submission with that key
         // repairs the key's znode.
-        found.map(ReplayState::Created).ok_or_else(|| self.missing_error())
+        found.map(ReplayState::Created).ok_or_else(|| missing_error(self.layout, self.task))
     }
 
     async fn attempt(&self, plan: &ReplayPlan) -> Result<TaskId, Error> {
@@ -207,11 +249,6 @@ impl Replay<'_> {
                 Ok((None, TaskHead { options, ..head }))
             }
         }
-    }
-
-    fn missing_error(&self) -> Error {
-        let message = format!("task {} has no dead letter", self.task);
-        Error::new(ErrorCode::NoNode, message).with_path(self.layout.dead_letter(self.task))
     }
 }
 

@@ -3,8 +3,10 @@
 //! A result or dead letter is deleted in the same multi as its idempotence key. Its age is measured
 //! from the creation time of its znode.
 
+pub(crate) mod periods;
 pub(crate) mod records;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use pinfold_client::ErrorCode::{BadVersion, NoNode};
@@ -21,6 +23,7 @@ use crate::base::znode::none_if_missing;
 use crate::tasks::layout::listing::Listing;
 use crate::tasks::layout::{Layout, RecordKind};
 use crate::tasks::operations::clock::now;
+use crate::tasks::operations::discards::DiscardLog;
 use crate::tasks::record::TaskId;
 
 /// The interval at which a master without retention counts the results.
@@ -38,6 +41,7 @@ pub(crate) struct RetentionSweep {
     pub(crate) layout: Layout,
     /// The leadership check if the sweep runs in a master, and `None` otherwise.
     pub(crate) check: Option<MultiOp>,
+    pub(crate) discards: Arc<DiscardLog>,
 }
 
 impl RetentionSweep {
@@ -52,6 +56,7 @@ impl RetentionSweep {
             // either by this call or by another client.
             let ops = retry_on_disconnect(&self.client, || self.ops(&path, task)).await?;
             let Some(ops) = ops else { return Ok(reply_lost) };
+            self.record_discards(kind, std::slice::from_ref(task)).await?;
             match self.client.multi(ops).await {
                 Ok(_) => return Ok(true),
                 Err(error) if error.op_index() >= Some(guard_count) && is_conflict(&error) => {
@@ -76,6 +81,14 @@ impl RetentionSweep {
         let (head, _) = decode::<RecordHead>(&data).unwrap_or_default();
         ops.extend(self.key_deletion(task, &head).await?);
         Ok(Some(ops))
+    }
+
+    /// Records that `tasks` did not succeed, if their records are dead letters.
+    async fn record_discards(&self, kind: RecordKind, tasks: &[TaskId]) -> Result<(), Error> {
+        match kind {
+            RecordKind::Done => Ok(()),
+            RecordKind::Dead => self.discards.record(&self.client, &self.layout, tasks).await,
+        }
     }
 
     /// Periodically logs a warning if many results have accumulated. Runs until a read fails, for

@@ -1,82 +1,219 @@
-//! Runs a failed task again under its own ID, and revives the tasks that failed because of it.
+//! Runs failed tasks again under their own IDs, without repeating finished work.
 //!
-//! Before a dependent fails, the dead letter of its input records a range of IDs that includes it.
-//! A retry follows these ranges, and moves all the tasks that it finds back to the queue in one
-//! multi. If they exceed a request, inputs are moved before their dependents.
+//! A retry first follows the tasks' inputs to the [causes](causes) of their failures. It then
+//! revives those, and all tasks that have failed because of them. Before a dependent fails, the
+//! dead letter of its input records a range of IDs that includes it. A retry follows these ranges,
+//! and moves the tasks back to the queue in one multi. If they exceed a request, inputs are moved
+//! before their dependents.
 
-use std::collections::{BTreeSet, VecDeque};
+pub(crate) mod causes;
+pub(crate) mod exclusion;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use futures::future::try_join_all;
-use pinfold_client::ErrorCode::{BadVersion, NoNode};
+use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp, Outcome};
 
-use crate::base::bulk::{max_batch_bytes, window};
+use self::causes::{Causes, Fate, Origin};
+use self::exclusion::{Admission, Exclusion};
+use crate::base::bulk::{self, max_batch_bytes, read_each, window};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::retry::{Backoff, retry_on_disconnect};
-use crate::base::session::after_partial_write;
+use crate::base::session::{ErrorClass, after_partial_write, classify};
 use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::{FULL_PAGE, Listing};
-use crate::tasks::operations::clock::now;
+use crate::tasks::operations::clock::{ensure_server_time, now};
 use crate::tasks::operations::dead_letter::{DeadTask, read_dead};
+use crate::tasks::operations::discards::has_succeeded;
+use crate::tasks::operations::inputs::exists;
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::record::{TaskId, create_task_ops};
+use crate::tasks::record::{Cause, TaskHead, TaskId, create_task_ops};
 
 /// The maximum number of dead letters that are read concurrently.
 const MAX_IN_FLIGHT: usize = 64;
 
-/// A task to revive if it has failed because of the input, or for any reason if there is none.
-type Candidate = (CompactId, Option<CompactId>);
+/// The effect of [`crate::TaskQueue::retry_many`] on one task.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RetryOutcome {
+    /// The task is back in the queue.
+    Revived,
+    /// The task has no dead letter, or another client has just retried it.
+    NotFailed,
+    /// The task keeps its dead letter, for this reason.
+    Refused(String),
+}
+
+impl RetryOutcome {
+    /// Returns `true` if the task was revived. Logs a refusal, whose reason the caller drops.
+    pub(crate) fn is_revived(&self, task: &TaskId) -> bool {
+        if let RetryOutcome::Refused(reason) = self {
+            tracing::warn!(%task, "a task is not retried, because {reason}");
+        }
+        *self == RetryOutcome::Revived
+    }
+}
+
+/// The reason to revive a task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Motive {
+    Origin(Origin),
+    /// This input is revived, which only matters if the task has failed because of it.
+    Input(CompactId),
+}
+
+type Candidate = (CompactId, Motive);
+
+/// A task that a multi revives.
+struct Member {
+    motive: Motive,
+    /// The czxid of its dead letter.
+    czxid: i64,
+    /// The range of its failed dependents.
+    dependents: Option<[CompactId; 2]>,
+}
 
 /// The tasks that one multi revives.
 #[derive(Default)]
 struct Batch {
     ops: Vec<MultiOp>,
     bytes: usize,
-    members: BTreeSet<Candidate>,
-    /// The first task, and the czxid of its dead letter.
-    first: Option<(TaskId, i64)>,
-    /// Each member that has failed dependents, and their range.
-    ranges: Vec<(CompactId, [CompactId; 2])>,
+    members: BTreeMap<CompactId, Member>,
     /// The candidates for which the multi has no room.
     rest: VecDeque<Candidate>,
 }
 
-/// One call to [`crate::TaskQueue::retry`].
-pub(crate) struct Retry<'a> {
+/// Retries `tasks` together, and returns the outcome for each.
+pub(crate) async fn retry_many(
+    client: &Client,
+    layout: &Layout,
+    tasks: &[TaskId],
+) -> Vec<Result<RetryOutcome, Error>> {
+    let mut retry = Retry::new(client, layout);
+    let together = Box::pin(retry.run(tasks)).await;
+    let mut outcomes = Vec::with_capacity(tasks.len());
+    for task in tasks {
+        outcomes.push(match &together {
+            Ok(causes) => Ok(retry.outcome(task, causes)),
+            // A task that the server rejects must not hold back the others.
+            Err(error) if tasks.len() > 1 && classify(error) == ErrorClass::Rejected => {
+                let alone = Box::pin(retry.run(std::slice::from_ref(task))).await;
+                alone.map(|causes| retry.outcome(task, &causes))
+            }
+            Err(error) => Err(error.clone()),
+        });
+    }
+    outcomes
+}
+
+/// One call to [`retry_many`].
+struct Retry<'a> {
     client: &'a Client,
     layout: &'a Layout,
+    revived: BTreeSet<CompactId>,
     /// A task that fails again during the call is revived only once per revival of its input.
-    revived: BTreeSet<Candidate>,
+    handled: BTreeSet<Candidate>,
+    refusals: BTreeMap<CompactId, String>,
     is_reply_lost: bool,
 }
 
-impl Retry<'_> {
-    /// Retries `task`. Returns `false` if it has no dead letter.
-    pub(crate) async fn run(
-        client: &Client,
-        layout: &Layout,
-        task: &TaskId,
-    ) -> Result<bool, Error> {
-        let Some(task) = CompactId::of(task) else { return Ok(false) };
-        let mut retry = Retry { client, layout, revived: BTreeSet::new(), is_reply_lost: false };
-        let outcome = retry.revive_all(task).await;
-        let has_revived = !retry.revived.is_empty();
-        let outcome =
-            outcome.map_err(|it| after_partial_write(it, has_revived || retry.is_reply_lost));
-        outcome.map(|()| has_revived)
+impl<'a> Retry<'a> {
+    fn new(client: &'a Client, layout: &'a Layout) -> Retry<'a> {
+        let (revived, handled, refusals) = Default::default();
+        Retry { client, layout, revived, handled, refusals, is_reply_lost: false }
     }
 
-    async fn revive_all(&mut self, task: CompactId) -> Result<(), Error> {
-        let (mut todo, mut backoff) = (VecDeque::from([(task, None)]), Backoff::new());
+    async fn run(&mut self, tasks: &[TaskId]) -> Result<Causes, Error> {
         // The caller may have learned of the failure from another server.
         self.sync().await?;
+        let causes = self.find_causes(tasks).await?;
+        let origins = causes.origins().into_iter();
+        let revived = self.revive(origins.map(|(task, it)| (task, Motive::Origin(it))).collect());
+        let revived = revived.await;
+        let has_written = self.is_reply_lost || !self.revived.is_empty();
+        revived.map(|()| causes).map_err(|error| after_partial_write(error, has_written))
+    }
+
+    fn outcome(&self, task: &TaskId, causes: &Causes) -> RetryOutcome {
+        let Some(task) = CompactId::of(task) else { return RetryOutcome::NotFailed };
+        if self.revived.contains(&task) {
+            return RetryOutcome::Revived;
+        }
+        let reason = match (self.refusals.get(&task), causes.first_failure(task)) {
+            (Some(reason), _) => Some(reason.clone()),
+            (None, Some((first, true))) => {
+                Some(format!("it needs the cancelled {}", first.expand()))
+            }
+            (None, Some((first, false))) => self.refusals.get(&first).map(|reason| {
+                format!("it needs {}, which cannot run while {reason}", first.expand())
+            }),
+            (None, None) => None,
+        };
+        reason.map_or(RetryOutcome::NotFailed, RetryOutcome::Refused)
+    }
+
+    async fn sync(&self) -> Result<(), Error> {
+        match retry_on_disconnect(self.client, || self.client.sync(self.layout.root())).await {
+            Err(error) if !error.is(NoNode) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    async fn find_causes(&self, tasks: &[TaskId]) -> Result<Causes, Error> {
+        let mut causes = Causes::of(tasks.iter().filter_map(CompactId::of));
         loop {
-            let mut batch = self.plan(todo.clone()).await?;
-            let Some(first) = batch.first.take() else { return Ok(()) };
-            match self.client.multi(std::mem::take(&mut batch.ops)).await {
-                Ok(_) => {}
-                Err(error) if error.op_index().is_some() && is_conflict(&error) => {
+            let tasks = causes.next_reads(window(self.client, 4 * MAX_IN_FLIGHT).div_ceil(4));
+            if tasks.is_empty() {
+                return Ok(causes);
+            }
+            let read = |task: &CompactId| {
+                let task = *task;
+                retry_on_disconnect(self.client, move || self.fate(task))
+            };
+            let reads: Vec<_> = tasks.iter().map(read).collect();
+            for (task, fate) in tasks.into_iter().zip(try_join_all(reads).await?) {
+                causes.add(task, fate);
+            }
+            if is_planted(self.client, Failpoint::RetryWithoutCauses) {
+                causes.next_reads(usize::MAX);
+            }
+        }
+    }
+
+    async fn fate(&self, task: CompactId) -> Result<Fate, Error> {
+        let (client, layout, id) = (self.client, self.layout, task.expand());
+        Ok(match read_dead(client, layout, id.clone()).await? {
+            Some(mut letter) => {
+                if is_planted(client, Failpoint::ReviveCancelled) && letter.is_cancelled() {
+                    letter.head.cause = Cause::Deadline;
+                }
+                Fate::Dead(Box::new(letter))
+            }
+            None if exists(client, layout, &id).await? => Fate::Alive,
+            None if has_succeeded(client, layout, &id).await? => Fate::Expired,
+            None => Fate::Discarded,
+        })
+    }
+
+    async fn revive(&mut self, mut todo: VecDeque<Candidate>) -> Result<(), Error> {
+        let mut backoff = Backoff::new();
+        loop {
+            let mut batch = match self.plan(todo.clone()).await {
+                Ok(batch) if batch.members.is_empty() => return Ok(()),
+                Ok(batch) => batch,
+                Err(error) => {
+                    backoff.retry_on_disconnect(self.client, error).await?;
+                    continue;
+                }
+            };
+            match bulk::multi(self.client, std::mem::take(&mut batch.ops)).await {
+                Ok(_) => {
+                    todo = std::mem::take(&mut batch.rest);
+                    backoff.reset();
+                }
+                Err(error) if self.is_conflict(&error) => {
                     // Creating a task fails in the same way if its parent has been deleted.
                     if backoff.attempts() > 0 {
                         retry_on_disconnect(self.client, || self.layout.prepare(self.client))
@@ -88,78 +225,105 @@ impl Retry<'_> {
                 Err(error) => {
                     self.is_reply_lost |= error.outcome() == Outcome::MaybeApplied;
                     backoff.retry_on_disconnect(self.client, error).await?;
-                    self.sync().await?;
-                    let letter = read_dead(self.client, self.layout, first.0).await?;
-                    if letter.is_some_and(|letter| letter.stat.czxid == first.1) {
-                        continue;
-                    }
+                    self.drop_unrevived(&mut batch.members).await?;
                 }
             }
             // A member may have been revived before, and its dependents may have failed since.
-            let inputs: BTreeSet<_> = batch.ranges.iter().map(|(input, _)| Some(*input)).collect();
-            self.revived.retain(|(_, input)| !inputs.contains(input));
-            self.revived.extend(batch.members);
-            todo = batch.rest;
+            let is_member = |input: &CompactId| batch.members.contains_key(input);
+            self.handled.retain(|(_, it)| !matches!(it, Motive::Input(input) if is_member(input)));
+            self.handled.extend(batch.members.iter().map(|(task, it)| (*task, it.motive)));
+            self.revived.extend(batch.members.keys());
             // A dependent may have failed after its range was listed. From now on, none can.
-            for (input, range) in batch.ranges {
-                todo.extend(self.candidates(input, range).await?);
+            for (task, member) in batch.members {
+                todo.extend(self.dependents(task, member.dependents).await?);
             }
         }
     }
 
-    async fn sync(&self) -> Result<(), Error> {
-        match retry_on_disconnect(self.client, || self.client.sync(self.layout.root())).await {
-            Err(error) if !error.is(NoNode) => Err(error),
-            _ => Ok(()),
-        }
+    /// Returns `true` if a multi failed because a znode has changed since it was read.
+    fn is_conflict(&self, error: &Error) -> bool {
+        let is_key = || error.path().is_some_and(|path| path.starts_with(&self.layout.keys()));
+        error.op_index().is_some()
+            && (matches!(error.kind(), Protocol(NoNode | BadVersion))
+                || (error.is(NodeExists) && is_key()))
+    }
+
+    /// Removes the members that still have their dead letter, after a reply was lost.
+    async fn drop_unrevived(&self, members: &mut BTreeMap<CompactId, Member>) -> Result<(), Error> {
+        self.sync().await?;
+        let paths = || members.keys().map(|it| self.layout.dead_letter(&it.expand())).collect();
+        let read = || read_each(self.client, paths(), Client::exists);
+        let mut stats = retry_on_disconnect(self.client, read).await?.into_iter();
+        members.retain(|_, member| {
+            stats.next().flatten().flatten().is_none_or(|stat| stat.czxid != member.czxid)
+        });
+        Ok(())
     }
 
     /// Collects `todo` and the tasks that have failed because of them, until a multi is full.
-    async fn plan(&self, mut todo: VecDeque<Candidate>) -> Result<Batch, Error> {
-        let mut batch = Batch::default();
+    async fn plan(&mut self, mut todo: VecDeque<Candidate>) -> Result<Batch, Error> {
+        let (client, layout) = (self.client, self.layout);
+        let (mut batch, mut exclusion) = (Batch::default(), Exclusion::new(client, layout));
         while !todo.is_empty() {
-            let count = todo.len().min(window(self.client, MAX_IN_FLIGHT));
+            let count = todo.len().min(window(client, MAX_IN_FLIGHT));
             let mut reads = Vec::with_capacity(count);
             for (task, _) in todo.range(..count) {
-                reads.push(read_dead(self.client, self.layout, task.expand()));
+                reads.push(read_dead(client, layout, task.expand()));
             }
             for letter in try_join_all(reads).await? {
-                let candidate @ (task, input) = todo[0];
+                let Some(candidate @ (task, motive)) = todo.pop_front() else { break };
+                let applies = |letter: &DeadTask| match motive {
+                    Motive::Origin(origin) => letter.stat.czxid == origin.czxid,
+                    Motive::Input(input) => letter.head.failed_input == Some(input),
+                };
                 let is_new =
-                    !self.revived.contains(&candidate) && !batch.members.contains(&candidate);
-                let is_caused = |it: &DeadTask| input.is_none() || it.head.failed_input == input;
-                // The retried task itself can be reached again if it has failed within a cycle.
-                let is_first = batch.members.contains(&(task, None));
-                if let Some(letter) = letter.filter(|it| is_new && !is_first && is_caused(it)) {
-                    let ops = letter.retry_ops(self.layout, input.is_some(), now(self.client));
-                    batch.bytes +=
-                        ops.iter().map(|op| self.client.multi_op_size(op)).sum::<usize>();
-                    if batch.first.is_some() && batch.bytes > max_batch_bytes(self.client) {
-                        return Ok(Batch { rest: todo, ..batch });
+                    !self.handled.contains(&candidate) && !batch.members.contains_key(&task);
+                let Some(letter) = letter.filter(|it| is_new && applies(it)) else { continue };
+                let mut ops = match exclusion.admit(&letter).await? {
+                    Admission::Granted(ops) => ops,
+                    Admission::Refused(reason) => {
+                        self.refusals.insert(task, reason);
+                        continue;
                     }
-                    batch.ops.extend(ops);
-                    batch.members.insert(candidate);
-                    batch.first.get_or_insert((letter.task, letter.stat.czxid));
-                    if let Some(range) = letter.head.dependents {
-                        batch.ranges.push((task, range));
-                        todo.extend(self.candidates(task, range).await?);
-                    }
+                };
+                let head = self.revived_head(&letter, motive).await;
+                ops.extend(letter.retry_ops(layout, &head));
+                batch.bytes += ops.iter().map(|op| client.multi_op_size(op)).sum::<usize>();
+                if !batch.members.is_empty() && batch.bytes > max_batch_bytes(client) {
+                    todo.push_front(candidate);
+                    return Ok(Batch { rest: todo, ..batch });
                 }
-                todo.pop_front();
+                batch.ops.extend(ops);
+                let (czxid, dependents) = (letter.stat.czxid, letter.head.dependents);
+                batch.members.insert(task, Member { motive, czxid, dependents });
+                todo.extend(self.dependents(task, dependents).await?);
             }
         }
         Ok(batch)
     }
 
-    /// Returns the tasks from `first` to `last` that may have failed because of `input`.
-    async fn candidates(
+    async fn revived_head(&self, letter: &DeadTask, motive: Motive) -> TaskHead {
+        let planted = |failpoint| is_planted(self.client, failpoint);
+        if letter.cancelled_run().is_some() {
+            ensure_server_time(self.client, self.layout).await;
+        }
+        let drops_output = matches!(motive, Motive::Origin(it) if it.drops_output)
+            || planted(Failpoint::RerunReturnedHandler);
+        let mut head = letter.retry_head(drops_output, now(self.client));
+        head.options.limit.take_if(|_| planted(Failpoint::RetryDropsLimit));
+        head
+    }
+
+    /// Returns the tasks in `range` that may have failed because of `input`.
+    async fn dependents(
         &self,
         input: CompactId,
-        [first, last]: [CompactId; 2],
+        range: Option<[CompactId; 2]>,
     ) -> Result<Vec<Candidate>, Error> {
-        if is_planted(self.client, Failpoint::RetryAlone) {
+        let Some([first, last]) = range.filter(|_| !is_planted(self.client, Failpoint::RetryAlone))
+        else {
             return Ok(Vec::new());
-        }
+        };
         let mut tasks = vec![first];
         if first != last {
             let listing = Listing::ascending(self.layout.dead(), FULL_PAGE);
@@ -170,23 +334,20 @@ impl Retry<'_> {
                 tasks.extend(page.iter().filter_map(CompactId::of));
             }
         }
-        tasks.retain(|task| *task <= last && !self.revived.contains(&(*task, Some(input))));
-        Ok(tasks.into_iter().map(|task| (task, Some(input))).collect())
+        let tasks = tasks.into_iter().filter(|task| *task <= last);
+        let candidates = tasks.map(|task| (task, Motive::Input(input)));
+        Ok(candidates.filter(|candidate| !self.handled.contains(candidate)).collect())
     }
 }
 
 impl DeadTask {
-    /// Returns the operations that move a task from its dead letter back to the queue. A dependent
-    /// that had returned an output waits for it again, whereas the retried task runs again.
-    pub(crate) fn retry_ops(
-        &self,
-        layout: &Layout,
-        is_dependent: bool,
-        now_ms: i64,
-    ) -> Vec<MultiOp> {
+    /// Returns the header with which the task waits again under its own ID. A task that had
+    /// returned an output waits for that output, unless `drops_output` is set.
+    pub(crate) fn retry_head(&self, drops_output: bool, now_ms: i64) -> TaskHead {
         let mut head = self.replay_head(now_ms);
         if let Some(task) = &self.head.task {
-            if is_dependent || (self.head.failed_input.is_some() && task.scheduling.turn == 0) {
+            let keeps_output = self.returned_output().is_some() && !drops_output;
+            if keeps_output || (self.head.failed_input.is_some() && task.scheduling.turn == 0) {
                 // The task has not failed for reasons of its own, so its delay still applies.
                 head = (**task).clone();
             }
@@ -195,12 +356,14 @@ impl DeadTask {
             head.history.due = now_ms;
             (head.id, head.scheduling.turn) = (task.id.clone(), task.scheduling.turn);
         }
+        head.history.letter_version = self.next_version();
+        head
+    }
+
+    /// Returns the operations that move the task from its dead letter back to the queue.
+    pub(crate) fn retry_ops(&self, layout: &Layout, head: &TaskHead) -> Vec<MultiOp> {
         let mut ops = vec![MultiOp::delete(layout.dead_letter(&self.task), self.stat.version)];
-        ops.extend(create_task_ops(layout.task(&self.task), &head, &self.payload));
+        ops.extend(create_task_ops(layout.task(&self.task), head, &self.payload));
         ops
     }
-}
-
-fn is_conflict(error: &Error) -> bool {
-    matches!(error.kind(), Protocol(NoNode | BadVersion))
 }

@@ -32,6 +32,7 @@ use crate::tasks::layout::Layout;
 use crate::tasks::model::isolation::{apart_ms, can_hide_crash};
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::dead_letter::{NewDeadLetter, delete_progress};
+use crate::tasks::operations::inputs::keep_ids;
 use crate::tasks::operations::locate::locate;
 use crate::tasks::record::arguments::KeptArguments;
 use crate::tasks::record::compact::CompactId;
@@ -422,6 +423,9 @@ impl HeldTask {
     ) -> Result<(), Error> {
         self.log_failure(settlement);
         self.shared.reports.discard();
+        if matches!(settlement, Settlement::Forwarded(_)) {
+            Box::pin(keep_ids(client, &self.layout)).await?;
+        }
         let mut state = self.shared.state.lock().await;
         let (ops, letter) = self.plan(client, settlement, &state);
         // The rare paths are boxed, because this future is allocated and moved once per task.

@@ -4,11 +4,12 @@
 mod counts;
 mod limit;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use futures::future::{FutureExt, join_all, try_join_all};
 use pinfold_client::ErrorCode::NoAuth;
 use pinfold_client::{Client, Error, Stat};
+use tokio::sync::OnceCell;
 
 pub(crate) use self::counts::{Place, StateCounts};
 use crate::base::bulk::{read_all, window};
@@ -22,6 +23,7 @@ use crate::tasks::model::waiting::{
 };
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::locate::locate;
+use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::starts::StartRecord;
 use crate::tasks::record::{Cause, TaskId, worker_head};
 
@@ -95,7 +97,9 @@ impl StateReader {
         let workers: BTreeSet<_> = assigned.map(|task| task.worker.clone()).collect();
         let holders = try_join_all(workers.iter().map(|worker| self.read_holder(worker))).await?;
         let holders: HashMap<_, _> = workers.iter().zip(holders).collect();
-        let inputs = try_join_all(tasks.iter().map(|task| self.read_inputs(task, 1))).await?;
+        let assigned = OnceCell::new();
+        let inputs = tasks.iter().map(|task| self.read_inputs(task, 1, &assigned));
+        let inputs = try_join_all(inputs).await?;
         let now_ms = now(&self.client);
         let with_standing = |(task, inputs): (FoundTask, Inputs)| {
             let holder = holders.get(&task.worker);
@@ -111,7 +115,7 @@ impl StateReader {
             TaskState::Assigned => Some(self.read_holder(&task.worker).await?),
             _ => None,
         };
-        let inputs = self.read_inputs(task, usize::MAX).await?;
+        let inputs = self.read_inputs(task, usize::MAX, &OnceCell::new()).await?;
         Ok(classify(task, &Facts { now_ms: now(&self.client), inputs, holder: holder.as_ref() }))
     }
 
@@ -132,7 +136,12 @@ impl StateReader {
 
     /// Reads the results that a waiting task awaits, until one is missing. The batches start with
     /// `batch_len` inputs, and double in size.
-    async fn read_inputs(&self, task: &FoundTask, mut batch_len: usize) -> Result<Inputs, Error> {
+    async fn read_inputs(
+        &self,
+        task: &FoundTask,
+        mut batch_len: usize,
+        assigned: &OnceCell<HashSet<String>>,
+    ) -> Result<Inputs, Error> {
         let StateReader { client, layout } = self;
         let (mut inputs, is_waiting) = (Inputs::default(), task.place == TaskState::Waiting);
         let mut awaited = if is_waiting { task.head.awaited() } else { Vec::new() };
@@ -141,12 +150,55 @@ impl StateReader {
             let batch = awaited.split_off(awaited.len().saturating_sub(batch_len));
             let paths = || batch.iter().map(|input| layout.result(&input.expand())).collect();
             let read = || read_all(client, paths(), |path| stat_of(client, &path));
+            let mut may_have_expired = Vec::new();
             for (input, result) in batch.iter().zip(retry_on_disconnect(client, read).await?) {
-                inputs.add(*input, result.as_ref());
+                match result.is_none() && task.head.options.links.only_follows(*input) {
+                    true => may_have_expired.push(*input),
+                    false => inputs.add(*input, result.as_ref()),
+                }
+            }
+            let read = || self.are_deleted(&may_have_expired, assigned);
+            for (input, is_deleted) in
+                may_have_expired.iter().zip(retry_on_disconnect(client, read).await?)
+            {
+                inputs.add(*input, is_deleted.then(Stat::default).as_ref());
             }
             batch_len = batch_len.saturating_mul(2);
         }
         Ok(inputs)
+    }
+
+    /// Returns for each of `tasks`, which have no results, whether it has no other record either.
+    /// `assigned` caches the IDs of the assigned tasks.
+    async fn are_deleted(
+        &self,
+        tasks: &[CompactId],
+        assigned: &OnceCell<HashSet<String>>,
+    ) -> Result<Vec<bool>, Error> {
+        let StateReader { client, layout } = self;
+        let tasks: Vec<_> = tasks.iter().map(|task| task.expand()).collect();
+        let paths = tasks.iter().flat_map(|task| [layout.task(task), layout.dead_letter(task)]);
+        let stats = read_all(client, paths.collect(), |path| stat_of(client, &path)).await?;
+        let mut are_deleted = Vec::with_capacity(tasks.len());
+        for (task, stats) in tasks.iter().zip(stats.chunks(2)) {
+            are_deleted.push(
+                stats.iter().all(Option::is_none)
+                    && !assigned
+                        .get_or_try_init(|| self.list_assigned())
+                        .await?
+                        .contains(task.as_str()),
+            );
+        }
+        Ok(are_deleted)
+    }
+
+    async fn list_assigned(&self) -> Result<HashSet<String>, Error> {
+        let StateReader { client, layout } = self;
+        let list = |path: String| client.get_children(&path).map(none_if_unreadable);
+        let (workers, _) = list(layout.assign()).await?.unwrap_or_default();
+        let paths = workers.iter().map(|worker| layout.assignments(worker)).collect();
+        let lists = read_all(client, paths, list).await?;
+        Ok(lists.into_iter().flatten().flat_map(|(tasks, _)| tasks).collect())
     }
 
     async fn read_holder(&self, worker: &str) -> Result<Holder, Error> {

@@ -486,6 +486,16 @@ pub(crate) async fn new_task_path(client: &Client, layout: &Layout) -> Result<St
     }
 }
 
+/// Returns `true` if the queue has issued the ID `task`, since it last started its numbers over.
+pub(crate) async fn is_issued(
+    client: &Client,
+    layout: &Layout,
+    task: &TaskId,
+) -> Result<bool, Error> {
+    let checkpoint = Checkpoint::read(client, layout).await?;
+    Ok(checkpoint.numbering().has_issued(&checkpoint.tasks, task))
+}
+
 /// Returns the operation that creates a task. The server appends the next number to `path`.
 pub(crate) fn new_task_op(path: String, head: &TaskHead, payload: &[u8]) -> MultiOp {
     let mode = CreateMode::PersistentSequential;

@@ -62,6 +62,13 @@ impl Links {
         distinct(self.placeholders().iter().map(|(_, task)| task).chain(self.after()).copied())
     }
 
+    /// Returns `true` if the task waits for `input` without needing its result.
+    pub(crate) fn only_follows(&self, input: CompactId) -> bool {
+        (self.placeholders().is_empty() || self.after().contains(&input))
+            && self.forward().is_none()
+            && self.placeholders().iter().all(|(_, task)| *task != input)
+    }
+
     /// Returns the task whose outcome becomes the outcome of this one.
     pub(crate) fn forward(&self) -> Option<CompactId> {
         Some(self.0.as_ref()?.forward.as_ref()?.0)

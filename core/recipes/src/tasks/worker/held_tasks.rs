@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::base::events::EventQueue;
 use crate::tasks::operations::settlement::{HeldTask, Settlement};
+use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::{Cause, TaskHead};
 use crate::tasks::worker::assignment::{FailedAttempt, WorkerEvent};
 use crate::tasks::worker::prefetch::{Prefetch, TICK};
@@ -16,6 +17,8 @@ use crate::tasks::worker::table::TaskTable;
 
 /// The maximum number of limit keys in a registration, which must fit into one request.
 const MAX_LINGERING_KEYS: usize = 512;
+/// The maximum number of tasks in a registration.
+const MAX_LINGERING_TASKS: usize = 8_192;
 
 /// The task table of a worker, and the signals that report its changes.
 #[derive(Debug)]
@@ -73,6 +76,11 @@ impl HeldTasks {
         self.lock().lingering_keys().take(MAX_LINGERING_KEYS).cloned().collect()
     }
 
+    /// Returns the tasks that the worker's registration must list.
+    pub(crate) fn lingering_tasks(&self) -> Vec<CompactId> {
+        self.lock().lingering_tasks().filter_map(CompactId::of).take(MAX_LINGERING_TASKS).collect()
+    }
+
     /// Changes the table, and wakes the calls that wait for a change.
     pub(crate) fn update<T>(&self, update: impl FnOnce(&mut TaskTable) -> T) -> T {
         let outcome = self.apply(update);
@@ -84,7 +92,7 @@ impl HeldTasks {
     fn apply<T>(&self, update: impl FnOnce(&mut TaskTable) -> T) -> T {
         let mut table = self.lock();
         let advertised = |table: &TaskTable| {
-            (table.usable_capacity(), table.prefetch_depth(), table.lingering_keys().count())
+            (table.usable_capacity(), table.prefetch_depth(), table.lingering_tasks().count())
         };
         let before = advertised(&table);
         let outcome = update(&mut table);

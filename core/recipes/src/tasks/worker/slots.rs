@@ -142,6 +142,13 @@ impl Slots {
         self.limit_keys.iter().filter(move |(key, _)| lingers(*key)).map(|(_, limit_key)| limit_key)
     }
 
+    /// Returns the tasks of the lingering handlers.
+    pub(crate) fn lingering_tasks(&self) -> impl Iterator<Item = &TaskId> {
+        let lingers =
+            |key: &&AssignmentKey| self.taken.get(key) == Some(&Occupant::LingeringHandler);
+        self.awaited_since.keys().filter(lingers).map(|(_, task)| task)
+    }
+
     pub(crate) fn free(&mut self, key: &AssignmentKey) {
         self.limit_keys.remove(key);
         self.awaited_since.remove(key);

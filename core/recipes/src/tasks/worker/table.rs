@@ -203,6 +203,11 @@ impl TaskTable {
         self.slots.lingering_keys()
     }
 
+    /// Returns the task of each handler that is still running long after its revocation.
+    pub(crate) fn lingering_tasks(&self) -> impl Iterator<Item = &TaskId> {
+        self.slots.lingering_tasks()
+    }
+
     /// Returns `true` if a handler is still running although its task has been revoked.
     pub(crate) fn has_revoked_handlers(&self) -> bool {
         self.slots.has_revoked_handlers()

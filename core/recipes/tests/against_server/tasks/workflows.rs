@@ -1,6 +1,7 @@
 //! Tests of tasks that depend on other tasks.
 
 mod failures;
+mod repairs;
 
 use std::time::Duration;
 

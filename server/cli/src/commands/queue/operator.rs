@@ -371,10 +371,10 @@ impl Selection {
     }
 }
 
-fn parse_cause(name: &str) -> Result<Cause, String> {
+pub(super) fn parse_cause(name: &str) -> Result<Cause, String> {
     name.parse().map_err(|error: pinfold_client::Error| error.message().to_owned())
 }
 
-fn parse_task_ids(tasks: &[String]) -> Result<Vec<TaskId>, Failure> {
+pub(super) fn parse_task_ids(tasks: &[String]) -> Result<Vec<TaskId>, Failure> {
     tasks.iter().map(|task| parse_task_id(task)).collect()
 }

@@ -25,3 +25,25 @@ fn after_orders_tasks_and_replay_revives_them() {
     assert_eq!(unknown.status.code(), Some(125));
     assert!(text(&unknown.stderr).contains("t-0000000077 does not exist"), "{unknown:?}");
 }
+
+#[test]
+fn retry_keeps_ids_and_leaves_cancelled_tasks_out_unless_asked() {
+    let server = server();
+    let queue = |args: &[&str]| run(&server, &[&["queue"], args].concat());
+    let stdout = |args: &[&str]| text(&queue(args).stdout).trim().to_owned();
+    let failed = stdout(&["submit", "/q", "a", "--max-attempts", "1"]);
+    let cancelled = stdout(&["submit", "/q", "b"]);
+    let dependent = stdout(&["submit", "/q", "c", "--after", &cancelled]);
+    queue(&["cancel", "/q", &cancelled]);
+    queue(&["work", "/q", "--tasks", "1", "--", "false"]);
+    queue(&["show", "/q", &dependent]);
+
+    let all = queue(&["retry", "/q"]);
+    assert_eq!((text(&all.stdout).trim(), all.status.code()), (failed.as_str(), Some(0)));
+    assert!(text(&all.stderr).contains(&format!("needs the cancelled {cancelled}")), "{all:?}");
+    for task in [&failed, &dependent] {
+        assert_eq!(queue(&["retry", "/q", task]).status.code(), Some(1), "{task}");
+    }
+    assert_eq!(stdout(&["retry", "/q", "--cause", "cancelled"]), cancelled);
+    assert_eq!(stdout(&["dead", "/q"]), "");
+}

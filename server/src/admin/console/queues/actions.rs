@@ -8,7 +8,7 @@ use hyper::StatusCode;
 use pinfold_client::{Client, Error};
 use pinfold_proto::{Acl, ErrorCode, Id};
 use pinfold_recipes::inspect::Inspector;
-use pinfold_recipes::{Schedules, TaskId, TaskQueue, TaskState};
+use pinfold_recipes::{RetryOutcome, Schedules, TaskId, TaskQueue, TaskState};
 use pinfold_state::acl::SUPER_SCHEME;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -50,8 +50,18 @@ enum QueueAction {
     RunSchedule { name: String },
 }
 
-/// The result of an action on one task. A retry yields the ID of the new task.
+/// The result of an action on one task. A retry yields the ID under which the task waits.
 type TaskOutcome = Result<Option<TaskId>, HttpError>;
+
+fn report_retry((task, outcome): (&TaskId, Result<RetryOutcome, Error>)) -> TaskOutcome {
+    match outcome.map_err(|error| http_error(&error))? {
+        RetryOutcome::Revived => Ok(Some(task.clone())),
+        RetryOutcome::Refused(reason) => {
+            Err((StatusCode::CONFLICT, format!("task {task} is not retried, because {reason}")))
+        }
+        _ => Err((StatusCode::NOT_FOUND, format!("task {task} has no dead letter"))),
+    }
+}
 
 /// One request, with what is needed to carry it out.
 struct ActionRun<'a> {
@@ -156,7 +166,9 @@ impl ActionRun<'_> {
             Ok(new) => {
                 json!({ "task": task.as_str(), "new_task": new.as_ref().map(TaskId::as_str) })
             }
-            Err((_, message)) => json!({ "task": task.as_str(), "error": message }),
+            Err((status, message)) => {
+                json!({ "task": task.as_str(), "error": message, "status": status.as_u16() })
+            }
         });
         Ok(json!({ "outcomes": entries.collect::<Value>() }))
     }
@@ -173,8 +185,7 @@ impl ActionRun<'_> {
         };
         let outcomes = match &self.request.action {
             QueueAction::Retry { .. } => {
-                let replayed = queue.replay_many(tasks).await.into_iter();
-                replayed.map(|new| new.map(Some).map_err(|error| http_error(&error))).collect()
+                tasks.iter().zip(queue.retry_many(tasks).await).map(report_retry).collect()
             }
             QueueAction::Cancel { .. } => {
                 let reason = format!("cancelled in the console by {}", self.user);

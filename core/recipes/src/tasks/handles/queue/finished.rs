@@ -1,4 +1,4 @@
-//! The methods of [`TaskQueue`] that list, replay and delete the records of finished tasks.
+//! The methods of [`TaskQueue`] that list, retry and delete the records of finished tasks.
 
 use std::time::Duration;
 
@@ -13,9 +13,10 @@ use crate::tasks::layout::RecordKind;
 use crate::tasks::layout::listing::Listing;
 use crate::tasks::operations::clock::refresh_server_time;
 use crate::tasks::operations::dead_letter::{DeadLetter, dead_letter, list_dead, read_letters};
-use crate::tasks::operations::replay::{Replay, replay_many};
+use crate::tasks::operations::replay::replay_many;
 use crate::tasks::operations::retention::RetentionSweep;
-use crate::tasks::operations::retry::Retry;
+use crate::tasks::operations::retention::periods::Periods;
+use crate::tasks::operations::retry::{RetryOutcome, retry_many};
 use crate::tasks::record::{Cause, TaskId};
 
 /// The maximum number of tasks that are forgotten concurrently.
@@ -91,19 +92,44 @@ impl TaskQueue {
         dead_letter(&inner.client, &inner.layout, task).await
     }
 
-    /// Runs a failed or cancelled task again under the same ID, starting at attempt 1. Returns
-    /// `false` if the task has no dead letter.
+    /// Runs a failed or cancelled task again under the same ID, starting at attempt 1.
     ///
-    /// All tasks that have failed because of this one, directly or through others, are waiting
-    /// again when the call returns. A task whose input still has a dead letter fails again. The
-    /// call retries after a disconnect.
+    /// A retry never repeats finished work. If the task has failed because of other tasks, the call
+    /// retries those that failed by themselves, except cancelled ones. All tasks that have failed
+    /// because of a retried one are waiting again when the call returns. A handler that has
+    /// returned an output only runs again if a task that the output needs has been deleted.
+    ///
+    /// Returns `false` if the task has no dead letter. Also returns `false`, and logs the reason,
+    /// if the task has failed because of a cancelled one, if an unfinished task has its key, or if
+    /// its schedule skips overlapping runs and has an unfinished one. The call retries after a
+    /// disconnect.
     ///
     /// # Errors
     /// Returns an error if the session ends or the server rejects a request. The outcome is
     /// `MaybeApplied` if some tasks may have been revived. The others can be retried by their IDs.
     pub async fn retry(&self, task: &TaskId) -> Result<bool, Error> {
+        let outcome = self.retry_many(std::slice::from_ref(task)).await.pop().transpose()?;
+        Ok(outcome.is_some_and(|outcome| outcome.is_revived(task)))
+    }
+
+    /// Retries several tasks together like [`TaskQueue::retry`], and returns the outcome for each.
+    ///
+    /// Unlike separate calls, this does not let a task with several failed inputs fail again in
+    /// between.
+    pub async fn retry_many(&self, tasks: &[TaskId]) -> Vec<Result<RetryOutcome, Error>> {
         let Inner { client, layout, .. } = &*self.inner();
-        Retry::run(client, layout, task).await
+        retry_many(client, layout, tasks).await
+    }
+
+    /// Logs a warning, now or later, if the masters keep results or dead letters for less time than
+    /// the caller expects. `None` stands for no limit. The check ends when the client is closed.
+    #[doc(hidden)]
+    pub fn expect_retention(&self, results: Option<Duration>, dead: Option<Duration>) {
+        let (client, layout) = self.session();
+        tokio::spawn(async move {
+            // A submitter may lack the permission to read the queue.
+            drop(Periods::new(results, dead).warn_if_cut_short(client, &layout).await);
+        });
     }
 
     /// Resubmits a dead letter as a new task and returns the new task's ID.
@@ -113,15 +139,15 @@ impl TaskQueue {
     /// disconnect, and only one task is created even if several clients replay the dead letter
     /// concurrently.
     ///
-    /// Once any task of the queue has failed because of an input, every task keeps its ID. The call
-    /// then acts like [`TaskQueue::retry`].
+    /// In a queue that has ever had a workflow, the call acts like [`TaskQueue::retry`] and returns
+    /// `task`. It also does so if another task has the key, and for the task of a schedule that
+    /// skips overlapping runs.
     ///
     /// # Errors
     /// Returns `NO_NODE` if the task has no dead letter. Also fails if the session ends or the
     /// server rejects a request.
     pub async fn replay(&self, task: &TaskId) -> Result<TaskId, Error> {
-        let Inner { client, layout, .. } = &*self.inner();
-        Replay { client, layout, task }.run().await
+        self.replay_many(std::slice::from_ref(task)).await.remove(0)
     }
 
     /// Replays several dead letters with pipelined requests, and returns the outcome of
@@ -129,7 +155,7 @@ impl TaskQueue {
     /// the order of `tasks`.
     pub async fn replay_many(&self, tasks: &[TaskId]) -> Vec<Result<TaskId, Error>> {
         let inner = self.inner();
-        replay_many(&inner.client, &inner.layout, tasks).await
+        replay_many((&inner.client, &inner.layout), &inner.discards, tasks).await
     }
 
     /// Replays the dead letters that have one of the given `causes`, and returns the IDs of the new
@@ -206,7 +232,7 @@ impl TaskQueue {
     fn sweep(&self) -> RetentionSweep {
         let inner = self.inner();
         let (client, layout) = (inner.client.clone(), inner.layout.clone());
-        RetentionSweep { client, layout, check: None }
+        RetentionSweep { client, layout, check: None, discards: inner.discards.clone() }
     }
 }
 

@@ -1,6 +1,6 @@
 //! Deletion of tasks in bulk.
 //!
-//! A purge only deletes znodes, so it works however full the queue or the servers are. Each task is
+//! A purge creates no znode, so it works however full the queue or the servers are. Each task is
 //! deleted in the same multi as its idempotence key and its progress report.
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,6 +21,7 @@ use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::{FULL_PAGE, Listing};
 use crate::tasks::model::task::TaskState;
 use crate::tasks::operations::dead_letter::delete_progress;
+use crate::tasks::operations::discards::DiscardLog;
 use crate::tasks::operations::settlement::batcher::Batcher;
 use crate::tasks::record::needs::Needs;
 use crate::tasks::record::{KeyHead, TaskId};
@@ -85,9 +86,9 @@ impl TaskQueue {
     /// rejects a request for one task, the others are still deleted, and the first rejection is
     /// returned. The outcome is `MaybeApplied` if some tasks were deleted.
     pub async fn purge(&self, options: &PurgeOptions) -> Result<u64, Error> {
-        let Inner { client, layout, .. } = &*self.inner();
+        let Inner { client, layout, discards, .. } = &*self.inner();
         let (batcher, count) = (Batcher::start(client), AtomicU64::new(0));
-        let purge = Purge { client, layout, options, batcher, count };
+        let purge = Purge { client, layout, discards, options, batcher, count };
         let outcome = purge.run().await;
         let count = purge.count.into_inner();
         let has_deleted = count > 0 && !options.is_dry_run;
@@ -114,6 +115,7 @@ struct PurgedHead {
 struct Purge<'a> {
     client: &'a Client,
     layout: &'a Layout,
+    discards: &'a DiscardLog,
     options: &'a PurgeOptions,
     batcher: Batcher,
     count: AtomicU64,
@@ -169,6 +171,9 @@ impl Purge<'_> {
                 self.count.fetch_add(u64::from(is_reply_lost), Ordering::Relaxed);
                 return Ok(());
             };
+            if !self.options.is_dry_run && path != self.layout.result(&task) {
+                self.discards.record(self.client, self.layout, std::slice::from_ref(&task)).await?;
+            }
             let deleted = match self.options.is_dry_run {
                 true => Ok(()),
                 false => self.batcher.multi(ops.clone(), || ops).await,

@@ -28,6 +28,8 @@ enum Match {
     Declined,
     /// A capable worker has room, but may not receive this task yet.
     Deferred,
+    /// The task was cancelled and retried, and its earlier handler is still running.
+    Lingering,
     Waiting,
 }
 
@@ -128,6 +130,10 @@ impl Scheduler {
                     self.replan_at = Some(self.now + RECONSIDER_INTERVAL);
                     position += 1;
                 }
+                Match::Lingering => {
+                    let Some(ready) = self.backlog.take(&lane, position) else { continue };
+                    self.backlog.postpone(&ready.task, self.now + RECONSIDER_INTERVAL);
+                }
                 Match::Waiting => continue,
             }
             let resumed = (!changed.contains(&lane)).then_some((lane, position));
@@ -148,6 +154,10 @@ impl Scheduler {
         let Some((ready, waited)) = self.backlog.candidate(lane, position, self.now) else {
             return Match::Waiting;
         };
+        let mut heads = self.workers.states.values().filter_map(|state| state.head.as_ref());
+        if ready.head.scheduling.cancelled_run.is_some() && heads.any(|it| it.runs(&ready.head)) {
+            return Match::Lingering;
+        }
         let Eligible { free, may_change } = self.workers.eligible(lane, ready, waited, self.now);
         if free.is_empty() {
             return if may_change { Match::Deferred } else { Match::Waiting };

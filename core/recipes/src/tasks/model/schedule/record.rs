@@ -11,6 +11,7 @@ use crate::tasks::model::schedule::definition::{
     MAX_SCHEDULED_PAYLOAD, Overlap, Schedule, ScheduleDefinition,
 };
 use crate::tasks::model::schedule::due::{MissedTimes, Plan, Timing};
+use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::{TaskHead, UnknownFields, is_default};
 
 /// The flag of a schedule with [`Overlap::Skip`].
@@ -63,6 +64,9 @@ pub(crate) struct ScheduleHead {
     pub(crate) offset: Option<i32>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) paused: bool,
+    /// The earlier task that a retry has revived, until a master has seen it finished.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) retried: Option<CompactId>,
     #[serde(flatten)]
     unknown: UnknownFields,
 }
@@ -88,8 +92,17 @@ impl ScheduleRecord {
         let id = if overlap == Overlap::Skip { SKIP_OVERLAP } else { "" }.to_owned();
         let task = TaskHead { id, ..options.head(&payload, now_ms, MAX_SCHEDULED_PAYLOAD)? };
         let (since, last, offset, unknown) = (0, 0, None, UnknownFields::new());
-        let head =
-            ScheduleHead { timing, missed, task, since, last, offset, paused: false, unknown };
+        let head = ScheduleHead {
+            timing,
+            missed,
+            task,
+            since,
+            last,
+            offset,
+            paused: false,
+            retried: None,
+            unknown,
+        };
         Ok(ScheduleRecord { head, payload })
     }
 

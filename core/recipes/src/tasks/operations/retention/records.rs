@@ -146,6 +146,8 @@ impl RetentionSweep {
         if records.is_empty() {
             return Ok(());
         }
+        let tasks: Vec<_> = records.iter().map(|record| record.task.expand()).collect();
+        self.record_discards(kind, &tasks).await?;
         // A key exists before its task's record. A queue without keys needs no headers.
         let keys = none_if_unreadable(self.client.exists(&self.layout.keys()).await)?;
         let has_keys = keys.is_none_or(|stat| stat.is_some_and(|stat| stat.num_children > 0));

@@ -52,8 +52,11 @@ pub(super) fn find_dead_letter(
     ops: &[MultiOp],
 ) -> Option<DeadHead> {
     let letter = layout.dead_letter(task);
-    ops.iter().find_map(|op| match op {
-        MultiOp::Create { path, data: Some(data), .. } if *path == letter => {
+    ops.iter().rev().find_map(|op| match op {
+        MultiOp::Create { path, data: Some(data), .. }
+        | MultiOp::SetData { path, data: Some(data), .. }
+            if *path == letter =>
+        {
             decode(data).ok().map(|(head, _)| head)
         }
         _ => None,

@@ -15,6 +15,7 @@ use pinfold_client::{Error, Stat};
 use crate::base::session::invalid_argument;
 use crate::data::sequence::next_sequence;
 use crate::tasks::layout::Layout;
+use crate::tasks::record::TaskId;
 
 /// The highest allowed value of a counter that is not wide. It is well below the limit, because
 /// even a rejected submission advances the counter.
@@ -72,6 +73,13 @@ impl Numbering {
         let prefix =
             if self.generation == 0 && laps(tasks) > 0 { WIDE_PREFIX } else { self.generation };
         prefix * PREFIX_FACTOR + children_created(tasks)
+    }
+
+    /// Returns `true` if `task` has the prefix of the next task, and a lower number.
+    pub(super) fn has_issued(&self, tasks: &Stat, task: &TaskId) -> bool {
+        let (next, number) = (self.next_number(tasks), task.sequence());
+        let is_well_formed = task.as_str() == format!("t-{number:010}");
+        is_well_formed && number < next && number / PREFIX_FACTOR == next / PREFIX_FACTOR
     }
 
     /// Returns `true` if `number` comes from a counter that has passed `last` and is not wide.

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use pinfold_client::{Error, Watch};
 
 use super::{Intake, WorkerLoop};
+use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::encode;
 use crate::base::registration::Registration;
 use crate::base::retry::{retry_on_disconnect, retry_until_room};
@@ -89,6 +90,10 @@ impl WorkerLoop {
         WorkerHead {
             prefetch: self.held_tasks.read(TaskTable::prefetch_depth),
             lingering: self.held_tasks.lingering_keys(),
+            lingering_tasks: match is_planted(&self.client, Failpoint::HideCancelledHandlers) {
+                true => Vec::new(),
+                false => self.held_tasks.lingering_tasks(),
+            },
             isolates: self.held_tasks.isolates.load(Ordering::Relaxed),
             ..self.options.head(capacity)
         }

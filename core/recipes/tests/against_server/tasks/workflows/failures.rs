@@ -13,12 +13,12 @@ use super::{Flow, plain, stuck};
 use crate::fixture::{MULTI, connect, next_assignment};
 
 impl Flow {
-    async fn fail(&self, task: &TaskId, reason: &str) {
+    pub(super) async fn fail(&self, task: &TaskId, reason: &str) {
         let next = self.expect(task).await;
         self.worker.fail(&next, Failure::fatal(reason)).await.expect("fail the task");
     }
 
-    async fn reason(&self, task: &TaskId) -> String {
+    pub(super) async fn reason(&self, task: &TaskId) -> String {
         self.outcome(task).await.expect_err("the task should fail")
     }
 
@@ -47,7 +47,9 @@ async fn failure_runs_down_a_chain_and_a_retry_revives_it() {
     assert_eq!(flow.reason(&chain[3]).await, format!("input {} failed because {first}", chain[2]));
 
     assert!(flow.queue.retry(&chain[1]).await.unwrap());
+    flow.fail(&chain[0], "broken").await;
     assert!(flow.reason(&chain[3]).await.ends_with(&first));
+    flow.reason(&sibling).await;
     assert!(flow.queue.retry(&chain[0]).await.unwrap());
     assert!(!flow.queue.retry(&chain[0]).await.unwrap());
     assert_eq!(flow.queue.dead_tasks(&[]).await.unwrap(), [cancelled]);
@@ -60,15 +62,13 @@ async fn failure_runs_down_a_chain_and_a_retry_revives_it() {
 }
 
 #[tokio::test]
-async fn dependent_that_is_retried_before_its_input_keeps_its_delay() {
+async fn revived_dependent_keeps_its_delay() {
     let flow = Flow::start(1).await;
     let input = flow.submit(plain()).await;
     let delayed = flow.submit(plain().delay(Duration::from_secs(3_600)).after([&input])).await;
     flow.fail(&input, "broken").await;
     flow.reason(&delayed).await;
     assert!(flow.queue.retry(&delayed).await.unwrap());
-    flow.reason(&delayed).await;
-    assert!(flow.queue.retry(&input).await.unwrap());
     flow.complete(&input, "1").await;
     assert!(flow.waits_for(&delayed).await.contains("due"));
 }

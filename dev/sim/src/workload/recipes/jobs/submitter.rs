@@ -22,7 +22,9 @@ const TIME_LIMIT: Duration = Duration::from_millis(500);
 pub(super) async fn run((mut user, mut random): (User, Random), script: Script) {
     // The run must not end while a call is in flight.
     let _submitting = Waiting::begin(&user.recorder, "the last submission");
-    while let Err(error) = set_schedule(&user, script.has_master).await {
+    while script.has_master
+        && let Err(error) = add_schedule(&user).await
+    {
         user.recover("adding a schedule", error).await;
     }
     while user.phase.is_busy() {
@@ -31,22 +33,24 @@ pub(super) async fn run((mut user, mut random): (User, Random), script: Script) 
         }
         sleep(Duration::from_millis(random.below(350))).await;
     }
-    while let Err(error) = set_schedule(&user, false).await {
-        user.recover("removing a schedule", error).await;
+    while script.has_master
+        && let Err(error) = schedules(&user).pause(SCHEDULE).await
+    {
+        user.recover("pausing a schedule", error).await;
     }
 }
 
-async fn set_schedule(user: &User, is_wanted: bool) -> Result<(), Error> {
-    let schedules = Schedules::new(user.client.clone(), JOBS);
-    if !is_wanted {
-        return schedules.remove(SCHEDULE).await.map(drop);
-    }
+fn schedules(user: &User) -> Schedules {
+    Schedules::new(user.client.clone(), JOBS)
+}
+
+async fn add_schedule(user: &User) -> Result<(), Error> {
     let call = Call { handling: Handling::FailOften, ..Call::default() };
     let schedule = ScheduleDefinition::every(SCHEDULE, Duration::from_millis(900))
         .payload(to_json(&call).unwrap_or_default())
         .options(TaskOptions::new().max_attempts(1))
         .overlap(Overlap::Skip);
-    schedules.add_definition(&schedule).await
+    schedules(user).add_definition(&schedule).await
 }
 
 async fn submit(user: &User, script: Script, random: &mut Random) -> Result<(), Error> {

@@ -7,7 +7,7 @@ import { taskLink } from "./place.js";
 
 /** The actions on tasks. One that has a `warning` must be confirmed. */
 const TASK_ACTIONS = {
-  retry: { title: "Retry", past: "resubmitted" },
+  retry: { title: "Retry", past: "retried" },
   cancel: {
     title: "Cancel",
     past: "cancelled",
@@ -30,6 +30,7 @@ const ACTIONS_BY_STATE = {
 /** The maximum number of tasks that the server accepts in one request. */
 const MAX_TASKS = 100;
 const MAX_FAILURES_SHOWN = 5;
+const [NOT_FOUND, CONFLICT] = [404, 409];
 
 /** Sends a request. If it has `listTasks`, that function returns the tasks to send in batches. */
 async function perform({ listTasks, ...request }) {
@@ -43,10 +44,14 @@ async function perform({ listTasks, ...request }) {
       const tasks = all.slice(at, at + MAX_TASKS);
       outcomes.push(...(await post("queue-action", { ...request, tasks })).outcomes);
     } catch (error) {
-      return { outcomes, error };
+      if (error.status !== NOT_FOUND && error.status !== CONFLICT) {
+        return { outcomes, error };
+      }
+      outcomes.push({ error: error.message, status: error.status });
     }
   }
-  return { outcomes };
+  // An earlier batch may have revived a task together with its input.
+  return { outcomes: outcomes.filter(({ status }) => status !== NOT_FOUND) };
 }
 
 /** A button that sends `request`, and passes the response or the error to `onResult`. */
@@ -123,9 +128,7 @@ export function Report({ result }) {
   let success = created && html`Submitted ${taskLink(request.path, created)}.`;
   if (changed.length === 1) {
     const [{ task, new_task: retried }] = changed;
-    // A task in a workflow keeps its ID.
-    const renamed = retried && retried !== task && html` as ${taskLink(request.path, retried)}`;
-    success = html`${task} was ${past}${renamed}.`;
+    success = html`${retried ? taskLink(request.path, retried) : task} was ${past}.`;
   } else if (changed.length > 1) {
     success = `${plural(changed.length, "task")} were ${past}.`;
   }

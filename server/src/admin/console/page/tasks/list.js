@@ -83,13 +83,14 @@ async function loadPage(parameters, signal) {
   }
 }
 
-/** Retries the dead letters on all pages that match the filter. */
+/** Retries the dead letters on all pages that match the filter, except cancelled ones. */
 function RetryAll({ parameters, isDisabled, onResult }) {
   const listTasks = async () => {
     const ids = [];
     for (let after = ""; after !== null; ) {
       const { page } = await get("tasks", { ...parameters, order: "oldest", after });
-      ids.push(...page.tasks.map((task) => task.id));
+      const failed = page.tasks.filter((task) => task.failure?.cause !== "cancelled");
+      ids.push(...failed.map((task) => task.id));
       after = page.next;
     }
     return ids;
@@ -98,7 +99,7 @@ function RetryAll({ parameters, isDisabled, onResult }) {
   return html`<${ActionButton}
     text="Retry all"
     label=${`Retry all dead letters${which}`}
-    warning="This includes cancelled tasks and other pages. Keep this tab open until it is done."
+    warning="This includes other pages, but no cancelled tasks. Keep this tab open until the end."
     request=${{ path: parameters.path, action: "retry", listTasks }}
     ...${{ isDisabled, onResult }}
   />`;

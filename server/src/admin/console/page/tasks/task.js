@@ -136,7 +136,7 @@ export function Task({ path, id }) {
   const state = useLive(() => get("task", { path, id }), []);
   const [result, setResult] = useState(null);
   const task = state.value?.task;
-  // After a retry or a deletion, the report explains why the task is gone.
+  // After a deletion, the report explains why the task is gone.
   const isRemoved = state.error?.status === 404 && result?.outcomes;
   const controls = () => html`${badge(task.state, STATES[task.state])}
     <div class="row">

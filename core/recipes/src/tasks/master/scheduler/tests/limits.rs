@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use super::attempts::scheduler_with_offers;
 use super::*;
-use crate::tasks::master::limiter::{REPORT_DELAY, WriteKind};
+use crate::tasks::master::limiter::WriteKind;
+use crate::tasks::model::offers::REPORT_DELAY;
 use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::window::WindowRecord;
 

@@ -2,7 +2,7 @@
 //!
 //! The multi that submits a task cannot store the task's ID in the schedule, because the server
 //! chooses the ID. A master therefore remembers the tasks that it has submitted, and searches the
-//! queue once for the tasks of earlier masters.
+//! queue once for the tasks of earlier masters. A retry stores the ID of the task that it revives.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,6 +18,7 @@ use crate::base::payload::decode;
 use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::listing::{FULL_PAGE, Listing};
 use crate::tasks::layout::{Layout, QueueNode};
+use crate::tasks::model::schedule::record::ScheduleRecord;
 use crate::tasks::operations::locate::{Location, locate};
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::{IdHead, TaskId};
@@ -32,6 +33,11 @@ const SEARCH_ROUNDS: u32 = 3;
 /// Returns the submission ID of the task that a schedule submits for a due time.
 pub(crate) fn submission_id(schedule: &str, due: i64) -> String {
     format!("{schedule}@{due}")
+}
+
+/// Returns the name of the schedule that has submitted the task with this submission ID.
+pub(crate) fn schedule_of(submission_id: &str) -> Option<&str> {
+    submission_id.rsplit_once('@').map(|(schedule, _)| schedule)
 }
 
 /// The most recent task of each schedule, as far as the leading master knows.
@@ -64,8 +70,17 @@ impl<'a> LatestTasks<'a> {
         }
     }
 
-    /// Returns the most recent task of `schedule` if it has no result or dead letter yet.
-    pub(crate) async fn unfinished(&self, schedule: &str) -> Result<Option<TaskId>, Error> {
+    /// Returns the most recent or the retried task of `schedule` if it has no result or dead letter
+    /// yet. A retried task that has finished is removed from `record`.
+    pub(crate) async fn unfinished(
+        &self,
+        schedule: &str,
+        record: &mut ScheduleRecord,
+    ) -> Result<Option<TaskId>, Error> {
+        if let Some(task) = self.if_unfinished(record.head.retried.map(CompactId::expand)).await? {
+            return Ok(Some(task));
+        }
+        record.head.retried = None;
         let permit = self.searches.acquire().await;
         if self.needs_search.swap(false, Ordering::Relaxed) {
             self.search()
@@ -73,7 +88,12 @@ impl<'a> LatestTasks<'a> {
                 .inspect_err(|_| self.needs_search.store(true, Ordering::Relaxed))?;
         }
         drop(permit);
-        let Some(task) = self.by_schedule().get(schedule).cloned() else { return Ok(None) };
+        let latest = self.by_schedule().get(schedule).cloned();
+        self.if_unfinished(latest).await
+    }
+
+    async fn if_unfinished(&self, task: Option<TaskId>) -> Result<Option<TaskId>, Error> {
+        let Some(task) = task else { return Ok(None) };
         Ok(match locate(self.client, self.layout, &task).await? {
             Some(Location::Done(..) | Location::Dead(..)) | None => None,
             Some(_) => Some(task),
@@ -120,7 +140,7 @@ impl<'a> LatestTasks<'a> {
         let found = none_if_unreadable(bulk::get(self.client, &format!("{parent}/{task}")).await)?;
         let Some((data, _)) = found else { return Ok(None) };
         if let Ok((head, _)) = decode::<IdHead>(&data)
-            && let Some((schedule, _)) = head.id.rsplit_once('@')
+            && let Some(schedule) = schedule_of(&head.id)
         {
             self.record(schedule, task);
         }

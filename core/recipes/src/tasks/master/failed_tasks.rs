@@ -1,0 +1,130 @@
+//! Pins the inputs of the failed tasks, so that a retry finds them.
+//!
+//! The master reads a dead letter once per connection, and only when retention is about to delete a
+//! record in a queue that has had a workflow.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use futures::future::{FutureExt, try_join_all};
+use pinfold_client::{Client, Error, EventKind};
+
+use crate::base::bulk;
+use crate::base::failpoint::{Failpoint, is_planted};
+use crate::base::packed_map::PackedMap;
+use crate::base::znode::none_if_unreadable;
+use crate::tasks::layout::Layout;
+use crate::tasks::layout::listing::{FULL_PAGE, Listing};
+use crate::tasks::master::pins::Pins;
+use crate::tasks::operations::dead_letter::DeadTask;
+use crate::tasks::record::TaskId;
+use crate::tasks::record::compact::CompactId;
+
+/// The number of dead letters that are held in memory at once.
+const BATCH_LEN: usize = 32;
+
+/// The leading master's view of the dead letters during one connection.
+#[derive(Debug)]
+pub(crate) struct FailedTasks {
+    pins: Pins,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    is_listed: bool,
+    /// The unread dead letters, each with a number that tells it from a later one of its task.
+    unread: PackedMap<CompactId, u64>,
+    last_number: u64,
+    /// The number of dead letters that were deleted before they were read.
+    missed: u64,
+}
+
+impl State {
+    fn add(&mut self, task: CompactId) {
+        self.last_number += 1;
+        self.unread.insert(task, self.last_number);
+    }
+}
+
+impl FailedTasks {
+    pub(crate) fn new(pins: Pins) -> FailedTasks {
+        FailedTasks { pins, state: Mutex::default() }
+    }
+
+    pub(crate) fn pins(&self) -> &Pins {
+        &self.pins
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Notes a watch event for the dead letter of `task`.
+    pub(crate) fn on_event(&self, task: &TaskId, kind: EventKind) {
+        let Some(task) = CompactId::of(task) else { return };
+        let mut state = self.state();
+        match kind {
+            EventKind::Created => state.add(task),
+            EventKind::Deleted => {
+                state.missed += u64::from(state.unread.remove(task).is_some() || !state.is_listed);
+                self.pins.unpin_for_letter(task);
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns a number that grows whenever a dead letter is deleted before it is read. Its task
+    /// may be waiting again, with inputs that nothing has pinned yet.
+    pub(crate) fn missed(&self) -> u64 {
+        self.state().missed
+    }
+
+    /// Reads the dead letters that the master knows of now, and pins their inputs. Returns `false`
+    /// without doing so if the queue has never had a workflow.
+    pub(crate) async fn catch_up(&self, client: &Client, layout: &Layout) -> Result<bool, Error> {
+        let is_pending = {
+            let state = self.state();
+            !state.is_listed || !state.unread.is_empty()
+        };
+        if !is_pending {
+            return Ok(true);
+        }
+        if client.exists(&layout.keep_ids()).await?.is_none() {
+            return Ok(false);
+        }
+        if !self.state().is_listed {
+            let mut listing = Listing::ascending(layout.dead(), FULL_PAGE);
+            while let Some(tasks) = listing.next(client).await? {
+                let mut state = self.state();
+                for task in tasks {
+                    if !state.unread.contains(task) {
+                        state.add(task);
+                    }
+                }
+            }
+            self.state().is_listed = true;
+        }
+        let unread: Vec<_> = self.state().unread.iter().copied().collect();
+        for batch in unread.chunks(BATCH_LEN) {
+            let paths = batch.iter().map(|(task, _)| layout.dead_letter(&task.expand()));
+            let reads = paths.map(|path| bulk::get(client, &path).map(none_if_unreadable));
+            let found = try_join_all(reads).await?;
+            let mut state = self.state();
+            for (&(task, number), found) in batch.iter().zip(found) {
+                if state.unread.get(task) != Some(&number) {
+                    continue;
+                }
+                state.unread.remove(task);
+                match found {
+                    Some(_) if is_planted(client, Failpoint::DropInputsOfFailed) => {}
+                    Some((data, stat)) => {
+                        let inputs = DeadTask::decode(task.expand(), data, stat).needed_inputs();
+                        self.pins.pin_for_letter(task, stat.czxid, inputs);
+                    }
+                    None => state.missed += 1,
+                }
+            }
+        }
+        Ok(true)
+    }
+}

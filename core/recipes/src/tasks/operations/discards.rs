@@ -1,0 +1,164 @@
+//! Tells a deleted task that had succeeded from one that had not.
+//!
+//! A task with `after` needs no result, so it must work however soon retention deletes one. Almost
+//! all tasks succeed, and the queue therefore records the others. Before a client deletes a task
+//! that has no result, it adds the task's number to a list of ranges in the `dead` znode. A task
+//! that was issued, is absent and is not in that list has succeeded.
+//!
+//! The list may include too much, in which case a dependent is refused or fails.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use pinfold_client::ErrorCode::BadVersion;
+use pinfold_client::{Client, Error};
+use serde::{Deserialize, Serialize};
+
+use crate::base::failpoint::{Failpoint, is_planted};
+use crate::base::payload::{decode, encode};
+use crate::base::retry::retry_on_disconnect;
+use crate::base::session::{ErrorClass, classify};
+use crate::base::znode::none_if_missing;
+use crate::tasks::layout::Layout;
+use crate::tasks::operations::submission::is_issued;
+use crate::tasks::record::TaskId;
+
+/// The number of ranges beyond which the oldest ones are joined.
+const MAX_RANGES: usize = 128;
+
+/// The data of the `dead` znode.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct Discards {
+    /// The first and the last task number of each range, in ascending order.
+    discarded: Vec<[u64; 2]>,
+}
+
+impl Discards {
+    /// Reads the list and its version. Returns `None` if the queue does not exist.
+    async fn read(client: &Client, layout: &Layout) -> Result<Option<(Discards, i32)>, Error> {
+        let found = none_if_missing(client.get(&layout.dead()).await)?;
+        Ok(found.map(|(data, stat)| (decode(&data).unwrap_or_default().0, stat.version)))
+    }
+
+    fn contains(&self, number: u64) -> bool {
+        self.discarded.iter().any(|[first, last]| (first..=last).contains(&&number))
+    }
+
+    fn with(&self, numbers: &[u64]) -> Discards {
+        let mut ranges = self.discarded.clone();
+        ranges.extend(numbers.iter().map(|number| [*number; 2]));
+        ranges.sort_unstable();
+        ranges.dedup_by(|next, previous| {
+            let touches = next[0] <= previous[1].saturating_add(1);
+            if touches {
+                previous[1] = previous[1].max(next[1]);
+            }
+            touches
+        });
+        if let Some(excess) = ranges.len().checked_sub(MAX_RANGES) {
+            ranges[excess][0] = ranges[0][0];
+            ranges.drain(..excess);
+        }
+        Discards { discarded: ranges }
+    }
+}
+
+/// Returns `true` if `task`, which the caller has found to be absent, had succeeded.
+pub(crate) async fn has_succeeded(
+    client: &Client,
+    layout: &Layout,
+    task: &TaskId,
+) -> Result<bool, Error> {
+    let found = Discards::read(client, layout).await?;
+    Ok(found.is_some_and(|(discards, _)| !discards.contains(task.sequence()))
+        && !is_planted(client, Failpoint::AfterNeedsResult)
+        && is_issued(client, layout, task).await?)
+}
+
+/// Adds tasks to the list of one queue. Concurrent calls share a write.
+#[derive(Debug, Default)]
+pub(crate) struct DiscardLog {
+    pending: Mutex<Pending>,
+    /// Allows one write at a time, because concurrent ones would fail each other's version checks.
+    writer: tokio::sync::Mutex<()>,
+}
+
+#[derive(Debug, Default)]
+struct Pending {
+    numbers: Vec<u64>,
+    /// How many numbers have left `numbers`.
+    written: usize,
+    has_warned: bool,
+}
+
+impl DiscardLog {
+    fn pending(&self) -> MutexGuard<'_, Pending> {
+        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records that `tasks` are about to be deleted without a result, and retries after a
+    /// disconnect. A rejection is only logged, because a full queue must allow deletions.
+    pub(crate) async fn record(
+        &self,
+        client: &Client,
+        layout: &Layout,
+        tasks: &[TaskId],
+    ) -> Result<(), Error> {
+        let position = {
+            let mut pending = self.pending();
+            pending.numbers.extend(tasks.iter().map(TaskId::sequence));
+            pending.written + pending.numbers.len()
+        };
+        let _writer = self.writer.lock().await;
+        if self.pending().written >= position || is_planted(client, Failpoint::SkipDiscards) {
+            return Ok(());
+        }
+        let numbers = self.pending().numbers.clone();
+        let outcome = retry_on_disconnect(client, || write(client, layout, &numbers)).await;
+        let mut pending = self.pending();
+        match outcome {
+            Err(error) if classify(&error) != ErrorClass::Rejected => return Err(error),
+            Err(error) if !std::mem::replace(&mut pending.has_warned, true) => tracing::warn!(
+                %error,
+                "cannot record that deleted tasks did not succeed; a task that is later submitted \
+                 after one of them will run"
+            ),
+            _ => {}
+        }
+        pending.numbers.drain(..numbers.len());
+        pending.written += numbers.len();
+        Ok(())
+    }
+}
+
+async fn write(client: &Client, layout: &Layout, numbers: &[u64]) -> Result<(), Error> {
+    while let Some((stored, version)) = Discards::read(client, layout).await?
+        && let updated = stored.with(numbers)
+        && updated != stored
+    {
+        match client.set(&layout.dead(), encode(&updated, b""), version).await {
+            Err(error) if error.is(BadVersion) => {}
+            outcome => return outcome.map(drop),
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn adjacent_numbers_share_a_range() {
+        let discards = Discards::default().with(&[7, 3, 5]).with(&[4, 3, 9]);
+        assert_eq!(discards.discarded, [[3, 5], [7, 7], [9, 9]]);
+    }
+
+    #[test]
+    fn long_list_keeps_every_number_and_the_newest_gaps() {
+        let even: Vec<u64> = (0..1_000).map(|number| 2 * number).collect();
+        let discards = Discards::default().with(&even);
+        assert_eq!(discards.discarded.len(), MAX_RANGES);
+        assert!(even.iter().all(|number| discards.contains(*number)));
+        assert!(discards.contains(1) && !discards.contains(1_997));
+    }
+}

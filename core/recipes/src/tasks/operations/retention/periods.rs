@@ -1,0 +1,93 @@
+//! Warns a submitter that expects finished tasks to be kept for longer than the masters keep them.
+//!
+//! The leading master writes its periods to the `master` znode, where they outlast it.
+
+use std::time::Duration;
+
+use pinfold_client::{Client, Error};
+use serde::{Deserialize, Serialize};
+
+use crate::base::payload::{decode, encode};
+use crate::base::retry::{Backoff, retry_on_disconnect};
+use crate::base::session::wait_for_watch;
+use crate::base::znode::none_if_missing;
+use crate::tasks::layout::Layout;
+use crate::tasks::model::options::millis;
+
+/// How long finished tasks are kept, in milliseconds. `None` stands for no limit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Periods {
+    keep_results_ms: Option<u64>,
+    keep_dead_ms: Option<u64>,
+}
+
+impl Periods {
+    pub(crate) fn new(results: Option<Duration>, dead: Option<Duration>) -> Periods {
+        Periods { keep_results_ms: results.map(millis), keep_dead_ms: dead.map(millis) }
+    }
+
+    async fn read(client: &Client, layout: &Layout) -> Result<Periods, Error> {
+        let found = none_if_missing(client.get(&layout.master()).await)?;
+        Ok(found.and_then(|(data, _)| decode(&data).ok()).unwrap_or_default().0)
+    }
+
+    /// Stores these as the masters' periods, and retries after a disconnect.
+    pub(crate) async fn publish(self, client: &Client, layout: &Layout) -> Result<(), Error> {
+        let publish = || async {
+            if Periods::read(client, layout).await? != self {
+                client.set(&layout.master(), encode(&self, b""), -1).await?;
+            }
+            Ok(())
+        };
+        retry_on_disconnect(client, publish).await
+    }
+
+    /// Waits until the masters have a shorter period than these, and logs a warning.
+    ///
+    /// # Errors
+    /// Returns an error if the client is closed or the server rejects a request.
+    pub(crate) async fn warn_if_cut_short(
+        self,
+        mut client: Client,
+        layout: &Layout,
+    ) -> Result<(), Error> {
+        let mut backoff = Backoff::new();
+        loop {
+            match self.compare(&client, layout).await {
+                Ok(true) => return Ok(()),
+                Ok(false) => backoff.reset(),
+                Err(error) => _ = backoff.retry_across_sessions(&mut client, error).await?,
+            }
+        }
+    }
+
+    /// Warns and returns `true`, or else waits until the masters' periods may have changed.
+    async fn compare(self, client: &Client, layout: &Layout) -> Result<bool, Error> {
+        let watch = client.exists_watch(&layout.master());
+        let applied = Periods::read(client, layout).await?;
+        let mut has_warned = false;
+        for (records, option, wanted, applied) in [
+            (
+                "results",
+                "keep_results (keepResultsMs)",
+                self.keep_results_ms,
+                applied.keep_results_ms,
+            ),
+            ("failed jobs", "keep_failed (keepFailedMs)", self.keep_dead_ms, applied.keep_dead_ms),
+        ] {
+            if let Some(ms) = applied.filter(|ms| wanted.is_none_or(|wanted| wanted > *ms)) {
+                has_warned = true;
+                tracing::warn!(
+                    root = layout.root(),
+                    "the workers delete {records} and their keys after {ms} ms, so this App's \
+                     longer retention has no effect; set {option} on the workers' App too"
+                );
+            }
+        }
+        if !has_warned {
+            wait_for_watch(client, watch.await?.1).await?;
+        }
+        Ok(has_warned)
+    }
+}

@@ -1,0 +1,149 @@
+//! Decides with which tasks a retry begins. This module performs no I/O.
+//!
+//! A task that failed because of an input is revived by that input. A retry therefore follows the
+//! inputs of the tasks that it was asked for, and begins with those that failed by themselves.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::tasks::operations::dead_letter::DeadTask;
+use crate::tasks::record::compact::CompactId;
+
+/// What has become of a task.
+pub(crate) enum Fate {
+    Dead(Box<DeadTask>),
+    /// The task is unfinished or has a result.
+    Alive,
+    /// The task has succeeded, and its result has been deleted.
+    Expired,
+    /// The task has been deleted without succeeding.
+    Discarded,
+}
+
+/// The parts of a dead letter that the decision needs.
+struct Letter {
+    czxid: i64,
+    is_cancelled: bool,
+    failed_input: Option<CompactId>,
+    returned_output: Option<CompactId>,
+    /// The tasks that must succeed first, in ascending order.
+    inputs: Vec<CompactId>,
+    /// The tasks whose results must exist, in ascending order.
+    results: Vec<CompactId>,
+}
+
+/// A task with which a retry begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Origin {
+    /// The czxid of the dead letter on which the decision rests.
+    pub(crate) czxid: i64,
+    /// Whether the handler must run again although it has returned an output.
+    pub(crate) drops_output: bool,
+}
+
+/// The search for the causes of some tasks' failures.
+#[derive(Default)]
+pub(crate) struct Causes {
+    named: BTreeSet<CompactId>,
+    seen: BTreeSet<CompactId>,
+    unread: Vec<CompactId>,
+    letters: BTreeMap<CompactId, Letter>,
+    expired: BTreeSet<CompactId>,
+    discarded: BTreeSet<CompactId>,
+}
+
+impl Causes {
+    pub(crate) fn of(named: impl IntoIterator<Item = CompactId>) -> Causes {
+        let named: BTreeSet<_> = named.into_iter().collect();
+        let unread = named.iter().copied().collect();
+        Causes { seen: named.clone(), named, unread, ..Causes::default() }
+    }
+
+    /// Returns up to `limit` tasks whose fates must be passed to [`Causes::add`].
+    pub(crate) fn next_reads(&mut self, limit: usize) -> Vec<CompactId> {
+        self.unread.split_off(self.unread.len().saturating_sub(limit))
+    }
+
+    pub(crate) fn add(&mut self, task: CompactId, fate: Fate) {
+        match fate {
+            Fate::Alive => {}
+            Fate::Expired => _ = self.expired.insert(task),
+            Fate::Discarded => _ = self.discarded.insert(task),
+            Fate::Dead(dead) => {
+                let letter = Letter {
+                    czxid: dead.stat.czxid,
+                    is_cancelled: dead.is_cancelled(),
+                    failed_input: dead.head.failed_input,
+                    returned_output: dead.returned_output(),
+                    inputs: dead.needed_inputs(),
+                    results: dead.needed_results(),
+                };
+                if self.may_revive(task, &letter) {
+                    self.unread.extend(letter.inputs.iter().filter(|it| self.seen.insert(**it)));
+                }
+                self.letters.insert(task, letter);
+            }
+        }
+    }
+
+    fn may_revive(&self, task: CompactId, letter: &Letter) -> bool {
+        !letter.is_cancelled || self.named.contains(&task)
+    }
+
+    /// Returns the tasks to revive first. Their dependents follow.
+    pub(crate) fn origins(&self) -> BTreeMap<CompactId, Origin> {
+        let hopeless = self.hopeless();
+        let (mut origins, mut visited) = (BTreeMap::new(), BTreeSet::new());
+        let mut todo: Vec<_> = self.named.iter().copied().collect();
+        while let Some(task) = todo.pop() {
+            let Some(letter) = self.letters.get(&task) else { continue };
+            if !self.may_revive(task, letter) || !visited.insert(task) {
+                continue;
+            }
+            let drops_output =
+                letter.returned_output.is_some() && self.lacks_input(letter, &hopeless);
+            if drops_output || self.reviver(task).is_none() {
+                origins.insert(task, Origin { czxid: letter.czxid, drops_output });
+            }
+            todo.extend(letter.inputs.iter().filter(|_| !drops_output));
+        }
+        origins
+    }
+
+    /// Returns the tasks that can never succeed, because a task that they need has been deleted.
+    ///
+    /// A task that has returned an output is not among them, because it can run again. All other
+    /// inputs are older than their dependents, so one pass in ascending order is enough.
+    fn hopeless(&self) -> BTreeSet<CompactId> {
+        let mut hopeless = self.discarded.clone();
+        for (task, letter) in &self.letters {
+            if letter.returned_output.is_none()
+                && self.may_revive(*task, letter)
+                && self.lacks_input(letter, &hopeless)
+            {
+                hopeless.insert(*task);
+            }
+        }
+        hopeless
+    }
+
+    fn lacks_input(&self, letter: &Letter, hopeless: &BTreeSet<CompactId>) -> bool {
+        letter.inputs.iter().any(|input| hopeless.contains(input))
+            || letter.results.iter().any(|input| self.expired.contains(input))
+    }
+
+    /// Returns the input whose revival revives `task`. An input that has failed again since does
+    /// not know of the task any more.
+    fn reviver(&self, task: CompactId) -> Option<CompactId> {
+        let letter = self.letters.get(&task)?;
+        letter
+            .failed_input
+            .filter(|it| self.letters.get(it).is_some_and(|it| it.czxid < letter.czxid))
+    }
+
+    /// Returns the task whose failure has led to that of `task`, and whether it stays cancelled.
+    /// Returns `None` if `task` has no dead letter.
+    pub(crate) fn first_failure(&self, task: CompactId) -> Option<(CompactId, bool)> {
+        let first = std::iter::successors(Some(task), |task| self.reviver(*task)).last()?;
+        Some((first, !self.may_revive(first, self.letters.get(&first)?)))
+    }
+}

@@ -1,0 +1,57 @@
+//! Retries the tasks of a queue in memory.
+
+use std::collections::{HashMap, VecDeque};
+
+use super::{Agenda, MemoryQueue};
+use crate::tasks::operations::retry::causes::{Causes, Fate};
+use crate::tasks::record::TaskId;
+use crate::tasks::record::compact::CompactId;
+
+impl MemoryQueue {
+    /// Retries a task like [`crate::TaskQueue::retry`].
+    pub fn retry(&mut self, agenda: &mut Agenda, task: &TaskId) -> bool {
+        let mut causes = Causes::of(CompactId::of(task));
+        while let Some(next) = causes.next_reads(1).pop() {
+            causes.add(next, self.fate(&next.expand()));
+        }
+        let mut failed_by = HashMap::<_, Vec<_>>::new();
+        for letter in self.tasks.keys().filter_map(|it| self.dead_task(it)) {
+            failed_by.entry(letter.head.failed_input).or_default().push(letter.task);
+        }
+        let origins = causes.origins().into_iter();
+        let mut todo: VecDeque<_> =
+            origins.map(|(id, it)| (id.expand(), it.drops_output)).collect();
+        let mut is_revived = false;
+        while let Some((next, drops_output)) = todo.pop_front() {
+            let Some(letter) = self.dead_task(&next) else { continue };
+            let head = letter.retry_head(drops_output, self.now_ms);
+            if !self.take_key(&head.options.key, &next) {
+                continue;
+            }
+            self.write(agenda, &next, letter.retry_ops(&self.layout, &head));
+            is_revived |= next == *task;
+            let dependents = failed_by.remove(&CompactId::of(&next)).unwrap_or_default();
+            todo.extend(dependents.into_iter().map(|dependent| (dependent, false)));
+        }
+        self.follow_dependencies(agenda);
+        is_revived
+    }
+
+    fn fate(&self, task: &TaskId) -> Fate {
+        match self.dead_task(task) {
+            Some(letter) => Fate::Dead(Box::new(letter)),
+            None if self.tasks.contains_key(task) => Fate::Alive,
+            None if self.expired.contains(task) => Fate::Expired,
+            None => Fate::Discarded,
+        }
+    }
+
+    /// Gives `key` to the failed `task`. Returns `false` if an unfinished task has the key.
+    fn take_key(&mut self, key: &str, task: &TaskId) -> bool {
+        let is_free = self.holder(key).is_none_or(|holder| self.is_finished(holder));
+        if is_free && !key.is_empty() {
+            self.keys.insert(key.to_owned(), task.clone());
+        }
+        is_free
+    }
+}

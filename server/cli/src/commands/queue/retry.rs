@@ -1,0 +1,72 @@
+//! The `queue retry` subcommand.
+
+use clap::Args;
+use pinfold_recipes::{Cause, RetryOutcome};
+
+use super::operator::{parse_cause, parse_task_ids};
+use super::{QueueSession, id_line, print, with_queue};
+use crate::commands::Failure;
+use crate::output::Progress;
+
+/// The causes of the tasks that are retried by default.
+const FAILURES: [Cause; 4] = [Cause::Failed, Cause::Vanished, Cause::Deadline, Cause::Unreadable];
+
+/// Arguments of `queue retry`.
+#[derive(Debug, Args)]
+pub(crate) struct Retry {
+    /// Names the queue's root znode.
+    root: String,
+    /// Selects the tasks by their IDs, even if they were cancelled.
+    tasks: Vec<String>,
+    /// Selects all dead letters except the cancelled ones, which is the default.
+    #[arg(long, alias = "all-dead", conflicts_with = "tasks")]
+    all: bool,
+    /// Selects the dead letters with one of these causes: failed, vanished, deadline, cancelled or
+    /// unreadable. Separate several causes with commas.
+    #[arg(long = "cause", value_name = "CAUSE", value_delimiter = ',', value_parser = parse_cause)]
+    #[arg(conflicts_with = "tasks")]
+    causes: Vec<Cause>,
+    /// Prints JSON, one object per retried task.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    session: QueueSession,
+}
+
+/// Retries the selected tasks, and prints the ID of each one that is back in the queue.
+pub(crate) async fn run(arguments: &Retry) -> Result<u8, Failure> {
+    let mut tasks = parse_task_ids(&arguments.tasks)?;
+    let are_named = !tasks.is_empty();
+    with_queue(&arguments.session, &arguments.root, async |queue| {
+        let progress = Progress::timing("retrying tasks");
+        if !are_named {
+            let causes =
+                if arguments.causes.is_empty() { &FAILURES } else { &arguments.causes[..] };
+            tasks = queue.dead_tasks(causes).await?;
+        }
+        let outcomes = queue.retry_many(&tasks).await;
+        drop(progress);
+        let (mut lines, mut status, mut first_error) = (String::new(), 0, None);
+        for (task, outcome) in tasks.iter().zip(outcomes) {
+            let reason = match outcome {
+                Ok(RetryOutcome::Revived) => {
+                    lines.push_str(&id_line(task, arguments.json));
+                    continue;
+                }
+                Ok(RetryOutcome::Refused(reason)) => reason,
+                Ok(_) if are_named => "it has no dead letter".to_owned(),
+                // Another client has retried or deleted the task since it was listed.
+                Ok(_) => continue,
+                Err(error) => {
+                    first_error.get_or_insert(error);
+                    continue;
+                }
+            };
+            crate::print_error(format_args!("task {task} is not retried, because {reason}"));
+            status = u8::from(are_named);
+        }
+        print(&lines)?;
+        first_error.map_or(Ok(status), |error| Err(error.into()))
+    })
+    .await
+}
