@@ -12,6 +12,7 @@ const LIFECYCLE: RunConfig = RunConfig { scenario: Scenario::Lifecycle, seconds:
 const RECOVERY: RunConfig = RunConfig { scenario: Scenario::Recovery, seconds: 50, ..REQUESTS };
 const DAMAGE: RunConfig = RunConfig { scenario: Scenario::Damage, seconds: 45, ..REQUESTS };
 const WORKERS: RunConfig = RunConfig { scenario: Scenario::Workers, ..REQUESTS };
+const SUBMITS: RunConfig = RunConfig { scenario: Scenario::Submits, ..REQUESTS };
 const CAPACITY: RunConfig = RunConfig { scenario: Scenario::Capacity, ..REQUESTS };
 const JOBS: RunConfig = RunConfig { scenario: Scenario::Jobs, ..REQUESTS };
 const STORAGE: RunConfig = RunConfig { scenario: Scenario::Storage, ..REQUESTS };
@@ -139,6 +140,19 @@ fn planted_limit_bugs_are_caught() {
     assert_caught(JOBS, 200, "forget-running-tasks", "but max_running is");
     assert_caught(JOBS, 200, "forget-recent-starts", "but max_starts is");
     assert_caught(JOBS, 200, "hide-revoked-handlers", "handlers, but max_running is");
+}
+
+#[test]
+fn late_and_lost_replies_neither_duplicate_nor_drop_a_submission() {
+    let report = assert_passes(SUBMITS, 2);
+    assert!(report.tasks > 200 && report.faults > 20, "{report:?}");
+}
+
+#[test]
+fn planted_submission_bugs_are_caught() {
+    assert_caught(SUBMITS, 200, "resend-unproven", "was submitted twice");
+    assert_caught(SUBMITS, 200, "trust-dangling-key", "a submission was dropped");
+    assert_caught(SUBMITS, 200, "unguarded-key", "still held their key");
 }
 
 #[test]

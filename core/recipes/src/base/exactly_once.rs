@@ -12,61 +12,34 @@
 use bytes::Bytes;
 use pinfold_client::ErrorCode::{BadVersion, NoNode};
 use pinfold_client::ErrorKind::{ClaimLost, Protocol};
-use pinfold_client::{Client, CreateMode, Error, MultiOp, Outcome};
-use tokio::runtime::Handle;
+use pinfold_client::{Client, Error, MultiOp, Outcome};
 
 use crate::base::bulk::window;
-use crate::base::retry::{Backoff, create_once, retry_on_disconnect};
+use crate::base::owned_znode::OwnedZnode;
+use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{
-    ErrorClass, after_partial_write, claim_lost, classify, has_ended, unique_id,
-    wait_for_connection,
+    ErrorClass, after_partial_write, claim_lost, classify, wait_for_connection,
 };
-use crate::base::znode::{create_path, create_with_parents};
+use crate::base::znode::create_path;
 
 /// The maximum number of multis in flight.
 const MAX_IN_FLIGHT: usize = 16;
 
-/// The marker znode of one handle. Dropping it deletes the znode, even if the create is still in
-/// flight.
+/// The marker znode of one handle.
 #[derive(Debug)]
 pub(crate) struct MarkerNode {
     client: Client,
-    runtime: Handle,
-    path: String,
+    znode: OwnedZnode,
     /// The current version of the znode, or `None` if the version is unknown. The version is
     /// unknown while a write is in flight, and after a write has been cancelled.
     version: Option<i32>,
 }
 
-impl Drop for MarkerNode {
-    fn drop(&mut self) {
-        if has_ended(self.client.state()) {
-            return;
-        }
-        let (client, path) = (self.client.clone(), std::mem::take(&mut self.path));
-        self.runtime.spawn(async move {
-            // If the delete fails, the server removes the znode when the session ends.
-            let _ = retry_on_disconnect(&client, || client.delete(&path, -1)).await;
-        });
-    }
-}
-
 impl MarkerNode {
     /// Creates a marker znode under `parent`, along with any missing ancestors.
     pub(crate) async fn create_in(client: &Client, parent: &str) -> Result<MarkerNode, Error> {
-        let path = format!("{parent}/m-{}", unique_id(client));
-        // Build the `MarkerNode` before sending the create request. If this future is cancelled,
-        // the `Drop` implementation then deletes the znode.
-        let runtime = Handle::current();
-        let marker = MarkerNode { client: client.clone(), runtime, path, version: Some(0) };
-        let create = || async {
-            let (mode, empty) = (CreateMode::Ephemeral, Bytes::new());
-            create_with_parents(client, &marker.path, &empty, mode).await.map(drop)
-        };
-        // The name is unique, so an existing znode must come from an earlier attempt.
-        let find = || async { Ok(client.exists(&marker.path).await?.map(drop)) };
-        create_once(client, &mut false, create, find).await?;
-        Ok(marker)
+        let znode = OwnedZnode::create(client, parent, Bytes::new()).await?;
+        Ok(MarkerNode { client: client.clone(), znode, version: Some(0) })
     }
 
     /// Applies each group of operations as one multi. This method counts the applied groups in
@@ -122,7 +95,7 @@ impl MarkerNode {
         let first = *done;
         let multi = |(index, ops): (usize, &Vec<MultiOp>)| {
             let version = version_after(base_version, first + index);
-            let (path, data) = (self.path.clone(), Some(Bytes::new()));
+            let (path, data) = (self.znode.path().to_owned(), Some(Bytes::new()));
             let bump_marker = MultiOp::SetData { path, data, version };
             self.client.multi(std::iter::once(bump_marker).chain(ops.iter().cloned()).collect())
         };
@@ -141,7 +114,8 @@ impl MarkerNode {
     /// Syncs with the leader and returns the marker's version, or `None` if the marker was deleted.
     async fn read_version(&self) -> Result<Option<i32>, Error> {
         let stat = retry_on_disconnect(&self.client, || async {
-            let (synced, stat) = (self.client.sync(&self.path), self.client.exists(&self.path));
+            let (synced, stat) =
+                (self.client.sync(self.znode.path()), self.client.exists(self.znode.path()));
             synced.await?;
             stat.await
         });
@@ -149,7 +123,7 @@ impl MarkerNode {
     }
 
     fn removed_error(&self) -> Error {
-        claim_lost(&self.path, "the handle's marker znode was removed")
+        claim_lost(self.znode.path(), "the handle's marker znode was removed")
     }
 }
 

@@ -42,6 +42,12 @@ pub(crate) enum Failpoint {
     ForgetRecentStarts,
     /// Keeps a worker from reporting the limit keys of revoked handlers that are still running.
     HideRevokedHandlers,
+    /// Sends a task again if the search after a lost reply has not found it.
+    ResendUnproven,
+    /// Returns the task that a key names without checking that the task exists.
+    TrustDanglingKey,
+    /// Identifies a key by its version, which a recreated key repeats.
+    UnguardedKey,
     /// Lets submitters use the part of a quota that accepted tasks need.
     FillQuota,
     /// Keeps a worker from marking an assignment whose outcome is waiting for room.
@@ -103,6 +109,9 @@ pub(crate) fn is_planted(client: &Client, failpoint: Failpoint) -> bool {
         Failpoint::ForgetRunningTasks => "forget-running-tasks",
         Failpoint::ForgetRecentStarts => "forget-recent-starts",
         Failpoint::HideRevokedHandlers => "hide-revoked-handlers",
+        Failpoint::ResendUnproven => "resend-unproven",
+        Failpoint::TrustDanglingKey => "trust-dangling-key",
+        Failpoint::UnguardedKey => "unguarded-key",
         Failpoint::FillQuota => "fill-quota",
         Failpoint::HideEndedAttempt => "hide-ended-attempt",
         Failpoint::IgnoreInputs => "ignore-inputs",

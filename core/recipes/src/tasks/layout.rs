@@ -10,6 +10,8 @@
 //! <root>/dead/t-<seq>            persistent: a dead letter, including the failure reason
 //! <root>/progress/t-<seq>        persistent: the latest progress; deleted when the task finishes
 //! <root>/keys/<key>              persistent: maps an idempotence key to its task
+//! <root>/keys/<key>/m-<guid>     ephemeral: guards a pending write to the key
+//! <root>/submitters/m-<guid>     ephemeral: the number of a submitter's last applied request
 //! <root>/schedules/<name>        persistent: a schedule; the first one creates the parent
 //! <root>/limits/<period>-<key>   persistent: a limit key's recent starts, under a parent that the
 //!                                first one creates
@@ -144,6 +146,10 @@ impl Layout {
     /// Returns the path of an idempotence key.
     pub(crate) fn key(&self, key: &str) -> String {
         append_key(format!("{}/keys/", self.root), key)
+    }
+
+    pub(crate) fn submitters(&self) -> String {
+        self.path(&["submitters"])
     }
 
     pub(crate) fn limits(&self) -> String {

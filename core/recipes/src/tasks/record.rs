@@ -480,7 +480,7 @@ pub(crate) struct ProgressHead {
 
 /// The header of an idempotence key's znode. It holds the submission ID, and also the task ID once
 /// that is known.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct KeyHead {
     pub(crate) id: String,
     #[serde(default, skip_serializing_if = "String::is_empty")]

@@ -17,6 +17,8 @@ enum Planted {
     Recipes(&'static str),
     /// A failpoint in `core/recipes` that only a misbehaving worker triggers.
     Workers(&'static str),
+    /// A failpoint in `core/recipes` that only affects late or lost replies, or keys.
+    Submits(&'static str),
     /// A failpoint in `core/recipes` that only affects a full queue.
     Capacity(&'static str),
     /// A failpoint in `core/recipes` that only affects tasks with limits, links or retries.
@@ -25,7 +27,7 @@ enum Planted {
 
 impl Bug {
     /// All available bugs, each with its command-line name and a description.
-    pub const ALL: [(&'static str, Bug, &'static str); 63] = [
+    pub const ALL: [(&'static str, Bug, &'static str); 66] = [
         (
             "ack-before-fsync",
             server(Fault::AckBeforeFsync),
@@ -247,6 +249,21 @@ impl Bug {
             "a worker does not report that the handler of a revoked task is still running",
         ),
         (
+            "resend-unproven",
+            Bug(Planted::Submits("resend-unproven")),
+            "a submitter sends a task again because it cannot find it after a lost reply",
+        ),
+        (
+            "trust-dangling-key",
+            Bug(Planted::Submits("trust-dangling-key")),
+            "a key whose task has been deleted blocks all later submissions",
+        ),
+        (
+            "unguarded-key",
+            Bug(Planted::Submits("unguarded-key")),
+            "a late takeover, update or deletion of a key matches a key that was created again",
+        ),
+        (
             "fill-quota",
             Bug(Planted::Capacity("fill-quota")),
             "submitters use the part of a quota that accepted tasks need",
@@ -359,6 +376,7 @@ impl Bug {
             Planted::Disk(_) => Scenario::Storage,
             Planted::Recipes(_) => Scenario::Recipes,
             Planted::Workers(_) => Scenario::Workers,
+            Planted::Submits(_) => Scenario::Submits,
             Planted::Capacity(_) => Scenario::Capacity,
             Planted::Jobs(_) => Scenario::Jobs,
         }
@@ -382,6 +400,7 @@ impl Bug {
         match self.0 {
             Planted::Recipes(own)
             | Planted::Workers(own)
+            | Planted::Submits(own)
             | Planted::Capacity(own)
             | Planted::Jobs(own) => own == name,
             Planted::Server(_) | Planted::Disk(_) => false,

@@ -24,7 +24,6 @@ use crate::tasks::handles::progress::{Progress, TaskProgress, read_progress};
 use crate::tasks::handles::results::{Results, TaskResult, parse_result, read_result};
 use crate::tasks::layout::{Layout, RecordKind};
 use crate::tasks::model::options::TaskOptions;
-use crate::tasks::model::options::key_policy::KeyPolicy;
 use crate::tasks::model::options::submit_options::SubmitOptions;
 use crate::tasks::model::state::JobState;
 use crate::tasks::model::waiting::WaitReason;
@@ -37,7 +36,7 @@ use crate::tasks::operations::metrics::{
     QueueCounts, QueueMetrics, QueueReport, counts, dead_bytes, latencies,
 };
 use crate::tasks::operations::status::{StateCounts, StateReader, TaskStatus};
-use crate::tasks::operations::submission::{Sequencer, Submission, check_distinct_keys, task_of};
+use crate::tasks::operations::submission::{Key, Sequencer, Submission, check_distinct_keys};
 use crate::tasks::record::{Cause, TaskHead, TaskId};
 
 /// The size of the waiting tasks after which a report stops reading them, in bytes.
@@ -123,8 +122,8 @@ impl TaskQueue {
     /// submitted repeatedly or by several clients.
     ///
     /// Concurrent calls on one handle and its clones create their tasks in the order in which the
-    /// futures are first polled, unless the connection is lost, the queue has been deleted or a
-    /// task has inputs.
+    /// futures are first polled, unless the connection is lost, the queue has been deleted, a key
+    /// is in use or a task has inputs. Calls with the same key always take effect in that order.
     ///
     /// # Errors
     /// Returns `INVALID_ARGUMENT` if the payload exceeds [`crate::MAX_PAYLOAD`] bytes, an option
@@ -169,23 +168,32 @@ impl TaskQueue {
         &self,
         batch: Vec<(Bytes, TaskOptions)>,
     ) -> Result<Vec<TaskId>, Error> {
-        let Inner { client, layout, .. } = &*self.inner();
+        let Inner { client, layout, sequencer, .. } = &*self.inner();
         check_distinct_keys(&batch)?;
+        let policies = batch.iter().map(|(_, options)| options.key_policy());
+        let policies = policies.collect::<Result<Vec<_>, Error>>()?;
+        let keys = batch.iter().filter_map(|(_, options)| options.key.clone());
+        let place = sequencer.join(keys.collect(), &policies);
         // The servers' time is only needed to compute when a delay ends.
         if batch.iter().any(|(_, options)| options.delay_ms > 0) {
             ensure_server_time(client, layout).await;
         }
         let limits = batch.iter().map(|(_, options)| options.max_waiting);
         let max_waiting = limits.filter(|limit| *limit > 0).min().unwrap_or(0);
-        let policies = batch.iter().map(|(_, options)| options.key_policy());
-        let policies = policies.collect::<Result<_, Error>>()?;
         let (now_ms, max_bytes) = (now(client), max_payload(client));
         let records = batch
             .into_iter()
             .map(|(payload, options)| Ok((options.head(&payload, now_ms, max_bytes)?, payload)));
         let records = records.collect::<Result<Vec<_>, Error>>()?;
         check_inputs(client, layout, &records).await?;
-        self.submit_within(records, max_waiting.into(), policies).await
+        let submission = Submission::new((client, layout), sequencer, records)?;
+        if let Some(task) = place.wait().await {
+            return Ok(vec![task]);
+        }
+        let submission = submission.with_max_waiting(max_waiting.into());
+        let tasks = self.run_submission(submission.with_key_policies(policies)).await?;
+        place.finish(&tasks);
+        Ok(tasks)
     }
 
     /// Submits several tasks like [`TaskQueue::submit_batch_with`], with the options as structs.
@@ -205,20 +213,12 @@ impl TaskQueue {
         &self,
         records: Vec<(TaskHead, Bytes)>,
     ) -> Result<Vec<TaskId>, Error> {
-        self.submit_within(records, 0, Vec::new()).await
+        let Inner { client, layout, sequencer, .. } = &*self.inner();
+        self.run_submission(Submission::new((client, layout), sequencer, records)?).await
     }
 
-    /// Submits `records` unless more than `max_waiting` tasks would be waiting. 0 is no limit.
-    async fn submit_within(
-        &self,
-        records: Vec<(TaskHead, Bytes)>,
-        max_waiting: u64,
-        policies: Vec<KeyPolicy>,
-    ) -> Result<Vec<TaskId>, Error> {
-        let Inner { client, layout, sequencer, .. } = &*self.inner();
-        let submission = Submission::new((client, layout), sequencer, records)?;
-        let tasks =
-            submission.with_max_waiting(max_waiting).with_key_policies(policies).run().await?;
+    async fn run_submission(&self, submission: Submission<'_>) -> Result<Vec<TaskId>, Error> {
+        let tasks = submission.run().await?;
         tasks.last().into_iter().for_each(|task| self.warn_if_unserved(task));
         Ok(tasks)
     }
@@ -320,9 +320,8 @@ impl TaskQueue {
         key: &str,
     ) -> Result<Option<(TaskId, Location)>, Error> {
         let Inner { client, layout, .. } = &*self.inner();
-        let path = layout.key(key);
-        let task = retry_on_disconnect(client, || task_of(client, layout, &path)).await?;
-        let Some(task) = task else { return Ok(None) };
+        let read = retry_on_disconnect(client, || Key::read_with_task(client, layout, key)).await?;
+        let Some((_, Some(task))) = read else { return Ok(None) };
         let found = retry_on_disconnect(client, || locate(client, layout, &task)).await?;
         Ok(found.map(|found| (task, found)))
     }

@@ -1,20 +1,21 @@
 //! Finds the current location of a task, waits for it to finish, and finds the reason why an
 //! assignment was revoked.
 //!
-//! The search visits the locations in the order in which tasks move through them.
+//! The search visits the locations in the order in which tasks move through them. A task only moves
+//! backwards by entering `tasks`, so a search that a watch on that znode does not contradict cannot
+//! have missed it.
 
 use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::join_all;
-use pinfold_client::ErrorCode::NoNode;
+use futures::future::{Either, FutureExt, try_join_all};
+use pinfold_client::ErrorCode::{NoAuth, NoNode};
 use pinfold_client::{Client, Error, EventKind, Stat};
 use tokio::sync::Semaphore;
 
 use crate::base::bulk::{self, window};
 use crate::base::payload::decode;
-use crate::base::retry::Backoff;
 use crate::base::session::{wait_for_connection, wait_for_watch};
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::{Layout, RecordKind};
@@ -22,9 +23,9 @@ use crate::tasks::model::task::{FoundTask, TaskState};
 use crate::tasks::record::starts::StartRecord;
 use crate::tasks::record::{Cause, DeadHead, TaskHead, TaskId};
 
-/// How many times we repeat a search that does not find the task. A search can miss a task that
-/// moves between znodes at the same time.
-const SEARCH_RETRIES: u32 = 2;
+/// The first pass of [`locate`] that can prove a task to be absent, and can catch one that moves
+/// quickly. It sets a watch and does not pace its reads. The earlier passes usually find the task.
+const FIRST_EXACT_PASS: u32 = 2;
 
 /// The maximum number of workers whose assignments are read concurrently.
 const MAX_IN_FLIGHT: usize = 64;
@@ -83,7 +84,6 @@ async fn fail_when_missing(
     task: &TaskId,
     searches: &Semaphore,
 ) -> Result<Infallible, Error> {
-    let mut was_found = false;
     loop {
         tokio::time::sleep(EXISTENCE_CHECK_DELAY).await;
         let permit = searches.acquire().await;
@@ -94,15 +94,12 @@ async fn fail_when_missing(
             Some(Location::Assigned { worker, .. }) => layout.assignment(worker, task),
             Some(Location::Done(..)) => layout.result(task),
             Some(Location::Dead(..)) => layout.dead_letter(task),
-            // A search can miss a task that keeps moving, so confirm that it has disappeared.
-            None if std::mem::take(&mut was_found) => continue,
             None => {
                 let message = format!("task {task} does not exist or was forgotten");
                 return Err(Error::new(NoNode, message).with_path(layout.task(task)));
             }
         };
         drop(found);
-        was_found = true;
         if let (Some(_), watch) = client.exists_watch(&path).await? {
             wait_for_watch(client, watch).await?;
         }
@@ -119,6 +116,14 @@ pub(crate) enum Location {
 }
 
 impl Location {
+    pub(crate) fn into_record(self) -> (Bytes, Stat) {
+        let (Location::Waiting(data, stat)
+        | Location::Assigned { data, stat, .. }
+        | Location::Done(data, stat)
+        | Location::Dead(data, stat)) = self;
+        (data, stat)
+    }
+
     /// Decodes the record of the task `id`.
     pub(crate) fn decode(self, id: TaskId) -> FoundTask {
         let (place, worker, data, stat) = match self {
@@ -161,55 +166,95 @@ pub(crate) async fn locate(
     layout: &Layout,
     task: &TaskId,
 ) -> Result<Option<Location>, Error> {
-    let mut backoff = Backoff::new();
-    for _ in 0..SEARCH_RETRIES {
-        let found = search_once(client, layout, task).await?;
-        if found.is_some() {
-            return Ok(found);
+    // The server answers in order, so the reads follow the `sync`.
+    let mut synced = Some(client.sync(layout.root()));
+    let (mut workers, mut pass) = (Vec::new(), 0);
+    loop {
+        let is_exact = pass >= FIRST_EXACT_PASS;
+        let watched = is_exact.then(|| client.exists_watch(&layout.task(task)));
+        let waiting = read_record(client, layout.task(task), is_exact);
+        let parents = client.get_children(&layout.assign());
+        let later = find_after_waiting(client, layout, task, &workers, is_exact).await;
+        if let Some(synced) = synced.take() {
+            // A missing root only means that the queue has no tasks.
+            none_if_missing(synced.await)?;
         }
-        backoff.wait().await;
+        if let Some((data, stat)) = waiting.await? {
+            return Ok(Some(Location::Waiting(data, stat)));
+        }
+        if let Some(found) = later? {
+            return Ok(Some(found));
+        }
+        let mut listed = none_if_missing(parents.await)?.unwrap_or_default().0;
+        if let Some(watched) = watched
+            && let (None, mut watch) = watched.await?
+            && watch.try_next().is_none()
+            && listed.iter().all(|worker| workers.binary_search(worker).is_ok())
+        {
+            return Ok(None);
+        }
+        listed.sort_unstable();
+        (workers, pass) = (listed, pass.saturating_add(1));
     }
-    search_once(client, layout, task).await
 }
 
-async fn search_once(
+/// Looks for a task among the assignments of `workers`, and then for its result or dead letter.
+async fn find_after_waiting(
     client: &Client,
     layout: &Layout,
     task: &TaskId,
+    workers: &[String],
+    is_exact: bool,
 ) -> Result<Option<Location>, Error> {
-    // These requests are pipelined. The server answers them in order, so the reads follow the
-    // `sync`.
-    let synced = client.sync(layout.root());
-    let waiting = client.get(&layout.task(task));
-    let parents = client.get_children(&layout.assign());
-    let outcomes = (client.get(&layout.result(task)), client.get(&layout.dead_letter(task)));
-    match synced.await {
-        // A missing root only means that the queue has no tasks.
-        Err(error) if !error.is(NoNode) => return Err(error),
-        _ => {}
-    }
-    if let Some((data, stat)) = none_if_missing(waiting.await)? {
-        return Ok(Some(Location::Waiting(data, stat)));
-    }
-    let parents = none_if_missing(parents.await)?.unwrap_or_default().0;
-    if let Some((data, stat)) = none_if_missing(outcomes.0.await)? {
-        return Ok(Some(Location::Done(data, stat)));
-    }
-    if let Some((data, stat)) = none_if_missing(outcomes.1.await)? {
-        return Ok(Some(Location::Dead(data, stat)));
-    }
-    for parents in parents.chunks(window(client, MAX_IN_FLIGHT)) {
-        let reads = parents.iter().map(|worker| async move {
-            let read = client.get(&layout.assignment(worker, task)).await;
-            Ok((worker, none_if_missing(read)?))
-        });
-        for read in join_all(reads).await {
-            if let (worker, Some((data, stat))) = read? {
-                return Ok(Some(Location::Assigned { worker: worker.clone(), data, stat }));
+    let mut paths: Vec<_> = workers.iter().map(|worker| layout.assignment(worker, task)).collect();
+    paths.extend([layout.result(task), layout.dead_letter(task)]);
+    let mut index = 0;
+    for paths in paths.chunks(window(client, MAX_IN_FLIGHT).max(2)) {
+        let reads = paths.iter().map(|path| read_record(client, path.clone(), is_exact));
+        for read in reads.collect::<Vec<_>>() {
+            if let Some((data, stat)) = read.await? {
+                return Ok(Some(match workers.get(index) {
+                    Some(worker) => Location::Assigned { worker: worker.clone(), data, stat },
+                    None if index == workers.len() => Location::Done(data, stat),
+                    None => Location::Dead(data, stat),
+                }));
             }
+            index += 1;
         }
     }
     Ok(None)
+}
+
+/// Reads a record with one request if `is_exact`. Otherwise this reads its stat, and then its data
+/// once the connection has room. The first request is sent before this function returns.
+fn read_record(
+    client: &Client,
+    path: String,
+    is_exact: bool,
+) -> impl Future<Output = Result<Option<(Bytes, Stat)>, Error>> {
+    if is_exact {
+        return Either::Left(client.get(&path).map(none_if_missing));
+    }
+    let stat = client.exists(&path);
+    Either::Right(async move {
+        let Some(stat) = stat.await? else { return Ok(None) };
+        none_if_missing(bulk::get_sized(client, &path, &stat).await)
+    })
+}
+
+/// Returns `true` if the queue provably has no record of `task`. Unless the task is assigned, this
+/// does not read its data.
+pub(crate) async fn is_gone(
+    client: &Client,
+    layout: &Layout,
+    task: &TaskId,
+) -> Result<bool, Error> {
+    let paths = [layout.task(task), layout.result(task), layout.dead_letter(task)];
+    let is_gone = async {
+        let stats = try_join_all(paths.map(|path| client.exists(&path))).await?;
+        Ok(stats.iter().all(Option::is_none) && locate(client, layout, task).await?.is_none())
+    };
+    is_gone.await.or_else(|error: Error| if error.is(NoAuth) { Ok(false) } else { Err(error) })
 }
 
 /// Finds out why a task was revoked, and returns the cause and the reason.

@@ -10,7 +10,6 @@ use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, ErrorCode, MultiOp, Outcome};
 
 use crate::base::bulk;
-use crate::base::payload::decode;
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, after_partial_write, classify, wait_for_connection};
 use crate::base::znode::none_if_missing;
@@ -20,8 +19,10 @@ use crate::tasks::operations::dead_letter::{DeadTask, read_dead};
 use crate::tasks::operations::discards::DiscardLog;
 use crate::tasks::operations::retry::exclusion::exclusive_schedule;
 use crate::tasks::operations::retry::{RetryOutcome, retry_many};
-use crate::tasks::operations::submission::{Key, created_task, find, new_task_op, new_task_path};
-use crate::tasks::record::{KeyHead, StoredOptions, TaskHead, TaskId};
+use crate::tasks::operations::submission::{
+    GuardedKey, Key, complete_keys, created_task, find, new_task_op, new_task_path,
+};
+use crate::tasks::record::{TaskHead, TaskId};
 
 /// The maximum number of dead letters that are replayed concurrently.
 const MAX_IN_FLIGHT: usize = 64;
@@ -90,8 +91,8 @@ struct ReplayPlan {
     /// Whether the task is retried instead. Other tasks may know it by its ID, or it must not run
     /// beside another task.
     keeps_id: bool,
-    /// The idempotence key that the new task takes over, and the version of its znode.
-    key: Option<(Key, i32)>,
+    /// The idempotence key that the new task takes over.
+    key: Option<GuardedKey>,
     /// The header of the new task.
     head: TaskHead,
     /// The path of the new task, without its sequence number.
@@ -118,10 +119,15 @@ impl Replay<'_> {
         if dead.cancelled_run().is_some() {
             ensure_server_time(client, layout).await;
         }
-        let head = dead.replay_head(now(client));
-        let (key, head) = retry_on_disconnect(client, || self.key_of(&dead, &head)).await?;
+        let mut head = dead.replay_head(now(client));
+        let has_key = !head.options.key.is_empty();
+        let guard = || Key::guard_own((client, layout), &head.options.key, task, &dead.head.id);
+        let key = retry_on_disconnect(client, guard).await?;
+        if key.is_none() {
+            // The key has been deleted, or belongs to another task.
+            head.options.key.clear();
+        }
         let path = retry_on_disconnect(client, || new_task_path(client, layout)).await?;
-        let has_key = dead.head.task.as_ref().is_some_and(|it| !it.options.key.is_empty());
         let keeps_id = dead.head.dependents.is_some()
             || dead.head.task.as_ref().is_some_and(|it| it.options.links.has_dependencies())
             || (has_key && key.is_none())
@@ -157,7 +163,7 @@ impl Replay<'_> {
             if plan.keeps_id {
                 return Ok(None);
             }
-            let error = match self.attempt(&plan).await {
+            let error = match self.attempt(&mut plan).await {
                 Ok(task) => return Ok(Some(task)),
                 Err(error) => error,
             };
@@ -203,52 +209,19 @@ impl Replay<'_> {
         found.map(ReplayState::Created).ok_or_else(|| missing_error(self.layout, self.task))
     }
 
-    async fn attempt(&self, plan: &ReplayPlan) -> Result<TaskId, Error> {
+    async fn attempt(&self, plan: &mut ReplayPlan) -> Result<TaskId, Error> {
         let ReplayPlan { dead, key, head, path, .. } = plan;
         let delete = MultiOp::Delete {
             path: self.layout.dead_letter(self.task),
             version: dead.stat.version,
         };
-        let mut ops = vec![delete, new_task_op(path.clone(), head, &dead.payload)];
-        if let Some((key, version)) = key {
-            let (path, data) = (key.path.clone(), Some(key.record("")));
-            ops.push(MultiOp::SetData { path, data, version: *version });
-        }
-        let task = created_task(bulk::multi_in_order(self.client, ops).await?.get(1))?;
-        if let Some((key, version)) = key {
-            key.complete(self.client, &task, version.wrapping_add(1)).await;
-        }
+        let mut ops = vec![delete];
+        let key = key.take().map(|key| key.take_over(&head.id, &mut ops));
+        ops.push(new_task_op(path.clone(), head, &dead.payload));
+        let task = created_task(&bulk::multi_in_order(self.client, ops).await?)?;
+        let key = key.map(|key| (key, head.id.clone(), task.clone()));
+        complete_keys(self.client, Vec::from_iter(key));
         Ok(task)
-    }
-
-    /// Returns the idempotence key for the new task, the version of the key's znode, and the new
-    /// task's header.
-    ///
-    /// The original key may have been deleted, or may belong to another task. In that case, this
-    /// method returns no key and removes the key from the header.
-    async fn key_of(
-        &self,
-        dead: &DeadTask,
-        head: &TaskHead,
-    ) -> Result<(Option<(Key, i32)>, TaskHead), Error> {
-        let head = head.clone();
-        if head.options.key.is_empty() {
-            return Ok((None, head));
-        }
-        let path = self.layout.key(&head.options.key);
-        let found = none_if_missing(self.client.get(&path).await)?;
-        let original = dead.head.id.as_str();
-        let owner = found.and_then(|(data, stat)| {
-            let (record, _) = decode::<KeyHead>(&data).ok()?;
-            (record.id == original || record.task == self.task.as_str()).then_some(stat)
-        });
-        match owner {
-            Some(stat) => Ok((Some((Key { path, id: head.id.clone() }, stat.version)), head)),
-            None => {
-                let options = StoredOptions { key: String::new(), ..head.options };
-                Ok((None, TaskHead { options, ..head }))
-            }
-        }
     }
 }
 

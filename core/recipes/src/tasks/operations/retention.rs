@@ -9,7 +9,7 @@ pub(crate) mod records;
 use std::sync::Arc;
 use std::time::Duration;
 
-use pinfold_client::ErrorCode::{BadVersion, NoNode};
+use pinfold_client::ErrorCode::{BadVersion, NoNode, NotEmpty};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp};
 use tokio::time::sleep;
@@ -24,6 +24,7 @@ use crate::tasks::layout::listing::Listing;
 use crate::tasks::layout::{Layout, RecordKind};
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::discards::DiscardLog;
+use crate::tasks::operations::submission::GuardedKey;
 use crate::tasks::record::TaskId;
 
 /// The interval at which a master without retention counts the results.
@@ -33,6 +34,9 @@ const COUNT_INTERVAL: Duration = Duration::from_secs(60);
 const WARN_THRESHOLD: i32 = 10_000;
 /// The interval at which the warning about too many results is repeated.
 const WARN_INTERVAL: Duration = Duration::from_secs(3_600);
+
+/// The operations that delete a record and then its idempotence key, and that key if there is one.
+pub(crate) type Deletion = (Vec<MultiOp>, Option<GuardedKey>);
 
 /// Deletes results and dead letters, guarding each write with `check`.
 #[derive(Clone, Debug)]
@@ -55,11 +59,17 @@ impl RetentionSweep {
             // If the record is missing after a lost reply, report success. The record was deleted
             // either by this call or by another client.
             let ops = retry_on_disconnect(&self.client, || self.ops(&path, task)).await?;
-            let Some(ops) = ops else { return Ok(reply_lost) };
+            let Some((ops, key)) = ops else { return Ok(reply_lost) };
             self.record_discards(kind, std::slice::from_ref(task)).await?;
+            let len = ops.len();
             match self.client.multi(ops).await {
-                Ok(_) => return Ok(true),
-                Err(error) if error.op_index() >= Some(guard_count) && is_conflict(&error) => {
+                Ok(_) => {
+                    key.into_iter().for_each(GuardedKey::applied);
+                    return Ok(true);
+                }
+                Err(error)
+                    if error.op_index() >= Some(guard_count) && is_conflict(&error, len, &key) =>
+                {
                     backoff.wait().await;
                 }
                 Err(error) => {
@@ -72,15 +82,16 @@ impl RetentionSweep {
 
     /// Returns the operations that delete the record and its idempotence key, or `None` if the
     /// record does not exist.
-    async fn ops(&self, path: &str, task: &TaskId) -> Result<Option<Vec<MultiOp>>, Error> {
+    async fn ops(&self, path: &str, task: &TaskId) -> Result<Option<Deletion>, Error> {
         let Some((data, stat)) = none_if_missing(bulk::get(&self.client, path).await)? else {
             return Ok(None);
         };
         let mut ops: Vec<MultiOp> = self.check.iter().cloned().collect();
         ops.push(MultiOp::Delete { path: path.to_owned(), version: stat.version });
         let (head, _) = decode::<RecordHead>(&data).unwrap_or_default();
-        ops.extend(self.key_deletion(task, &head).await?);
-        Ok(Some(ops))
+        let key = self.own_key(task, &head).await?;
+        ops.extend(key.iter().flat_map(GuardedKey::deletion_ops));
+        Ok(Some((ops, key)))
     }
 
     /// Records that `tasks` did not succeed, if their records are dead letters.
@@ -148,6 +159,8 @@ pub(crate) fn millis(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 
-fn is_conflict(error: &Error) -> bool {
-    matches!(error.kind(), Protocol(NoNode | BadVersion))
+/// Returns `true` if a [`Deletion`] of `len` operations has failed because of a concurrent write.
+pub(crate) fn is_conflict(error: &Error, len: usize, key: &Option<GuardedKey>) -> bool {
+    let has_new_guard = error.is(NotEmpty) && key.is_some() && error.op_index() == Some(len - 1);
+    has_new_guard || matches!(error.kind(), Protocol(NoNode | BadVersion))
 }

@@ -28,6 +28,7 @@ use crate::tasks::operations::clock::{ensure_server_time, now};
 use crate::tasks::operations::dead_letter::{DeadTask, read_dead};
 use crate::tasks::operations::discards::has_succeeded;
 use crate::tasks::operations::inputs::exists;
+use crate::tasks::operations::submission::GuardedKey;
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::{Cause, TaskHead, TaskId, create_task_ops};
 
@@ -80,6 +81,8 @@ struct Member {
 struct Batch {
     ops: Vec<MultiOp>,
     bytes: usize,
+    /// The keys that the operations write.
+    keys: Vec<GuardedKey>,
     members: BTreeMap<CompactId, Member>,
     /// The candidates for which the multi has no room.
     rest: VecDeque<Candidate>,
@@ -210,6 +213,7 @@ impl<'a> Retry<'a> {
             };
             match bulk::multi(self.client, std::mem::take(&mut batch.ops)).await {
                 Ok(_) => {
+                    batch.keys.drain(..).for_each(GuardedKey::applied);
                     todo = std::mem::take(&mut batch.rest);
                     backoff.reset();
                 }
@@ -279,7 +283,8 @@ impl<'a> Retry<'a> {
                 let is_new =
                     !self.handled.contains(&candidate) && !batch.members.contains_key(&task);
                 let Some(letter) = letter.filter(|it| is_new && applies(it)) else { continue };
-                let mut ops = match exclusion.admit(&letter).await? {
+                let key_count = batch.keys.len();
+                let mut ops = match exclusion.admit(&letter, &mut batch.keys).await? {
                     Admission::Granted(ops) => ops,
                     Admission::Refused(reason) => {
                         self.refusals.insert(task, reason);
@@ -291,6 +296,7 @@ impl<'a> Retry<'a> {
                 batch.bytes += ops.iter().map(|op| client.multi_op_size(op)).sum::<usize>();
                 if !batch.members.is_empty() && batch.bytes > max_batch_bytes(client) {
                     todo.push_front(candidate);
+                    batch.keys.truncate(key_count);
                     return Ok(Batch { rest: todo, ..batch });
                 }
                 batch.ops.extend(ops);

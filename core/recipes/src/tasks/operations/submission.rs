@@ -1,98 +1,98 @@
-//! Task submission with pipelined creates and recovery from lost replies.
+//! Task submission with pipelined requests and recovery from lost replies.
 //!
-//! Every task carries a unique submission ID. If a reply is lost, the client searches the queue for
-//! that ID, in a new session if necessary. It sends the task again only if it can prove that the
-//! task was never created (see `checkpoint`). Otherwise it reports that the outcome is unknown.
+//! A submission reads its keys, and decides what to do about those that are in use (`reuse`). It
+//! then creates its tasks, several in each multi. Every task carries a unique submission ID, and
+//! every multi writes a marker (`marker`). If a reply is lost, these show what became of the request
+//! (`recovery`), in a new session if necessary.
 
 mod admission;
 mod checkpoint;
 mod key;
+mod marker;
 mod numbering;
+mod order;
+mod pipeline;
+mod recovery;
+mod request;
 mod reuse;
 mod search;
 mod sequencer;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::pin::Pin;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::mem::take;
+use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::stream::{FuturesUnordered, StreamExt};
-use pinfold_client::ErrorCode::{BadVersion, ConnectionLoss, NoNode, NodeExists, SessionExpired};
-use pinfold_client::ErrorKind::Protocol;
-use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, MultiResult, Outcome};
+use futures::future::join;
+use futures::stream::{self, StreamExt};
+use pinfold_client::ErrorCode::ConnectionLoss;
+use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, Outcome};
 
-use crate::base::bulk::{read_each, window};
+use crate::base::bulk::{read_all, window};
 use crate::base::payload::{check_size_limit, encode, max_payload};
 use crate::base::retry::Backoff;
-use crate::base::session::{
-    ErrorClass, classify, has_ended, invalid_argument, session_ended_error, unique_id,
-};
-use crate::base::znode::create_persistent_op;
+use crate::base::session::{has_ended, session_ended_error, unique_id};
 use crate::tasks::layout::Layout;
 use crate::tasks::model::options::key_policy::KeyPolicy;
-use crate::tasks::operations::settlement::is_conflict_at;
 use crate::tasks::record::{TaskHead, TaskId};
 pub(crate) use admission::Admission;
-use admission::explain_refusal;
 use checkpoint::Checkpoint;
-pub(crate) use key::{Key, check_distinct_keys, task_of};
+pub(crate) use key::{GuardedKey, Key, check_distinct_keys, complete_keys};
+use marker::Marker;
 use numbering::{LAST_SEQUENCE, numbers_exhausted};
+use recovery::{Fate, Recovery};
+use request::Request;
+pub(crate) use request::created_task;
 pub(crate) use reuse::is_first_attempt;
-use reuse::{Duplicate, Resolution, is_outdated};
+use reuse::{Duplicate, Replacement, Resolution};
 pub(crate) use search::find;
-use search::{Scan, scan};
 pub(crate) use sequencer::Sequencer;
 use sequencer::open_queue;
 
-/// The maximum number of creates in flight.
-const MAX_IN_FLIGHT: usize = 1_024;
-/// The limit on payload bytes in flight. The last task that is sent may exceed it.
-const MAX_BYTES_IN_FLIGHT: usize = 8 << 20;
+/// The maximum number of tasks that one request creates.
+const MAX_TASKS_PER_REQUEST: usize = 64;
+/// The maximum number of used keys that are examined concurrently.
+const MAX_KEYS_IN_FLIGHT: usize = 128;
 
-/// A create in flight.
-type PendingCreate = Pin<Box<dyn Future<Output = (SentTask, Result<TaskId, Error>)> + Send>>;
-
-/// A task whose create request has been sent.
-#[derive(Clone, Copy, Debug)]
-struct SentTask {
-    /// The position of the task in the batch.
-    index: usize,
-    /// A lower bound on the number that the task received.
-    floor: u64,
-}
-
-/// The state of one batch of tasks that is being submitted.
+/// The state of one batch of tasks that is being submitted. Tasks are named by their index.
 pub(crate) struct Submission<'a> {
     client: Client,
     layout: &'a Layout,
     sequencer: &'a Sequencer,
     /// The header and payload of each task. The header contains the submission ID.
     items: Vec<(TaskHead, Bytes)>,
-    tasks: Vec<Option<TaskId>>,
-    /// The indices of the tasks that still have to be sent.
-    todo: BTreeSet<usize>,
-    /// How many of the tasks in `todo` the queue's quota has room for, as far as it is known.
-    admitted: usize,
-    /// The limit on the backlog. It is 0 if there is none, and once the batch has been admitted.
-    max_waiting: u64,
-    /// The tasks whose reply was lost.
-    lost: Vec<SentTask>,
-    /// The indices of the tasks whose idempotence key already exists.
-    duplicate_keys: Vec<usize>,
     /// The key policy of each task. If it is empty, all tasks have the default policy.
     policies: Vec<KeyPolicy>,
-    /// The tasks that take over an existing key, each with the version of the key's znode.
-    takeovers: BTreeMap<usize, i32>,
-    /// A checkpoint that precedes the latest creates.
+    tasks: Vec<Option<TaskId>>,
+    /// The tasks that still have to be created.
+    todo: BTreeSet<usize>,
+    /// Those of them whose key has to be read first.
+    unread_keys: Vec<usize>,
+    /// Those of them that take over an existing key.
+    takeovers: BTreeMap<usize, GuardedKey>,
+    /// The tasks whose key is in use.
+    duplicates: Vec<usize>,
+    /// The tasks whose key is also that of an earlier task of the batch, each with that task.
+    repeats: Vec<(usize, usize)>,
+    replacements: BTreeMap<usize, Replacement>,
+    /// The requests whose reply was lost.
+    lost: Vec<Request>,
+    /// How many of the tasks in `todo` the queue's quota has room for, as far as it is known.
+    admitted: usize,
+    /// The maximum number of tasks in one request. It shrinks when the servers are nearly full.
+    max_request_len: usize,
+    /// The limit on the backlog. It is 0 if there is none, and once the batch has been admitted.
+    max_waiting: u64,
+    /// A checkpoint that precedes the latest requests.
     checkpoint: Checkpoint,
-    /// The checkpoint after which a create found its parent znode missing, if one did.
+    /// The checkpoint after which a request found a znode missing, if one did.
     refuted: Option<Checkpoint>,
-    /// The client of the session in which the latest creates were sent.
-    sender: Client,
+    /// Whether new keys get a guard. The client's default ACL can deny it that.
+    guards_keys: bool,
     /// The highest allowed sequence number.
     last: u64,
-    /// Whether this submission is known to have created a task, or may have replaced one.
-    has_created: bool,
+    /// Whether this submission may have created or replaced a task.
+    has_written: bool,
 }
 
 impl<'a> Submission<'a> {
@@ -110,24 +110,39 @@ impl<'a> Submission<'a> {
             // If the servers' time is unknown, readers use the creation time of the task's znode.
             head.history.submitted = client.server_ms().unwrap_or(0);
         }
+        let (mut todo, mut unread_keys, mut repeats) = (BTreeSet::new(), Vec::new(), Vec::new());
+        let mut first_use = HashMap::new();
+        for (index, key) in items.iter().map(|(head, _)| &head.options.key).enumerate() {
+            let first = if key.is_empty() { index } else { *first_use.entry(key).or_insert(index) };
+            if first == index {
+                todo.insert(index);
+                unread_keys.extend((!key.is_empty()).then_some(index));
+            } else {
+                repeats.push((index, first));
+            }
+        }
         Ok(Submission {
             client: client.clone(),
             layout,
             sequencer,
             tasks: vec![None; items.len()],
-            todo: (0..items.len()).collect(),
             items,
-            admitted: 0,
-            max_waiting: 0,
-            lost: Vec::new(),
-            duplicate_keys: Vec::new(),
             policies: Vec::new(),
+            todo,
+            unread_keys,
             takeovers: BTreeMap::new(),
+            duplicates: Vec::new(),
+            repeats,
+            replacements: BTreeMap::new(),
+            lost: Vec::new(),
+            admitted: 0,
+            max_request_len: MAX_TASKS_PER_REQUEST,
+            max_waiting: 0,
             checkpoint: Checkpoint::default(),
             refuted: None,
-            sender: client.clone(),
+            guards_keys: true,
             last: LAST_SEQUENCE,
-            has_created: false,
+            has_written: false,
         })
     }
 
@@ -144,8 +159,13 @@ impl<'a> Submission<'a> {
     /// Submits the batch and returns the task IDs in the order of the payloads.
     pub(crate) async fn run(mut self) -> Result<Vec<TaskId>, Error> {
         match self.submit_all().await {
-            Ok(()) => Ok(self.tasks.into_iter().flatten().collect()),
-            Err(error) if self.has_created || !self.lost.is_empty() => {
+            Ok(()) => {
+                for (index, first) in self.repeats {
+                    self.tasks[index] = self.tasks[first].clone();
+                }
+                Ok(self.tasks.into_iter().flatten().collect())
+            }
+            Err(error) if self.has_written || !self.lost.is_empty() => {
                 Err(error.with_outcome(Outcome::MaybeApplied))
             }
             Err(error) => Err(error),
@@ -157,14 +177,16 @@ impl<'a> Submission<'a> {
         loop {
             // Lost replies come first, because they determine which tasks must be sent again.
             let step = if !self.lost.is_empty() {
-                match self.search().await {
+                match Box::pin(self.recover()).await {
                     Ok(Some(reason)) => return Err(self.unknown_outcome_error(reason)),
-                    searched => searched.map(drop),
+                    recovered => recovered.map(drop),
                 }
+            } else if !self.duplicates.is_empty() {
+                Box::pin(self.resolve_keys()).await
             } else if !self.todo.is_empty() {
-                self.send().await
-            } else if !self.duplicate_keys.is_empty() {
-                self.resolve_keys().await
+                self.create_tasks().await
+            } else if !self.replacements.is_empty() {
+                Box::pin(self.replace_tasks()).await
             } else {
                 return Ok(());
             };
@@ -174,225 +196,93 @@ impl<'a> Submission<'a> {
         }
     }
 
-    /// Sends the pending tasks that are admitted until a create fails, and waits for all replies.
-    async fn send(&mut self) -> Result<(), Error> {
-        let sequencer = self.sequencer;
-        let (mut turn, checkpoint) =
-            sequencer.take_turn(&self.client, self.layout, self.refuted).await?;
-        if has_ended(self.client.state()) {
-            return Err(session_ended_error(self.client.state()));
+    /// Sends the pending tasks that are admitted until a request fails, and waits for all replies.
+    async fn create_tasks(&mut self) -> Result<(), Error> {
+        let (client, layout, sequencer) = (&self.client.clone(), self.layout, self.sequencer);
+        // The keys are read while the submission waits for its turn.
+        let (used_keys, turn) =
+            join(self.find_used_keys(), sequencer.take_turn(client, layout, self.refuted)).await;
+        let (mut turn, checkpoint) = turn?;
+        self.duplicates = used_keys?;
+        self.unread_keys.clear();
+        if !self.duplicates.is_empty() {
+            self.duplicates.iter().for_each(|index| _ = self.todo.remove(index));
+            return Ok(());
+        }
+        if has_ended(client.state()) {
+            return Err(session_ended_error(client.state()));
         }
         if checkpoint.numbering().is_exhausted(sequencer.floor(&checkpoint), self.last) {
             // The server may have widened the counter since the checkpoint, so read it once more.
             return match self.refuted.replace(checkpoint) {
                 None => Ok(()),
-                Some(_) => Err(numbers_exhausted(self.layout)),
+                Some(_) => Err(numbers_exhausted(layout)),
             };
         }
-        if let Err(refusal) = self.admit(&mut turn.admission).await {
-            turn.record_error(&refusal);
-            drop(turn);
-            return self.set_aside_duplicates(refusal).await;
-        }
-        (self.checkpoint, self.refuted, self.sender) = (checkpoint, None, self.client.clone());
+        let admitted = self.admit(&mut turn.admission).await;
+        let marker = admitted.inspect_err(|refusal| turn.record_error(refusal))?;
+        (self.checkpoint, self.refuted) = (checkpoint, None);
         // These reads are pipelined ahead of the creates, so they add no round trip.
-        let refresh =
-            sequencer.claim_refresh().then(|| Checkpoint::read(&self.client, self.layout));
-        let (mut creating, mut bytes) = (FuturesUnordered::new(), 0);
-        self.fill_window(&creating, &mut bytes);
-        drop(turn);
+        let refresh = sequencer.claim_refresh().then(|| Checkpoint::read(client, layout));
+        let sent = self.send_all(marker, Submission::next_creation, turn).await;
         if let Some(refresh) = refresh
             && let Ok(newer) = refresh.await
         {
             sequencer.store(newer);
-            // The floors of the tasks in flight are only valid for the same `tasks` znode.
+            // The floors of the lost requests are only valid for the same `tasks` znode.
             if newer.tasks.czxid == checkpoint.tasks.czxid {
                 self.checkpoint = newer;
             }
         }
-        let mut outcome = Ok(());
-        while let Some((sent, reply)) = creating.next().await {
-            bytes -= self.items[sent.index].1.len();
-            outcome = outcome.and(self.handle_reply(sent, reply));
-            // Later tasks must not overtake a task that has to be sent again.
-            if outcome.is_ok() && self.refuted.is_none() {
-                self.fill_window(&creating, &mut bytes);
-            }
-        }
-        outcome
+        sent
     }
 
-    /// Finds out how many of the pending tasks may be sent. Fails if none may.
-    async fn admit(&mut self, admission: &mut Admission) -> Result<(), Error> {
+    async fn replace_tasks(&mut self) -> Result<(), Error> {
+        let marker = self.sequencer.markers.get(&self.client, self.layout).await?;
+        self.send_all(marker, Submission::next_replacement, ()).await
+    }
+
+    /// Returns the tasks in `unread_keys` whose key exists.
+    async fn find_used_keys(&self) -> Result<Vec<usize>, Error> {
+        if self.unread_keys.is_empty() {
+            return Ok(Vec::new());
+        }
+        let path = |index: &usize| self.layout.key(&self.items[*index].0.options.key);
+        let paths = self.unread_keys.iter().map(path).collect();
+        let stats =
+            Box::pin(read_all(&self.client, paths, |path| self.client.exists(&path))).await?;
+        let found = self.unread_keys.iter().zip(stats);
+        Ok(found.filter_map(|(index, stat)| stat.map(|_| *index)).collect())
+    }
+
+    /// Finds out how many of the pending tasks may be sent, and returns the marker for them. Fails
+    /// if none may.
+    async fn admit(&mut self, admission: &mut Admission) -> Result<Option<Arc<Marker>>, Error> {
         let queue = (&self.client, self.layout);
         admission.admit_to_backlog(queue, self.todo.len() as u64, self.max_waiting).await?;
         self.max_waiting = 0;
         self.admitted = admission.admit_to_quota(queue, self.pending_tasks()).await?;
-        Ok(())
+        self.sequencer.markers.get(&self.client, self.layout).await
     }
 
     fn pending_tasks(&self) -> impl Iterator<Item = &(TaskHead, Bytes)> + Send {
         self.todo.iter().map(|index| &self.items[*index])
     }
 
-    /// Sets aside the pending tasks whose idempotence key exists, because they need no room.
-    /// Returns `refusal` if there are none.
-    async fn set_aside_duplicates(&mut self, refusal: Error) -> Result<(), Error> {
-        if classify(&refusal) != ErrorClass::Rejected {
-            return Err(refusal);
-        }
-        let key = |index: &usize| &self.items[*index].0.options.key;
-        let may_exist =
-            |index: &&usize| !key(index).is_empty() && !self.takeovers.contains_key(index);
-        let keyed: Vec<usize> = self.todo.iter().filter(may_exist).copied().collect();
-        let paths = keyed.iter().map(|index| self.layout.key(key(index))).collect();
-        let stats = read_each(&self.client, paths, Client::exists).await?;
-        let mut outcome = Err(refusal);
-        for (index, _) in keyed.into_iter().zip(stats).filter(|(_, stat)| stat.flatten().is_some())
-        {
-            self.todo.remove(&index);
-            self.duplicate_keys.push(index);
-            outcome = Ok(());
-        }
-        outcome
-    }
-
-    /// Sends admitted tasks until the limits on creates and `bytes` in flight are reached.
-    fn fill_window(&mut self, creating: &FuturesUnordered<PendingCreate>, bytes: &mut usize) {
-        while creating.len() < window(&self.client, MAX_IN_FLIGHT)
-            && *bytes < MAX_BYTES_IN_FLIGHT
-            && self.admitted > 0
-            && let Some(index) = self.todo.pop_first()
-        {
-            self.admitted -= 1;
-            *bytes += self.items[index].1.len();
-            creating.push(self.create(index));
-        }
-    }
-
-    fn handle_reply(&mut self, sent: SentTask, reply: Result<TaskId, Error>) -> Result<(), Error> {
-        match reply {
-            Ok(task) => self.record_created(sent.index, task),
-            Err(error) if may_have_applied(&error) => {
-                self.lost.push(sent);
-                return Err(error);
-            }
-            // The key has changed since it was read for a takeover.
-            Err(error) if self.takeovers.contains_key(&sent.index) && is_conflict_at(&error, 0) => {
-                self.duplicate_keys.push(sent.index);
-            }
-            Err(error) if error.is(NoNode) => {
-                self.todo.insert(sent.index);
-                self.refuted = Some(self.checkpoint);
-            }
-            Err(error) if error.is(NodeExists) && error.op_index() == Some(0) => {
-                self.duplicate_keys.push(sent.index);
-            }
-            Err(error) => {
-                self.todo.insert(sent.index);
-                return Err(explain_refusal(error, self.layout));
+    /// Finds out what became of the lost requests. If that is unknown for one of them, this method
+    /// returns the reason.
+    async fn recover(&mut self) -> Result<Option<&'static str>, Error> {
+        let Submission { client, layout, items, checkpoint, .. } = &*self;
+        let fates = Recovery { client, layout, items, checkpoint }.run(&self.lost).await?;
+        let mut unknown = None;
+        for (request, fate) in take(&mut self.lost).into_iter().zip(fates) {
+            match fate {
+                Fate::Applied(last) => self.record_applied(request, &last),
+                Fate::Absent => self.requeue(request),
+                Fate::Unknown(reason) => (unknown, self.has_written) = (Some(reason), true),
             }
         }
-        Ok(())
-    }
-
-    /// Creates the task at `index`. The request is sent before this method returns, which preserves
-    /// the order of the batch.
-    fn create(&self, index: usize) -> PendingCreate {
-        let (head, payload) = &self.items[index];
-        let (client, layout) = (self.client.clone(), self.layout.clone());
-        let (numbering, last) = (self.checkpoint.numbering(), self.last);
-        let is_exhausted = move |task: &TaskId| numbering.is_exhausted(task.sequence(), last);
-        let path = numbering.new_task_path(&layout);
-        let sent = SentTask { index, floor: self.sequencer.floor(&self.checkpoint) };
-        if head.options.key.is_empty() {
-            let mode = CreateMode::PersistentSequential;
-            let pending = client.create(&path, encode(head, payload), mode, &Acl::client_default());
-            return Box::pin(async move {
-                let created = async {
-                    let task = task_id_from_path(&pending.await?.path)?;
-                    check_number(&client, &layout, task, is_exhausted, None).await
-                };
-                (sent, created.await)
-            });
-        }
-        let key = Key { path: layout.key(&head.options.key), id: head.id.clone() };
-        let task = new_task_op(path, head, payload);
-        let claim = match self.takeovers.get(&index) {
-            Some(version) => key.update_op("", *version),
-            None => create_persistent_op(key.path.clone(), key.record("")),
-        };
-        let (pending, version) = (client.multi(vec![claim, task]), self.key_version(index));
-        Box::pin(async move {
-            let created = async {
-                let task = created_task(pending.await?.get(1))?;
-                let own_key = Some((key.path.as_str(), version));
-                let task = check_number(&client, &layout, task, is_exhausted, own_key).await?;
-                key.complete(&client, &task, version).await;
-                Ok(task)
-            };
-            (sent, created.await)
-        })
-    }
-
-    /// Returns the version that a task's key has once the task has been created.
-    fn key_version(&self, index: usize) -> i32 {
-        self.takeovers.get(&index).map_or(0, |version| version.wrapping_add(1))
-    }
-
-    fn record_created(&mut self, index: usize, task: TaskId) {
-        self.has_created = true;
-        self.sequencer.record(&self.checkpoint, &task);
-        self.tasks[index] = Some(task);
-    }
-
-    /// Searches for the tasks whose reply was lost, and queues those that were never created to be
-    /// sent again. If the fate of a task cannot be determined, this method returns the reason.
-    async fn search(&mut self) -> Result<Option<&'static str>, Error> {
-        let (client, layout) = (self.client.clone(), self.layout);
-        let (synced, parent) = (client.sync(layout.root()), client.exists(&layout.tasks()));
-        synced.await?;
-        let parent = parent.await?.unwrap_or_default();
-        let sent_floor = self.lost.iter().map(|sent| sent.floor).min().unwrap_or_default();
-        let floor = match parent.czxid == self.checkpoint.tasks.czxid {
-            true => sent_floor.max(self.checkpoint.next_number()),
-            false => 0,
-        };
-        let ids = self.lost.iter().map(|sent| self.items[sent.index].0.id.clone()).collect();
-        let Scan { mut found, seen } = scan(&client, layout, ids, floor).await?;
-        for sent in std::mem::take(&mut self.lost) {
-            let head = &self.items[sent.index].0;
-            let Some(task) = found.remove(&head.id) else {
-                self.lost.push(sent);
-                continue;
-            };
-            if !head.options.key.is_empty() {
-                let key = Key { path: layout.key(&head.options.key), id: head.id.clone() };
-                key.complete(&client, &task, self.key_version(sent.index)).await;
-            }
-            self.record_created(sent.index, task);
-        }
-        if self.lost.is_empty() {
-            return Ok(None);
-        }
-        // The client gives up on a session by its own clock, so a stalled server may still apply a
-        // request of that session. Only a key prevents a duplicate in that case.
-        let has_key = |sent: &SentTask| !self.items[sent.index].0.options.key.is_empty();
-        if client != self.sender && !self.lost.iter().all(has_key) {
-            return Ok(Some("the request may still arrive from the expired session"));
-        }
-        // The tasks were never created if every number that they could have received belongs to
-        // another task, or if no task that finished since the checkpoint has been deleted.
-        let numbers = floor..self.checkpoint.numbering().next_number(&parent);
-        let taken = seen.iter().filter(|task| numbers.contains(&task.sequence())).count();
-        let is_every_number_taken = taken as u64 == numbers.end.saturating_sub(numbers.start);
-        if !is_every_number_taken
-            && !self.checkpoint.are_later_records_kept(&client, layout).await?
-        {
-            return Ok(Some("it may already have finished and been deleted"));
-        }
-        self.todo.extend(self.lost.drain(..).map(|sent| sent.index));
-        Ok(None)
+        Ok(unknown)
     }
 
     fn unknown_outcome_error(&self, reason: &str) -> Error {
@@ -401,29 +291,30 @@ impl<'a> Submission<'a> {
         Error::new(ConnectionLoss, message).with_path(self.layout.tasks())
     }
 
-    /// Applies the policy of each task whose idempotence key was already taken.
+    /// Applies the policy of each task whose idempotence key is in use.
     async fn resolve_keys(&mut self) -> Result<(), Error> {
-        while let Some(index) = self.duplicate_keys.last().copied() {
-            let (client, layout, (head, payload)) = (&self.client, self.layout, &self.items[index]);
-            let policy = self.policies.get(index).copied().unwrap_or_default();
-            self.takeovers.remove(&index);
-            match (Duplicate { client, layout, head, payload, policy }).resolve().await? {
+        let (client, layout) = (&self.client, self.layout);
+        let (items, policies) = (&self.items, &self.policies);
+        let resolve = |index: usize| {
+            let ((head, payload), policy) = (&items[index], policies.get(index).copied());
+            Duplicate { client, layout, head, payload, policy: policy.unwrap_or_default() }
+                .resolve()
+        };
+        let mut resolutions = stream::iter(self.duplicates.clone().into_iter().rev())
+            .map(resolve)
+            .buffered(window(client, MAX_KEYS_IN_FLIGHT));
+        while let Some(resolution) = resolutions.next().await.transpose()?
+            && let Some(index) = self.duplicates.pop()
+        {
+            match resolution {
                 Resolution::Existing(task) => self.tasks[index] = Some(task),
                 Resolution::Unused => _ = self.todo.insert(index),
-                Resolution::Expired(version) => {
-                    self.takeovers.insert(index, version);
+                Resolution::Expired(key) => {
+                    self.takeovers.insert(index, key);
                     self.todo.insert(index);
                 }
-                Resolution::Replace(task, ops) => match client.multi(ops).await {
-                    Ok(_) => (self.tasks[index], self.has_created) = (Some(task), true),
-                    Err(error) if is_outdated(&error) => continue,
-                    Err(error) => {
-                        self.has_created |= may_have_applied(&error);
-                        return Err(error);
-                    }
-                },
+                Resolution::Replace(it) => _ = self.replacements.insert(index, it),
             }
-            self.duplicate_keys.pop();
         }
         Ok(())
     }
@@ -441,39 +332,6 @@ pub(crate) fn check_payload_of_batch(
         _ => check_size_limit(format_args!("payload {} of {count}", index + 1), payload, limit),
     };
     checked.map_err(|error| error.with_path(layout.tasks()))
-}
-
-/// Returns `true` if a create that failed with `error` may have been applied.
-///
-/// Closing the client also fails the requests in flight. In contrast, a session only expires while
-/// it has no requests in flight, because those fail when the connection is lost.
-fn may_have_applied(error: &Error) -> bool {
-    error.outcome() == Outcome::MaybeApplied
-        || (classify(error) == ErrorClass::Session && !error.is(SessionExpired))
-}
-
-/// Checks the number of `task`, and returns the task.
-///
-/// If the number is too high, this function deletes the task and its idempotence key, and returns
-/// an error. The exception is a task that has already been assigned, which is kept and returned.
-async fn check_number(
-    client: &Client,
-    layout: &Layout,
-    task: TaskId,
-    is_exhausted: impl Fn(&TaskId) -> bool,
-    key: Option<(&str, i32)>,
-) -> Result<TaskId, Error> {
-    if !is_exhausted(&task) {
-        return Ok(task);
-    }
-    let mut ops = vec![MultiOp::delete(layout.task(&task), 0)];
-    ops.extend(key.map(|(path, version)| MultiOp::delete(path.to_owned(), version)));
-    match client.multi(ops).await {
-        Ok(_) => Err(numbers_exhausted(layout)),
-        Err(error) if matches!(error.kind(), Protocol(NoNode | BadVersion)) => Ok(task),
-        // The task was created and may still exist, so the caller must search for it.
-        Err(error) => Err(error.with_outcome(Outcome::MaybeApplied)),
-    }
 }
 
 /// Returns the path for [`new_task_op`], after creating the queue's znodes if they are missing.
@@ -500,22 +358,6 @@ pub(crate) async fn is_issued(
 pub(crate) fn new_task_op(path: String, head: &TaskHead, payload: &[u8]) -> MultiOp {
     let mode = CreateMode::PersistentSequential;
     MultiOp::create(path, encode(head, payload), mode, &Acl::client_default())
-}
-
-/// Extracts the task ID from the result of [`new_task_op`].
-pub(crate) fn created_task(result: Option<&MultiResult>) -> Result<TaskId, Error> {
-    match result {
-        Some(MultiResult::Created { path, .. }) => task_id_from_path(path),
-        other => Err(invalid_argument(format!("unexpected reply to a create: {other:?}"))),
-    }
-}
-
-/// Extracts the task ID from the path that the server returned.
-fn task_id_from_path(path: &str) -> Result<TaskId, Error> {
-    let name = path.rsplit('/').next().unwrap_or_default();
-    TaskId::parse(name).ok_or_else(|| {
-        invalid_argument(format!("the server returned an invalid task path {path:?}"))
-    })
 }
 
 #[cfg(test)]

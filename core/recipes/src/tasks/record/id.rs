@@ -25,6 +25,12 @@ impl TaskId {
         is_valid.then(|| TaskId { prefix: pack(digits), name: name.into() })
     }
 
+    /// Returns the ID that the server gives to the task with this number.
+    pub(crate) fn from_sequence(number: u64) -> TaskId {
+        let name = smol_str::format_smolstr!("t-{number:010}");
+        TaskId { prefix: pack(&name[2..]), name }
+    }
+
     /// Returns the ID as a string slice.
     pub fn as_str(&self) -> &str {
         &self.name

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
+use pinfold_client::{Acl, CreateMode};
 use pinfold_recipes::{KeyUntil, SubmitOptions, TaskOptions, TaskQueue, WorkerEvent};
 
 use crate::fixture::{Fixture, MULTI, children, connect, start_master, start_worker};
@@ -98,6 +99,60 @@ async fn incomplete_key_is_repaired() {
     assert!(next > task);
 }
 
+#[tokio::test]
+async fn key_is_free_once_its_task_has_been_deleted_by_hand() {
+    let fixture = Fixture::start();
+    let (root, client) = (fixture.root("queue"), fixture.client().await);
+    let queue = TaskQueue::new(client.clone(), &root);
+    let task = queue.submit(Bytes::new(), keyed("k")).await.expect("submit");
+    client.delete(&format!("{root}/tasks/{task}"), -1).await.expect("delete the task");
+    let next = queue.submit(Bytes::new(), keyed("k")).await.expect("submit");
+    assert!(next > task);
+    assert_eq!(queue.submit(Bytes::new(), keyed("k")).await.expect("resubmit"), next);
+}
+
+#[tokio::test]
+async fn late_reply_does_not_change_a_key_that_was_created_again() {
+    let fixture = Fixture::start();
+    let (root, client) = (fixture.root("queue"), fixture.client().await);
+    let direct = TaskQueue::new(client.clone(), &root);
+    let distant = fixture.client().await;
+    let queue = TaskQueue::new(distant.clone(), &root);
+    queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("open the queue");
+    let _first = direct.claim("w").await.expect("claim a task");
+    let mut late = Box::pin(queue.submit(Bytes::new(), keyed("k")));
+    while distant.exists(&format!("{root}/keys/k")).await.expect("read the key").is_none() {
+        assert!(futures::poll!(&mut late).is_pending());
+    }
+    let claim = direct.claim("w").await.expect("claim the task");
+    // The call does not see its reply until it is polled again.
+    claim.complete(Bytes::new()).await.expect("commit the result");
+    assert!(direct.forget(&claim.task).await.expect("forget"));
+    let (key, record) = (format!("{root}/keys/k"), "{\"id\":\"another\"}\n");
+    let acl = Acl::open_unsafe();
+    client.create(&key, record, CreateMode::Persistent, &acl).await.expect("create the key");
+    assert_eq!(late.await.expect("submit"), claim.task);
+    assert_eq!(distant.get(&key).await.expect("read the key").0, record);
+}
+
+#[tokio::test]
+async fn concurrent_calls_with_one_key_take_effect_in_their_order() {
+    let fixture = Fixture::start();
+    let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
+    let first_wins = TaskOptions::new().key("other").key_until(KeyUntil::Finished);
+    for (options, expected) in [(replacing(), "199"), (first_wins, "0")] {
+        // The second round finds a key whose task has finished.
+        for _ in 0..2 {
+            let submit = |n: u32| queue.submit_with(n.to_string().into(), options.clone());
+            let tasks = try_join_all((0..200).map(submit)).await.expect("submit");
+            let claim = queue.claim("w").await.expect("claim the task");
+            assert!(tasks.iter().all(|task| *task == claim.task), "{tasks:?}");
+            assert_eq!(claim.payload, expected);
+            claim.complete(Bytes::new()).await.expect("commit the result");
+        }
+    }
+}
+
 fn replacing() -> TaskOptions {
     TaskOptions::new().key("k").replace(true)
 }
@@ -146,7 +201,7 @@ async fn lost_reply_does_not_duplicate_a_replacement_that_has_run_since() {
     let task = direct.submit_with("old".into(), replacing()).await.expect("submit");
     let queue = TaskQueue::new(connect(proxy.address()).await, &root);
     proxy.close_after(MULTI);
-    // On a full queue, the submission sends no multi before the one that replaces the task.
+    // A replacement needs no room in the queue.
     let replace = queue.submit_with("new".into(), replacing().max_waiting(1));
     let run = async {
         while !proxy.was_cut() {

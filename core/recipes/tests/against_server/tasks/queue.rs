@@ -6,7 +6,7 @@ use bytes::Bytes;
 use pinfold_client::{Client, Options, Outcome};
 use pinfold_recipes::{MAX_PAYLOAD, QueueCounts, SubmitOptions, TaskQueue, submit};
 
-use crate::fixture::{CREATES, Fixture, MULTI, children, connect, connect_with_short_session};
+use crate::fixture::{Fixture, MULTI, children, connect, connect_with_short_session};
 
 #[tokio::test]
 async fn workers_claim_tasks_without_a_master() {
@@ -145,7 +145,7 @@ async fn lost_reply_does_not_duplicate_submitted_tasks() {
     let proxy = fixture.proxy();
     let queue = TaskQueue::new(connect(proxy.address()).await, &root);
     let payloads: Vec<Bytes> = (0..200).map(|n| Bytes::from(format!("{n}"))).collect();
-    proxy.cut_after(CREATES);
+    proxy.cut_after(MULTI);
     let tasks = queue.submit_many(payloads.clone()).await.expect("submit");
     assert!(proxy.was_cut());
     let unique: HashSet<_> = tasks.iter().collect();
@@ -176,7 +176,7 @@ async fn search_after_a_lost_reply_skips_older_tasks() {
     let proxy = fixture.proxy();
     let options = Options { max_reply: 1_000, ..Options::new(proxy.address()) };
     let queue = TaskQueue::new(Client::connect(options).await.expect("connect"), &root);
-    proxy.cut_after(CREATES);
+    proxy.cut_after(MULTI);
     let task = queue.submit(Bytes::new(), SubmitOptions::default()).await.expect("submit");
     assert!(proxy.was_cut());
     before.push(task);
@@ -194,7 +194,7 @@ async fn submit_is_maybe_applied_if_the_search_fails() {
     let proxy = fixture.proxy();
     let options = Options { max_reply: 1_000, ..Options::new(proxy.address()) };
     let queue = TaskQueue::new(Client::connect(options).await.expect("connect"), &root);
-    proxy.cut_after(CREATES);
+    proxy.cut_after(MULTI);
     let lost = queue
         .submit(vec![0; 2_000].into(), SubmitOptions::default())
         .await

@@ -10,7 +10,7 @@ use pinfold_recipes::{
 use pinfold_server::embedded::Server;
 use pinfold_testkit::relay::Relay;
 
-use crate::fixture::{CREATES, Fixture, MULTI, children, connect, wait_until_elected};
+use crate::fixture::{Fixture, MULTI, children, connect, wait_until_elected};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 /// The number of results in an old queue. Their names alone take 16 bytes each.
@@ -91,7 +91,7 @@ async fn no_operation_lists_all_results() {
     let (task, ()) =
         tokio::join!(queue.submit_with(vec![0; 1_000].into(), TaskOptions::new()), cut);
     assert_eq!(task.expect("submit"), complete_next(&queue).await);
-    relay.cut_after(CREATES);
+    relay.cut_after(MULTI);
     run(&queue, TaskOptions::new()).await;
     expect_cheap("a lost submit");
 

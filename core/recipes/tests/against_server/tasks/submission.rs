@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use pinfold_client::{Client, Error, Options, Outcome};
+use pinfold_client::{Acl, Client, Error, Options, Outcome, Perms};
 use pinfold_recipes::{Queue, SubmitOptions, TaskId, TaskQueue, delete_tree};
 use pinfold_server::embedded::Server;
 use tokio::time::Instant;
 
 use crate::fixture::{
-    CREATES, Fixture, MULTI, children, connect, connect_with_short_session, wait_for_expiry,
+    Fixture, MULTI, children, connect, connect_with_short_session, wait_for_expiry,
 };
 
 fn keyed(key: &str) -> SubmitOptions {
@@ -47,7 +47,7 @@ async fn task_is_found_after_its_queue_was_recreated() {
     // The numbers of the new queue are lower than those that the handle has seen.
     delete_tree(&direct, &root).await.expect("delete the queue");
     let first = pinfold_recipes::submit(&direct, &root, "").await.expect("submit");
-    proxy.cut_after(CREATES);
+    proxy.cut_after(MULTI);
     let expected = [first, submit(&queue).await.expect("submit")].map(|task| task.to_string());
     assert_eq!(children(&direct, &format!("{root}/tasks")).await, expected);
     delete_tree(&direct, &root).await.expect("delete the queue");
@@ -85,13 +85,13 @@ async fn one_key_for_different_payloads_is_rejected() {
 #[tokio::test]
 async fn task_that_was_forgotten_before_the_reconnect_is_not_sent_again() {
     let fixture = Fixture::start();
-    for (options, ops) in [(SubmitOptions::default(), CREATES), (keyed("k"), MULTI)] {
+    for options in [SubmitOptions::default(), keyed("k")] {
         let (root, proxy) = (fixture.root("queue"), fixture.proxy());
         let direct = TaskQueue::new(fixture.client().await, &root);
         let queue = TaskQueue::new(connect(proxy.address()).await, &root);
         submit(&queue).await.expect("submit");
         complete_next(&direct).await;
-        proxy.close_after(ops);
+        proxy.close_after(MULTI);
         let forgetting = async {
             assert!(direct.forget(&complete_next(&direct).await).await.expect("forget"));
             proxy.open();
@@ -102,29 +102,93 @@ async fn task_that_was_forgotten_before_the_reconnect_is_not_sent_again() {
     }
 }
 
-/// Retries leave gaps in the task numbers, and retention deletes old results all the time. Neither
-/// may keep a submitter from sending a task again that never reached the server.
+/// Retries leave gaps in the task numbers, and retention deletes results all the time. Neither may
+/// keep a submitter from sending a task again that never reached the server.
 #[tokio::test]
-async fn lost_request_is_sent_again_although_older_results_were_deleted() {
+async fn lost_request_is_sent_again_although_later_tasks_were_deleted() {
     let fixture = Fixture::start();
     let (root, proxy) = (fixture.root("queue"), fixture.proxy());
     let direct = TaskQueue::new(fixture.client().await, &root);
-    submit(&direct).await.expect("submit");
-    let old = complete_next(&direct).await;
     let queue = TaskQueue::new(connect(proxy.address()).await, &root);
     submit(&queue).await.expect("submit");
     proxy.lose_requests();
     let others = async {
         proxy.lost(1_000).await;
+        submit(&direct).await.expect("submit");
         direct.claim("w").await.expect("claim a task").release().await.expect("release the task");
-        complete_next(&direct).await;
-        assert!(direct.forget(&old).await.expect("forget"));
+        for _ in 0..2 {
+            assert!(direct.forget(&complete_next(&direct).await).await.expect("forget"));
+        }
         proxy.cut();
     };
-    // The key keeps the result the same if a slow machine lets the session expire.
-    let (submitted, ()) = tokio::join!(queue.submit(vec![0; 1_000].into(), keyed("k")), others);
-    assert_eq!(submitted.expect("submit"), complete_next(&direct).await);
+    let lost = queue.submit(vec![0; 1_000].into(), SubmitOptions::default());
+    assert_eq!(tokio::join!(lost, others).0.expect("submit"), complete_next(&direct).await);
     assert_eq!(direct.counts().await.expect("get the counts").waiting, 0);
+}
+
+#[tokio::test]
+async fn task_that_the_submitter_may_not_read_is_not_sent_again() {
+    let fixture = Fixture::start();
+    let (root, proxy) = (fixture.root("queue"), fixture.proxy());
+    let queue = TaskQueue::new(connect(proxy.address()).await, &root);
+    submit(&queue).await.expect("submit");
+    let auth = vec![("digest".to_owned(), "worker:example".into())];
+    let options = Options { auth, default_acl: Acl::creator_all(), ..Options::new(&fixture.hosts) };
+    let private = TaskQueue::new(Client::connect(options).await.expect("connect"), &root);
+    complete_next(&private).await;
+    proxy.close_after(MULTI);
+    let running = async {
+        let claim = private.claim("w").await.expect("claim the task");
+        proxy.open();
+        claim
+    };
+    let (submitted, _claim) = tokio::join!(submit(&queue), running);
+    assert_eq!(submitted.expect_err("the task is unreadable").outcome(), Outcome::MaybeApplied);
+    assert_eq!(private.counts().await.expect("get the counts").waiting, 0);
+}
+
+/// Such a client can write neither a marker nor the guard of a key.
+#[tokio::test]
+async fn client_submits_although_its_default_acl_only_lets_it_read() {
+    let fixture = Fixture::start();
+    let (root, proxy) = (fixture.root("queue"), fixture.proxy());
+    let direct = TaskQueue::new(fixture.client().await, &root);
+    submit(&direct).await.expect("submit");
+    let default_acl = vec![Acl::new(Perms::READ, "world", "anyone")];
+    let options = Options { default_acl, ..Options::new(proxy.address()) };
+    let queue = TaskQueue::new(Client::connect(options).await.expect("connect"), &root);
+    let task = queue.submit(Bytes::new(), keyed("k")).await.expect("submit");
+    assert_eq!(queue.submit(Bytes::new(), keyed("k")).await.expect("submit again"), task);
+    proxy.lose_requests();
+    let cut = async {
+        proxy.lost(1_000).await;
+        proxy.cut();
+    };
+    let lost = queue.submit(vec![0; 1_000].into(), SubmitOptions::default());
+    tokio::join!(lost, cut).0.expect("send the task again");
+    assert_eq!(direct.counts().await.expect("get the counts").waiting, 3);
+}
+
+#[tokio::test]
+async fn batch_is_found_after_a_lost_reply_although_most_of_it_was_deleted() {
+    let fixture = Fixture::start();
+    let (root, proxy) = (fixture.root("queue"), fixture.proxy());
+    let direct = TaskQueue::new(fixture.client().await, &root);
+    let queue = TaskQueue::new(connect(proxy.address()).await, &root);
+    proxy.close_after(MULTI);
+    let running = async {
+        let mut tasks = Vec::new();
+        for _ in 0..3 {
+            tasks.push(complete_next(&direct).await);
+        }
+        for task in [&tasks[0], &tasks[2]] {
+            assert!(direct.forget(task).await.expect("forget"));
+        }
+        proxy.open();
+        tasks
+    };
+    let (submitted, tasks) = tokio::join!(queue.submit_many(vec![Bytes::new(); 3]), running);
+    assert_eq!(submitted.expect("submit"), tasks);
 }
 
 #[tokio::test]
@@ -134,7 +198,7 @@ async fn task_is_found_in_a_new_session() {
     let client = connect_with_short_session(proxy.address()).await;
     let queue = TaskQueue::new(client.clone(), &root);
     let first = submit(&queue).await.expect("submit");
-    proxy.close_after(CREATES);
+    proxy.close_after(MULTI);
     let outage = async {
         wait_for_expiry(&client).await;
         proxy.open();
@@ -151,7 +215,7 @@ async fn closing_the_client_after_a_lost_reply_reports_maybe_applied() {
     let client = connect(proxy.address()).await;
     let queue = TaskQueue::new(client.clone(), &root);
     submit(&queue).await.expect("submit");
-    proxy.close_after(CREATES);
+    proxy.close_after(MULTI);
     let closing = async {
         drop(client.states().wait_for(|state| !state.is_connected()).await);
         drop(client.close().await);

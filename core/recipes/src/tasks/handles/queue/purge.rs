@@ -6,8 +6,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use futures::stream::{self, StreamExt};
-use pinfold_client::ErrorCode::{BadVersion, NoNode};
-use pinfold_client::ErrorKind::Protocol;
+use pinfold_client::ErrorCode::NoNode;
 use pinfold_client::{Client, Error, MultiOp};
 use serde::Deserialize;
 
@@ -22,9 +21,11 @@ use crate::tasks::layout::listing::{FULL_PAGE, Listing};
 use crate::tasks::model::task::TaskState;
 use crate::tasks::operations::dead_letter::delete_progress;
 use crate::tasks::operations::discards::DiscardLog;
+use crate::tasks::operations::retention::{Deletion, is_conflict};
 use crate::tasks::operations::settlement::batcher::Batcher;
+use crate::tasks::operations::submission::{GuardedKey, Key};
+use crate::tasks::record::TaskId;
 use crate::tasks::record::needs::Needs;
-use crate::tasks::record::{KeyHead, TaskId};
 
 /// The maximum number of tasks that are read or deleted concurrently.
 const MAX_IN_FLIGHT: usize = 128;
@@ -166,7 +167,8 @@ impl Purge<'_> {
     async fn delete(&self, path: String, task: TaskId) -> Result<(), Error> {
         let (mut backoff, mut is_reply_lost) = (Backoff::new(), false);
         loop {
-            let Some(ops) = retry_on_disconnect(self.client, || self.ops(&path, &task)).await?
+            let Some((ops, key)) =
+                retry_on_disconnect(self.client, || self.ops(&path, &task)).await?
             else {
                 self.count.fetch_add(u64::from(is_reply_lost), Ordering::Relaxed);
                 return Ok(());
@@ -174,13 +176,14 @@ impl Purge<'_> {
             if !self.options.is_dry_run && path != self.layout.result(&task) {
                 self.discards.record(self.client, self.layout, std::slice::from_ref(&task)).await?;
             }
+            let len = ops.len();
             let deleted = match self.options.is_dry_run {
                 true => Ok(()),
                 false => self.batcher.multi(ops.clone(), || ops).await,
             };
             match deleted {
-                Ok(()) => break,
-                Err(error) if matches!(error.kind(), Protocol(NoNode | BadVersion)) => {
+                Ok(()) => break key.into_iter().for_each(GuardedKey::applied),
+                Err(error) if is_conflict(&error, len, &key) => {
                     backoff.wait().await;
                 }
                 Err(error) => {
@@ -195,7 +198,7 @@ impl Purge<'_> {
 
     /// Returns the operations that delete the task at `path`, or `None` if it is missing or is not
     /// selected. A znode that is not a valid record counts as an unnamed task.
-    async fn ops(&self, path: &str, task: &TaskId) -> Result<Option<Vec<MultiOp>>, Error> {
+    async fn ops(&self, path: &str, task: &TaskId) -> Result<Option<Deletion>, Error> {
         let (client, layout) = (self.client, self.layout);
         let Some((data, stat)) = none_if_missing(bulk::get(client, path).await)? else {
             return Ok(None);
@@ -210,14 +213,10 @@ impl Purge<'_> {
         if head.progress && client.exists(&layout.progress_of(task)).await?.is_some() {
             ops.push(delete_progress(layout, task));
         }
-        if !head.key.is_empty()
-            && let path = layout.key(&head.key)
-            && let Some((data, stat)) = none_if_missing(client.get(&path).await)?
-            && let Ok((key, _)) = decode::<KeyHead>(&data)
-            && (key.id == head.id || key.task == task.as_str())
-        {
-            ops.push(MultiOp::Delete { path, version: stat.version });
-        }
-        Ok(Some(ops))
+        // Guarding a key is a write, which a dry run must not make.
+        let key = if self.options.is_dry_run { "" } else { &head.key };
+        let key = Key::guard_own((client, layout), key, task, &head.id).await?;
+        ops.extend(key.iter().flat_map(GuardedKey::deletion_ops));
+        Ok(Some((ops, key)))
     }
 }

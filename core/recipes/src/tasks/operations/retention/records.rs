@@ -6,15 +6,16 @@ use futures::future::join_all;
 use pinfold_client::{Client, Error, MultiOp, Outcome, Stat};
 use serde::Deserialize;
 
-use super::RetentionSweep;
+use super::{Deletion, RetentionSweep};
 use crate::base::bulk::{self, window};
 use crate::base::payload::decode;
 use crate::base::session::{ErrorClass, classify};
-use crate::base::znode::{none_if_missing, none_if_unreadable};
+use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::RecordKind;
 use crate::tasks::operations::settlement::batcher::batch_limit;
+use crate::tasks::operations::submission::{GuardedKey, Key};
+use crate::tasks::record::TaskId;
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::record::{KeyHead, TaskId};
 
 /// The number of records that are read or deleted together.
 pub(crate) const BATCH_LEN: u16 = 512;
@@ -114,23 +115,13 @@ impl RetentionSweep {
         }
     }
 
-    /// Returns the operation that deletes the task's idempotence key, if it has one that still
-    /// refers to this task.
-    pub(crate) async fn key_deletion(
+    /// Returns the task's idempotence key, if it has one that still refers to this task.
+    pub(super) async fn own_key(
         &self,
         task: &TaskId,
         record: &RecordHead,
-    ) -> Result<Option<MultiOp>, Error> {
-        if record.key().is_empty() {
-            return Ok(None);
-        }
-        let path = self.layout.key(record.key());
-        let found = none_if_missing(self.client.get(&path).await)?;
-        Ok(found.and_then(|(data, stat)| {
-            let (head, _) = decode::<KeyHead>(&data).ok()?;
-            let is_own = head.task == task.as_str() || head.id == record.id;
-            is_own.then_some(MultiOp::Delete { path, version: stat.version })
-        }))
+    ) -> Result<Option<GuardedKey>, Error> {
+        Key::guard_own((&self.client, &self.layout), record.key(), task, &record.id).await
     }
 
     /// Deletes records with their idempotence keys, and adds the outcome to `deleted`.
@@ -156,33 +147,33 @@ impl RetentionSweep {
             let deletions = join_all(records.iter().map(|it| self.deletion(it, kind))).await;
             let (mut ops, mut bytes, mut tasks) = (Vec::new(), 0, Vec::new());
             for (record, deletion) in records.iter().zip(deletions) {
-                let Ok(deletion) = deletion else {
+                let Ok((deletion, key)) = deletion else {
                     self.delete_each(&[record.task], kind, false, deleted).await?;
                     continue;
                 };
                 bytes += deletion.iter().map(|op| self.client.multi_op_size(op)).sum::<usize>();
                 ops.extend(deletion);
-                tasks.push(record.task);
+                tasks.push((record.task, key));
                 if bytes >= batch_limit(&self.client) {
-                    self.commit(take(&mut ops), &take(&mut tasks), kind, deleted).await?;
+                    self.commit(take(&mut ops), take(&mut tasks), kind, deleted).await?;
                     bytes = 0;
                 }
             }
             if !tasks.is_empty() {
-                self.commit(ops, &tasks, kind, deleted).await?;
+                self.commit(ops, tasks, kind, deleted).await?;
             }
         }
         Ok(())
     }
 
     /// Returns the operations that delete a record and its idempotence key.
-    async fn deletion(&self, record: &Record, kind: RecordKind) -> Result<Vec<MultiOp>, Error> {
+    async fn deletion(&self, record: &Record, kind: RecordKind) -> Result<Deletion, Error> {
         let task = record.task.expand();
         let mut ops = vec![MultiOp::delete(kind.path(&self.layout, &task), record.stat.version)];
-        if let Some(head) = &record.head {
-            ops.extend(self.key_deletion(&task, head).await?);
-        }
-        Ok(ops)
+        let Some(head) = &record.head else { return Ok((ops, None)) };
+        let key = self.own_key(&task, head).await?;
+        ops.extend(key.iter().flat_map(GuardedKey::deletion_ops));
+        Ok((ops, key))
     }
 
     /// Sends the deletions of `tasks` as one multi. If it fails, they are deleted one by one, so
@@ -190,15 +181,20 @@ impl RetentionSweep {
     async fn commit(
         &self,
         ops: Vec<MultiOp>,
-        tasks: &[CompactId],
+        tasks: Vec<(CompactId, Option<GuardedKey>)>,
         kind: RecordKind,
         deleted: &mut Deleted,
     ) -> Result<(), Error> {
+        let (tasks, keys): (Vec<_>, Vec<_>) = tasks.into_iter().unzip();
         match self.client.multi(self.check.iter().cloned().chain(ops).collect()).await {
-            Ok(_) => deleted.count += tasks.len() as u64,
+            Ok(_) => {
+                deleted.count += tasks.len() as u64;
+                keys.into_iter().flatten().for_each(GuardedKey::applied);
+            }
             Err(error) => {
+                drop(keys);
                 let is_reply_lost = error.outcome() == Outcome::MaybeApplied;
-                self.delete_each(tasks, kind, is_reply_lost, deleted).await?;
+                self.delete_each(&tasks, kind, is_reply_lost, deleted).await?;
             }
         }
         Ok(())

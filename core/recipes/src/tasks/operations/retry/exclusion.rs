@@ -8,17 +8,16 @@ use std::collections::HashMap;
 use pinfold_client::{Client, Error, MultiOp};
 
 use crate::base::failpoint::{Failpoint, is_planted};
-use crate::base::payload::decode;
-use crate::base::znode::{create_persistent_op, none_if_missing};
+use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
 use crate::tasks::model::schedule::definition::Overlap;
 use crate::tasks::model::schedule::record::ScheduleRecord;
 use crate::tasks::operations::dead_letter::DeadTask;
 use crate::tasks::operations::locate::{Location, locate};
 use crate::tasks::operations::overlap::{LatestTasks, schedule_of};
-use crate::tasks::operations::submission::{Key, task_of};
+use crate::tasks::operations::submission::{GuardedKey, Key};
+use crate::tasks::record::TaskId;
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::record::{KeyHead, TaskId};
 
 /// Whether a task may be revived.
 pub(crate) enum Admission {
@@ -41,8 +40,13 @@ impl<'a> Exclusion<'a> {
         Exclusion { client, layout, holders: HashMap::new() }
     }
 
-    /// Decides whether the task of `letter` may join the multi.
-    pub(super) async fn admit(&mut self, letter: &DeadTask) -> Result<Admission, Error> {
+    /// Decides whether the task of `letter` may join the multi. The caller must keep `keys` until
+    /// it has sent the multi.
+    pub(super) async fn admit(
+        &mut self,
+        letter: &DeadTask,
+        keys: &mut Vec<GuardedKey>,
+    ) -> Result<Admission, Error> {
         let (client, layout) = (self.client, self.layout);
         let key = letter.head.task.as_ref().map_or("", |task| &task.options.key);
         let (path, what) = match schedule_of(&letter.head.id) {
@@ -57,7 +61,7 @@ impl<'a> Exclusion<'a> {
         let claim = match self.holders.get(&path) {
             Some(holder) => Err(holder.clone()),
             None if key.is_empty() => self.claim_schedule(letter).await?,
-            None => self.claim_key(letter, &path).await?,
+            None => self.claim_key(letter, key, keys).await?,
         };
         match &claim {
             Ok(ops) if ops.is_empty() => {}
@@ -67,22 +71,29 @@ impl<'a> Exclusion<'a> {
         Ok(claim.map_or_else(|it| Admission::Refused(format!("{it} {what}")), Admission::Granted))
     }
 
-    async fn claim_key(&self, letter: &DeadTask, path: &str) -> Result<Claim, Error> {
-        let (client, layout) = (self.client, self.layout);
-        let key = Key { path: path.to_owned(), id: letter.head.id.clone() };
-        let record = key.record(letter.task.as_str());
-        let Some((data, stat)) = none_if_missing(client.get(path).await)? else {
-            return Ok(Ok(vec![create_persistent_op(key.path, record)]));
-        };
-        let is_own = decode::<KeyHead>(&data).is_ok_and(|(it, _)| it.id == letter.head.id);
-        if !is_own
-            && let Some(holder) = task_of(client, layout, path).await?
-            && let Some(Location::Waiting(..) | Location::Assigned { .. }) =
-                locate(client, layout, &holder).await?
-        {
-            return Ok(Err(holder));
+    async fn claim_key(
+        &self,
+        letter: &DeadTask,
+        name: &str,
+        keys: &mut Vec<GuardedKey>,
+    ) -> Result<Claim, Error> {
+        let (client, layout, id) = (self.client, self.layout, &letter.head.id);
+        loop {
+            let Some((key, holder)) = Key::read_with_task(client, layout, name).await? else {
+                return Ok(Ok(vec![Key::create_op(layout, name, id, &letter.task)]));
+            };
+            if let Some(holder) = holder.filter(|holder| *holder != letter.task)
+                && let Some(Location::Waiting(..) | Location::Assigned { .. }) =
+                    locate(client, layout, &holder).await?
+            {
+                return Ok(Err(holder));
+            }
+            if let Some(key) = key.guard(client).await? {
+                let ops = key.transfer_ops(id, &letter.task);
+                keys.push(key);
+                return Ok(Ok(ops));
+            }
         }
-        Ok(Ok(vec![MultiOp::set(key.path, record, stat.version)]))
     }
 
     async fn claim_schedule(&self, letter: &DeadTask) -> Result<Claim, Error> {

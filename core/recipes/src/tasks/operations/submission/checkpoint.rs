@@ -1,22 +1,12 @@
-//! Decides whether a task that cannot be found was never created.
+//! The state of a queue's counter before a task is sent.
 //!
-//! A task whose reply was lost may have finished and been deleted before the client reconnects.
-//! Sending it again would then run it twice. The submitter therefore reads the stats of `tasks`,
-//! `results` and `dead` before it sends a task. From these stats it can later prove that no task
-//! that it sent has been deleted, without any help from the clients that delete records.
+//! It determines how the task is numbered, and where the search after a lost reply begins.
 
 use pinfold_client::{Client, Error, Stat};
 
-use crate::base::bulk::read_each;
 use crate::base::session::{ErrorClass, classify};
 use crate::tasks::layout::Layout;
-use crate::tasks::layout::listing::Listing;
-use crate::tasks::operations::submission::numbering::{Numbering, children_created};
-use crate::tasks::operations::submission::search::PAGE_LEN;
-
-/// The number of records from before a checkpoint after which we stop looking for later ones. The
-/// outcome of the submission is then unknown, but its cost does not depend on the kept records.
-const MAX_OLDER_RECORDS: usize = 10_000;
+use crate::tasks::operations::submission::numbering::Numbering;
 
 /// The stats of a queue's parent znodes at some time before a task was sent. The stat of a missing
 /// or unreadable znode is all zeros.
@@ -64,47 +54,4 @@ impl Checkpoint {
     pub(super) fn next_number(&self) -> u64 {
         self.numbering().next_number(&self.tasks)
     }
-
-    /// Returns `true` if every result and dead letter that was created after this checkpoint still
-    /// exists.
-    pub(super) async fn are_later_records_kept(
-        &self,
-        client: &Client,
-        layout: &Layout,
-    ) -> Result<bool, Error> {
-        Ok(are_later_children_kept(client, &layout.results(), &self.results).await?
-            && are_later_children_kept(client, &layout.dead(), &self.dead).await?)
-    }
-}
-
-/// Returns `true` if we find every child that was created since `parent` had the stat `before`.
-async fn are_later_children_kept(
-    client: &Client,
-    parent: &str,
-    before: &Stat,
-) -> Result<bool, Error> {
-    let now = client.exists(parent).await?.unwrap_or_default();
-    let before = if before.czxid == now.czxid { *before } else { Stat::default() };
-    let mut unconfirmed = children_created(&now).saturating_sub(children_created(&before));
-    let growth = i64::from(now.num_children) - i64::from(before.num_children);
-    if u64::try_from(growth) == Ok(unconfirmed) {
-        // No child has been deleted.
-        return Ok(true);
-    }
-    // The newest records usually have the highest task numbers, so this order ends the loop early.
-    let (mut listing, mut older) = (Listing::descending(parent.to_owned(), PAGE_LEN), 0);
-    while unconfirmed > 0
-        && older < MAX_OLDER_RECORDS
-        && let Some(tasks) = listing.next(client).await?
-    {
-        let paths = tasks.iter().map(|task| format!("{parent}/{}", task.expand())).collect();
-        for stat in read_each(client, paths, Client::exists).await?.into_iter().flatten().flatten()
-        {
-            // A child that was created after `now` was read is not among the unconfirmed ones.
-            let is_counted = stat.czxid > before.pzxid && stat.czxid <= now.pzxid;
-            unconfirmed = unconfirmed.saturating_sub(is_counted.into());
-            older += usize::from(stat.czxid <= before.pzxid);
-        }
-    }
-    Ok(unconfirmed == 0)
 }

@@ -3,24 +3,31 @@
 //! A task with a key is created in the same multi as the key's znode, which initially holds only
 //! the submission ID. A second write adds the task ID. If a client finds a key without a task ID,
 //! it searches for the submission ID and repairs the key.
+//!
+//! A key's znode is deleted and created again under the same name, so its version does not identify
+//! it. A client that writes or deletes a key therefore also checks a *guard*, which is an ephemeral
+//! child with a unique name. The key cannot be deleted without its guards.
 
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use pinfold_client::ErrorCode::BadVersion;
-use pinfold_client::{Client, Error, MultiOp};
+use futures::future::join_all;
+use pinfold_client::ErrorCode::NoNode;
+use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, Stat};
 
+use crate::base::failpoint::{Failpoint, is_planted};
+use crate::base::owned_znode::OwnedZnode;
 use crate::base::payload::{decode, encode};
-use crate::base::retry::Backoff;
-use crate::base::session::invalid_argument;
-use crate::base::znode::none_if_missing;
+use crate::base::retry::{Backoff, retry_on_disconnect};
+use crate::base::session::{ErrorClass, classify, invalid_argument};
+use crate::base::znode::{create_persistent_op, none_if_missing};
 use crate::tasks::layout::Layout;
 use crate::tasks::model::options::TaskOptions;
 use crate::tasks::operations::submission::find;
 use crate::tasks::record::{KeyHead, TaskId};
 
-/// How many times we read an idempotence key's znode while waiting for the submitter to write the
-/// task ID. If the ID is still missing after that, we search for the task instead.
+/// How many times we read a key while its submitter may be about to write the task ID. If the ID is
+/// still missing after that, we search for the task instead.
 const KEY_READS: u32 = 3;
 
 /// Returns `INVALID_ARGUMENT` if two different payloads have the same key, because only one of them
@@ -42,74 +49,218 @@ pub(crate) fn check_distinct_keys(batch: &[(Bytes, TaskOptions)]) -> Result<(), 
     Ok(())
 }
 
-/// The path of an idempotence key, and the ID of the submission that owns it.
+/// The znode of a key, as it was read.
 pub(crate) struct Key {
-    pub(crate) path: String,
-    pub(crate) id: String,
+    path: String,
+    /// The header, whose fields are empty if the record is invalid.
+    head: KeyHead,
+    stat: Stat,
 }
 
 impl Key {
-    pub(crate) fn record(&self, task: &str) -> Bytes {
-        encode(&KeyHead { id: self.id.clone(), task: task.to_owned() }, b"")
+    /// Reads `key`. Returns `None` if it is unused.
+    pub(crate) async fn read(
+        client: &Client,
+        layout: &Layout,
+        key: &str,
+    ) -> Result<Option<Key>, Error> {
+        let path = layout.key(key);
+        let found = none_if_missing(client.get(&path).await)?;
+        Ok(found.map(|(data, stat)| Key { path, head: decode(&data).unwrap_or_default().0, stat }))
     }
 
-    /// Returns the operation that gives the key's znode at `version` to this submission.
-    pub(super) fn update_op(&self, task: &str, version: i32) -> MultiOp {
-        MultiOp::SetData { path: self.path.clone(), data: Some(self.record(task)), version }
-    }
-
-    /// Writes the task ID to the key's znode. If this fails, the next submission with the same key
-    /// repairs it.
-    pub(crate) async fn complete(&self, client: &Client, task: &TaskId, version: i32) {
-        if let Err(error) = client.set(&self.path, self.record(task.as_str()), version).await {
-            tracing::debug!(%error, path = self.path, "cannot write the task ID to its key");
+    /// Reads the latest state of `key`, and the ID of its task. That task may have been deleted.
+    /// The ID is `None` if the key names no task and a complete search has found none.
+    pub(crate) async fn read_with_task(
+        client: &Client,
+        layout: &Layout,
+        key: &str,
+    ) -> Result<Option<(Key, Option<TaskId>)>, Error> {
+        let mut backoff = Backoff::new();
+        loop {
+            let synced = client.sync(layout.root());
+            let read = Key::read(client, layout, key).await;
+            none_if_missing(synced.await)?;
+            let Some(key) = read? else { return Ok(None) };
+            let task = match TaskId::parse(&key.head.task) {
+                None if key.head.id.is_empty() => None,
+                None if key.stat.num_children > 0 && backoff.attempts() + 1 < KEY_READS => {
+                    backoff.wait().await;
+                    continue;
+                }
+                None => Box::pin(key.repair(client, layout)).await?,
+                task => task,
+            };
+            return Ok(Some((key, task)));
         }
     }
-}
 
-/// Returns the task that the key at `path` refers to, or `None` if the key is unused.
-pub(crate) async fn task_of(
-    client: &Client,
-    layout: &Layout,
-    path: &str,
-) -> Result<Option<TaskId>, Error> {
-    Ok(holder_of(client, layout, path).await?.map(|(task, _)| task))
-}
-
-/// Returns the task like [`task_of`], and the version at which the key's znode refers to it.
-pub(super) async fn holder_of(
-    client: &Client,
-    layout: &Layout,
-    path: &str,
-) -> Result<Option<(TaskId, i32)>, Error> {
-    let (mut reads, mut backoff) = (0, Backoff::new());
-    loop {
-        client.sync(path).await?;
-        let Some((data, stat)) = none_if_missing(client.get(path).await)? else { return Ok(None) };
-        let record = decode::<KeyHead>(&data).ok().map(|(head, _)| head);
-        if let Some(task) = record.as_ref().and_then(|head| TaskId::parse(&head.task)) {
-            return Ok(Some((task, stat.version)));
+    /// Searches for the task of a key that has only a submission ID, and adds the task ID.
+    async fn repair(&self, client: &Client, layout: &Layout) -> Result<Option<TaskId>, Error> {
+        // The task was created by the last write to the key, unless a tool has rewritten the key.
+        let mut task = find(client, layout, &self.head.id, self.stat.mzxid).await?;
+        if task.is_none() && self.stat.czxid != self.stat.mzxid {
+            task = find(client, layout, &self.head.id, self.stat.czxid).await?;
         }
-        reads += 1;
-        if reads < KEY_READS {
-            // The submitter is probably about to write the task ID.
-            backoff.wait().await;
-            continue;
-        }
-        let id = record.map(|head| head.id).unwrap_or_default();
-        // No task is older than its key.
-        if !id.is_empty()
-            && let Some(task) = find(client, layout, &id, stat.czxid).await?
+        if let Some(task) = &task
+            && let Some(key) = self.guard(client).await?
         {
-            Key { path: path.to_owned(), id }.complete(client, &task, stat.version).await;
-            // If the repair has succeeded, this version is outdated and its user reads again.
-            return Ok(Some((task, stat.version)));
+            complete_keys(client, vec![(key, self.head.id.clone(), task.clone())]);
         }
-        // Delete the key's znode, so that the key can be reused. Either the znode is invalid, or
-        // its task was deleted before the submitter wrote the task ID to the key.
-        match none_if_missing(client.delete(path, stat.version).await) {
-            Err(error) if !error.is(BadVersion) => return Err(error),
-            _ => {}
-        }
+        Ok(task)
     }
+
+    /// Returns the operation that creates `key` for the existing `task` of the submission `id`.
+    pub(crate) fn create_op(layout: &Layout, key: &str, id: &str, task: &TaskId) -> MultiOp {
+        create_persistent_op(layout.key(key), record(id, task.as_str()))
+    }
+
+    /// Reads and guards `key` if it belongs to `task`, whose submission ID is `id`.
+    pub(crate) async fn guard_own(
+        (client, layout): (&Client, &Layout),
+        key: &str,
+        task: &TaskId,
+        id: &str,
+    ) -> Result<Option<GuardedKey>, Error> {
+        while !key.is_empty()
+            && let Some(found) = Key::read(client, layout, key).await?
+            && (found.head.task == task.as_str() || (found.head.id == id && !id.is_empty()))
+        {
+            if let Some(guarded) = found.guard(client).await? {
+                return Ok(Some(guarded));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Creates a guard. Returns `None` if the key has changed since it was read.
+    ///
+    /// If a quota or an ACL denies the guard, only the version is checked. A full queue must still
+    /// be able to delete its keys.
+    pub(crate) async fn guard(&self, client: &Client) -> Result<Option<GuardedKey>, Error> {
+        let mut key = GuardedKey::new(self.path.clone(), self.stat.version);
+        let create = |path| client.create(path, "", CreateMode::Ephemeral, &Acl::client_default());
+        let created = key.add_guard(client).map(create);
+        let listed = client.get_children(&self.path);
+        if let Some(created) = created
+            && let Err(error) = created.await
+        {
+            if classify(&error) != ErrorClass::Rejected {
+                return Err(error);
+            }
+            key.guard.take().into_iter().for_each(OwnedZnode::forget);
+            if error.is(NoNode) {
+                return Ok(None);
+            }
+        }
+        let listed = none_if_missing(listed.await)?;
+        let unchanged = listed.filter(|(_, stat)| stat.mzxid == self.stat.mzxid);
+        Ok(unchanged.map(|(children, _)| GuardedKey { children, ..key }))
+    }
+}
+
+/// One state of a key. The operations that it returns fail once the key has left that state.
+///
+/// Keep this value until those operations have been sent, because dropping it deletes the guard.
+#[derive(Debug)]
+pub(crate) struct GuardedKey {
+    path: String,
+    version: i32,
+    guard: Option<OwnedZnode>,
+    /// The names of all guards of the key, including those of other clients.
+    children: Vec<String>,
+}
+
+impl GuardedKey {
+    fn new(path: String, version: i32) -> GuardedKey {
+        GuardedKey { path, version, guard: None, children: Vec::new() }
+    }
+
+    /// Names a guard, and returns the path that the caller must create.
+    fn add_guard(&mut self, client: &Client) -> Option<&str> {
+        let is_planted = is_planted(client, Failpoint::UnguardedKey);
+        self.guard = (!is_planted).then(|| OwnedZnode::reserve(client, &self.path));
+        self.guard_path()
+    }
+
+    /// Adds the operations that create the key at `path` for the submission `id`, and returns the
+    /// state after them. [`complete_keys`] must follow.
+    pub(super) fn create(
+        client: &Client,
+        (path, id): (String, &str),
+        is_guarded: bool,
+        ops: &mut Vec<MultiOp>,
+    ) -> GuardedKey {
+        let mut key = GuardedKey::new(path.clone(), 0);
+        ops.push(create_persistent_op(path, record(id, "")));
+        if is_guarded && let Some(guard) = key.add_guard(client).map(str::to_owned) {
+            ops.push(MultiOp::create(&guard, "", CreateMode::Ephemeral, &Acl::client_default()));
+            key.children.extend(guard.rsplit('/').next().map(Into::into));
+        }
+        key
+    }
+
+    /// Adds the operations that give the key to the submission `id`, whose task has no ID yet, and
+    /// returns the state after them. [`complete_keys`] must follow.
+    pub(crate) fn take_over(self, id: &str, ops: &mut Vec<MultiOp>) -> GuardedKey {
+        ops.extend(self.guard_path().map(|path| MultiOp::Check { path: path.into(), version: 0 }));
+        ops.push(self.update_op(record(id, "")));
+        GuardedKey { version: self.version.wrapping_add(1), ..self }
+    }
+
+    /// Returns the operations that give the key to `task`, whose submission ID is `id`, and delete
+    /// the guard.
+    pub(crate) fn transfer_ops(&self, id: &str, task: &TaskId) -> Vec<MultiOp> {
+        let guard = self.guard_path().map(|path| MultiOp::delete(path, 0));
+        guard.into_iter().chain([self.update_op(record(id, task.as_str()))]).collect()
+    }
+
+    /// Returns the operations that delete the key and all its guards. They fail with `NOT_EMPTY` if
+    /// another client has added a guard.
+    pub(crate) fn deletion_ops(&self) -> Vec<MultiOp> {
+        let guard = |name| MultiOp::delete(format!("{}/{name}", self.path), -1);
+        self.children.iter().map(guard).chain([MultiOp::delete(&self.path, self.version)]).collect()
+    }
+
+    /// Drops the key after its transfer or deletion has been applied, which has deleted the guard.
+    pub(crate) fn applied(self) {
+        self.guard.into_iter().for_each(OwnedZnode::forget);
+    }
+
+    fn guard_path(&self) -> Option<&str> {
+        self.guard.as_ref().map(OwnedZnode::path)
+    }
+
+    fn update_op(&self, record: Bytes) -> MultiOp {
+        MultiOp::SetData { path: self.path.clone(), data: Some(record), version: self.version }
+    }
+}
+
+/// Returns the data of a key that belongs to the submission `id` and to `task`, which may be empty.
+fn record(id: &str, task: &str) -> Bytes {
+    encode(&KeyHead { id: id.to_owned(), task: task.to_owned() }, b"")
+}
+
+/// Writes the submission ID and the task ID to each key. The request is sent at once, and nobody
+/// waits for its reply. If it fails, the next submission with the same key repairs the key.
+pub(crate) fn complete_keys(client: &Client, keys: Vec<(GuardedKey, String, TaskId)>) {
+    if keys.is_empty() {
+        return;
+    }
+    let ops = keys.iter().flat_map(|(key, id, task)| key.transfer_ops(id, task));
+    let (reply, client) = (client.multi(ops.collect()), client.clone());
+    tokio::spawn(async move {
+        if reply.await.is_ok() {
+            return keys.into_iter().for_each(|(key, ..)| key.applied());
+        }
+        // One key that has changed must not leave the others incomplete.
+        let client = &client;
+        let complete = |(key, id, task): (GuardedKey, String, TaskId)| async move {
+            match retry_on_disconnect(client, || client.multi(key.transfer_ops(&id, &task))).await {
+                Ok(_) => key.applied(),
+                Err(error) => tracing::debug!(%error, %task, "cannot write the task ID to its key"),
+            }
+        };
+        join_all(keys.into_iter().map(complete)).await;
+    });
 }

@@ -90,7 +90,7 @@ impl Numbering {
 
 /// Returns the value of the counter of `parent`, which every new child increments. It also jumps
 /// ahead when it is widened, and after a restore.
-pub(super) fn children_created(parent: &Stat) -> u64 {
+fn children_created(parent: &Stat) -> u64 {
     laps(parent) << 31 | u64::from(next_sequence(parent))
 }
 

@@ -4,21 +4,20 @@
 //! that task, and takes the key over if its lifetime has ended. Workers and masters therefore do no
 //! extra work, and need not know about lifetimes.
 //!
-//! A takeover and a replacement both write the key's znode at the version that was read. Of several
-//! concurrent submissions, one succeeds and the others decide again.
+//! A takeover and a replacement both write the key in the state that was read. Of several concurrent
+//! submissions, one succeeds and the others decide again. A key whose task is gone is taken over.
 
 use bytes::Bytes;
-use pinfold_client::ErrorCode::{BadVersion, NoNode};
-use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp, Stat};
 
-use super::key::{Key, holder_of};
+use super::key::{GuardedKey, Key};
+use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::{decode, encode};
 use crate::tasks::layout::Layout;
 use crate::tasks::model::options::key_policy::{HolderStage, KeyDecision, KeyPolicy};
-use crate::tasks::operations::locate::{Location, locate};
+use crate::tasks::operations::locate::{Location, is_gone, locate};
 use crate::tasks::record::starts::StartRecord;
-use crate::tasks::record::{IdHead, TaskHead, TaskId, create_task_ops};
+use crate::tasks::record::{TaskHead, TaskId, create_task_ops};
 
 /// How a submission continues after it has found its key in use.
 pub(super) enum Resolution {
@@ -26,10 +25,16 @@ pub(super) enum Resolution {
     Existing(TaskId),
     /// The key has been deleted in the meantime.
     Unused,
-    /// The key's lifetime has ended. Its znode has this version.
-    Expired(i32),
-    /// These operations replace the task.
-    Replace(TaskId, Vec<MultiOp>),
+    /// The key's lifetime has ended.
+    Expired(GuardedKey),
+    Replace(Replacement),
+}
+
+/// The replacement of a task that has not started.
+pub(super) struct Replacement {
+    pub(super) task: TaskId,
+    pub(super) key: GuardedKey,
+    pub(super) ops: Vec<MultiOp>,
 }
 
 /// A submitted task whose key is in use.
@@ -43,43 +48,52 @@ pub(super) struct Duplicate<'a> {
 
 impl Duplicate<'_> {
     /// Reads the key and its task, and decides how to continue.
-    pub(super) async fn resolve(&self) -> Result<Resolution, Error> {
-        let &Duplicate { client, layout, head, policy, .. } = self;
-        let key = Key { path: layout.key(&head.options.key), id: head.id.clone() };
-        let Some((task, version)) = holder_of(client, layout, &key.path).await? else {
-            return Ok(Resolution::Unused);
-        };
+    pub(super) async fn resolve(self) -> Result<Resolution, Error> {
+        let Duplicate { client, layout, head, .. } = self;
+        loop {
+            let Some((key, task)) = Key::read_with_task(client, layout, &head.options.key).await?
+            else {
+                return Ok(Resolution::Unused);
+            };
+            let (decision, ops) = match &task {
+                Some(task) => self.decide(task).await?,
+                None => (KeyDecision::TakeOver, Vec::new()),
+            };
+            if let (KeyDecision::Keep, Some(task)) = (decision, &task) {
+                return Ok(Resolution::Existing(task.clone()));
+            }
+            let Some(key) = key.guard(client).await? else { continue };
+            return Ok(match task.filter(|_| decision == KeyDecision::Replace) {
+                Some(task) => {
+                    let ops = ops.into_iter().chain(key.transfer_ops(&head.id, &task)).collect();
+                    Resolution::Replace(Replacement { task, key, ops })
+                }
+                None => Resolution::Expired(key),
+            });
+        }
+    }
+
+    /// Applies the policy to the key's task. Also returns the operations that would replace it.
+    async fn decide(&self, task: &TaskId) -> Result<(KeyDecision, Vec<MultiOp>), Error> {
+        let &Duplicate { client, layout, policy, .. } = self;
         if policy == KeyPolicy::default() {
-            return Ok(Resolution::Existing(task));
+            let is_free = !is_planted(client, Failpoint::TrustDanglingKey)
+                && is_gone(client, layout, task).await?;
+            return Ok((
+                if is_free { KeyDecision::TakeOver } else { KeyDecision::Keep },
+                Vec::new(),
+            ));
         }
-        let Some(found) = locate(client, layout, &task).await? else {
-            return Ok(Resolution::Expired(version));
+        let Some(found) = locate(client, layout, task).await? else {
+            return Ok((KeyDecision::TakeOver, Vec::new()));
         };
-        let (Location::Waiting(data, _)
-        | Location::Assigned { data, .. }
-        | Location::Done(data, _)
-        | Location::Dead(data, _)) = &found;
-        // This submission has written the task itself, and the reply was lost.
-        if decode::<IdHead>(data).is_ok_and(|(stored, _)| stored.id == head.id) {
-            return Ok(Resolution::Existing(task));
-        }
-        let replacement = self.replacement(&task, &found).await?;
+        let replacement = self.replacement(task, &found).await?;
         let stage = match (&replacement, &found) {
             (Some(_), _) => HolderStage::Unstarted,
             (None, Location::Done(..) | Location::Dead(..)) => HolderStage::Finished,
             (None, _) => HolderStage::Started,
         };
-        Ok(match policy.decide(stage) {
-            KeyDecision::Keep => Resolution::Existing(task),
-            KeyDecision::TakeOver => Resolution::Expired(version),
-            KeyDecision::Replace => {
-                let update = key.update_op(task.as_str(), version);
-                Resolution::Replace(
-                    task,
-                    replacement.into_iter().flatten().chain([update]).collect(),
-                )
-            }
-        })
+        Ok((policy.decide(stage), replacement.unwrap_or_default()))
     }
 
     /// Returns the operations that replace a task, or `None` if the task has started.
@@ -134,9 +148,4 @@ impl Duplicate<'_> {
 /// Returns `true` if no attempt of the task has ended in a way that counts.
 pub(crate) fn is_first_attempt(head: &TaskHead) -> bool {
     head.attempt == 1 && head.options.links.forward().is_none()
-}
-
-/// Returns `true` if a multi failed because a znode has changed since it was read.
-pub(super) fn is_outdated(error: &Error) -> bool {
-    error.op_index().is_some() && matches!(error.kind(), Protocol(NoNode | BadVersion))
 }

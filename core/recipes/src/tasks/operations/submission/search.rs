@@ -1,33 +1,36 @@
 //! The search for a task by its submission ID.
+//!
+//! A task only moves backwards by entering `tasks`. A pass over the parents in the order of a
+//! task's life therefore misses no task if the children of `tasks` have not changed meanwhile.
 
-use std::collections::{HashMap, HashSet};
-use std::ops::Range;
+use std::collections::{BTreeMap, HashSet};
+use std::ops::{ControlFlow, Range};
 
 use futures::stream::{self, StreamExt};
-use pinfold_client::{Client, Error};
+use pinfold_client::ErrorCode::{ConnectionLoss, NoAuth};
+use pinfold_client::{Client, Error, Stat};
 
-use crate::base::bulk::window;
+use crate::base::bulk::{self, window};
 use crate::base::payload::decode;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::layout::Layout;
-use crate::tasks::layout::listing::{FULL_PAGE, Listing};
+use crate::tasks::layout::listing::Listing;
+use crate::tasks::operations::locate::{Location, locate};
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::{IdHead, TaskId};
 
-/// The maximum number of concurrent reads during a search.
-const MAX_SEARCH_READS: usize = 256;
 /// The number of tasks that are listed in one request.
-pub(super) const PAGE_LEN: u16 = 256;
-/// The distances from the floor at which the stages of [`find`] end. The task is usually close to
-/// the floor, and must then be found without reading the later tasks of every state.
-const STAGE_ENDS: [u64; 3] = [1 << 10, 1 << 16, u64::MAX];
-/// The maximum number of passes in a search for tasks.
-///
-/// A task can move after we list it but before we read it, in which case we make another pass. If
-/// the task is still missing after the last pass, we assume that it was deleted.
-const MAX_SEARCH_PASSES: u32 = 10;
+const PAGE_LEN: u16 = 256;
+/// The maximum number of parents that are listed concurrently.
+const MAX_LISTINGS_IN_FLIGHT: usize = 256;
+/// The number of passes over one page after which a search accepts that it may have missed a task.
+const MAX_PASSES: u32 = 3;
 
 /// Searches for the task with the submission ID `id`, which was created at `zxid` or later.
+///
+/// # Errors
+/// Returns `NO_AUTH` if the task may be one that the client cannot read. Returns `CONNECTION_LOSS`,
+/// so that the caller retries, if the task may have been missed while it moved.
 pub(crate) async fn find(
     client: &Client,
     layout: &Layout,
@@ -39,16 +42,16 @@ pub(crate) async fn find(
     for parent in [layout.tasks(), layout.results(), layout.dead()] {
         floor = raise_floor(client, parent, floor, zxid).await?;
     }
-    let mut start = floor;
-    for end in STAGE_ENDS.map(|distance| floor.saturating_add(distance)) {
-        let wanted = HashSet::from([id.to_owned()]);
-        if let Some(task) = scan_numbers(client, layout, wanted, start..end).await?.found.remove(id)
-        {
-            return Ok(Some(task));
-        }
-        start = end;
+    let (mut search, mut found) = (Search::new(client, layout), None);
+    let visit = |task: &TaskId, its_id: &str| {
+        found = (its_id == id).then(|| task.clone());
+        if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    };
+    search.run(floor..u64::MAX, visit).await?;
+    match (found, search.gap) {
+        (None, Some(gap)) => Err(gap),
+        (found, _) => Ok(found),
     }
-    Ok(None)
 }
 
 /// Returns a lower bound, at least `floor`, on the numbers of the tasks created at `zxid` or later.
@@ -67,89 +70,153 @@ async fn raise_floor(client: &Client, parent: String, floor: u64, zxid: i64) -> 
     Ok(floor)
 }
 
-/// The outcome of a search for submission IDs.
-pub(super) struct Scan {
-    /// The tasks that were found, keyed by submission ID.
-    pub(super) found: HashMap<String, TaskId>,
-    /// All tasks that the search has read.
-    pub(super) seen: HashSet<TaskId>,
+/// Reads the submission IDs of a queue's tasks, in the order of their numbers.
+pub(super) struct Search<'a> {
+    client: &'a Client,
+    layout: &'a Layout,
+    workers: Vec<String>,
+    /// The tasks that have been read.
+    seen: HashSet<TaskId>,
+    /// The reason why the search may have missed a task, if there is one.
+    gap: Option<Error>,
 }
 
-/// Searches the tasks numbered `floor` or higher for the given submission IDs. The caller must
-/// `sync` first.
-pub(super) async fn scan(
-    client: &Client,
-    layout: &Layout,
-    wanted: HashSet<String>,
-    floor: u64,
-) -> Result<Scan, Error> {
-    scan_numbers(client, layout, wanted, floor..u64::MAX).await
+/// The tasks that one pass has listed.
+struct Page {
+    /// The path of each task.
+    paths: BTreeMap<TaskId, String>,
+    /// The number below which every parent has been listed.
+    end: u64,
+    /// Whether no task can have been missed because it moved.
+    is_exact: bool,
 }
 
-async fn scan_numbers(
-    client: &Client,
-    layout: &Layout,
-    mut wanted: HashSet<String>,
-    numbers: Range<u64>,
-) -> Result<Scan, Error> {
-    let (mut seen, mut found) = (HashSet::new(), HashMap::new());
-    let mut moving = HashSet::new();
-    // Search the task states in the order in which tasks move through them. One pass can miss a
-    // task that returns to the queue, so we make at least two. A task can also move back and forth
-    // faster than we search. We therefore repeat the search until we have read every task that we
-    // listed.
-    for pass in 0..MAX_SEARCH_PASSES {
-        if pass >= 2 && moving.is_empty() {
+impl<'a> Search<'a> {
+    pub(super) fn new(client: &'a Client, layout: &'a Layout) -> Search<'a> {
+        Search { client, layout, workers: Vec::new(), seen: HashSet::new(), gap: None }
+    }
+
+    /// Returns `true` if the search has read a task for each of `numbers`.
+    pub(super) fn has_read_all(&self, numbers: &Range<u64>) -> bool {
+        let seen = self.seen.iter().filter(|task| numbers.contains(&task.sequence()));
+        seen.count() as u64 == numbers.end.saturating_sub(numbers.start)
+    }
+
+    /// Calls `visit` with each task in `numbers` and its submission ID, until it returns `Break`.
+    /// The caller must `sync` first.
+    pub(super) async fn run(
+        &mut self,
+        mut numbers: Range<u64>,
+        mut visit: impl FnMut(&TaskId, &str) -> ControlFlow<()> + Send,
+    ) -> Result<(), Error> {
+        self.set_workers(self.client.get_children(&self.layout.assign()).await)?;
+        let mut passes = 0;
+        while !numbers.is_empty() {
+            let page = self.list(&numbers).await?;
+            passes += 1;
+            let read = self.read(page.paths, passes == MAX_PASSES, &mut visit).await?;
+            let ControlFlow::Continue(has_read_all) = read else { break };
+            if !page.is_exact && passes == MAX_PASSES {
+                let message = "the queue kept changing during the search for a task";
+                self.gap.get_or_insert(Error::new(ConnectionLoss, message));
+            }
+            if (page.is_exact && has_read_all) || passes == MAX_PASSES {
+                (numbers.start, passes) = (page.end, 0);
+            }
+        }
+        Ok(())
+    }
+
+    /// Stores a listing of the workers' parents, and returns `true` if it has no new one.
+    fn set_workers(&mut self, listed: Result<(Vec<String>, Stat), Error>) -> Result<bool, Error> {
+        let known: HashSet<_> = std::mem::take(&mut self.workers).into_iter().collect();
+        self.workers = none_if_missing(listed)?.unwrap_or_default().0;
+        Ok(self.workers.iter().all(|worker| known.contains(worker)))
+    }
+
+    /// Lists the first tasks in `numbers` under every parent, with pipelined requests.
+    async fn list(&mut self, numbers: &Range<u64>) -> Result<Page, Error> {
+        let (client, layout, start) = (self.client, self.layout, numbers.start);
+        let mut parents: Vec<_> = self.workers.iter().map(|it| layout.assignments(it)).collect();
+        // `tasks` comes last, so that its stat shows whether it has changed during the pass.
+        parents.extend([layout.results(), layout.dead(), layout.tasks()]);
+        let (before, workers) =
+            (client.exists(&layout.tasks()), client.get_children(&layout.assign()));
+        let listings: Vec<_> = stream::iter(parents.clone())
+            .map(|parent| list_from(client, parent, start))
+            .buffered(window(client, MAX_LISTINGS_IN_FLIGHT))
+            .collect()
+            .await;
+        let (mut paths, mut end, mut after) = (BTreeMap::new(), numbers.end, Stat::default());
+        for (parent, listed) in parents.iter().zip(listings) {
+            let Some(listed) = self.skip_unreadable(listed)? else { continue };
+            (end, after) = (end.min(listed.end), listed.stat);
+            paths.extend(listed.tasks.into_iter().map(|it| (it.clone(), format!("{parent}/{it}"))));
+        }
+        paths.retain(|task, _| task.sequence() < end && !self.seen.contains(task));
+        let is_unchanged = before.await?.unwrap_or_default().pzxid == after.pzxid;
+        Ok(Page { paths, end, is_exact: self.set_workers(workers.await)? && is_unchanged })
+    }
+
+    /// Visits the tasks at `paths`, and returns `true` if none had moved. Only the last pass
+    /// follows such a task, because listing the page again is cheaper.
+    async fn read(
+        &mut self,
+        paths: BTreeMap<TaskId, String>,
+        is_last_pass: bool,
+        visit: &mut (impl FnMut(&TaskId, &str) -> ControlFlow<()> + Send),
+    ) -> Result<ControlFlow<(), bool>, Error> {
+        let reads: Vec<_> = paths.values().map(|path| bulk::get(self.client, path)).collect();
+        let mut has_read_all = true;
+        for (task, read) in paths.into_keys().zip(reads) {
+            let read = match none_if_missing(read.await) {
+                Ok(None) if is_last_pass => {
+                    let found = Box::pin(locate(self.client, self.layout, &task)).await;
+                    found.map(|found| found.map(Location::into_record))
+                }
+                read => read,
+            };
+            let Some(read) = self.skip_unreadable(read)? else { continue };
+            has_read_all &= read.is_some();
+            let Some((data, _)) = read else { continue };
+            if decode::<IdHead>(&data).is_ok_and(|(head, _)| visit(&task, &head.id).is_break()) {
+                return Ok(ControlFlow::Break(()));
+            }
+            self.seen.insert(task);
+        }
+        Ok(ControlFlow::Continue(has_read_all))
+    }
+
+    /// Converts `NO_AUTH` to `None`, and records that the search is incomplete.
+    fn skip_unreadable<T>(&mut self, outcome: Result<T, Error>) -> Result<Option<T>, Error> {
+        match outcome {
+            Err(error) if error.is(NoAuth) => {
+                self.gap = Some(error);
+                Ok(None)
+            }
+            outcome => outcome.map(Some),
+        }
+    }
+}
+
+/// One page of the tasks under a parent.
+struct Listed {
+    tasks: Vec<TaskId>,
+    /// The number at which the next page would start.
+    end: u64,
+    stat: Stat,
+}
+
+/// Lists the tasks under `parent` from the number `start` on, with one request.
+async fn list_from(client: &Client, parent: String, start: u64) -> Result<Listed, Error> {
+    let mut listing = Listing::ascending(parent, PAGE_LEN).starting_at(start);
+    let (mut tasks, mut end) = (Vec::new(), u64::MAX);
+    while let Some(page) = listing.next(client).await? {
+        tasks.extend(page.into_iter().map(CompactId::expand));
+        if let Some(last) = tasks.last().filter(|_| listing.needs_request()) {
+            end = last.sequence().max(start).saturating_add(1);
             break;
         }
-        for parent in parents(client, layout).await? {
-            let mut names = list(client, &parent, &numbers).await?;
-            names.retain(|task| !seen.contains(task));
-            let mut reads = stream::iter(names)
-                .map(|task| async {
-                    let data = client.get(&format!("{parent}/{task}")).await;
-                    (task, data)
-                })
-                .buffer_unordered(window(client, MAX_SEARCH_READS));
-            while let Some((task, data)) = reads.next().await {
-                let Some((data, _)) = none_if_unreadable(data)? else {
-                    moving.insert(task);
-                    continue;
-                };
-                moving.remove(&task);
-                seen.insert(task.clone());
-                if let Ok((head, _)) = decode::<IdHead>(&data)
-                    && wanted.remove(&head.id)
-                {
-                    found.insert(head.id, task);
-                }
-            }
-            if wanted.is_empty() {
-                return Ok(Scan { found, seen });
-            }
-        }
     }
-    Ok(Scan { found, seen })
-}
-
-/// Returns the tasks under `parent` whose number is in `numbers`.
-async fn list(client: &Client, parent: &str, numbers: &Range<u64>) -> Result<Vec<TaskId>, Error> {
-    let mut listing = Listing::ascending(parent.to_owned(), FULL_PAGE).starting_at(numbers.start);
-    let mut tasks = Vec::new();
-    while tasks.last().is_none_or(|task: &TaskId| task.sequence() < numbers.end)
-        && let Some(page) = none_if_unreadable(listing.next(client).await)?.flatten()
-    {
-        tasks.extend(page.into_iter().map(CompactId::expand));
-    }
-    tasks.retain(|task| numbers.contains(&task.sequence()));
-    Ok(tasks)
-}
-
-async fn parents(client: &Client, layout: &Layout) -> Result<Vec<String>, Error> {
-    let workers = none_if_missing(client.get_children(&layout.assign()).await)?;
-    let mut parents = vec![layout.tasks()];
-    parents
-        .extend(workers.iter().flat_map(|(names, _)| names).map(|name| layout.assignments(name)));
-    parents.extend([layout.results(), layout.dead()]);
-    Ok(parents)
+    Ok(Listed { tasks, end, stat: *listing.stat() })
 }

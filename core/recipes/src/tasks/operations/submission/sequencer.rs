@@ -10,13 +10,16 @@ use tokio::time::{Instant, sleep};
 
 use crate::base::session::{ErrorClass, classify};
 use crate::tasks::layout::Layout;
+use crate::tasks::model::options::key_policy::KeyPolicy;
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::submission::admission::Admission;
 use crate::tasks::operations::submission::checkpoint::Checkpoint;
+use crate::tasks::operations::submission::marker::Markers;
+use crate::tasks::operations::submission::order::{KeyOrder, Place};
 use crate::tasks::record::TaskId;
 
-/// The age at which the next submission replaces the checkpoint. With an older checkpoint, a lost
-/// reply is more likely to leave the outcome unknown.
+/// The age at which the next submission replaces the checkpoint. This keeps the search after a
+/// lost reply short.
 const CHECKPOINT_LIFETIME: Duration = Duration::from_secs(1);
 /// The age at which a submission waits for a new checkpoint before it sends its tasks. The search
 /// after a lost reply reads every task since the checkpoint.
@@ -27,9 +30,11 @@ const MAX_CHECKPOINT_AGE: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(crate) struct Sequencer {
     /// A fair lock. It is held across a request only if no task may be sent before the reply: until
-    /// the queue is known to exist, and while the room in it is read.
+    /// the queue and the marker exist, and while the room in the queue and the keys are read.
     turn: tokio::sync::Mutex<TurnState>,
     known: Mutex<Option<KnownState>>,
+    pub(super) markers: Markers,
+    key_order: KeyOrder,
 }
 
 /// The latest `NOT_CONNECTED` error of a submission that held the turn. The submissions that were
@@ -81,6 +86,12 @@ struct KnownState {
 impl Sequencer {
     fn known(&self) -> MutexGuard<'_, Option<KnownState>> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Puts a call after the earlier calls that share one of its `keys`. `policies` has an entry for
+    /// each task of the call.
+    pub(crate) fn join(&self, keys: Vec<String>, policies: &[KeyPolicy]) -> Place<'_> {
+        self.key_order.join(keys, if let [only] = policies { Some(*only) } else { None })
     }
 
     /// Waits for the submissions that started earlier, and returns the latest checkpoint. The

@@ -1,0 +1,172 @@
+//! Makes the submissions of one queue handle that share a key take effect in the order of the calls.
+//!
+//! A call waits until the earlier calls with any of its keys have ended. Calls for a single task
+//! that wait next to each other with the same policy need only one submission: that of the last
+//! call if they replace, and otherwise that of the first. The others receive its task. A key that
+//! is submitted faster than the servers answer therefore builds up no backlog.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+
+use tokio::sync::Notify;
+
+use crate::tasks::model::options::key_policy::KeyPolicy;
+use crate::tasks::record::TaskId;
+
+/// The calls that are under way, by key.
+#[derive(Debug, Default)]
+pub(super) struct KeyOrder(Mutex<HashMap<String, Line>>);
+
+/// The calls with one key. The first may proceed.
+#[derive(Debug, Default)]
+struct Line {
+    calls: VecDeque<Arc<Call>>,
+    /// The number of calls after the first that its task also answers.
+    merged: usize,
+}
+
+#[derive(Debug)]
+struct Call {
+    /// The policy of a call for a single task. A batch is never merged.
+    policy: Option<KeyPolicy>,
+    answer: OnceLock<TaskId>,
+    wake: Notify,
+}
+
+/// A call's place among the calls with the same keys. Dropping it lets the next call proceed.
+pub(crate) struct Place<'a> {
+    order: &'a KeyOrder,
+    keys: Vec<String>,
+    call: Option<Arc<Call>>,
+}
+
+impl KeyOrder {
+    fn lines(&self) -> MutexGuard<'_, HashMap<String, Line>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Puts a call after all earlier ones. `policy` is set if it submits a single task.
+    pub(super) fn join(&self, mut keys: Vec<String>, policy: Option<KeyPolicy>) -> Place<'_> {
+        keys.sort_unstable();
+        keys.dedup();
+        let call = (!keys.is_empty()).then(|| {
+            let call = Arc::new(Call { policy, answer: OnceLock::new(), wake: Notify::new() });
+            let mut lines = self.lines();
+            for key in &keys {
+                lines.entry(key.clone()).or_default().calls.push_back(call.clone());
+            }
+            call
+        });
+        Place { order: self, keys, call }
+    }
+}
+
+impl Line {
+    /// Chooses the next call to proceed, after the previous one has left.
+    fn advance(&mut self) {
+        let Some(policy) = self.calls.front().map(|first| first.policy) else { return };
+        let is_alike = |call: &&Arc<Call>| policy.is_some() && call.policy == policy;
+        self.merged = self.calls.iter().skip(1).take_while(is_alike).count();
+        if policy.is_some_and(|policy| policy.replaces) {
+            self.calls.make_contiguous()[..=self.merged].rotate_right(1);
+        }
+        self.calls[0].wake.notify_one();
+    }
+}
+
+impl Place<'_> {
+    /// Waits until the call may proceed and returns `None`, or until another call has answered it.
+    pub(crate) async fn wait(&self) -> Option<TaskId> {
+        let call = self.call.as_ref()?;
+        let mut waiting_for = &self.keys[..];
+        loop {
+            {
+                let lines = self.order.lines();
+                if let Some(task) = call.answer.get() {
+                    return Some(task.clone());
+                }
+                let is_first = |key: &&String| Arc::ptr_eq(&lines[*key].calls[0], call);
+                waiting_for = &waiting_for[waiting_for.iter().take_while(is_first).count()..];
+            }
+            if waiting_for.is_empty() {
+                return None;
+            }
+            call.wake.notified().await;
+        }
+    }
+
+    /// Answers the calls that were merged into this one, which has returned `tasks`.
+    pub(crate) fn finish(self, tasks: &[TaskId]) {
+        let ([key], [task]) = (&self.keys[..], tasks) else { return };
+        let mut lines = self.order.lines();
+        let Some(line) = lines.get_mut(key) else { return };
+        for call in line.calls.drain(1..=std::mem::take(&mut line.merged)) {
+            let _ = call.answer.set(task.clone());
+            call.wake.notify_one();
+        }
+    }
+}
+
+impl Drop for Place<'_> {
+    fn drop(&mut self) {
+        let Some(call) = self.call.as_ref().filter(|call| call.answer.get().is_none()) else {
+            return;
+        };
+        let mut lines = self.order.lines();
+        for key in &self.keys {
+            let Some(line) = lines.get_mut(key) else { continue };
+            let Some(at) = line.calls.iter().position(|it| Arc::ptr_eq(it, call)) else { continue };
+            line.calls.remove(at);
+            match at {
+                _ if line.calls.is_empty() => drop(lines.remove(key)),
+                0 => line.advance(),
+                _ => line.merged -= usize::from(at <= line.merged),
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    fn join(order: &KeyOrder, replaces: bool) -> Place<'_> {
+        order.join(vec!["k".to_owned()], Some(KeyPolicy { replaces, ..KeyPolicy::default() }))
+    }
+
+    fn task() -> TaskId {
+        TaskId::parse("t-0000000001").expect("a valid ID")
+    }
+
+    #[test]
+    fn call_is_only_answered_by_a_submission_that_began_after_it() {
+        let order = KeyOrder::default();
+        let [first, second, third] = [false; 3].map(|replaces| join(&order, replaces));
+        first.finish(&[task()]);
+        let late = join(&order, false);
+        assert_eq!(second.wait().now_or_never(), Some(None));
+        second.finish(&[task()]);
+        assert_eq!(third.wait().now_or_never(), Some(Some(task())));
+        assert_eq!(late.wait().now_or_never(), Some(None));
+        drop((third, late));
+        assert!(order.lines().is_empty());
+    }
+
+    #[test]
+    fn last_replacement_proceeds_and_the_one_before_it_if_it_fails() {
+        let order = KeyOrder::default();
+        let [first, second, third, fourth] = [true; 4].map(|replaces| join(&order, replaces));
+        let batch = order.join(vec!["other".to_owned(), "k".to_owned()], None);
+        drop(first);
+        assert_eq!(third.wait().now_or_never(), None);
+        assert_eq!(fourth.wait().now_or_never(), Some(None));
+        drop(fourth);
+        assert_eq!(third.wait().now_or_never(), Some(None));
+        assert_eq!(batch.wait().now_or_never(), None);
+        third.finish(&[task()]);
+        assert_eq!(second.wait().now_or_never(), Some(Some(task())));
+        assert_eq!(batch.wait().now_or_never(), Some(None));
+    }
+}

@@ -1,0 +1,207 @@
+//! Builds the requests of a submission, keeps them in flight and handles their replies.
+
+use std::mem::take;
+use std::sync::Arc;
+
+use futures::stream::{FuturesOrdered, StreamExt};
+use pinfold_client::ErrorCode::{
+    BadVersion, NoAuth, NoNode, NodeExists, NotEmpty, QuotaExceeded, SessionExpired,
+};
+use pinfold_client::ErrorKind::Protocol;
+use pinfold_client::{Error, MultiOp, Outcome};
+
+use super::admission::explain_refusal;
+use super::key::{GuardedKey, complete_keys};
+use super::marker::Marker;
+use super::numbering::numbers_exhausted;
+use super::request::{Contents, Draft, Request};
+use super::reuse::Replacement;
+use super::{Submission, new_task_op};
+use crate::base::bulk::window;
+use crate::base::session::{ErrorClass, classify};
+use crate::tasks::layout::Layout;
+use crate::tasks::operations::settlement::batcher::batch_limit;
+use crate::tasks::record::{TaskHead, TaskId};
+
+/// The maximum number of requests in flight.
+const MAX_IN_FLIGHT: usize = 32;
+
+impl Submission<'_> {
+    /// Sends the requests that `next` builds until one fails, and waits for all replies. `turn` is
+    /// dropped once the first requests have been sent.
+    pub(super) async fn send_all(
+        &mut self,
+        marker: Option<Arc<Marker>>,
+        next: fn(&mut Self) -> Option<Draft>,
+        turn: impl Send,
+    ) -> Result<(), Error> {
+        let (mut in_flight, mut turn) = (FuturesOrdered::new(), Some(turn));
+        let (mut outcome, mut has_failed) = (Ok(()), false);
+        loop {
+            // Later tasks must not overtake a task that has to be sent again.
+            while !has_failed
+                && in_flight.len() < window(&self.client, MAX_IN_FLIGHT)
+                && let Some(request) = next(self)
+            {
+                in_flight.push_back(Request::send(&self.client, marker.as_ref(), request));
+            }
+            drop(turn.take());
+            let Some((request, reply)) = in_flight.next().await else { return outcome };
+            let handled = match reply {
+                Ok(last) if self.is_exhausted(&request, &last) => {
+                    has_failed = true;
+                    Box::pin(self.withdraw(request, last)).await
+                }
+                Ok(last) => {
+                    self.record_applied(request, &last);
+                    Ok(())
+                }
+                Err(error) => {
+                    has_failed = true;
+                    self.handle_failure(request, error)
+                }
+            };
+            outcome = outcome.and(handled);
+        }
+    }
+
+    /// Builds the request for the next admitted tasks.
+    pub(super) fn next_creation(&mut self) -> Option<Draft> {
+        let path = self.checkpoint.numbering().new_task_path(self.layout);
+        let floor = self.sequencer.floor(&self.checkpoint);
+        let (mut contents, mut ops) = (Contents { floor, ..Contents::default() }, Vec::new());
+        let (mut creates, mut bytes) = (Vec::new(), 0);
+        while creates.len() < self.max_request_len
+            && self.admitted > 0
+            && let Some(&index) = self.todo.first()
+        {
+            let (head, payload) = &self.items[index];
+            let create = new_task_op(path.clone(), head, payload);
+            bytes += self.client.multi_op_size(&create) + key_bytes(self.layout, head);
+            if !creates.is_empty() && bytes > batch_limit(&self.client) {
+                break;
+            }
+            let key = (!head.options.key.is_empty()).then(|| match self.takeovers.remove(&index) {
+                Some(key) => key.take_over(&head.id, &mut ops),
+                None => {
+                    let key = (self.layout.key(&head.options.key), head.id.as_str());
+                    GuardedKey::create(&self.client, key, self.guards_keys, &mut ops)
+                }
+            });
+            self.todo.pop_first();
+            self.admitted -= 1;
+            contents.tasks.push((index, key));
+            creates.push(create);
+        }
+        ops.extend(creates);
+        (!ops.is_empty()).then_some((contents, ops))
+    }
+
+    pub(super) fn next_replacement(&mut self) -> Option<Draft> {
+        let (index, Replacement { task, key, ops }) = self.replacements.pop_first()?;
+        Some((Contents { tasks: vec![(index, Some(key))], replaced: Some(task), floor: 0 }, ops))
+    }
+
+    /// Records the tasks of a request that was applied, the last of which is `last`.
+    pub(super) fn record_applied(&mut self, request: Request, last: &TaskId) {
+        let Contents { tasks, replaced, .. } = request.contents;
+        self.has_written = true;
+        let mut keys = Vec::new();
+        for ((index, key), task) in tasks.into_iter().rev().zip(downwards_from(last)) {
+            match key {
+                Some(key) if replaced.is_some() => key.applied(),
+                Some(key) => keys.push((key, self.items[index].0.id.clone(), task.clone())),
+                None => {}
+            }
+            self.tasks[index] = Some(task);
+        }
+        if replaced.is_none() {
+            self.sequencer.record(&self.checkpoint, last);
+        }
+        complete_keys(&self.client, keys);
+    }
+
+    /// Queues the tasks of a request that was not applied again. Their keys may have changed.
+    pub(super) fn requeue(&mut self, request: Request) {
+        for (index, key) in request.contents.tasks {
+            if request.contents.replaced.is_some() {
+                self.duplicates.push(index);
+            } else {
+                self.todo.insert(index);
+                self.unread_keys.extend(key.map(|_| index));
+            }
+        }
+    }
+
+    /// Handles a request that has failed. Returns `error` unless the request can be sent at once.
+    fn handle_failure(&mut self, request: Request, error: Error) -> Result<(), Error> {
+        if may_have_applied(&error) {
+            self.lost.push(request);
+            return Err(error);
+        }
+        let is_marker_retired = request.stamp.as_ref().is_some_and(|it| it.is_cause_of(&error));
+        let has_keys = request.contents.tasks.iter().any(|(_, key)| key.is_some());
+        let (creates, len) = (request.contents.replaced.is_none(), request.contents.tasks.len());
+        self.requeue(request);
+        match error.kind() {
+            _ if is_marker_retired => {}
+            Protocol(NoNode) if creates => self.refuted = Some(self.checkpoint),
+            // Another client has changed a key or the replaced task.
+            Protocol(NoNode | NodeExists | BadVersion) if has_keys => {}
+            Protocol(NoAuth) if has_keys && creates && take(&mut self.guards_keys) => {}
+            Protocol(QuotaExceeded) if len > 1 => self.max_request_len = len / 2,
+            _ => return Err(explain_refusal(error, self.layout)),
+        }
+        Ok(())
+    }
+
+    /// Returns `true` if a request has created a task with too high a number.
+    fn is_exhausted(&self, request: &Request, last: &TaskId) -> bool {
+        request.contents.replaced.is_none()
+            && self.checkpoint.numbering().is_exhausted(last.sequence(), self.last)
+    }
+
+    /// Deletes the tasks and keys of a request whose numbers are too high, and returns an error. If
+    /// a task has already been assigned, the request counts as applied instead.
+    async fn withdraw(&mut self, request: Request, last: TaskId) -> Result<(), Error> {
+        let mut ops = Vec::new();
+        for ((_, key), task) in request.contents.tasks.iter().rev().zip(downwards_from(&last)) {
+            ops.push(MultiOp::delete(self.layout.task(&task), 0));
+            ops.extend(key.iter().flat_map(GuardedKey::deletion_ops));
+        }
+        match self.client.multi(ops).await {
+            Ok(_) => {
+                self.requeue(request);
+                return Err(numbers_exhausted(self.layout));
+            }
+            Err(error) if matches!(error.kind(), Protocol(NoNode | BadVersion | NotEmpty)) => {
+                self.record_applied(request, &last);
+            }
+            Err(_) => self.lost.push(request),
+        }
+        Ok(())
+    }
+}
+
+/// Returns `last` and the IDs before it.
+fn downwards_from(last: &TaskId) -> impl Iterator<Item = TaskId> + use<> {
+    std::iter::once(last.clone()).chain((0..last.sequence()).rev().map(TaskId::from_sequence))
+}
+
+/// Returns an upper bound on the size of the operations that write a task's key, in bytes.
+fn key_bytes(layout: &Layout, head: &TaskHead) -> usize {
+    // Two operations name the key, in which a byte takes up to three characters.
+    match head.options.key.len() {
+        0 => 0,
+        length => 2 * (layout.root().len() + 3 * length + 256),
+    }
+}
+
+/// Returns `true` if a create that failed with `error` may have been applied.
+///
+/// Closing the client also fails the requests in flight. In contrast, a session only expires while
+/// it has no requests in flight, because those fail when the connection is lost.
+fn may_have_applied(error: &Error) -> bool {
+    error.outcome() == Outcome::MaybeApplied
+        || (classify(error) == ErrorClass::Session && !error.is(SessionExpired))
+}

@@ -1,0 +1,131 @@
+//! Finds out what became of the requests whose replies were lost.
+//!
+//! A request is only sent again on proof that it created nothing. The marker gives that proof, and
+//! so does a search that has read another task under every number that the request could have used.
+//! A task that cannot be found may have been deleted or be unreadable, so that proves nothing.
+
+use std::collections::HashMap;
+use std::ops::ControlFlow;
+
+use bytes::Bytes;
+use pinfold_client::{Client, Error};
+
+use super::checkpoint::Checkpoint;
+use super::marker::Fence;
+use super::request::Request;
+use super::search::Search;
+use crate::base::failpoint::{Failpoint, is_planted};
+use crate::base::payload::decode;
+use crate::tasks::layout::Layout;
+use crate::tasks::operations::locate::locate;
+use crate::tasks::record::{IdHead, TaskHead, TaskId};
+
+/// What became of a request.
+#[derive(Clone, Debug)]
+pub(super) enum Fate {
+    /// The request was applied, and this is its last task.
+    Applied(TaskId),
+    /// Sending the request again cannot run a task twice.
+    Absent,
+    /// The outcome is unknown for this reason.
+    Unknown(&'static str),
+}
+
+const DELETED: &str = "it may have been deleted already, or this client may not read it";
+const UNFENCED: &str = "the request may still arrive from the expired session";
+
+pub(super) struct Recovery<'a> {
+    pub(super) client: &'a Client,
+    pub(super) layout: &'a Layout,
+    /// The batch to which the requests belong.
+    pub(super) items: &'a [(TaskHead, Bytes)],
+    /// A checkpoint that precedes the requests.
+    pub(super) checkpoint: &'a Checkpoint,
+}
+
+impl Recovery<'_> {
+    /// Returns the fate of each request.
+    pub(super) async fn run(&self, lost: &[Request]) -> Result<Vec<Fate>, Error> {
+        let (mut fates, mut unproven) = (Vec::with_capacity(lost.len()), Vec::new());
+        for (at, request) in lost.iter().enumerate() {
+            let (fence, serial) = match &request.stamp {
+                Some(stamp) => (stamp.fence(self.client).await?, stamp.serial),
+                None => (Fence::Open, 0),
+            };
+            // The servers reject a request from a session's earlier connection. But a client gives
+            // up a session by its own clock, and a stalled server may not have noticed.
+            let may_arrive = matches!(fence, Fence::Open) && request.sender != *self.client;
+            fates.push(match (fence, &request.contents.replaced) {
+                (Fence::After(last), _) if serial > last => Fate::Absent,
+                (Fence::After(last), Some(task)) if serial == last => Fate::Applied(task.clone()),
+                (_, Some(task)) => self.fate_of_replacement(request, task).await?,
+                (_, None) => {
+                    unproven.push((at, may_arrive));
+                    Fate::Unknown(if may_arrive { UNFENCED } else { DELETED })
+                }
+            });
+        }
+        if !unproven.is_empty() {
+            self.search(lost, &unproven, &mut fates).await?;
+        }
+        Ok(fates)
+    }
+
+    /// A replacement is guarded by the version of the key, so it is applied at most once. If the
+    /// task now has another payload, that of the request cannot have been its last one.
+    async fn fate_of_replacement(&self, request: &Request, task: &TaskId) -> Result<Fate, Error> {
+        let Some(found) = locate(self.client, self.layout, task).await? else {
+            return Ok(Fate::Unknown(DELETED));
+        };
+        let stored = decode::<IdHead>(&found.into_record().0).map(|(head, _)| head.id);
+        let is_own = |(index, _): &(usize, _)| stored.as_ref() == Ok(&self.items[*index].0.id);
+        Ok(match request.contents.tasks.iter().any(is_own) {
+            true => Fate::Applied(task.clone()),
+            false => Fate::Absent,
+        })
+    }
+
+    /// Searches for the tasks of the `unproven` requests. Each entry has a position in `lost`, and
+    /// whether that request may still arrive.
+    async fn search(
+        &self,
+        lost: &[Request],
+        unproven: &[(usize, bool)],
+        fates: &mut [Fate],
+    ) -> Result<(), Error> {
+        let &Recovery { client, layout, checkpoint, .. } = self;
+        let (synced, parent) = (client.sync(layout.root()), client.exists(&layout.tasks()));
+        synced.await?;
+        let parent = parent.await?.filter(|parent| parent.czxid == checkpoint.tasks.czxid);
+        let floor = unproven.iter().map(|(at, _)| lost[*at].contents.floor).min().unwrap_or(0);
+        let numbers = parent.map_or(0..u64::MAX, |parent| {
+            floor.max(checkpoint.next_number())..checkpoint.numbering().next_number(&parent)
+        });
+        // Any task of a request reveals the numbers of the others.
+        let mut wanted = HashMap::new();
+        for (at, _) in unproven {
+            for (later, (index, _)) in (0..).zip(lost[*at].contents.tasks.iter().rev()) {
+                wanted.insert(self.items[*index].0.id.as_str(), (*at, later));
+            }
+        }
+        let (mut search, mut missing) = (Search::new(client, layout), unproven.len());
+        let visit = |task: &TaskId, id: &str| {
+            if let Some(&(at, later)) = wanted.get(id)
+                && matches!(fates[at], Fate::Unknown(_))
+            {
+                fates[at] = Fate::Applied(TaskId::from_sequence(task.sequence() + later));
+                missing -= 1;
+            }
+            if missing == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        };
+        search.run(numbers.clone(), visit).await?;
+        if search.has_read_all(&numbers) || is_planted(client, Failpoint::ResendUnproven) {
+            for (at, may_arrive) in unproven {
+                if !may_arrive && matches!(fates[*at], Fate::Unknown(_)) {
+                    fates[*at] = Fate::Absent;
+                }
+            }
+        }
+        Ok(())
+    }
+}

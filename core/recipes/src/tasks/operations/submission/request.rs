@@ -1,0 +1,70 @@
+//! One multi of a submission, which creates several tasks or replaces one.
+
+use std::sync::Arc;
+
+use futures::future::Either;
+use pinfold_client::{Client, Error, MultiOp, MultiResult};
+
+use super::key::GuardedKey;
+use super::marker::{Marker, Stamp};
+use crate::base::bulk;
+use crate::base::session::invalid_argument;
+use crate::tasks::record::TaskId;
+
+/// A request that has been sent.
+pub(super) struct Request {
+    pub(super) contents: Contents,
+    /// The client of the session in which the request was sent.
+    pub(super) sender: Client,
+    /// `None` if the submitter may not have a marker.
+    pub(super) stamp: Option<Stamp>,
+}
+
+/// The effect of a request.
+#[derive(Default)]
+pub(super) struct Contents {
+    /// The position in the batch of each task, and the key that the request writes for it. New
+    /// tasks receive consecutive numbers in this order.
+    pub(super) tasks: Vec<(usize, Option<GuardedKey>)>,
+    /// The task that the request replaces, if it creates none.
+    pub(super) replaced: Option<TaskId>,
+    /// A lower bound on the numbers of the new tasks.
+    pub(super) floor: u64,
+}
+
+/// A request that has not been sent yet.
+pub(super) type Draft = (Contents, Vec<MultiOp>);
+
+impl Request {
+    /// Queues `ops` before this function returns. The future yields the request and its last task.
+    pub(super) fn send(
+        client: &Client,
+        marker: Option<&Arc<Marker>>,
+        (contents, ops): Draft,
+    ) -> impl Future<Output = (Request, Result<TaskId, Error>)> + Send + use<> {
+        let (stamp, reply) = match marker {
+            Some(marker) => {
+                let (stamp, reply) = marker.send(ops);
+                (Some(stamp), Either::Left(reply))
+            }
+            None => (None, Either::Right(bulk::multi_in_order(client, ops))),
+        };
+        let request = Request { contents, sender: client.clone(), stamp };
+        async move {
+            let last = reply.await.and_then(|results| match &request.contents.replaced {
+                Some(task) => Ok(task.clone()),
+                None => created_task(&results),
+            });
+            (request, last)
+        }
+    }
+}
+
+/// Returns the task that the last operation of a multi has created.
+pub(crate) fn created_task(results: &[MultiResult]) -> Result<TaskId, Error> {
+    let task = match results.last() {
+        Some(MultiResult::Created { path, .. }) => path.rsplit('/').next().and_then(TaskId::parse),
+        _ => None,
+    };
+    task.ok_or_else(|| invalid_argument(format!("unexpected reply to a create: {results:?}")))
+}
