@@ -1078,6 +1078,13 @@ typedef struct pinfold_submit_options_t {
      * string.
      */
     const char *on_failure;
+    /**
+     * Whether the last attempt may share a process under `pinfold work --concurrency`. A task
+     * with only one attempt then fails if that process ends because of another task.
+     */
+    int32_t share_last_attempt;
+    /** Reserved. The library ignores this field. */
+    int32_t reserved_after_share_last_attempt;
 } pinfold_submit_options_t;
 
 /** A borrowed byte buffer. */

@@ -1424,6 +1424,9 @@ struct SubmitOptions {
     /// The name of a handler for which a task is submitted when this task becomes a dead letter,
     /// whatever the cause. Its payload describes the failure in JSON.
     std::string on_failure{};
+    /// Whether the last attempt may share a process under `pinfold work --concurrency`. A task with
+    /// only one attempt then fails if that process ends because of another task.
+    bool share_last_attempt = false;
 };
 
 /// Options for a client. An empty string or list leaves an option unset.
@@ -1581,6 +1584,7 @@ public:
         to.after_count = from.after.size();
         to.after = store(from.after);
         to.on_failure = store(from.on_failure);
+        to.share_last_attempt = from.share_last_attempt;
     }
     const pinfold_submit_options_t* get() const { return &to; }
 

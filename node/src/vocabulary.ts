@@ -1026,6 +1026,11 @@ export interface SubmitOptions {
    * whatever the cause. Its payload describes the failure in JSON. Default: none.
    */
   readonly onFailure?: string | undefined;
+  /**
+   * Whether the last attempt may share a process under `pinfold work --concurrency`. A task with
+   * only one attempt then fails if that process ends because of another task. Default: false.
+   */
+  readonly shareLastAttempt?: boolean | undefined;
 }
 
 /** @internal The type of each option, in the order of the API table. */
@@ -1055,6 +1060,7 @@ export const SUBMIT_OPTIONS = {
   replace: { kind: "Bool", isNullable: false },
   after: { kind: "TextList", isNullable: false },
   onFailure: { kind: "Text", isNullable: false },
+  shareLastAttempt: { kind: "Bool", isNullable: false },
 } as const;
 
 /** The metadata of a znode. */
@@ -1691,21 +1697,21 @@ export const OPERATIONS: Record<string, readonly string[]> = {
     "delay_ms", "not_before_ms", "priority", "needs", "key", "schedule_to_start_ms",
     "start_to_close_ms", "heartbeat_ms", "name", "limit_key", "max_running", "max_starts",
     "period_ms", "metadata", "max_waiting", "keep_result_ms", "backoff_jitter", "key_until",
-    "replace", "after", "on_failure",
+    "replace", "after", "on_failure", "share_last_attempt",
   ],
   task_queue_submit_many: [
     "root", "payloads", "max_attempts", "initial_backoff_ms", "backoff_factor", "max_backoff_ms",
     "delay_ms", "not_before_ms", "priority", "needs", "key", "schedule_to_start_ms",
     "start_to_close_ms", "heartbeat_ms", "name", "limit_key", "max_running", "max_starts",
     "period_ms", "metadata", "max_waiting", "keep_result_ms", "backoff_jitter", "key_until",
-    "replace", "after", "on_failure",
+    "replace", "after", "on_failure", "share_last_attempt",
   ],
   task_queue_submit_many_keyed: [
     "root", "payloads", "keys", "max_attempts", "initial_backoff_ms", "backoff_factor",
     "max_backoff_ms", "delay_ms", "not_before_ms", "priority", "needs", "key",
     "schedule_to_start_ms", "start_to_close_ms", "heartbeat_ms", "name", "limit_key", "max_running",
     "max_starts", "period_ms", "metadata", "max_waiting", "keep_result_ms", "backoff_jitter",
-    "key_until", "replace", "after", "on_failure",
+    "key_until", "replace", "after", "on_failure", "share_last_attempt",
   ],
   task_queue_result: ["root", "task"],
   task_queue_results: ["root"],
@@ -1737,6 +1743,7 @@ export const OPERATIONS: Record<string, readonly string[]> = {
     "priority", "needs", "key", "schedule_to_start_ms", "start_to_close_ms", "heartbeat_ms", "name",
     "limit_key", "max_running", "max_starts", "period_ms", "metadata", "max_waiting",
     "keep_result_ms", "backoff_jitter", "key_until", "replace", "after", "on_failure",
+    "share_last_attempt",
   ],
   schedule_add_skip_overlap: [
     "root", "schedule", "payload", "cron", "zone", "every_ms", "missed", "max_attempts",
@@ -1744,6 +1751,7 @@ export const OPERATIONS: Record<string, readonly string[]> = {
     "priority", "needs", "key", "schedule_to_start_ms", "start_to_close_ms", "heartbeat_ms", "name",
     "limit_key", "max_running", "max_starts", "period_ms", "metadata", "max_waiting",
     "keep_result_ms", "backoff_jitter", "key_until", "replace", "after", "on_failure",
+    "share_last_attempt",
   ],
   schedule_declare: ["root", "tasks", "schedules"],
   schedule_list: ["root"],

@@ -101,6 +101,22 @@ describe("pinfold work", { concurrency: true }, () => {
     await logged(`${parent.id} done in .* attempt=1`);
   });
 
+  test("jobs that wait for a process do not hold up those that share", async (t) => {
+    const { app, logged } = work(t, ["-p1", "-c8"]);
+    const submit = (count, options) =>
+      app.remote("wait", options).submitMany(Array(count).fill(["shared"]));
+    const alone = await submit(10, { maxAttempts: 1 });
+    await logged("started[^]*started");
+    const sharing = await submit(3, { maxAttempts: 1, shareLastAttempt: true });
+    for (const { id } of sharing) await logged(`started ${id}`);
+    // A handler that stops at its time limit is no suspect, so its retry needs no process either.
+    const [overdue] = await submit(1, { timeLimitMs: 100, initialBackoffMs: 0 });
+    await logged(`${overdue.id} timed-out in .* attempt=2`);
+    assert.equal((await alone.at(-1).status()).state, "waiting");
+    writeFileSync(join(dir, "shared"), "");
+    for (const job of [...alone, ...sharing]) assert.equal(await job.result(), 1);
+  });
+
   test("a retry waits for the handler that a stray rejection has failed", async (t) => {
     const { app, logged, output } = work(t, ["-p2", "-c2"]);
     await (await app.remote("stray", { initialBackoffMs: 0 }).submit()).result();

@@ -190,6 +190,7 @@ SUBMIT_OPTIONS: tuple[str, ...] = (
     "replace",
     "after",
     "on_failure",
+    "share_last_attempt",
 )
 
 

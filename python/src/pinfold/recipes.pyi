@@ -353,6 +353,7 @@ class SubmitOptions(TypedDict, total=False):
     replace: bool
     after: Sequence[str]
     on_failure: str
+    share_last_attempt: bool
 
 class TaskQueue(_recipes.TaskQueue):
     def __init__(self, client: Client, root: str, *, max_waiting: int | None = None) -> None: ...

@@ -273,6 +273,11 @@ pub struct pinfold_submit_options_t {
     /// whatever the cause. Its payload describes the failure in JSON. NULL is treated as an empty
     /// string.
     pub on_failure: *const c_char,
+    /// Whether the last attempt may share a process under `pinfold work --concurrency`. A task
+    /// with only one attempt then fails if that process ends because of another task.
+    pub share_last_attempt: i32,
+    /// Reserved. The library ignores this field.
+    pub reserved_after_share_last_attempt: i32,
 }
 
 impl Default for pinfold_submit_options_t {
@@ -309,6 +314,8 @@ impl Default for pinfold_submit_options_t {
             after: ptr::null(),
             after_count: 0,
             on_failure: ptr::null(),
+            share_last_attempt: 0,
+            reserved_after_share_last_attempt: 0,
         }
     }
 }
@@ -343,6 +350,7 @@ impl CSubmitOptions {
             given.replace.ne(&0).into(),
             texts(given.after).copied(given.after_count, "options.after")?.into(),
             text(given.on_failure).optional("options.on_failure")?.unwrap_or_default().into(),
+            given.share_last_attempt.ne(&0).into(),
         ])
     }
 }

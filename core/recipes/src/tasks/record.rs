@@ -19,7 +19,7 @@ pub(crate) mod pointers;
 pub(crate) mod starts;
 pub(crate) mod window;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::Arc;
 
@@ -115,6 +115,10 @@ pub(crate) struct StoredOptions {
     pub(crate) limits: Limits,
     #[serde(default, skip_serializing_if = "Metadata::is_empty")]
     pub(crate) metadata: Metadata,
+    /// Whether the last attempt may share a supervised process with other tasks. A worker of an
+    /// earlier release gives it a process of its own, which is always safe.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) share_last: bool,
 }
 
 /// The state that decides when and where a task runs next, and how its assignment counts.
@@ -516,6 +520,9 @@ pub(crate) struct WorkerHead {
     /// suspects apart from the worker's other tasks.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) isolates: bool,
+    /// The room for tasks that need a process of their own, if the worker's other tasks share one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) exclusive: Option<ExclusiveSlots>,
     /// Whether a worker that claims its own tasks fails most of its attempts. Other workers then do
     /// not leave their tasks to it.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -533,6 +540,16 @@ impl WorkerHead {
     pub(crate) fn runs(&self, task: &TaskHead) -> bool {
         task.scheduling.cancelled_run.is_some_and(|run| self.lingering_tasks.contains(&run.task))
     }
+}
+
+/// The part of a worker's capacity that tasks with a process of their own may use.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ExclusiveSlots {
+    /// The maximum number of such tasks that the master may assign at once.
+    pub(crate) capacity: u32,
+    /// The names of the functions whose tasks never share a process.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) functions: BTreeSet<String>,
 }
 
 /// Decodes a worker's registration. Returns `None` if the data is not a valid record.

@@ -21,6 +21,7 @@ const SPECIAL_IN_APP: &[&str] = &[
     "replace",
     "after",
     "on_failure",
+    "share_last_attempt",
 ];
 
 const IMPORTS: &str = "\

@@ -30,6 +30,10 @@ class TaskOptions(PlainTaskOptions, total=False):
 
     max_attempts: int | None
     """The number of attempts before the job fails. The default is 3."""
+    share_last_attempt: bool | None
+    """Whether the last attempt of an ``async def`` task may share a process under ``pinfold work
+    --concurrency``. A job with only one attempt then fails if that process ends because of another
+    job."""
     time_limit: Duration | None
     """The time limit for one attempt. By default there is none."""
     not_before: datetime | None
@@ -192,6 +196,7 @@ _OPTIONS: dict[str, tuple[str, Callable[[str, Any], object]]] = {
     "key": ("key", _key),
     "key_until": ("key_until", _word),
     "replace": ("replace", _flag),
+    "share_last_attempt": ("share_last_attempt", _flag),
     "backoff_jitter": ("backoff_jitter", _number),
     "after": ("after", _jobs),
     "on_failure": ("on_failure", _task_name),

@@ -177,10 +177,10 @@ pub(super) struct Pool {
     children: BTreeMap<ChildId, PoolChild>,
     /// The offers that wait for a child, oldest first.
     offers: VecDeque<Offer>,
-    /// The time until which the free slots of shared children are not advertised, if any.
-    crowded_until: Option<Instant>,
     pace: Pace,
     respawn: Respawn,
+    /// Whether a child could have been started at the time of the last plan.
+    may_spawn: bool,
     /// The last number that was given to a child or a run.
     last_id: u64,
     wake_at: Instant,
@@ -196,8 +196,8 @@ impl Pool {
             catalog: None,
             children: BTreeMap::new(),
             offers: VecDeque::new(),
-            crowded_until: None,
             respawn,
+            may_spawn: false,
             last_id: 0,
             wake_at: now + BUSY_TICK,
             commands: Vec::new(),
@@ -210,6 +210,12 @@ impl Pool {
 
     pub(super) fn task_names(&self) -> Vec<&String> {
         self.catalog.iter().flat_map(|catalog| catalog.tasks.keys()).collect()
+    }
+
+    /// Returns the names of the tasks that never share a child.
+    pub(super) fn blocking_tasks(&self) -> impl Iterator<Item = &String> {
+        let tasks = self.catalog.iter().flat_map(|catalog| &catalog.tasks);
+        tasks.filter(|(_, is_async)| !**is_async).map(|(name, _)| name)
     }
 
     /// Returns the time at which `tick` must be called next.
@@ -254,7 +260,7 @@ impl Pool {
             self.kill_all();
         } else if deadline <= now {
             for id in self.children.keys().copied().collect::<Vec<_>>() {
-                self.stop_runs(id, &Verdict::stopping(), now);
+                self.stop_runs(id, &Verdict::Stopping, now);
             }
         }
     }
@@ -305,7 +311,7 @@ impl Pool {
             // In an orderly stop or restart, a loading child is closed like an idle one, because it
             // may have lifespans to clean up.
             if child.is_loading() && matches!(self.phase, PoolPhase::Failed(_)) {
-                child.phase = ChildPhase::Killed(Verdict::stopping());
+                child.phase = ChildPhase::Killed(Verdict::Stopping);
                 self.commands.push(PoolCommand::Kill(*id));
             }
         }
@@ -313,7 +319,7 @@ impl Pool {
 
     fn kill_all(&mut self) {
         for id in self.children.keys().copied().collect::<Vec<_>>() {
-            self.kill(id, Verdict::stopping());
+            self.kill(id, Verdict::Stopping);
         }
     }
 

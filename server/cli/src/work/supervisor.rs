@@ -57,6 +57,8 @@ pub(super) struct Supervisor<'a> {
     has_worker_stopped: bool,
     /// The capacity that the worker advertises.
     capacity: u32,
+    /// The part of it that tasks with a child to themselves may use.
+    exclusive_capacity: Option<u32>,
     /// The starts that are being recorded. Each yields its run, and whether it succeeded.
     starts: FuturesUnordered<LocalBoxFuture<'static, (u64, bool)>>,
     /// The outcomes and progress reports that are being recorded.
@@ -90,6 +92,7 @@ impl<'a> Supervisor<'a> {
             connection: None,
             has_worker_stopped: false,
             capacity: 0,
+            exclusive_capacity: None,
             starts: FuturesUnordered::new(),
             writes: FuturesUnordered::new(),
             memory: MemoryMonitor::new(arguments.memory_limit.is_none(), now),
@@ -346,11 +349,16 @@ impl<'a> Supervisor<'a> {
     fn execute_commands(&mut self) {
         let commands = self.pool.plan(Instant::now());
         // The capacity goes first, so that the master does not offer a returned task here again.
-        if let Some(connection) = &self.connection
-            && self.capacity != self.pool.capacity()
-        {
-            self.capacity = self.pool.capacity();
-            connection.host.set_capacity(self.capacity);
+        if let Some(QueueConnection { host, .. }) = &self.connection {
+            if let Some(capacity) = self.pool.exclusive_capacity()
+                && self.exclusive_capacity.replace(capacity) != Some(capacity)
+            {
+                host.set_exclusive_capacity(capacity, self.pool.blocking_tasks());
+            }
+            if self.capacity != self.pool.capacity() {
+                self.capacity = self.pool.capacity();
+                host.set_capacity(self.capacity);
+            }
         }
         for command in commands {
             self.execute(command);

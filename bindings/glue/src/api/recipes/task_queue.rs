@@ -179,6 +179,13 @@ pub(super) const SUBMIT_OPTIONS: &[Arg] = &[
         "The name of a handler for which a task is submitted when this task becomes a dead letter, \
          whatever the cause. Its payload describes the failure in JSON.",
     ),
+    opt(
+        "share_last_attempt",
+        Kind::Bool,
+        Default::Bool(false),
+        "Whether the last attempt may share a process under `pinfold work --concurrency`. A task \
+         with only one attempt then fails if that process ends because of another task.",
+    ),
 ];
 
 /// Returns `leading` followed by [`SUBMIT_OPTIONS`].

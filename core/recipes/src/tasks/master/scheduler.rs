@@ -202,7 +202,7 @@ impl Scheduler {
     /// Starts the timer of an assignment that was created `age` ago.
     fn track(&mut self, worker: &str, task: &TaskId, terms: &AssignmentTerms, age: Duration) {
         let Some(state) = self.workers.states.get_mut(worker) else { return };
-        state.suspects.insert(task, terms.suspicion, self.now);
+        state.occupy(task, terms, self.now);
         let limits = TimeLimits::new(terms.limits, terms.turn, state.isolates());
         // An offer can reach a worker of an earlier release that has just taken over the ID.
         if terms.is_offer && state.head.as_ref().is_none_or(|head| head.records_starts) {
@@ -306,11 +306,8 @@ impl Scheduler {
         let mut is_assigned_again = false;
         if let Some(state) = self.workers.states.get_mut(worker) {
             state.assigned.remove(task);
-            state.suspects.remove(task);
+            state.vacate(task);
             is_assigned_again = state.pending.contains_key(task);
-            if !is_assigned_again {
-                state.downloads.remove(task);
-            }
         }
         if !is_assigned_again {
             self.limiter.on_assignment_deleted(task, worker, self.now);
@@ -506,8 +503,7 @@ impl Scheduler {
                 self.on_assignment_created(worker.to_owned(), ready.task.clone(), out);
             } else {
                 state.pending.remove(&ready.task);
-                state.suspects.remove(&ready.task);
-                state.downloads.remove(&ready.task);
+                state.vacate(&ready.task);
             }
         }
         match failure {

@@ -27,6 +27,8 @@ pub(crate) struct AssignmentTerms {
     pub(crate) turn: u32,
     pub(crate) is_offer: bool,
     pub(crate) suspicion: Option<Suspicion>,
+    pub(crate) function: String,
+    pub(crate) needs_own_process: bool,
     pub(crate) key_limit: Option<Arc<KeyLimit>>,
     pub(crate) links: Links,
 }
@@ -39,6 +41,8 @@ impl From<&TaskHead> for AssignmentTerms {
             turn: head.scheduling.turn,
             is_offer: head.scheduling.offer,
             suspicion: Suspicion::of(head),
+            function: head.options.needs.function().to_owned(),
+            needs_own_process: head.needs_own_process(),
             key_limit,
             links: head.options.links.clone(),
         }
@@ -57,6 +61,8 @@ pub(crate) struct WorkerState {
     /// The assignments in flight.
     pub(crate) pending: FxHashMap<TaskId, AssignmentTerms>,
     pub(crate) assigned: FxHashSet<TaskId>,
+    /// The pending and assigned tasks that count against [`WorkerHead::exclusive`].
+    pub(super) exclusive: FxHashSet<TaskId>,
     pub(crate) downloads: Downloads,
     pub(crate) suspects: Suspects,
     pub(crate) throttle: Throttle,
@@ -65,6 +71,35 @@ pub(crate) struct WorkerState {
 impl WorkerState {
     pub(crate) fn load(&self) -> usize {
         self.assigned.len() + self.pending.len()
+    }
+
+    /// Records what a pending or assigned task occupies besides a slot.
+    pub(crate) fn occupy(&mut self, task: &TaskId, terms: &AssignmentTerms, now: Instant) {
+        self.suspects.insert(task, terms.suspicion, now);
+        if self.exclusive_capacity(&terms.function, terms.needs_own_process).is_some() {
+            self.exclusive.insert(task.clone());
+        }
+    }
+
+    /// Frees what a task has occupied, unless it is being assigned to this worker again.
+    pub(crate) fn vacate(&mut self, task: &TaskId) {
+        self.suspects.remove(task);
+        if !self.pending.contains_key(task) {
+            self.exclusive.remove(task);
+            self.downloads.remove(task);
+        }
+    }
+
+    /// Returns the limit on the tasks with a process of their own, if it applies to such a task.
+    fn exclusive_capacity(&self, function: &str, needs_own_process: bool) -> Option<usize> {
+        let slots = self.head.as_ref()?.exclusive.as_ref()?;
+        (needs_own_process || slots.functions.contains(function)).then_some(slots.capacity as usize)
+    }
+
+    /// Returns `false` if the worker would have no process for a task of `lane`.
+    fn has_process_for(&self, lane: &LaneId) -> bool {
+        let capacity = self.exclusive_capacity(lane.needs.function(), lane.needs_own_process);
+        capacity.is_none_or(|capacity| self.exclusive.len() < capacity)
     }
 
     fn has_room(&self) -> bool {
@@ -164,6 +199,7 @@ impl Workers {
         // Before a suspect starts next to other tasks, it may take an idle worker that it avoids.
         let is_overdue = reservations.get(lane).is_some_and(|reserved| reserved.is_overdue(now));
         let mut pool = acceptable(capable, &ready.head, waited < RETRY_PATIENCE && !is_overdue);
+        pool.retain(|(_, (_, state))| state.has_process_for(lane));
         if lane.is_isolated() {
             isolate(&mut pool, reservations, lane, now);
         } else {

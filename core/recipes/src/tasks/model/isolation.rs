@@ -42,6 +42,21 @@ pub(crate) fn apart_ms(assigned_ms: i64, ended_ms: i64) -> u64 {
     u64::try_from(ran).unwrap_or(0).saturating_mul(2).max(MIN_APART_MS)
 }
 
+impl TaskHead {
+    /// Returns `true` if the task may have crashed a worker, or crashed or blocked a process.
+    pub(crate) fn is_suspect(&self) -> bool {
+        self.scheduling.alone || self.scheduling.apart > 0
+    }
+
+    /// Returns `true` if a supervisor must give this attempt a process of its own.
+    ///
+    /// By default that includes a last attempt, so that a neighbour can neither make the task a
+    /// dead letter nor make it start again.
+    pub(crate) fn needs_own_process(&self) -> bool {
+        self.is_suspect() || (self.is_last_attempt() && !self.options.share_last)
+    }
+}
+
 /// The kinds of tasks that differ in the workers that may receive them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum TaskKind {

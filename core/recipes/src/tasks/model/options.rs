@@ -83,6 +83,7 @@ pub struct TaskOptions {
     #[serde(skip)]
     inputs: Vec<(String, TaskId)>,
     on_failure: String,
+    share_last_attempt: bool,
 }
 
 impl Default for TaskOptions {
@@ -201,6 +202,12 @@ impl TaskOptions {
     /// forever. [`crate::MasterBuilder::max_results`] still applies.
     pub fn keep_result(self, age: Duration) -> TaskOptions {
         TaskOptions { keep_result_ms: millis(age).max(1), ..self }
+    }
+
+    /// Lets the last attempt share a process with other tasks under `pinfold work --concurrency`.
+    /// A task with only one attempt then fails if that process ends because of another task.
+    pub fn share_last_attempt(self, share: bool) -> TaskOptions {
+        TaskOptions { share_last_attempt: share, ..self }
     }
 
     /// Limits the tasks that share a key. The default, `KeyLimit::default()`, sets no limit.
@@ -356,6 +363,7 @@ impl TaskOptions {
             after: Vec::new(),
             inputs: Vec::new(),
             on_failure: head.links.on_failure().to_owned(),
+            share_last_attempt: head.share_last,
         }
     }
 
@@ -397,6 +405,7 @@ impl TaskOptions {
                 beat: self.heartbeat_ms,
             },
             metadata: self.metadata.clone(),
+            share_last: self.share_last_attempt,
         };
         Ok(TaskHead { attempt: 1, options, scheduling, ..TaskHead::default() })
     }

@@ -198,13 +198,24 @@ pub(crate) struct AttemptFailure {
     pub(crate) max_attempts: u32,
     /// The delay before the next attempt in milliseconds, if the handler has chosen one.
     pub(crate) delay_ms: Option<u64>,
+    /// Whether a supervisor has stopped the handler, which shows that its worker has not crashed.
+    pub(crate) is_supervised: bool,
 }
 
 impl AttemptFailure {
     /// Creates a retryable failure without a stack trace.
     pub(crate) fn new(cause: Cause, reason: String, max_attempts: u32) -> AttemptFailure {
         let (trace, error_type, delay_ms) = (String::new(), None, None);
-        AttemptFailure { cause, reason, trace, error_type, retryable: true, max_attempts, delay_ms }
+        AttemptFailure {
+            cause,
+            reason,
+            trace,
+            error_type,
+            retryable: true,
+            max_attempts,
+            delay_ms,
+            is_supervised: false,
+        }
     }
 }
 
@@ -371,9 +382,8 @@ impl HeldTask {
                     // Most missed deadlines are not crashes, and isolating every retry would slow
                     // the queue down. Isolating the last attempt is enough to save a healthy task.
                     let is_last_retry = head.attempt + 1 == max;
-                    // A supervisor that reports the deadline itself has not crashed.
                     let may_be_crash =
-                        can_hide_crash(head.options.limits) && !head.scheduling.alone;
+                        can_hide_crash(head.options.limits) && !failure.is_supervised;
                     if cause == Cause::Deadline && is_last_retry && may_be_crash {
                         apart = apart.max(apart_ms(head.history.started, now_ms));
                     }

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 use crate::base::events::EventQueue;
 use crate::tasks::operations::settlement::{HeldTask, Settlement};
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::record::{Cause, TaskHead};
+use crate::tasks::record::{Cause, ExclusiveSlots, TaskHead};
 use crate::tasks::worker::assignment::{FailedAttempt, WorkerEvent};
 use crate::tasks::worker::prefetch::{Prefetch, TICK};
 use crate::tasks::worker::table::TaskTable;
@@ -34,6 +34,8 @@ pub(crate) struct HeldTasks {
     pub(crate) usable: watch::Sender<u32>,
     /// Whether the application runs each suspect in a process of its own.
     pub(crate) isolates: AtomicBool,
+    /// The room for tasks that need a process of their own, if the application limits it.
+    pub(crate) exclusive: watch::Sender<Option<ExclusiveSlots>>,
     /// Whether the worker keeps its assignments while no server responds.
     pub(crate) outlasts_outages: AtomicBool,
     /// The failed attempts. The queue only exists once the application has asked for one.
@@ -49,6 +51,7 @@ impl HeldTasks {
             interrupted: Notify::new(),
             usable: watch::Sender::new(capacity),
             isolates: AtomicBool::new(false),
+            exclusive: watch::Sender::new(None),
             outlasts_outages: AtomicBool::new(false),
             failures: OnceLock::new(),
         }

@@ -59,6 +59,7 @@ impl Worker {
     }
 
     pub async fn time_out(&self, held: &impl TaskRef, reason: String) -> Result<(), Error> {
+        self.host().suspect(held);
         self.host().time_out(held, reason).await
     }
 }

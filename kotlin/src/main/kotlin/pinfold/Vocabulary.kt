@@ -799,6 +799,12 @@ public class SubmitOptions internal constructor() {
      */
     public var onFailure: String = ""
 
+    /**
+     * Whether the last attempt may share a process under `pinfold work --concurrency`. A task with
+     * only one attempt then fails if that process ends because of another task.
+     */
+    public var shareLastAttempt: Boolean = false
+
     /** Returns the options in the order of the API table. */
     internal fun values(): Array<Value> =
         arrayOf(
@@ -827,6 +833,7 @@ public class SubmitOptions internal constructor() {
             value(replace),
             values(after) { value(it) },
             value(onFailure),
+            value(shareLastAttempt),
         )
 }
 

@@ -47,6 +47,8 @@ impl fmt::Display for ChildExit {
 /// The blame for the end of a child, and the reason to report for its running tasks.
 #[derive(Clone, Debug)]
 pub(super) enum Verdict {
+    /// The supervisor is stopping, so every task starts again elsewhere.
+    Stopping,
     /// None of the tasks is at fault.
     Innocent(String),
     /// Any of the tasks may have blocked the process, so each runs alone next.
@@ -59,14 +61,14 @@ pub(super) enum Verdict {
 }
 
 impl Verdict {
-    pub(super) fn stopping() -> Verdict {
-        Verdict::Innocent("the worker is stopping".to_owned())
-    }
-
     /// Returns the ending of a running task, and whether the task becomes a suspect. `is_alone`
     /// means that only one of the child's tasks is accountable.
     pub(super) fn apply(&self, slot: &Slot, is_alone: bool) -> (Ending, bool) {
         match self {
+            Verdict::Stopping => (Ending::Interrupted("the worker is stopping".to_owned()), false),
+            Verdict::Innocent(reason) if slot.shares_only_attempt() => {
+                (Ending::failed(reason), false)
+            }
             Verdict::Innocent(reason) => (Ending::Interrupted(reason.clone()), false),
             Verdict::Guilty(reason) | Verdict::Suspect(reason) | Verdict::Doubtful(reason)
                 if !slot.is_accountable() =>
@@ -74,6 +76,9 @@ impl Verdict {
                 (Ending::Interrupted(reason.clone()), false)
             }
             Verdict::Guilty(reason) if is_alone => (Ending::failed(reason), true),
+            Verdict::Guilty(reason) | Verdict::Suspect(reason) if slot.shares_only_attempt() => {
+                (Ending::failed(reason), true)
+            }
             Verdict::Doubtful(reason) if slot.terms.is_suspect || slot.terms.runs_once => {
                 (Ending::failed(reason), true)
             }
@@ -194,6 +199,16 @@ impl Slot {
         matches!(self.stage, SlotStage::Receiving(_) | SlotStage::Running)
     }
 
+    /// Returns `true` if the handler has been called next to others, and must not be called again.
+    fn shares_only_attempt(&self) -> bool {
+        self.terms.runs_once && !self.is_exclusive && self.is_accountable()
+    }
+
+    /// Returns `true` if the worker has lost the task, whose handler is still running.
+    pub(super) fn is_revoked(&self) -> bool {
+        self.stop().is_some_and(|stop| matches!(stop.ending, Ending::Revoked(..)))
+    }
+
     pub(super) fn stop(&self) -> Option<&Stop> {
         self.stopping.as_ref().map(|(stop, _)| stop)
     }
@@ -275,6 +290,11 @@ impl PoolChild {
     /// Returns `true` if the child runs tasks that other tasks may join.
     pub(super) fn is_shared(&self) -> bool {
         self.is_ready() && self.has_shared_tasks()
+    }
+
+    /// Returns the task that has the child to itself, if any.
+    pub(super) fn exclusive_task(&self) -> Option<&Slot> {
+        self.slots.first().filter(|slot| slot.is_exclusive)
     }
 
     pub(super) fn has_shared_tasks(&self) -> bool {

@@ -40,7 +40,6 @@ impl Pool {
             return self.on_changed_catalog(id, now);
         }
         self.catalog = Some(catalog);
-        self.crowded_until = None;
         self.children.entry(id).and_modify(|child| {
             (child.phase, child.responded_at) = (ChildPhase::Ready, now);
             child.confirms_starts = confirms_starts;
@@ -87,9 +86,7 @@ impl Pool {
             ChildPhase::Killed(verdict) => verdict,
             ChildPhase::Closing { .. } => return,
             ChildPhase::Loading { .. } => return self.on_load_error(id, reason, now),
-            ChildPhase::Ready if self.is_ending() && exit.is_shutdown_signal() => {
-                Verdict::stopping()
-            }
+            ChildPhase::Ready if self.is_ending() && exit.is_shutdown_signal() => Verdict::Stopping,
             ChildPhase::Ready if is_busy => Verdict::Guilty(reason),
             ChildPhase::Ready => {
                 self.on_idle_death(&reason, now);
@@ -209,7 +206,7 @@ impl Pool {
             }
             Some(ChildPhase::Closing { since }) if after(*since, self.close_timeout()) <= now => {
                 tracing::warn!("a process has not finished its clean-up in time; killing it");
-                self.kill(id, Verdict::stopping());
+                self.kill(id, Verdict::Stopping);
             }
             Some(ChildPhase::Ready) => self.expire_ready_child(id, now),
             _ => {}

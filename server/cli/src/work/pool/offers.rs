@@ -13,8 +13,6 @@ use super::{ChildId, Pool, PoolCommand, Run};
 /// How long an offer waits for a child before it returns to the queue, for other workers. With
 /// an early start, it waits for only one [`PERIOD`].
 pub(super) const OFFER_PATIENCE: Duration = Duration::from_millis(250);
-/// How long the pool asks for no shared tasks after it has returned many exclusive ones.
-const CROWDED_TIME: Duration = Duration::from_secs(1);
 
 /// A task that the master has offered, and that no child has taken yet.
 #[derive(Debug)]
@@ -56,10 +54,7 @@ impl Pool {
     ) {
         let is_async = self.catalog.as_ref().and_then(|catalog| catalog.tasks.get(&task.name));
         let is_async = is_async == Some(&true);
-        // A last attempt runs alone, so that a neighbour can neither make the task a dead letter
-        // nor make it start again despite `max_attempts=1`.
-        let is_exclusive =
-            self.settings.concurrency == 1 || !is_async || terms.is_last || terms.is_suspect;
+        let is_exclusive = self.settings.concurrency == 1 || !is_async || terms.needs_own_process;
         let run = Run { id: self.next_id(), task: Rc::new(task) };
         let (stage, since, reported_at, stopping) = (SlotStage::Starting, now, now, None);
         let slot = Slot { run, terms, is_async, is_exclusive, stage, since, reported_at, stopping };
@@ -73,7 +68,10 @@ impl Pool {
         while let Some(Offer { slot, .. }) = self.offers.get(index) {
             let can_share =
                 |child: &PoolChild| child.is_shared() && child.slots.len() < concurrency;
-            let may_take_idle = slot.is_exclusive || self.may_share_another();
+            let may_take_idle = match slot.is_exclusive {
+                true => concurrency == 1 || self.exclusive_room() > 0,
+                false => self.may_share_another(),
+            };
             let has_room = |child: &PoolChild| {
                 (may_take_idle && child.is_available()) || (!slot.is_exclusive && can_share(child))
             };
@@ -122,14 +120,7 @@ impl Pool {
         let is_overdue = |offer: &Offer| {
             offer.since + if offer.has_early_start() { PERIOD } else { OFFER_PATIENCE } <= now
         };
-        self.crowded_until.take_if(|until| *until <= now);
         if has_slowed || self.offers.iter().any(is_overdue) {
-            // The master would otherwise fill the free slots with the same tasks again at once.
-            if self.offers.iter().filter(|it| it.slot.is_exclusive).count()
-                > self.settings.processes
-            {
-                self.crowded_until = Some(now + CROWDED_TIME);
-            }
             self.pace.reset(now);
             self.refuse_offers();
         }

@@ -21,12 +21,15 @@ const BEGIN_AT: usize = 6;
 const END_BELOW: usize = 4;
 /// The lowest number of tasks per period at which early starts begin, even in a small pool.
 const MIN_COMPLETED: usize = 16;
+/// The number of short tasks that may wait for each child that they need to themselves.
+const WAITING_PER_CHILD: usize = 8;
 
-/// The rate at which a pool completes tasks.
+/// The rate at which a pool completes the tasks that have a child to themselves.
 #[derive(Debug)]
 pub(super) struct Pace {
-    /// The number of children that would wait for starts.
     children: usize,
+    /// A child with several slots has other work while it waits for a start.
+    starts_early: bool,
     is_fast: bool,
     /// The number of tasks that have completed since `since`.
     completed: usize,
@@ -35,14 +38,19 @@ pub(super) struct Pace {
 
 impl Pace {
     pub(super) fn new(settings: &PoolSettings, now: Instant) -> Pace {
-        // A child with several slots has other work while it waits for a start.
-        let children = if settings.concurrency == 1 { settings.processes } else { 0 };
-        Pace { children, is_fast: false, completed: 0, since: now }
+        let (children, starts_early) = (settings.processes, settings.concurrency == 1);
+        Pace { children, starts_early, is_fast: false, completed: 0, since: now }
     }
 
     /// Returns the number of tasks whose starts may be recorded early.
     pub(super) fn early_starts(&self) -> usize {
-        if self.is_fast { EARLY_STARTS_PER_CHILD * self.children } else { 0 }
+        if self.is_fast && self.starts_early { EARLY_STARTS_PER_CHILD * self.children } else { 0 }
+    }
+
+    /// Returns the number of tasks that may wait for a child of their own, because they would get
+    /// one within two periods.
+    pub(super) fn waiting_room(&self) -> usize {
+        if self.is_fast { WAITING_PER_CHILD * self.children } else { 0 }
     }
 
     pub(super) fn record_completed(&mut self) {

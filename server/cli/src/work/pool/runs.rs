@@ -69,11 +69,10 @@ impl Pool {
         child.responded_at = now;
         child.is_retiring |=
             resident.zip(self.settings.max_memory).is_some_and(|(it, max)| it > max);
-        if matches!(outcome, HandlerOutcome::Done(_) | HandlerOutcome::Forwarded(_)) {
+        if slot.is_exclusive
+            && matches!(outcome, HandlerOutcome::Done(_) | HandlerOutcome::Forwarded(_))
+        {
             self.pace.record_completed();
-        }
-        if slot.is_exclusive {
-            self.crowded_until = None;
         }
         self.commands.push(slot.end(Ending::Outcome(outcome), now));
     }
@@ -181,21 +180,21 @@ impl Pool {
         let stops = || slots.iter().filter_map(|slot| Some((slot, slot.stop()?)));
         let pending = stops().map(|(_, stop)| stop.kill_at).filter(|at| *at > now);
         self.wake_at = pending.fold(self.wake_at, Instant::min);
-        let Some((culprit, stop)) = stops().find(|(_, stop)| stop.kill_at <= now) else { return };
+        let overdue = stops().filter(|(_, stop)| stop.kill_at <= now);
+        let Some((culprit, stop)) = overdue.min_by_key(|(_, stop)| stop.kill_at) else { return };
         let reason = format!("the process was killed to stop {}", culprit.run.task.task);
-        let verdict = match stop.ending {
-            Ending::TimedOut(_) | Ending::Revoked(Cause::Deadline, _) => Verdict::Suspect(reason),
-            _ => Verdict::Innocent(reason),
-        };
-        // The other handlers get their time for clean-up first.
+        let is_timeout =
+            matches!(stop.ending, Ending::TimedOut(_) | Ending::Revoked(Cause::Deadline, _));
+        // The other handlers get their time for clean-up first. Those that stop are no suspects.
         let is_unwarned = |slot: &Slot| match slot.stop() {
             Some(stop) => stop.kill_at > now + CLEANUP_TIME,
             None => slot.is_accountable(),
         };
         if slots.iter().any(is_unwarned) {
-            self.stop_runs(id, &verdict, now);
+            self.stop_runs(id, &Verdict::Innocent(reason), now);
         } else if stops().all(|(_, stop)| stop.kill_at <= now) {
-            self.kill(id, verdict);
+            let verdict = if is_timeout { Verdict::Suspect } else { Verdict::Innocent };
+            self.kill(id, verdict(reason));
         }
     }
 
@@ -204,7 +203,7 @@ impl Pool {
         let is_alone = slots.iter().filter(|slot| slot.is_accountable()).count() == 1;
         for slot in slots {
             let (ending, is_suspect) = verdict.apply(&slot, is_alone);
-            if is_suspect && slot.stop().is_none() {
+            if is_suspect {
                 self.commands.push(PoolCommand::Suspect(Rc::clone(&slot.run.task)));
             }
             self.commands.push(slot.end(ending, now));

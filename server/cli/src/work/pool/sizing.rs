@@ -1,8 +1,9 @@
 //! Decides how many children the pool has, and how many tasks it asks for.
 //!
-//! With `--concurrency`, async tasks can occupy every child while they wait for a task that needs a
-//! child to itself. The pool then starts extra children, at most `--processes` of them. They add no
-//! capacity for shared tasks, which could otherwise occupy the extra children too.
+//! With `--concurrency`, neither kind of task may keep out the other, which it could be waiting
+//! for. At most `--processes` children run shared tasks, so a task that needs a child to itself
+//! gets an extra one, up to twice `--processes` in all. If such tasks occupy every child, the pool
+//! starts one more for shared tasks.
 
 use std::time::Duration;
 
@@ -28,10 +29,49 @@ impl Pool {
         slot.is_some_and(|slot| slot.is_async && slot.is_exclusive)
     }
 
-    /// Returns the number of idle children that may take a task of any kind.
+    /// Returns `true` if some of the application's tasks can share a child.
+    fn can_share(&self) -> bool {
+        let mut is_async = self.catalog.iter().flat_map(|catalog| catalog.tasks.values());
+        self.settings.concurrency > 1 && is_async.any(|is_async| *is_async)
+    }
+
+    /// Returns the number of idle children whose slots count towards the capacity.
     fn vacancies(&self) -> usize {
         let is_busy = |it: &PoolChild| it.is_ready() && !it.slots.is_empty() && !self.isolates(it);
-        self.settings.processes.saturating_sub(self.count(is_busy))
+        // Blocking tasks can fill all processes, so the spare child comes on top.
+        let has_spare = self.can_share()
+            && self.blocking_tasks().next().is_some()
+            && self.count(PoolChild::is_shared) == 0;
+        self.settings.processes.saturating_sub(self.count(is_busy)) + usize::from(has_spare)
+    }
+
+    /// Returns how many more tasks may have a child to themselves.
+    ///
+    /// Blocking tasks get `--processes` children. An async task that runs alone mostly waits, maybe
+    /// for another such task, so it makes room for one more.
+    pub(super) fn exclusive_room(&self) -> usize {
+        let processes = self.settings.processes;
+        let limit = processes + self.count(|child| self.isolates(child)).min(processes);
+        limit.saturating_sub(self.count(|child| child.exclusive_task().is_some()))
+    }
+
+    /// Returns the number of extra children that could be started for such tasks now.
+    fn growth(&self) -> usize {
+        let may_grow = self.may_spawn && self.can_share() && self.phase == PoolPhase::Working;
+        if may_grow { (2 * self.settings.processes).saturating_sub(self.size()) } else { 0 }
+    }
+
+    /// Returns how many of the worker's tasks may need a child to themselves, or `None` if all do.
+    ///
+    /// A loading child does not count, so an offer that has caused its start returns to the queue
+    /// at most once.
+    pub(in crate::work) fn exclusive_capacity(&self) -> Option<u32> {
+        self.can_share().then(|| {
+            let held = self.count(|it| it.exclusive_task().is_some_and(|slot| !slot.is_revoked()));
+            let free =
+                self.exclusive_room().min(self.count(PoolChild::is_available) + self.growth());
+            u32::try_from(held + free + self.pace.waiting_room()).unwrap_or(u32::MAX)
+        })
     }
 
     /// Returns `true` if another child may begin to run shared tasks.
@@ -46,12 +86,9 @@ impl Pool {
         }
         let concurrency = self.settings.concurrency;
         // If the next task may need a whole child, an idle child must not ask for more than one.
-        let is_all_async =
-            || self.catalog.iter().all(|catalog| catalog.tasks.values().all(|is_async| *is_async));
-        let has_room = concurrency > 1 && self.crowded_until.is_none();
-        let idle_slots = if has_room && is_all_async() { concurrency } else { 1 };
+        let idle_slots = if self.blocking_tasks().next().is_none() { concurrency } else { 1 };
         let idle = self.count(PoolChild::is_available).min(self.vacancies());
-        let busy = self.children.values().map(|child| match has_room && child.is_shared() {
+        let busy = self.children.values().map(|child| match child.is_shared() {
             true => concurrency,
             false => child.slots.len(),
         });
@@ -68,32 +105,35 @@ impl Pool {
         self.count(PoolChild::is_member) - self.count(is_leaving).min(self.settings.processes)
     }
 
-    fn needs_extra_child(&self) -> bool {
-        let any = |is_match: &dyn Fn(&PoolChild) -> bool| self.children.values().any(is_match);
-        if self.settings.concurrency == 1
-            || self.phase != PoolPhase::Working
-            || any(&|child| child.is_available() || child.is_loading())
-        {
-            return false;
-        }
-        let is_isolating = any(&|child| self.isolates(child));
-        if self.offers.iter().any(|offer| offer.slot.is_exclusive) {
-            return is_isolating || any(&PoolChild::has_shared_tasks);
-        }
-        // Tasks that run alone can wait for other tasks too, for which the worker must have room.
+    /// Returns `true` if tasks that run alone leave shared tasks no room, except in idle children.
+    fn needs_spare_child(&self) -> bool {
         let has_room =
             |it: &PoolChild| it.is_shared() && it.slots.len() < self.settings.concurrency;
-        is_isolating && self.vacancies() > 0 && !any(&has_room)
+        self.can_share()
+            && self.phase == PoolPhase::Working
+            && self.count(|child| child.exclusive_task().is_some()) > 0
+            && self.count(has_room) == 0
+            && self.vacancies() > 0
+    }
+
+    /// Returns the number of children to start beyond `--processes`.
+    fn missing_extra_children(&self) -> usize {
+        let unused = self.count(|child| child.is_available() || child.is_loading());
+        let waiting = self.offers.iter().filter(|offer| offer.slot.is_exclusive).count();
+        let for_offers = waiting.min(self.exclusive_room()).saturating_sub(unused);
+        let has_spare = unused > 0 || self.size() > 2 * self.settings.processes;
+        for_offers.min(self.growth()).max((!has_spare && self.needs_spare_child()).into())
     }
 
     /// Starts the missing children, unless a recent failure delays that.
     pub(super) fn replenish(&mut self, now: Instant) {
-        let (size, processes) = (self.size(), self.settings.processes);
-        let missing = match size < processes {
-            true => (processes - size).min(MAX_LOADING - self.count(PoolChild::is_loading)),
-            false => usize::from(size < 2 * processes && self.needs_extra_child()),
+        self.may_spawn = self.respawn.is_due(now);
+        let missing = match self.settings.processes.saturating_sub(self.size()) {
+            0 if self.can_share() => self.missing_extra_children(),
+            missing => missing,
         };
-        if self.respawn.is_due(now) {
+        let missing = missing.min(MAX_LOADING - self.count(PoolChild::is_loading));
+        if self.may_spawn {
             for _ in 0..missing {
                 let (id, deadline) = (self.next_id(), after(now, self.settings.import_timeout));
                 self.children.insert(id, PoolChild::new(deadline, now));
@@ -105,6 +145,8 @@ impl Pool {
     /// Retires the extra children that have not been needed for a while.
     pub(super) fn shrink(&mut self, now: Instant) {
         let extra = self.count(PoolChild::is_ready).saturating_sub(self.settings.processes);
+        let spare = usize::from(self.needs_spare_child());
+        let extra = extra.min(self.count(PoolChild::is_available).saturating_sub(spare));
         let is_unused =
             |it: &PoolChild| it.is_available() && it.responded_at + EXTRA_IDLE_TIME <= now;
         for child in self.children.values_mut().rev().filter(|it| is_unused(it)).take(extra) {

@@ -47,6 +47,8 @@ pub(crate) struct LaneKey {
     /// Whether the tasks have a limit that the owner of the backlog cannot enforce.
     pub(super) needs_master: bool,
     pub(crate) kind: TaskKind,
+    /// Whether the tasks need a process of their own. They must not hold up those that can share.
+    pub(crate) needs_own_process: bool,
     /// Whether the tasks have links to other tasks, which workers of earlier releases would ignore.
     pub(crate) is_linked: bool,
 }
@@ -57,6 +59,7 @@ impl LaneKey {
             needs: head.options.needs.clone(),
             needs_master: head.options.limit.is_some() && limit.is_none(),
             kind: TaskKind::of(head),
+            needs_own_process: head.needs_own_process(),
             is_linked: !head.options.links.is_empty(),
         })
     }

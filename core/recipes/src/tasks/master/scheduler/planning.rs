@@ -186,7 +186,7 @@ impl Scheduler {
         if terms.is_offer {
             state.downloads.insert(&ready.task, ready.payload.len());
         }
-        state.suspects.insert(&ready.task, terms.suspicion, self.now);
+        state.occupy(&ready.task, &terms, self.now);
         state.pending.insert(ready.task.clone(), terms);
         let window = ready.limit.as_ref().and_then(|limit| {
             self.limiter.acquire((&ready.task, ready.generation), &worker, limit, self.now)

@@ -11,7 +11,7 @@ use crate::base::guard::{deadline, is_alive, safety_margin};
 use crate::base::session::has_ended;
 use crate::tasks::model::offers::{OFFER_TIMEOUT, delivery_timeout};
 use crate::tasks::operations::settlement::{AttemptFailure, Settlement};
-use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, TaskHead};
+use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, ExclusiveSlots, TaskHead};
 use crate::tasks::worker::assignment::TaskRef;
 use crate::tasks::worker::worker_loop::outage::may_run_through_outage;
 
@@ -32,6 +32,8 @@ pub struct AttemptTerms {
     pub may_run_through_outage: bool,
     /// Whether the task may have crashed or blocked a process in an earlier run.
     pub is_suspect: bool,
+    /// Whether the attempt must not share a process with other tasks.
+    pub needs_own_process: bool,
     /// Whether the task has a `max_running` limit. Settling such a task lets the next task of its
     /// key start, so its handler must have stopped by then.
     pub has_running_limit: bool,
@@ -45,10 +47,7 @@ pub struct AttemptTerms {
 
 impl AttemptTerms {
     fn of(head: &TaskHead) -> AttemptTerms {
-        let was_overdue =
-            head.history.last.as_ref().is_some_and(|last| last.cause == Cause::Deadline);
-        let is_last = head.is_last_attempt();
-        let is_suspect = head.scheduling.alone || head.scheduling.apart > 0 || was_overdue;
+        let (is_last, is_suspect) = (head.is_last_attempt(), head.is_suspect());
         let limit = head.options.limit.as_ref();
         let has_slack = delivery_timeout(head.options.limits) == OFFER_TIMEOUT;
         let duration = |ms| (ms > 0).then(|| Duration::from_millis(ms));
@@ -61,6 +60,7 @@ impl AttemptTerms {
             runs_once: head.options.max == Some(1),
             may_run_through_outage: may_run_through_outage(head),
             is_suspect,
+            needs_own_process: head.needs_own_process(),
             has_running_limit: limit.as_ref().is_some_and(|it| it.max_running > 0),
             may_start_early: !is_last && !is_suspect && limit.is_none() && has_slack,
             waited: Duration::from_millis(u64::try_from(waited_ms).unwrap_or(0)),
@@ -75,6 +75,20 @@ impl HostHandle {
     /// than the new capacity before it learns of the change, the worker returns them to the queue.
     pub fn set_capacity(&self, capacity: u32) {
         self.held_tasks.update(|table| table.set_capacity(capacity));
+    }
+
+    /// Limits how many of the worker's tasks may need a process of their own. Those are the tasks
+    /// of `functions`, and the attempts with [`AttemptTerms::needs_own_process`].
+    ///
+    /// A master of an earlier release ignores this limit.
+    pub fn set_exclusive_capacity<'a>(
+        &self,
+        capacity: u32,
+        functions: impl Iterator<Item = &'a String>,
+    ) {
+        let slots = ExclusiveSlots { capacity, functions: functions.cloned().collect() };
+        self.held_tasks.exclusive.send_replace(Some(slots));
+        self.held_tasks.usable.send_modify(|_| {});
     }
 
     /// Declares that the application runs each suspect ([`AttemptTerms::is_suspect`]) in a process
@@ -138,13 +152,14 @@ impl HostHandle {
     }
 
     /// Fails the current attempt with [`Cause::Deadline`], because its handler has exceeded
-    /// [`AttemptTerms::time_limit`]. This also marks the task as [`HostHandle::suspect`] does.
+    /// [`AttemptTerms::time_limit`]. If the handler did not stop when it was asked to, call
+    /// [`HostHandle::suspect`] first.
     ///
     /// # Errors
     /// Returns the same errors as [`crate::Worker::fail`].
     pub async fn time_out(&self, held: &impl TaskRef, reason: String) -> Result<(), Error> {
-        self.suspect(held);
         let failure = AttemptFailure::new(Cause::Deadline, reason, DEFAULT_MAX_ATTEMPTS);
-        self.settle(held, Settlement::Failed(failure)).await
+        self.settle(held, Settlement::Failed(AttemptFailure { is_supervised: true, ..failure }))
+            .await
     }
 }

@@ -95,6 +95,7 @@ impl WorkerLoop {
                 false => self.held_tasks.lingering_tasks(),
             },
             isolates: self.held_tasks.isolates.load(Ordering::Relaxed),
+            exclusive: self.held_tasks.exclusive.borrow().clone(),
             ..self.options.head(capacity)
         }
     }

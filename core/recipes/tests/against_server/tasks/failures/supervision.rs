@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use pinfold_recipes::{Cause, SubmitOptions, TaskQueue, WorkerEvent};
+use pinfold_recipes::{
+    Cause, SubmitOptions, TaskOptions, TaskQueue, Worker, WorkerEvent, WorkerOptions,
+};
 
 use crate::fixture::{
     Fixture, connect_with_short_session, next_assignment, start_master, start_worker,
@@ -47,14 +49,48 @@ async fn reported_timeout_uses_an_attempt_without_draining_the_worker() {
     let task = next_assignment(&worker).await;
     let terms = worker.terms(&task).expect("held");
     assert_eq!((terms.time_limit, terms.is_last), (Some(Duration::from_secs(15)), false));
-    worker.time_out(&task, "late".to_owned()).await.expect("time out");
+    worker.host().time_out(&task, "late".to_owned()).await.expect("time out");
 
     let task = next_assignment(&worker).await;
-    assert!(worker.terms(&task).expect("held").is_last);
+    let terms = worker.terms(&task).expect("held");
+    assert!(terms.is_last && !terms.is_suspect);
     let (record, _) = client.get(&format!("{root}/assign/w/{id}")).await.expect("assignment");
     assert!(!String::from_utf8_lossy(&record).contains("apart"), "{record:?}");
     let status = queue.status(&id).await.expect("status").expect("task");
     assert_eq!(status.setback, Some((Cause::Deadline, "late".to_owned())));
+}
+
+#[tokio::test]
+async fn tasks_that_need_a_process_leave_the_other_slots_to_those_that_share() {
+    let fixture = Fixture::start();
+    let (client, root) = (fixture.client().await, fixture.root("exclusive"));
+    let options = WorkerOptions::new("w", 0).with_functions(["async", "blocking"]);
+    let worker = Worker::start(&client, &root, options).await.expect("start");
+    worker.host().set_exclusive_capacity(1, ["blocking".to_owned()].iter());
+    worker.set_capacity(8);
+    let queue = TaskQueue::new(client.clone(), &root);
+    let submit = async |options| queue.submit_with(Bytes::new(), options).await.expect("submit");
+    let once = TaskOptions::new().name("async").max_attempts(1);
+    let first = submit(once.clone()).await;
+    let blocking = submit(TaskOptions::new().name("blocking")).await;
+    submit(once.clone()).await;
+    let mut running = Vec::new();
+    // The second master must count the tasks that the first one has assigned.
+    for id in ["m1", "m2"] {
+        let master = start_master(&client, &root, id).await;
+        if running.is_empty() {
+            running.push(next_assignment(&worker).await);
+        }
+        let sharing = submit(once.clone().share_last_attempt(true)).await;
+        let task = next_assignment(&worker).await;
+        assert_eq!(task.task, sharing);
+        assert!(!worker.terms(&task).expect("held").needs_own_process);
+        master.stop().await.expect("stop");
+    }
+    assert_eq!(running[0].task, first);
+    let _master = start_master(&client, &root, "m3").await;
+    worker.complete(&running[0], Bytes::new()).await.expect("complete");
+    assert_eq!(next_assignment(&worker).await.task, blocking);
 }
 
 #[tokio::test]

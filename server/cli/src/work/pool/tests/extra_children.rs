@@ -1,27 +1,28 @@
 //! Tests of the number of children.
 
-use pinfold_recipes::AttemptTerms;
+use pinfold_recipes::{AttemptTerms, Cause};
 use tokio::time::Instant;
 
 use super::{NOTHING, Scene, settings, terms};
 use crate::work::pool::offers::OFFER_PATIENCE;
+use crate::work::pool::pace::PERIOD;
 use crate::work::pool::sizing::{EXTRA_IDLE_TIME, MAX_LOADING};
 use crate::work::pool::{Pool, Respawn};
 
+fn alone() -> AttemptTerms {
+    terms(|it| it.needs_own_process = true)
+}
+
 #[test]
 fn task_that_needs_a_child_to_itself_gets_an_extra_one() {
-    let (last, suspect) = (terms(|it| it.is_last = true), terms(|it| it.is_suspect = true));
-    for (name, terms) in [("async", last), ("async", suspect), ("sync", AttemptTerms::default())] {
+    for (name, terms) in [("async", alone()), ("sync", AttemptTerms::default())] {
         let mut scene = Scene::new(settings(1, 4));
         scene.start(1, "async", AttemptTerms::default());
         assert_eq!(scene.offer(2, name, terms), ["Spawn"]);
         let extra = scene.last_child;
         assert_eq!(scene.ready(extra), [format!("RecordStart t-2 in {extra}")]);
-        assert_eq!(scene.offer(3, name, terms), NOTHING);
         scene.confirm(2);
-        assert_eq!(scene.answer(2), ["Done t-2".to_owned(), format!("RecordStart t-3 in {extra}")]);
-        scene.confirm(3);
-        scene.answer(3);
+        assert_eq!(scene.answer(2), ["Done t-2"]);
         // Shared tasks must not occupy the extra child.
         assert_eq!(scene.pool.capacity(), 4);
         assert_eq!(scene.offer(4, "async", AttemptTerms::default()), ["RecordStart t-4 in 1"]);
@@ -32,7 +33,7 @@ fn task_that_needs_a_child_to_itself_gets_an_extra_one() {
 #[test]
 fn async_task_that_runs_alone_leaves_room_for_the_tasks_that_it_waits_for() {
     let mut scene = Scene::new(settings(1, 4));
-    scene.start(1, "async", terms(|it| it.is_last = true));
+    scene.start(1, "async", alone());
     scene.ready(scene.last_child);
     assert_eq!(scene.pool.capacity(), 2);
     scene.start(2, "async", AttemptTerms::default());
@@ -40,22 +41,50 @@ fn async_task_that_runs_alone_leaves_room_for_the_tasks_that_it_waits_for() {
 }
 
 #[test]
-fn blocking_tasks_alone_never_exceed_the_number_of_processes() {
-    let mut scene = Scene::new(settings(1, 4));
-    scene.start(1, "sync", AttemptTerms::default());
-    assert_eq!(scene.offer(2, "sync", AttemptTerms::default()), NOTHING);
+fn tasks_that_run_alone_leave_one_child_for_shared_tasks() {
+    for (name, limit) in [("sync", 2), ("async", 4)] {
+        let mut scene = Scene::new(settings(2, 4));
+        for task in 1..=limit {
+            assert!(scene.pool.exclusive_capacity() >= Some(task));
+            scene.start(task, name, alone());
+            scene.ready(scene.last_child);
+        }
+        assert_eq!(scene.pool.exclusive_capacity(), Some(limit));
+        assert_eq!(scene.pool.capacity(), limit + 1);
+        assert_eq!(scene.offer(8, name, alone()), NOTHING);
+        assert_eq!(scene.wait(EXTRA_IDLE_TIME), ["FreeSlot t-8"]);
+        let spare = scene.last_child;
+        let commands = scene.offer(9, "async", AttemptTerms::default());
+        assert_eq!(commands, [format!("RecordStart t-9 in {spare}")]);
+    }
 }
 
 #[test]
-fn backlog_of_exclusive_tasks_is_not_offered_again_at_once() {
+fn exclusive_task_is_not_offered_again_until_a_child_can_take_it() {
     let mut scene = Scene::new(settings(1, 4));
     scene.start(1, "async", AttemptTerms::default());
-    scene.offer(2, "sync", AttemptTerms::default());
-    scene.offer(3, "sync", AttemptTerms::default());
-    assert_eq!(scene.wait(OFFER_PATIENCE), ["FreeSlot t-2", "FreeSlot t-3"]);
-    assert_eq!(scene.pool.capacity(), 1);
+    assert_eq!(scene.pool.exclusive_capacity(), Some(1));
+    assert_eq!(scene.offer(2, "sync", AttemptTerms::default()), ["Spawn"]);
+    assert_eq!(scene.wait(OFFER_PATIENCE), ["FreeSlot t-2"]);
+    assert_eq!((scene.pool.exclusive_capacity(), scene.pool.capacity()), (Some(0), 4));
     scene.ready(scene.last_child);
-    assert_eq!(scene.pool.capacity(), 4);
+    assert_eq!(scene.pool.exclusive_capacity(), Some(1));
+    scene.start(2, "sync", AttemptTerms::default());
+    scene.revoke(2, Cause::Cancelled);
+    assert_eq!(scene.pool.exclusive_capacity(), Some(0));
+}
+
+#[test]
+fn short_exclusive_tasks_may_wait_for_a_child() {
+    let mut scene = Scene::new(settings(1, 4));
+    for (name, capacity) in [("async", 1), ("sync", 9)] {
+        for task in 0..16 {
+            scene.start(task, name, AttemptTerms::default());
+            scene.answer(task);
+        }
+        scene.wait(PERIOD);
+        assert_eq!(scene.pool.exclusive_capacity(), Some(capacity));
+    }
 }
 
 #[test]

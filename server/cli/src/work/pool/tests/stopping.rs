@@ -32,7 +32,7 @@ fn overdue_handler_is_cancelled_then_killed_then_recorded() {
     assert_eq!(scene.pool.wake_at() - scene.now, SECOND / 1_000);
     assert_eq!(scene.wait(SECOND / 1_000), ["Cancel t-1 1s"]);
     assert_eq!(scene.wait(CLEANUP_TIME), ["Kill(1)", "Spawn"]);
-    assert_eq!(scene.crash(1), ["TimedOut t-1"]);
+    assert_eq!(scene.crash(1), ["Suspect t-1", "TimedOut t-1"]);
 }
 
 #[test]
@@ -47,10 +47,39 @@ fn overdue_handler_that_returns_keeps_its_child() {
 fn neighbours_are_cancelled_before_their_child_is_killed() {
     let mut scene = with_neighbour(limited());
     scene.wait(SECOND);
-    assert_eq!(scene.wait(CLEANUP_TIME), ["Suspect t-1", "Cancel t-1 1s", "Spawn"]);
+    assert_eq!(scene.wait(CLEANUP_TIME), ["Cancel t-1 1s", "Spawn"]);
     assert_eq!(scene.answer(1), ["Interrupted t-1"]);
     assert_eq!(scene.wait(SECOND / 20), ["Kill(1)"]);
-    assert_eq!(scene.crash(1), ["TimedOut t-2"]);
+    assert_eq!(scene.crash(1), ["Suspect t-2", "TimedOut t-2"]);
+}
+
+#[test]
+fn neighbour_that_does_not_stop_either_is_a_suspect() {
+    let mut scene = with_neighbour(limited());
+    for _ in 0..3 {
+        scene.wait(SECOND);
+    }
+    assert_eq!(scene.crash(1), ["Suspect t-1", "Interrupted t-1", "Suspect t-2", "TimedOut t-2"]);
+}
+
+#[test]
+fn only_attempt_in_a_shared_child_fails_rather_than_start_again() {
+    let sharing = || with_neighbour(terms(|it| it.runs_once = true));
+    let commands = sharing().crash(1);
+    assert_eq!(commands, ["Suspect t-1", "Interrupted t-1", "Suspect t-2", "Failed t-2", "Spawn"]);
+    let mut scene = sharing();
+    scene.revoke(1, Cause::Cancelled);
+    scene.wait(3 * SECOND);
+    assert_eq!(scene.answer(2), ["Failed t-2"]);
+    let mut scene = sharing();
+    scene.pool.on_fenced(1);
+    scene.plan();
+    assert_eq!(scene.crash(1), ["Interrupted t-1", "Failed t-2"]);
+    // A deployment fails no task.
+    let mut scene = sharing();
+    scene.pool.on_signal(scene.now);
+    scene.wait(8 * SECOND);
+    assert_eq!(scene.answer(2), ["Interrupted t-2"]);
 }
 
 #[test]
