@@ -86,7 +86,7 @@ def test_each_effect_happens_once_however_often_everything_is_retried(tmp_path: 
     with (
         start_server(port) as server,
         closing(pinfold.App("/payroll", server.address)) as app,
-        supervise(tmp_path, server.address, "-p", "2", "-c", "8"),
+        supervise(tmp_path, server.address, "-p", "2", "-c", "8") as supervisor,
     ):
 
         def retry_everything_twice() -> None:
@@ -106,4 +106,5 @@ def test_each_effect_happens_once_however_often_everything_is_retried(tmp_path: 
         retry_everything_twice()
         assert [job.result(PATIENCE) for job in jobs] == [PARTS] * WORKFLOWS
     effects = Counter((tmp_path / "effects").read_text().splitlines())
-    assert (len(effects), set(effects.values())) == (WORKFLOWS * (PARTS + 2), {1})
+    assert len(effects) == WORKFLOWS * (PARTS + 2)
+    assert not [effect for effect, count in effects.items() if count > 1], supervisor.output

@@ -3,15 +3,16 @@
 //! The master reads a dead letter once per connection, and only when retention is about to delete a
 //! record in a queue that has had a workflow.
 
+use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use futures::future::{FutureExt, try_join_all};
+use futures::future::join_all;
+use pinfold_client::ErrorCode::{NoAuth, NoNode};
 use pinfold_client::{Client, Error, EventKind};
 
 use crate::base::bulk;
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::packed_map::PackedMap;
-use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::{FULL_PAGE, Listing};
 use crate::tasks::master::pins::Pins;
@@ -32,6 +33,8 @@ pub(crate) struct FailedTasks {
 #[derive(Debug, Default)]
 struct State {
     is_listed: bool,
+    /// The dead letters that were deleted during the listing, which may still include them.
+    deleted_while_listing: Option<BTreeSet<CompactId>>,
     /// The unread dead letters, each with a number that tells it from a later one of its task.
     unread: PackedMap<CompactId, u64>,
     last_number: u64,
@@ -67,14 +70,15 @@ impl FailedTasks {
             EventKind::Created => state.add(task),
             EventKind::Deleted => {
                 state.missed += u64::from(state.unread.remove(task).is_some() || !state.is_listed);
+                state.deleted_while_listing.iter_mut().for_each(|tasks| _ = tasks.insert(task));
                 self.pins.unpin_for_letter(task);
             }
             _ => {}
         }
     }
 
-    /// Returns a number that grows whenever a dead letter is deleted before it is read. Its task
-    /// may be waiting again, with inputs that nothing has pinned yet.
+    /// Returns a number that grows whenever a dead letter is found to be deleted before it is read.
+    /// Its task may be waiting again, with inputs that nothing has pinned yet.
     pub(crate) fn missed(&self) -> u64 {
         self.state().missed
     }
@@ -93,38 +97,52 @@ impl FailedTasks {
             return Ok(false);
         }
         if !self.state().is_listed {
-            let mut listing = Listing::ascending(layout.dead(), FULL_PAGE);
-            while let Some(tasks) = listing.next(client).await? {
-                let mut state = self.state();
-                for task in tasks {
-                    if !state.unread.contains(task) {
-                        state.add(task);
-                    }
-                }
-            }
-            self.state().is_listed = true;
+            self.list(client, layout).await?;
         }
         let unread: Vec<_> = self.state().unread.iter().copied().collect();
         for batch in unread.chunks(BATCH_LEN) {
             let paths = batch.iter().map(|(task, _)| layout.dead_letter(&task.expand()));
-            let reads = paths.map(|path| bulk::get(client, &path).map(none_if_unreadable));
-            let found = try_join_all(reads).await?;
+            let reads = join_all(paths.map(|path| bulk::get(client, &path))).await;
             let mut state = self.state();
-            for (&(task, number), found) in batch.iter().zip(found) {
-                if state.unread.get(task) != Some(&number) {
-                    continue;
-                }
-                state.unread.remove(task);
-                match found {
-                    Some(_) if is_planted(client, Failpoint::DropInputsOfFailed) => {}
-                    Some((data, stat)) => {
+            for (&(task, number), read) in batch.iter().zip(reads) {
+                match read {
+                    _ if state.unread.get(task) != Some(&number) => continue,
+                    Ok(_) if is_planted(client, Failpoint::DropInputsOfFailed) => {}
+                    Ok((data, stat)) => {
                         let inputs = DeadTask::decode(task.expand(), data, stat).needed_inputs();
                         self.pins.pin_for_letter(task, stat.czxid, inputs);
                     }
-                    None => state.missed += 1,
+                    Err(error) if error.is(NoAuth) => {}
+                    // The entry stays until its event, which also tells the master of the revival.
+                    Err(error) if error.is(NoNode) => {
+                        state.missed += 1;
+                        continue;
+                    }
+                    Err(error) => return Err(error),
                 }
+                state.unread.remove(task);
             }
         }
         Ok(true)
+    }
+
+    /// Adds the dead letters that are older than the watch.
+    async fn list(&self, client: &Client, layout: &Layout) -> Result<(), Error> {
+        self.state().deleted_while_listing.get_or_insert_default();
+        let mut listing = Listing::ascending(layout.dead(), FULL_PAGE);
+        while let Some(tasks) = listing.next(client).await? {
+            let mut state = self.state();
+            for task in tasks {
+                // If there is no such set, a concurrent call has completed the listing.
+                let is_new =
+                    state.deleted_while_listing.as_ref().is_some_and(|it| !it.contains(&task));
+                if is_new && !state.unread.contains(task) {
+                    state.add(task);
+                }
+            }
+        }
+        let mut state = self.state();
+        (state.is_listed, state.deleted_while_listing) = (true, None);
+        Ok(())
     }
 }
