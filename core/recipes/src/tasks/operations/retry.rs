@@ -12,7 +12,7 @@ pub(crate) mod exclusion;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use futures::future::try_join_all;
-use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
+use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists, QuotaExceeded};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp, Outcome};
 
@@ -120,12 +120,22 @@ struct Retry<'a> {
     handled: BTreeSet<Candidate>,
     refusals: BTreeMap<CompactId, String>,
     is_reply_lost: bool,
+    /// Whether the queue is full, so that each dead letter must make room for its task.
+    deletes_first: bool,
 }
 
 impl<'a> Retry<'a> {
     fn new(client: &'a Client, layout: &'a Layout) -> Retry<'a> {
         let (revived, handled, refusals) = Default::default();
-        Retry { client, layout, revived, handled, refusals, is_reply_lost: false }
+        Retry {
+            client,
+            layout,
+            revived,
+            handled,
+            refusals,
+            is_reply_lost: false,
+            deletes_first: false,
+        }
     }
 
     async fn run(&mut self, tasks: &[TaskId]) -> Result<Causes, Error> {
@@ -217,6 +227,10 @@ impl<'a> Retry<'a> {
                     todo = std::mem::take(&mut batch.rest);
                     backoff.reset();
                 }
+                Err(error) if error.is(QuotaExceeded) && !self.deletes_first => {
+                    self.deletes_first = true;
+                    continue;
+                }
                 Err(error) if self.is_conflict(&error) => {
                     // Creating a task fails in the same way if its parent has been deleted.
                     if backoff.attempts() > 0 {
@@ -292,7 +306,11 @@ impl<'a> Retry<'a> {
                     }
                 };
                 let head = self.revived_head(&letter, motive).await;
-                ops.extend(letter.retry_ops(layout, &head));
+                let mut moves = letter.retry_ops(layout, &head);
+                if self.deletes_first {
+                    moves[1..].rotate_right(1);
+                }
+                ops.extend(moves);
                 batch.bytes += ops.iter().map(|op| client.multi_op_size(op)).sum::<usize>();
                 if !batch.members.is_empty() && batch.bytes > max_batch_bytes(client) {
                     todo.push_front(candidate);
@@ -367,9 +385,13 @@ impl DeadTask {
     }
 
     /// Returns the operations that move the task from its dead letter back to the queue.
+    ///
+    /// The master must learn of the waiting task first, because the deletion unpins its inputs.
     pub(crate) fn retry_ops(&self, layout: &Layout, head: &TaskHead) -> Vec<MultiOp> {
-        let mut ops = vec![MultiOp::delete(layout.dead_letter(&self.task), self.stat.version)];
+        let (path, version) = (layout.dead_letter(&self.task), self.stat.version);
+        let mut ops = vec![MultiOp::Check { path: path.clone(), version }];
         ops.extend(create_task_ops(layout.task(&self.task), head, &self.payload));
+        ops.push(MultiOp::delete(path, version));
         ops
     }
 }

@@ -373,3 +373,12 @@ async fn purge_deletes_the_selected_tasks_with_their_keys_and_progress() {
     assert_eq!(keys, ["b-assigned", "b-dead", "b-done"]);
     assert_eq!((team.count("tasks").await, team.count("progress").await), (0, 1));
 }
+
+#[tokio::test]
+async fn retry_needs_no_room_for_another_znode() {
+    let team = Team::start().await;
+    let task = team.submit(TaskOptions::new()).await;
+    team.queue.cancel(&task, "").await.unwrap();
+    team.leave_no_room("countHardLimit", 0).await;
+    assert!(team.queue.retry(&task).await.unwrap());
+}

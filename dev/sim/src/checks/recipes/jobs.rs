@@ -171,9 +171,12 @@ impl JobChecks {
         self.tasks.keys().rev().take(count).cloned().collect()
     }
 
-    /// Returns the tasks that have a dead letter, starting with the newest.
-    pub(crate) fn dead(&self) -> Vec<String> {
-        let dead = self.tasks.iter().rev().filter(|(_, task)| task.stage == Stage::Dead);
+    /// Returns the tasks that have a dead letter, starting with the newest. With `only_dependents`,
+    /// they must have failed because of an input.
+    pub(crate) fn dead(&self, only_dependents: bool) -> Vec<String> {
+        let dead = self.tasks.iter().rev().filter(|(_, task)| {
+            task.stage == Stage::Dead && (!only_dependents || task.failed_input().is_some())
+        });
         dead.map(|(name, _)| name.clone()).collect()
     }
 

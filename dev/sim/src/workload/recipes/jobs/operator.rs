@@ -58,7 +58,8 @@ async fn act(user: &User, script: Script, random: &mut Random) -> Result<(), Err
             repair(user, script, way, tasks).await
         }
         _ => {
-            let task = pick(&user.with_jobs(|jobs| jobs.dead()), random);
+            let only_dependents = random.one_in(2);
+            let task = pick(&user.with_jobs(|jobs| jobs.dead(only_dependents)), random);
             repair(user, script, way, task.into_iter().collect()).await
         }
     }

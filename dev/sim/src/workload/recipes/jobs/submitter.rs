@@ -10,7 +10,7 @@ use pinfold_recipes::{
 use serde_json::Value;
 use tokio::time::sleep;
 
-use super::Script;
+use super::{RECENT, Script, pick};
 use crate::Random;
 use crate::checks::recipes::jobs::{Call, Handling, JOBS, SCHEDULE, SCRAP};
 use crate::checks::recipes::limits::{KEYS, LimitedKey};
@@ -104,7 +104,12 @@ fn new_task(user: &User, has_inputs: bool, random: &mut Random) -> (Bytes, TaskO
         let count = if has_inputs { random.below(max + 1) } else { 0 };
         (0..count).filter_map(|_| user.pick_recent(random)).collect()
     };
-    let (inputs, after) = (choose(2), choose(1));
+    let (inputs, mut after) = (choose(2), choose(1));
+    if has_inputs && random.one_in(8) {
+        // Retention has probably deleted the results of these tasks.
+        let older = user.with_jobs(|jobs| jobs.newest(4 * RECENT));
+        after.extend(pick(older.get(3 * RECENT..).unwrap_or_default(), random));
+    }
     let handling = match random.below(24) {
         0 => Handling::Overrun,
         1 => Handling::CancelAndContinue,
