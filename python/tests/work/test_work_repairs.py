@@ -14,7 +14,7 @@ import time
 from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import closing, suppress
 from http.client import HTTPConnection
 from pathlib import Path
 
@@ -54,7 +54,9 @@ def repairs(app: pinfold.App, hosts: str, console_port: int) -> list[Callable[[]
 
     def from_app() -> None:
         for job in shuffled_failures(app):
-            app.job(job).retry()
+            # The others may have retried the job so long ago that its result has expired.
+            with suppress(pinfold.NoNodeError):
+                app.job(job).retry()
 
     def from_shell(*command: str) -> None:
         program = Path(sys.executable).with_name("pinfold")

@@ -119,14 +119,10 @@ impl Replay<'_> {
         if dead.cancelled_run().is_some() {
             ensure_server_time(client, layout).await;
         }
-        let mut head = dead.replay_head(now(client));
+        let head = dead.replay_head(now(client));
         let has_key = !head.options.key.is_empty();
         let guard = || Key::guard_own((client, layout), &head.options.key, task, &dead.head.id);
         let key = retry_on_disconnect(client, guard).await?;
-        if key.is_none() {
-            // The key has been deleted, or belongs to another task.
-            head.options.key.clear();
-        }
         let path = retry_on_disconnect(client, || new_task_path(client, layout)).await?;
         let keeps_id = dead.head.dependents.is_some()
             || dead.head.task.as_ref().is_some_and(|it| it.options.links.has_dependencies())

@@ -17,7 +17,7 @@ use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp, Outcome};
 
 use self::causes::{Causes, Fate, Origin};
-use self::exclusion::{Admission, Exclusion};
+use self::exclusion::{Claim, Exclusion};
 use crate::base::bulk::{self, max_batch_bytes, read_each, window};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::retry::{Backoff, retry_on_disconnect};
@@ -283,24 +283,13 @@ impl<'a> Retry<'a> {
         let (client, layout) = (self.client, self.layout);
         let (mut batch, mut exclusion) = (Batch::default(), Exclusion::new(client, layout));
         while !todo.is_empty() {
-            let count = todo.len().min(window(client, MAX_IN_FLIGHT));
-            let mut reads = Vec::with_capacity(count);
-            for (task, _) in todo.range(..count) {
-                reads.push(read_dead(client, layout, task.expand()));
-            }
-            for letter in try_join_all(reads).await? {
-                let Some(candidate @ (task, motive)) = todo.pop_front() else { break };
-                let applies = |letter: &DeadTask| match motive {
-                    Motive::Origin(origin) => letter.stat.czxid == origin.czxid,
-                    Motive::Input(input) => letter.head.failed_input == Some(input),
-                };
-                let is_new =
-                    !self.handled.contains(&candidate) && !batch.members.contains_key(&task);
-                let Some(letter) = letter.filter(|it| is_new && applies(it)) else { continue };
-                let key_count = batch.keys.len();
-                let mut ops = match exclusion.admit(&letter, &mut batch.keys).await? {
-                    Admission::Granted(ops) => ops,
-                    Admission::Refused(reason) => {
+            let mut found = self.read_next(&mut todo, &batch).await?;
+            let letters: Vec<_> = found.iter().map(|(_, letter)| letter).collect();
+            for admission in exclusion.admit(&letters).await? {
+                let Some((candidate @ (task, motive), letter)) = found.pop_front() else { break };
+                let Claim { mut ops, key } = match admission {
+                    Ok(claim) => claim,
+                    Err(reason) => {
                         self.refusals.insert(task, reason);
                         continue;
                     }
@@ -313,17 +302,46 @@ impl<'a> Retry<'a> {
                 ops.extend(moves);
                 batch.bytes += ops.iter().map(|op| client.multi_op_size(op)).sum::<usize>();
                 if !batch.members.is_empty() && batch.bytes > max_batch_bytes(client) {
-                    todo.push_front(candidate);
-                    batch.keys.truncate(key_count);
-                    return Ok(Batch { rest: todo, ..batch });
+                    let unused = found.into_iter().map(|(candidate, _)| candidate);
+                    let rest = [candidate].into_iter().chain(unused).chain(todo).collect();
+                    return Ok(Batch { rest, ..batch });
                 }
                 batch.ops.extend(ops);
+                batch.keys.extend(key);
                 let (czxid, dependents) = (letter.stat.czxid, letter.head.dependents);
                 batch.members.insert(task, Member { motive, czxid, dependents });
                 todo.extend(self.dependents(task, dependents).await?);
             }
         }
         Ok(batch)
+    }
+
+    /// Takes some candidates from `todo`, and returns those that apply with their dead letters.
+    async fn read_next(
+        &self,
+        todo: &mut VecDeque<Candidate>,
+        batch: &Batch,
+    ) -> Result<VecDeque<(Candidate, DeadTask)>, Error> {
+        let count = todo.len().min(window(self.client, MAX_IN_FLIGHT));
+        let mut candidates: Vec<_> = todo.drain(..count).collect();
+        candidates.retain(|it| !self.handled.contains(it) && !batch.members.contains_key(&it.0));
+        let mut reads = Vec::with_capacity(count);
+        for (task, _) in &candidates {
+            reads.push(read_dead(self.client, self.layout, task.expand()));
+        }
+        let (mut found, mut seen) = (VecDeque::new(), BTreeSet::new());
+        for (candidate @ (task, motive), letter) in
+            candidates.into_iter().zip(try_join_all(reads).await?)
+        {
+            let applies = |letter: &DeadTask| match motive {
+                Motive::Origin(origin) => letter.stat.czxid == origin.czxid,
+                Motive::Input(input) => letter.head.failed_input == Some(input),
+            };
+            found.extend(
+                letter.filter(|it| applies(it) && seen.insert(task)).map(|it| (candidate, it)),
+            );
+        }
+        Ok(found)
     }
 
     async fn revived_head(&self, letter: &DeadTask, motive: Motive) -> TaskHead {

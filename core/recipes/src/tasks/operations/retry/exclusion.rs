@@ -3,8 +3,9 @@
 //! The multi that revives a task also writes the znode of its key or its schedule. A submit or a
 //! master that has seen the task finished therefore fails its version check, and decides again.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
+use futures::future::{OptionFuture, join_all};
 use pinfold_client::{Client, Error, MultiOp};
 
 use crate::base::failpoint::{Failpoint, is_planted};
@@ -19,13 +20,17 @@ use crate::tasks::operations::submission::{GuardedKey, Key};
 use crate::tasks::record::TaskId;
 use crate::tasks::record::compact::CompactId;
 
-/// Whether a task may be revived.
-pub(crate) enum Admission {
-    /// It may, in a multi that includes these operations.
-    Granted(Vec<MultiOp>),
-    /// It may not, for this reason.
-    Refused(String),
+/// The permission to revive a task.
+#[derive(Default)]
+pub(super) struct Claim {
+    /// The operations that give the task its key or its schedule.
+    pub(super) ops: Vec<MultiOp>,
+    /// The state of the key on which `ops` rest. It must be kept until they have been sent.
+    pub(super) key: Option<GuardedKey>,
 }
+
+/// A claim, or else the unfinished task that stands in its way.
+type Contest = Result<Claim, TaskId>;
 
 /// The keys and schedules that the tasks of one multi take.
 pub(super) struct Exclusion<'a> {
@@ -40,47 +45,62 @@ impl<'a> Exclusion<'a> {
         Exclusion { client, layout, holders: HashMap::new() }
     }
 
-    /// Decides whether the task of `letter` may join the multi. The caller must keep `keys` until
-    /// it has sent the multi.
+    /// Decides for each of `letters` whether its task may join the multi, or returns why not.
     pub(super) async fn admit(
         &mut self,
-        letter: &DeadTask,
-        keys: &mut Vec<GuardedKey>,
-    ) -> Result<Admission, Error> {
-        let (client, layout) = (self.client, self.layout);
-        let key = letter.head.task.as_ref().map_or("", |task| &task.options.key);
-        let (path, what) = match schedule_of(&letter.head.id) {
-            _ if !key.is_empty() && !is_planted(client, Failpoint::RetryIgnoresKey) => {
-                (layout.key(key), "has its key")
-            }
-            Some(name) if !is_planted(client, Failpoint::RetryIgnoresOverlap) => {
-                (layout.schedule(name), "is an unfinished run of its schedule")
-            }
-            _ => return Ok(Admission::Granted(Vec::new())),
-        };
-        let claim = match self.holders.get(&path) {
-            Some(holder) => Err(holder.clone()),
-            None if key.is_empty() => self.claim_schedule(letter).await?,
-            None => self.claim_key(letter, key, keys).await?,
-        };
-        match &claim {
-            Ok(ops) if ops.is_empty() => {}
-            Ok(_) => _ = self.holders.insert(path, letter.task.clone()),
-            Err(holder) => _ = self.holders.insert(path, holder.clone()),
+        letters: &[&DeadTask],
+    ) -> Result<Vec<Result<Claim, String>>, Error> {
+        let paths: Vec<_> = letters.iter().map(|letter| self.exclusive_path(letter)).collect();
+        // Only the first task with each key or schedule can get it.
+        let (mut seen, mut contests) = (HashSet::new(), Vec::with_capacity(letters.len()));
+        for (letter, path) in letters.iter().zip(&paths) {
+            let is_first =
+                path.as_ref().is_some_and(|it| !self.holders.contains_key(it) && seen.insert(it));
+            contests.push(OptionFuture::from(is_first.then(|| self.contest(letter))));
         }
-        Ok(claim.map_or_else(|it| Admission::Refused(format!("{it} {what}")), Admission::Granted))
+        let contests = join_all(contests).await;
+        let mut admissions = Vec::with_capacity(letters.len());
+        for ((letter, path), contest) in letters.iter().zip(paths).zip(contests) {
+            let holder = path.as_ref().and_then(|path| self.holders.get(path)).cloned();
+            let contest = contest.transpose()?.or(holder.map(Err)).unwrap_or(Ok(Claim::default()));
+            let holder = match &contest {
+                Ok(claim) => (!claim.ops.is_empty()).then_some(&letter.task),
+                Err(holder) => Some(holder),
+            };
+            self.holders.extend(path.zip(holder.cloned()));
+            admissions.push(contest.map_err(|holder| match key_of(letter) {
+                "" => format!("{holder} is an unfinished run of its schedule"),
+                _ => format!("{holder} has its key"),
+            }));
+        }
+        Ok(admissions)
     }
 
-    async fn claim_key(
-        &self,
-        letter: &DeadTask,
-        name: &str,
-        keys: &mut Vec<GuardedKey>,
-    ) -> Result<Claim, Error> {
+    /// Returns the path of the key or the schedule of a task.
+    fn exclusive_path(&self, letter: &DeadTask) -> Option<String> {
+        let (path, failpoint) = match key_of(letter) {
+            "" => (
+                self.layout.schedule(schedule_of(&letter.head.id)?),
+                Failpoint::RetryIgnoresOverlap,
+            ),
+            key => (self.layout.key(key), Failpoint::RetryIgnoresKey),
+        };
+        (!is_planted(self.client, failpoint)).then_some(path)
+    }
+
+    async fn contest(&self, letter: &DeadTask) -> Result<Contest, Error> {
+        match key_of(letter) {
+            "" => self.contest_schedule(letter).await,
+            key => self.contest_key(letter, key).await,
+        }
+    }
+
+    async fn contest_key(&self, letter: &DeadTask, name: &str) -> Result<Contest, Error> {
         let (client, layout, id) = (self.client, self.layout, &letter.head.id);
         loop {
             let Some((key, holder)) = Key::read_with_task(client, layout, name).await? else {
-                return Ok(Ok(vec![Key::create_op(layout, name, id, &letter.task)]));
+                let ops = vec![Key::create_op(layout, name, id, &letter.task)];
+                return Ok(Ok(Claim { ops, key: None }));
             };
             if let Some(holder) = holder.filter(|holder| *holder != letter.task)
                 && let Some(Location::Waiting(..) | Location::Assigned { .. }) =
@@ -89,30 +109,30 @@ impl<'a> Exclusion<'a> {
                 return Ok(Err(holder));
             }
             if let Some(key) = key.guard(client).await? {
-                let ops = key.transfer_ops(id, &letter.task);
-                keys.push(key);
-                return Ok(Ok(ops));
+                return Ok(Ok(Claim { ops: key.transfer_ops(id, &letter.task), key: Some(key) }));
             }
         }
     }
 
-    async fn claim_schedule(&self, letter: &DeadTask) -> Result<Claim, Error> {
+    async fn contest_schedule(&self, letter: &DeadTask) -> Result<Contest, Error> {
         let (client, layout) = (self.client, self.layout);
         let Some((name, mut record, version)) = exclusive_schedule(client, layout, letter).await?
         else {
-            return Ok(Ok(Vec::new()));
+            return Ok(Ok(Claim::default()));
         };
         if let Some(holder) = LatestTasks::new(client, layout).unfinished(name, &mut record).await?
         {
             return Ok(Err(holder));
         }
         record.head.retried = CompactId::of(&letter.task);
-        Ok(Ok(vec![MultiOp::set(layout.schedule(name), record.data(), version)]))
+        let ops = vec![MultiOp::set(layout.schedule(name), record.data(), version)];
+        Ok(Ok(Claim { ops, key: None }))
     }
 }
 
-/// The operations that give a key or a schedule to a task, or else the task that has it.
-type Claim = Result<Vec<MultiOp>, TaskId>;
+fn key_of(letter: &DeadTask) -> &str {
+    letter.head.task.as_ref().map_or("", |task| &task.options.key)
+}
 
 /// Returns the name, the record and the version of the schedule that has submitted the task of
 /// `letter`, if its runs must not overlap.
