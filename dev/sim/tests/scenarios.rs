@@ -197,6 +197,7 @@ fn planted_retry_bugs_are_caught() {
         ("retry-drops-limit", "lost options"),
         ("hide-cancelled-handlers", "while its cancelled handler was running"),
         ("after-needs-result", "does not exist or has expired"),
+        ("unordered-keys", "but left the calls"),
         ("skip-discards", "was assigned before its input"),
         ("replay-renames", "new IDs in a queue with a workflow"),
     ] {

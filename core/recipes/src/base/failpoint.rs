@@ -86,6 +86,8 @@ pub(crate) enum Failpoint {
     SkipDiscards,
     /// Lets a replay give new IDs in a queue with workflows.
     ReplayRenames,
+    /// Lets one handle's submissions with the same key overtake each other.
+    UnorderedKeys,
 }
 
 /// Returns `true` if the simulation that runs `client` has planted `failpoint`.
@@ -131,6 +133,7 @@ pub(crate) fn is_planted(client: &Client, failpoint: Failpoint) -> bool {
         Failpoint::AfterNeedsResult => "after-needs-result",
         Failpoint::SkipDiscards => "skip-discards",
         Failpoint::ReplayRenames => "replay-renames",
+        Failpoint::UnorderedKeys => "unordered-keys",
     };
     client.options().world.as_ref().is_some_and(|world| world.is_planted(name))
 }

@@ -27,7 +27,7 @@ enum Planted {
 
 impl Bug {
     /// All available bugs, each with its command-line name and a description.
-    pub const ALL: [(&'static str, Bug, &'static str); 66] = [
+    pub const ALL: [(&'static str, Bug, &'static str); 67] = [
         (
             "ack-before-fsync",
             server(Fault::AckBeforeFsync),
@@ -349,6 +349,7 @@ impl Bug {
             jobs("skip-discards"),
             "a deleted task counts as done although it never succeeded",
         ),
+        ("unordered-keys", jobs("unordered-keys"), "submits with one key overtake each other"),
         (
             "replay-renames",
             jobs("replay-renames"),

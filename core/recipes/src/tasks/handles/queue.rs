@@ -14,6 +14,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
 use self::cancellation::Cancellation;
+use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::max_payload;
 use crate::base::registration::validate_id;
 use crate::base::retry::{Backoff, retry_on_disconnect, retry_until_room};
@@ -173,6 +174,7 @@ impl TaskQueue {
         let policies = batch.iter().map(|(_, options)| options.key_policy());
         let policies = policies.collect::<Result<Vec<_>, Error>>()?;
         let keys = batch.iter().filter_map(|(_, options)| options.key.clone());
+        let keys = keys.filter(|_| !is_planted(client, Failpoint::UnorderedKeys));
         let place = sequencer.join(keys.collect(), &policies);
         // The servers' time is only needed to compute when a delay ends.
         if batch.iter().any(|(_, options)| options.delay_ms > 0) {

@@ -32,6 +32,8 @@ pub(crate) struct Call {
     pub(crate) after: Vec<String>,
     pub(crate) has_on_failure: bool,
     pub(crate) handling: Handling,
+    /// The position of the call among those that replace one task, starting at 1, or else 0.
+    pub(crate) edit: u32,
     pub(crate) args: Vec<Value>,
 }
 
@@ -341,6 +343,18 @@ impl JobChecks {
             }
         }
         Ok(())
+    }
+
+    /// Checks that the last of `count` calls with the same `key` has taken effect last.
+    pub(crate) fn check_debounced(&self, key: &str, count: u32) -> Result<(), String> {
+        let tasks: Vec<_> = self.tasks.values().filter(|task| task.head["key"] == key).collect();
+        let edits: Vec<_> = tasks.iter().map(|task| task.call.edit).collect();
+        // A repair can bring back an earlier call.
+        let is_repaired = tasks.iter().any(|task| !task.letter.is_null());
+        verify!(
+            is_repaired || (edits.is_sorted() && edits.last() == Some(&count)),
+            "{count} calls replaced the task with key {key}, but left the calls {edits:?}"
+        )
     }
 
     /// Checks the payload that a handler has received.

@@ -28,7 +28,11 @@ pub(super) async fn run((mut user, mut random): (User, Random), script: Script) 
         user.recover("adding a schedule", error).await;
     }
     while user.phase.is_busy() {
-        if let Err(error) = submit(&user, script, &mut random).await {
+        let submitted = match random.one_in(8) {
+            true => debounce(&mut user, &mut random).await,
+            false => submit(&user, script, &mut random).await,
+        };
+        if let Err(error) = submitted {
             user.recover("submitting tasks", error).await;
         }
         sleep(Duration::from_millis(random.below(350))).await;
@@ -78,6 +82,21 @@ async fn submit(user: &User, script: Script, random: &mut Random) -> Result<(), 
         }
         outcome => outcome.map(drop),
     }
+}
+
+/// Replaces a task with several concurrent calls, which must take effect in their order.
+async fn debounce(user: &mut User, random: &mut Random) -> Result<(), Error> {
+    user.serial += 1;
+    let (queue, key) = (user.job_queue(), format!("started-{:x}", user.serial));
+    let delay = Duration::from_millis(random.below(2) * 300);
+    let call = |edit| {
+        let payload = to_json(&Call { edit, ..Call::default() }).unwrap_or_default();
+        queue.submit_with(payload, TaskOptions::new().key(&key).replace(true).delay(delay))
+    };
+    let (first, second, third) = tokio::join!(call(1), call(2), call(3));
+    first.and(second).and(third)?;
+    user.check(|checks| checks.recipes.jobs.check_debounced(&key, 3));
+    Ok(())
 }
 
 fn limit(&LimitedKey { name, max_running, max_starts, period_ms }: &LimitedKey) -> KeyLimit {
