@@ -70,7 +70,7 @@ async fn work(arguments: &WorkArgs) -> Result<(), Failure> {
     };
     let input = interpreter::has_debugger_input(arguments).then(process::share_stdin).flatten();
     let spec = ChildSpec { program, hosts, input };
-    let watch = || SourceWatcher::start(&arguments.application);
+    let watch = || SourceWatcher::start(&arguments.application, arguments.poll);
     let mut sources = arguments.reload.then(watch).transpose()?;
     // With `--reload`, the next edit can repair an application that does not load.
     let mut respawn = if arguments.reload { Respawn::restart() } else { Respawn::first_start() };

@@ -2,6 +2,7 @@
 
 mod selection;
 
+use std::convert::Infallible;
 use std::num::{NonZeroU16, NonZeroU64};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, FromArgMatches};
 
 use self::selection::TaskSelection;
+use super::interpreter::complete_name;
 use super::memory::{default_limit, parse_size};
 use super::pool::PoolSettings;
 use crate::commands::{Session, parse_duration};
@@ -32,7 +34,7 @@ Examples:
 pub(crate) struct WorkArgs {
     /// Names the application, as MODULE[:ATTRIBUTE] for Python or as FILE[:EXPORT] for Node. The
     /// attribute or export defaults to `app`.
-    #[arg(value_name = "APP")]
+    #[arg(value_name = "APP", value_parser = |name: &str| Ok::<_, Infallible>(complete_name(name)))]
     pub(super) application: String,
     /// Runs this many child processes [default: the number of CPUs].
     #[arg(long, short, value_name = "NUMBER")]
@@ -49,6 +51,9 @@ pub(crate) struct WorkArgs {
     /// Restarts the processes when a source file below the current directory changes.
     #[arg(long)]
     pub(super) reload: bool,
+    /// Makes --reload poll the files, for file systems that report no changes, such as NFS.
+    #[arg(long, requires = "reload")]
+    pub(super) poll: bool,
     /// Runs one Node process, and lets a debugger attach to it [default address: 127.0.0.1:9229].
     #[arg(long, value_name = "[HOST:]PORT", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "127.0.0.1:9229")]

@@ -31,6 +31,25 @@ pub(super) fn node_file(application: &str) -> Option<&str> {
     NODE_EXTENSIONS.iter().any(|extension| source.ends_with(extension)).then_some(source)
 }
 
+/// Adds what `node` would add to the name of a file, such as `.js` to `dist/worker`. A name that
+/// also fits Python code in the current directory is left unchanged.
+pub(super) fn complete_name(application: &str) -> String {
+    let (source, _) = split(application);
+    if node_file(application).is_some() || is_local_python(source) {
+        return application.to_owned();
+    }
+    let stems = [source.to_owned(), format!("{}/index", source.trim_end_matches('/'))];
+    let mut files = stems.iter().flat_map(|stem| NODE_EXTENSIONS.map(|it| format!("{stem}{it}")));
+    let file = files.find(|file| Path::new(file).is_file());
+    format!("{}{}", file.as_deref().unwrap_or(source), &application[source.len()..])
+}
+
+/// Returns `true` if `source` names a Python module or package below the current directory.
+fn is_local_python(source: &str) -> bool {
+    let path = module_name(source).unwrap_or_default().replace('.', "/");
+    [".py", "/__init__.py"].iter().any(|suffix| Path::new(&format!("{path}{suffix}")).is_file())
+}
+
 /// Returns `true` if the child may read the command's standard input, which `breakpoint()` needs.
 pub(super) fn has_debugger_input(arguments: &WorkArgs) -> bool {
     arguments.processes() == 1 && node_file(&arguments.application).is_none()
@@ -60,7 +79,15 @@ pub(super) async fn command_line(arguments: &WorkArgs) -> Result<Vec<OsString>, 
              directory, such as tasks:app, or a Node file, such as tasks.js"
         )));
     };
-    let python = find_python(arguments).await?;
+    let python = find_python(arguments).await.map_err(|failure| {
+        // In a Node project, a missing file is more likely than a missing Python package.
+        if is_local_python(source) || source.ends_with(".py") || !Path::new("package.json").exists()
+        {
+            return failure;
+        }
+        let extensions = NODE_EXTENSIONS.join(", ");
+        Failure::System(format!("cannot find {source} with any of the extensions {extensions}"))
+    })?;
     let application = format!("{module}:{attribute}");
     Ok(vec![python.into(), "-m".into(), "pinfold._app.child".into(), application.into()])
 }

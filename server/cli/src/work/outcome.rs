@@ -7,16 +7,38 @@ use pinfold_recipes::{Assignment, Cause, HandlerOutcome, HostHandle};
 
 use super::attempt_log::AttemptLog;
 use super::pool::Ending;
+use super::protocol::FinalFailure;
 
 /// The delay before a task returns to the queue at its handler's request. Without it, a handler
 /// that always gives its task back would run in a tight loop.
 const GIVE_BACK_DELAY: Duration = Duration::from_millis(100);
 
+/// What the supervisor has learned about an attempt, apart from its ending.
+#[derive(Default)]
+pub(super) struct AttemptNotes {
+    pub(super) trace_id: Option<String>,
+    /// Where the handler was when it exceeded a limit, or an empty string.
+    pub(super) stack: String,
+    /// Whether the child has exited without answering.
+    pub(super) has_exited: bool,
+}
+
 /// Settles a task whose handler has ended. The log line follows the commit, so `done` means that
 /// the result is stored.
-pub(super) async fn record(host: &HostHandle, task: &Assignment, ending: Ending, log: AttemptLog) {
+///
+/// Returns the failure if it is final and the child has had no chance to log it.
+pub(super) async fn record(
+    host: &HostHandle,
+    task: &Assignment,
+    ending: Ending,
+    AttemptNotes { stack, has_exited, .. }: AttemptNotes,
+    log: AttemptLog,
+) -> Option<FinalFailure> {
+    let is_last = || host.terms(task).is_some_and(|it| it.is_last);
+    let mut is_unseen = has_exited && stack.is_empty() && is_last();
     let (outcome, reason, trace, recorded) = match ending {
         Ending::Outcome(HandlerOutcome::Declined { reason, fallback }) => {
+            is_unseen = true;
             let declined = host.decline(task, reason.clone(), fallback).await;
             let outcome = if matches!(declined, Ok(false)) { "failed" } else { "declined" };
             (outcome, reason, String::new(), declined.map(drop))
@@ -30,14 +52,15 @@ pub(super) async fn record(host: &HostHandle, task: &Assignment, ending: Ending,
             match host.finish(task, ended).await {
                 // The worker has failed the attempt, because the result is too large.
                 Err(error) if has_result && error.kind() == ErrorKind::InvalidArgument => {
+                    is_unseen = true;
                     ("failed", error.message().to_owned(), trace, Ok(()))
                 }
                 recorded => (outcome, reason, trace, recorded),
             }
         }
         Ending::TimedOut(reason) => {
-            let recorded = host.time_out(task, reason.clone()).await;
-            ("timed-out", reason, String::new(), recorded)
+            let recorded = host.time_out_at(task, reason.clone(), stack.clone()).await;
+            ("timed-out", reason, stack, recorded)
         }
         Ending::Interrupted(reason) => {
             ("returned", reason, String::new(), host.release(task).await)
@@ -49,9 +72,10 @@ pub(super) async fn record(host: &HostHandle, task: &Assignment, ending: Ending,
                 Cause::Deadline => "timed-out",
                 _ => "lost",
             };
-            (outcome, reason, String::new(), Ok(()))
+            (outcome, reason, stack, Ok(()))
         }
     };
+    let is_final = is_unseen && recorded.is_ok() && matches!(outcome, "failed" | "timed-out");
     match recorded {
         Err(error) if outcome == "done" || error.kind() != ErrorKind::ClaimLost => {
             log.report(task, "lost", &describe_loss(outcome, &error), &trace);
@@ -59,6 +83,13 @@ pub(super) async fn record(host: &HostHandle, task: &Assignment, ending: Ending,
         // If the master has revoked a task that failed anyway, the failure is the better report.
         _ => log.report(task, outcome, &reason, &trace),
     }
+    let Assignment { task: id, name, attempt, .. } = task;
+    is_final.then(|| FinalFailure {
+        id: id.to_string(),
+        name: name.clone(),
+        attempt: *attempt,
+        reason,
+    })
 }
 
 /// Returns the name, the reason and the stack trace under which a handler's outcome is reported.

@@ -90,6 +90,10 @@ impl Ending {
         Ending::Outcome(HandlerOutcome::Failed { failure, trace, error_type, delay: None })
     }
 
+    fn is_timeout(&self) -> bool {
+        matches!(self, Ending::TimedOut(_) | Ending::Revoked(Cause::Deadline, _))
+    }
+
     fn reason(&self) -> &str {
         match self {
             Ending::Outcome(
@@ -124,6 +128,7 @@ pub(super) enum PoolCommand {
         run: u64,
         reason: String,
         kill_in: Duration,
+        timed_out: bool,
     },
     /// Returns an offer to the queue.
     FreeSlot(Rc<Assignment>),
@@ -216,6 +221,17 @@ impl Pool {
     pub(super) fn blocking_tasks(&self) -> impl Iterator<Item = &String> {
         let tasks = self.catalog.iter().flat_map(|catalog| &catalog.tasks);
         tasks.filter(|(_, is_async)| !**is_async).map(|(name, _)| name)
+    }
+
+    /// Returns the tasks of a child, each with the number of its run.
+    pub(super) fn runs(&self, id: ChildId) -> impl Iterator<Item = &Run> {
+        self.children.get(&id).into_iter().flat_map(|child| &child.slots).map(|slot| &slot.run)
+    }
+
+    /// Returns the child with the fewest tasks among those that take more.
+    pub(super) fn least_busy_child(&self) -> Option<ChildId> {
+        let ready = self.children.iter().filter(|(_, child)| child.is_ready());
+        ready.min_by_key(|(_, child)| child.slots.len()).map(|(id, _)| *id)
     }
 
     /// Returns the time at which `tick` must be called next.

@@ -4,7 +4,7 @@
 //! never parses them and their numbers pass unchanged. Unknown fields are ignored.
 
 use pinfold_client::settings::Settings;
-use pinfold_recipes::{Assignment, AttemptDetails, ScheduleDefinition, TaskId};
+use pinfold_recipes::{Assignment, AttemptDetails, AttemptTerms, ScheduleDefinition, TaskId};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -67,6 +67,12 @@ pub(super) enum ChildMessage {
     Progress {
         run: u64,
         progress: String,
+    },
+    /// Where a handler was when it exceeded a limit. A child only sends this if the supervisor has
+    /// told it of the limit, because supervisors of earlier releases reject it.
+    Stack {
+        run: u64,
+        trace: String,
     },
     Done {
         run: u64,
@@ -145,6 +151,11 @@ pub(super) enum SupervisorMessage<'a> {
         token: i64,
         /// Asks for [`ChildMessage::Started`], which supervisors of earlier releases reject.
         confirm: bool,
+        /// The supervisor enforces these limits. They let a blocked child send its stack.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        time_limit_ms: Option<u128>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        heartbeat_ms: Option<u128>,
         #[serde(flatten)]
         details: AttemptDetails,
     },
@@ -153,7 +164,20 @@ pub(super) enum SupervisorMessage<'a> {
         reason: &'a str,
         /// The time after which the child is killed unless the handler has returned.
         kill_in_ms: u128,
+        /// Whether the attempt has exceeded a limit, which asks for [`ChildMessage::Stack`].
+        timed_out: bool,
     },
+    /// Lets the application log a failure that none of its processes has seen.
+    Dead(&'a FinalFailure),
+}
+
+/// A job whose last attempt has failed.
+#[derive(Serialize)]
+pub(super) struct FinalFailure {
+    pub(super) id: String,
+    pub(super) name: String,
+    pub(super) attempt: u32,
+    pub(super) reason: String,
 }
 
 impl SupervisorMessage<'_> {
@@ -161,12 +185,26 @@ impl SupervisorMessage<'_> {
         run: u64,
         task: &Assignment,
         details: AttemptDetails,
+        terms: AttemptTerms,
     ) -> SupervisorMessage<'_> {
         let Assignment { task, payload, attempt, token, name } = task;
         // A payload that is not UTF-8 is not JSON. The child rejects the replacement as such.
         let payload = std::str::from_utf8(payload).unwrap_or("\u{fffd}");
         let (id, attempt, token) = (task.as_str(), *attempt, *token);
-        SupervisorMessage::Start { run, id, name, payload, attempt, token, confirm: true, details }
+        let [time_limit_ms, heartbeat_ms] =
+            [terms.time_limit, terms.heartbeat].map(|limit| Some(limit?.as_millis()));
+        SupervisorMessage::Start {
+            run,
+            id,
+            name,
+            payload,
+            attempt,
+            token,
+            confirm: true,
+            time_limit_ms,
+            heartbeat_ms,
+            details,
+        }
     }
 
     pub(super) fn to_line(&self) -> Vec<u8> {

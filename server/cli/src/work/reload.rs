@@ -1,10 +1,14 @@
 //! Watches the source files of an application for `--reload`.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use notify::{Config, Event, EventKindMask, RecommendedWatcher, RecursiveMode, Watcher};
+use notify::{
+    Config, Event, EventKindMask, PollWatcher, RecommendedWatcher, RecursiveMode, Watcher,
+};
+use rustix::io::Errno;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::{Instant, timeout_at};
 
@@ -13,27 +17,43 @@ use crate::commands::Failure;
 
 /// How long the files must stay unchanged before a restart. Editors and Git write in several steps.
 const QUIET_TIME: Duration = Duration::from_millis(100);
+/// The interval at which the files are compared if the system does not report changes.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Whether one watch covers a whole tree. Elsewhere, each directory uses one of a limited number of
 /// watches, so ignored directories must not get one.
 const WATCHES_TREES: bool = cfg!(target_os = "macos");
 
 /// Reports changes to the source files below the current directory.
 pub(super) struct SourceWatcher {
-    watcher: RecommendedWatcher,
+    watcher: Box<dyn Watcher>,
+    watches_trees: bool,
     events: UnboundedReceiver<notify::Result<Event>>,
     roots: Vec<PathBuf>,
+    /// The symbolic link through which each linked source file is imported.
+    links: BTreeMap<PathBuf, PathBuf>,
     extensions: &'static [&'static str],
     /// The last change that has not been reported, and the time at which it is due.
     pending: Option<(PathBuf, Instant)>,
 }
 
 impl SourceWatcher {
-    pub(super) fn start(application: &str) -> Result<SourceWatcher, Failure> {
-        SourceWatcher::try_start(application)
+    pub(super) fn start(application: &str, polls: bool) -> Result<SourceWatcher, Failure> {
+        let started = match SourceWatcher::try_start(application, polls) {
+            Err(error) if !polls && is_system_limit(&error) => {
+                tracing::warn!(
+                    %error,
+                    "--reload polls the files, because the system has no watch left; on Linux, \
+                     raise fs.inotify.max_user_instances or fs.inotify.max_user_watches"
+                );
+                SourceWatcher::try_start(application, true)
+            }
+            started => started,
+        };
+        started
             .map_err(|error| Failure::System(format!("--reload cannot watch the files: {error}")))
     }
 
-    fn try_start(application: &str) -> notify::Result<SourceWatcher> {
+    fn try_start(application: &str, polls: bool) -> notify::Result<SourceWatcher> {
         let mut roots = vec![fs::canonicalize(".")?];
         let file = node_file(application).map(fs::canonicalize).transpose()?;
         let directory = file.as_deref().and_then(Path::parent);
@@ -42,13 +62,22 @@ impl SourceWatcher {
         roots.extend(directory.map(Path::to_owned));
         let (sender, events) = unbounded_channel();
         let config = Config::default().with_event_kinds(EventKindMask::CORE);
-        let watcher = RecommendedWatcher::new(move |event| drop(sender.send(event)), config)?;
-        let mut sources = SourceWatcher { watcher, events, roots, extensions, pending: None };
-        for root in sources.roots.clone() {
-            match WATCHES_TREES {
-                true => sources.watcher.watch(&root, RecursiveMode::Recursive)?,
-                false => drop(sources.add_directory(&root)?),
-            }
+        let handler = move |event| drop(sender.send(event));
+        let watcher: Box<dyn Watcher> = match polls {
+            true => Box::new(PollWatcher::new(handler, config.with_poll_interval(POLL_INTERVAL))?),
+            false => Box::new(RecommendedWatcher::new(handler, config)?),
+        };
+        let mut sources = SourceWatcher {
+            watcher,
+            watches_trees: WATCHES_TREES && !polls,
+            events,
+            roots: Vec::new(),
+            links: BTreeMap::new(),
+            extensions,
+            pending: None,
+        };
+        for root in roots {
+            sources.add_root(root)?;
         }
         Ok(sources)
     }
@@ -78,6 +107,10 @@ impl SourceWatcher {
             self.pending = Some((self.roots[0].clone(), Instant::now() + QUIET_TIME));
         }
         for path in event.paths {
+            if let Some(link) = self.links.get(&path) {
+                remove_bytecode(link);
+                self.pending = Some((link.clone(), Instant::now() + QUIET_TIME));
+            }
             let is_below = |root: &PathBuf| {
                 let mut parents = path.ancestors().skip(1).take_while(|it| it != root);
                 path.starts_with(root) && !parents.any(is_ignored)
@@ -86,10 +119,7 @@ impl SourceWatcher {
                 continue;
             }
             let is_new = event.kind.is_create() || is_rename(event.kind);
-            let has_changed = match is_new && path.is_dir() {
-                true => !is_ignored(&path) && self.add_directory(&path)?,
-                false => self.is_source(&path),
-            };
+            let has_changed = if is_new { self.add_entry(&path)? } else { self.is_source(&path) };
             if has_changed {
                 remove_bytecode(&path);
                 self.pending = Some((path, Instant::now() + QUIET_TIME));
@@ -98,10 +128,49 @@ impl SourceWatcher {
         Ok(())
     }
 
+    fn add_root(&mut self, root: PathBuf) -> notify::Result<bool> {
+        if self.watches_trees {
+            self.watcher.watch(&root, RecursiveMode::Recursive)?;
+        }
+        self.roots.push(root.clone());
+        self.add_directory(&root)
+    }
+
+    /// Watches what is below or behind `path`. Returns `true` if it is or contains a source file.
+    fn add_entry(&mut self, path: &Path) -> notify::Result<bool> {
+        match fs::symlink_metadata(path) {
+            Ok(found) if found.is_dir() => Ok(!is_ignored(path) && self.add_directory(path)?),
+            Ok(found) if found.is_symlink() => self.add_link(path),
+            _ => Ok(self.is_source(path)),
+        }
+    }
+
+    /// Watches the target of a symbolic link, whose changes are not reported for the link.
+    fn add_link(&mut self, link: &Path) -> notify::Result<bool> {
+        let Ok(target) = fs::canonicalize(link) else { return Ok(false) };
+        if !target.is_dir() {
+            // Editors replace a file, which would end a watch on the file itself.
+            if let Some(parent) = target.parent().filter(|_| self.is_source(link)) {
+                if !self.watches_trees || !self.roots.iter().any(|root| parent.starts_with(root)) {
+                    self.watcher.watch(parent, RecursiveMode::NonRecursive)?;
+                }
+                self.links.insert(target, link.to_owned());
+            }
+            return Ok(self.is_source(link));
+        }
+        // A link to an enclosing directory or to data could lead to a tree of any size.
+        let overlaps = |root: &PathBuf| target.starts_with(root) || root.starts_with(&target);
+        let mut entries = fs::read_dir(&target).into_iter().flatten().flatten();
+        let is_followed = !is_ignored(link)
+            && !self.roots.iter().any(overlaps)
+            && entries.any(|entry| self.is_source(&entry.path()));
+        Ok(is_followed && self.add_root(target)?)
+    }
+
     /// Watches a directory and those below it. Returns `true` if they contain a source file.
     fn add_directory(&mut self, directory: &Path) -> notify::Result<bool> {
         // The watch comes first, so that a file is either listed or reported.
-        if !WATCHES_TREES
+        if !self.watches_trees
             && let Err(error) = self.watcher.watch(directory, RecursiveMode::NonRecursive)
             // A directory may be unreadable, or deleted again by now.
             && fs::read_dir(directory).is_ok()
@@ -110,11 +179,7 @@ impl SourceWatcher {
         }
         let mut has_source = false;
         for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
-            let path = entry.path();
-            has_source |= match entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-                true => !is_ignored(&path) && self.add_directory(&path)?,
-                false => self.is_source(&path),
-            };
+            has_source |= self.add_entry(&entry.path())?;
         }
         Ok(has_source)
     }
@@ -122,6 +187,14 @@ impl SourceWatcher {
     fn is_source(&self, file: &Path) -> bool {
         let name = file.file_name().unwrap_or_default().to_string_lossy();
         !name.starts_with('.') && self.extensions.iter().any(|extension| name.ends_with(extension))
+    }
+}
+
+fn is_system_limit(error: &notify::Error) -> bool {
+    match &error.kind {
+        notify::ErrorKind::MaxFilesWatch => true,
+        notify::ErrorKind::Io(error) => Errno::from_io_error(error) == Some(Errno::MFILE),
+        _ => false,
     }
 }
 

@@ -1,6 +1,6 @@
 //! The event loop, which feeds the pool with events and carries out its commands.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::iter::{from_fn, once};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -19,9 +19,10 @@ use super::connection::QueueConnection;
 use super::memory::{MemoryMonitor, ProcessIds};
 use super::monitor::{Monitor, WorkerStatus};
 use super::npm::NpmShell;
+use super::outcome::AttemptNotes;
 use super::pool::{ChildId, Ending, Pool, PoolCommand, PoolEnd, Respawn, Run};
 use super::process::{ChildSpec, ProcessEvent, ProcessEvents, ProcessHandle};
-use super::protocol::{AppDefinition, ChildMessage, SupervisorMessage};
+use super::protocol::{AppDefinition, ChildMessage, FinalFailure, SupervisorMessage};
 use super::reload::SourceWatcher;
 use super::{outcome, process};
 use crate::commands::{Failure, Signals};
@@ -35,6 +36,8 @@ const EVENTS_PER_PLAN: usize = 64;
 const MIN_COMMIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a handler has for its clean-up if another worker may already have its task.
 const LOST_TASK_TIME: Duration = Duration::from_millis(100);
+/// The number of failures that can wait for a child to log them.
+const MAX_UNSEEN_FAILURES: usize = 1_024;
 
 struct Supervised {
     handle: ProcessHandle,
@@ -62,11 +65,13 @@ pub(super) struct Supervisor<'a> {
     /// The starts that are being recorded. Each yields its run, and whether it succeeded.
     starts: FuturesUnordered<LocalBoxFuture<'static, (u64, bool)>>,
     /// The outcomes and progress reports that are being recorded.
-    writes: FuturesUnordered<LocalBoxFuture<'static, ()>>,
+    writes: FuturesUnordered<LocalBoxFuture<'static, Option<FinalFailure>>>,
+    /// The final failures that no child has seen yet.
+    unseen: VecDeque<FinalFailure>,
     memory: MemoryMonitor,
     monitor: Monitor,
-    /// The trace ID of each running task that has one, by task and fencing token.
-    trace_ids: HashMap<(TaskId, i64), String>,
+    /// The notes on each running task that has any, by task and fencing token.
+    notes: HashMap<(TaskId, i64), AttemptNotes>,
     failure: Option<Failure>,
 }
 
@@ -95,9 +100,10 @@ impl<'a> Supervisor<'a> {
             exclusive_capacity: None,
             starts: FuturesUnordered::new(),
             writes: FuturesUnordered::new(),
+            unseen: VecDeque::new(),
             memory: MemoryMonitor::new(arguments.memory_limit.is_none(), now),
             monitor,
-            trace_ids: HashMap::new(),
+            notes: HashMap::new(),
             failure: None,
         }
     }
@@ -137,7 +143,10 @@ impl<'a> Supervisor<'a> {
                         self.pool.on_start_recorded(run, may_run, now);
                     }
                 }
-                Some(()) = self.writes.next() => ready_items(&mut self.writes).for_each(drop),
+                Some(first) = self.writes.next() => {
+                    self.unseen.extend(once(first).chain(ready_items(&mut self.writes)).flatten());
+                    self.unseen.truncate(MAX_UNSEEN_FAILURES);
+                }
                 Some(event) = offer => self.on_worker_event(event),
                 Some(opened) = OptionFuture::from(self.connecting.as_mut()) => self.on_open(opened),
                 1.. = self.events.1.recv_many(&mut events, EVENTS_PER_PLAN) => {
@@ -239,6 +248,10 @@ impl<'a> Supervisor<'a> {
                     self.pool.on_fenced(id);
                 }
                 self.pool.restart_reason(id).inspect(|reason| self.monitor.record_restart(reason));
+                for Run { task, .. } in self.pool.runs(id) {
+                    self.notes.entry((task.task.clone(), task.token)).or_default().has_exited =
+                        true;
+                }
                 self.pool.on_exit(id, &exit, Instant::now());
             }
         }
@@ -264,6 +277,12 @@ impl<'a> Supervisor<'a> {
             ChildMessage::Retire { fault: Some(it) } => return self.pool.on_fault(child, &it, now),
             ChildMessage::Started { run } => return self.pool.on_started(child, run, now),
             ChildMessage::Progress { run, progress } => return self.report(child, run, progress),
+            ChildMessage::Stack { run, trace } => {
+                if let Some(Run { task, .. }) = self.pool.runs(child).find(|it| it.id == run) {
+                    self.notes.entry((task.task.clone(), task.token)).or_default().stack = trace;
+                }
+                return;
+            }
             ChildMessage::Done { run, result } => (run, HandlerOutcome::Done(result.into())),
             ChildMessage::Forward { run, task } => (run, HandlerOutcome::Forwarded(task)),
             ChildMessage::Failed {
@@ -311,6 +330,7 @@ impl<'a> Supervisor<'a> {
             {
                 tracing::warn!(task = %task.task, %error, "cannot store a progress report");
             }
+            None
         }));
     }
 
@@ -363,6 +383,11 @@ impl<'a> Supervisor<'a> {
         for command in commands {
             self.execute(command);
         }
+        if !self.unseen.is_empty()
+            && let Some(child) = self.pool.least_busy_child().and_then(|id| self.children.get(&id))
+        {
+            self.unseen.drain(..).for_each(|it| child.handle.send(&SupervisorMessage::Dead(&it)));
+        }
     }
 
     fn execute(&mut self, command: PoolCommand) {
@@ -373,9 +398,9 @@ impl<'a> Supervisor<'a> {
                 self.children.insert(child, Supervised { handle, ids: None });
             }
             PoolCommand::Start(child, run) => self.start(child, &run),
-            PoolCommand::Cancel { child, run, reason, kill_in } => {
+            PoolCommand::Cancel { child, run, reason, kill_in, timed_out } => {
                 let (reason, kill_in_ms) = (reason.as_str(), kill_in.as_millis());
-                let message = SupervisorMessage::Cancel { run, reason, kill_in_ms };
+                let message = SupervisorMessage::Cancel { run, reason, kill_in_ms, timed_out };
                 handle(child).inspect(|it| it.send(&message));
             }
             PoolCommand::Close(child) => _ = handle(child).inspect(|it| it.close()),
@@ -423,26 +448,28 @@ impl<'a> Supervisor<'a> {
             return self.pool.on_start_recorded(*id, false, Instant::now());
         };
         handle.set_deadline(self.pool.needs_session(child).then(|| host.handler_deadline()));
-        self.monitor.record_start(&task.name, || host.terms(&task).unwrap_or_default().waited);
-        self.trace_ids.extend(trace_id(&details).map(|id| ((task.task.clone(), task.token), id)));
-        handle.send(&SupervisorMessage::start(*id, &task, details));
+        let terms = host.terms(&task).unwrap_or_default();
+        self.monitor.record_start(&task.name, || terms.waited);
+        if let trace_id @ Some(_) = trace_id(&details) {
+            self.notes.entry((task.task.clone(), task.token)).or_default().trace_id = trace_id;
+        }
+        handle.send(&SupervisorMessage::start(*id, &task, details, terms));
         self.pool.on_sent(child, *id, task.payload.len());
     }
 
     /// Records the ending of a task, or returns the task to the queue if it never ran.
     fn settle(&mut self, task: Rc<Assignment>, ending: Option<(Ending, Duration)>) {
-        let trace_id = self.trace_ids.remove(&(task.task.clone(), task.token));
+        let mut notes = self.notes.remove(&(task.task.clone(), task.token)).unwrap_or_default();
         let Some(host) = self.connection.as_ref().map(|it| Arc::clone(&it.host)) else { return };
         let monitor = self.monitor.clone();
         self.writes.push(Box::pin(async move {
-            match ending {
-                Some((ending, duration)) => {
-                    let log = AttemptLog { monitor, duration, trace_id };
-                    outcome::record(&host, &task, ending, log).await;
-                }
+            let Some((ending, duration)) = ending else {
                 // This fails if the worker has already lost the task, which has the same effect.
-                None => drop(host.release(&*task).await),
-            }
+                drop(host.release(&*task).await);
+                return None;
+            };
+            let log = AttemptLog { monitor, duration, trace_id: notes.trace_id.take() };
+            outcome::record(&host, &task, ending, notes, log).await
         }));
     }
 }

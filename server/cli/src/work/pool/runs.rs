@@ -130,6 +130,7 @@ impl Pool {
             stop.kill_at = stop.kill_at.min(deadline.max(now) + CLEANUP_TIME);
         }
         let (kill_at, reason) = (stop.kill_at, stop.ending.reason().to_owned());
+        let timed_out = slot.stopping.is_none() && stop.ending.is_timeout();
         match &mut slot.stopping {
             None => slot.stopping = Some((stop, now.saturating_duration_since(slot.since))),
             Some((earlier, _)) if earlier.kill_at <= kill_at => return,
@@ -137,7 +138,7 @@ impl Pool {
         }
         self.wake_at = self.wake_at.min(kill_at);
         let kill_in = kill_at.saturating_duration_since(now);
-        self.commands.push(PoolCommand::Cancel { child: id, run, reason, kill_in });
+        self.commands.push(PoolCommand::Cancel { child: id, run, reason, kill_in, timed_out });
     }
 
     /// Cancels all handlers of a child, and kills it unless they return in time.

@@ -158,8 +158,24 @@ impl HostHandle {
     /// # Errors
     /// Returns the same errors as [`crate::Worker::fail`].
     pub async fn time_out(&self, held: &impl TaskRef, reason: String) -> Result<(), Error> {
+        self.time_out_at(held, reason, String::new()).await
+    }
+
+    /// Fails the attempt like [`HostHandle::time_out`], and stores the handler's stack.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`crate::Worker::fail`].
+    pub async fn time_out_at(
+        &self,
+        held: &impl TaskRef,
+        reason: String,
+        trace: String,
+    ) -> Result<(), Error> {
         let failure = AttemptFailure::new(Cause::Deadline, reason, DEFAULT_MAX_ATTEMPTS);
-        self.settle(held, Settlement::Failed(AttemptFailure { is_supervised: true, ..failure }))
-            .await
+        self.settle(
+            held,
+            Settlement::Failed(AttemptFailure { trace, is_supervised: true, ..failure }),
+        )
+        .await
     }
 }
