@@ -44,7 +44,7 @@ pub use pinfold_client::{
 };
 pub use pinfold_recipes::AttemptDetails;
 #[doc(hidden)]
-pub use pinfold_recipes::{default_id, error_type_of, job_key};
+pub use pinfold_recipes::{Receipts, default_id, error_type_of, job_key};
 #[doc(hidden)]
 pub use recipe::memory_queue::MemoryQueue;
 pub use server::{Server, ServerOptions};
@@ -72,4 +72,14 @@ pub fn check_task_definition(is_scheduled: bool, arguments: Vec<Argument>) -> Re
     let checked = recipe::task_queue::task_options(&mut call)?.validate_definition(is_scheduled);
     // The bindings embed the message in one of their own, so it omits the code.
     checked.map_err(|error| Error::invalid_argument(error.message()))
+}
+
+/// Starts naming the submissions of one attempt of the job `parent`.
+///
+/// # Errors
+///
+/// Returns `INVALID_ARGUMENT` if `parent` is not an ID.
+#[doc(hidden)]
+pub fn receipts(parent: &str) -> Result<Receipts, Error> {
+    recipe::task_queue::task_id(parent).map(Receipts::new)
 }

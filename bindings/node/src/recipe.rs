@@ -10,8 +10,8 @@ use crate::argument::{self, MultiEntry, bytes};
 use crate::client::NativeClient;
 use crate::error::Submitted;
 
-/// The details of a task, as `[metadata, max_attempts, submitted_at_ms]`.
-type TaskDetails = (Vec<(String, String)>, u32, i64);
+/// The details of a task, as `[metadata, max_attempts, submitted_at_ms, submit_once, failure_type]`.
+type TaskDetails = (Vec<(String, String)>, u32, i64, bool, Option<String>);
 
 #[napi]
 impl NativeClient {
@@ -48,7 +48,13 @@ impl NativeClient {
     pub fn admit_task(&self, worker: f64, token: BigInt) -> Option<TaskDetails> {
         let details = self.inner().admit_task(worker as u64, token.get_i64().0)?;
         let metadata = details.metadata.into_iter().collect();
-        Some((metadata, details.max_attempts, details.submitted_at_ms))
+        Some((
+            metadata,
+            details.max_attempts,
+            details.submitted_at_ms,
+            details.submit_once,
+            details.failure_type,
+        ))
     }
 
     /// Commits the result of a task without a reply.

@@ -13,6 +13,9 @@ use std::time::{Duration, Instant};
 /// How often a blocking call checks for signals, so that Ctrl-C can interrupt it.
 const SIGNAL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The metadata, attempt limit, time of submission, `submit_once` and failure type of a task.
+type TaskDetails = (BTreeMap<String, String>, u32, i64, bool, Option<String>);
+
 /// A client for a single session. Blocking methods release the GIL while they wait.
 #[pyclass(frozen, module = "pinfold._native")]
 pub(crate) struct Client {
@@ -109,15 +112,16 @@ impl Client {
         self.inner.holds_task(worker, task, token)
     }
 
-    /// Returns the metadata, attempt limit and time of submission of a task that `worker` holds.
-    fn task_details(
-        &self,
-        worker: u64,
-        task: &str,
-        token: i64,
-    ) -> Option<(BTreeMap<String, String>, u32, i64)> {
+    /// Returns the details of a task that `worker` holds.
+    fn task_details(&self, worker: u64, task: &str, token: i64) -> Option<TaskDetails> {
         let details = self.inner.task_details(worker, task, token)?;
-        Some((details.metadata, details.max_attempts, details.submitted_at_ms))
+        Some((
+            details.metadata,
+            details.max_attempts,
+            details.submitted_at_ms,
+            details.submit_once,
+            details.failure_type,
+        ))
     }
 
     /// Discards the events that a master reports for every task.

@@ -122,6 +122,8 @@ pub use tasks::model::schedule::record::ScheduleStatus;
 #[doc(hidden)]
 pub use tasks::model::task::TaskState as TaskPlace;
 pub use tasks::model::task::TaskState;
+#[doc(hidden)]
+pub use tasks::model::workflow::WorkflowCounts;
 pub use tasks::operations::dead_letter::DeadLetter;
 #[doc(hidden)]
 pub use tasks::operations::identity::default_id;
@@ -138,6 +140,8 @@ pub use tasks::record::error_type::error_type_of;
 pub use tasks::record::key_limit::KeyLimit;
 pub use tasks::record::links::MAX_INPUTS;
 pub use tasks::record::metadata::MAX_METADATA;
+#[doc(hidden)]
+pub use tasks::record::receipt::Receipts;
 pub use tasks::record::{
     Cause, DEFAULT_MAX_ATTEMPTS, DEFAULT_START_TO_CLOSE_MS, MAX_PROGRESS, TaskId,
 };

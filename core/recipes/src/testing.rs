@@ -19,6 +19,7 @@ mod queue;
 mod retry;
 mod submission;
 mod views;
+mod workflow;
 
 pub use agenda::{Agenda, Step};
 pub use attempts::Attempt;

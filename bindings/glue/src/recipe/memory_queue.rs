@@ -138,6 +138,10 @@ fn run_on_task(
     let optional = |record: Option<Record>| record.map_or(Value::Null, Value::Record);
     Ok(match call.operation().name {
         "task_queue_cancel" => Value::Bool(queue.cancel(agenda, task, &call.text("reason"))),
+        "task_queue_cancel_workflow" => {
+            Value::Bool(queue.cancel_workflow(agenda, task, &call.text("reason")))
+        }
+        "task_queue_workflow" => queue.workflow(task).as_ref().map_or(Value::Null, jobs::counts),
         "task_queue_retry" => Value::Bool(queue.retry(agenda, task)),
         "task_queue_forget" => Value::Bool(queue.forget(task)),
         "task_queue_name_of" => queue.name_of(task).map_or(Value::Null, Value::Task),

@@ -80,7 +80,7 @@ impl Recipes {
                 let (queue, key) = (self.task_queue(&mut call), call.text("key"));
                 Ok(KeyedTask::find(&queue, &key).await?.map_or(Value::Null, keyed_task))
             }
-            "job" | "jobs" | "job_counts" | "next_progress" => {
+            "job" | "jobs" | "job_counts" | "next_progress" | "workflow" | "cancel_workflow" => {
                 Box::pin(jobs::run(&self.task_queue(&mut call), verb, call)).await
             }
             "name_of" => {
@@ -174,10 +174,12 @@ pub(super) fn job_batch(call: &mut RecipeCall) -> Result<JobBatch, Error> {
     let mut limit_keys = call.strings("limit_keys").into_iter();
     let mut objects = call.strings("each_metadata").into_iter();
     let mut inputs = call.strings("each_inputs").into_iter();
+    let app_options = AppOptions::parse(&call.text("app_options"))?;
     let each = batch.into_iter().map(|(payload, options)| {
+        let options = app_options.apply(options);
         let options = limit_keys.next().into_iter().fold(options, TaskOptions::limit_key);
         let options = match inputs.next() {
-            Some(object) => options.inputs(parse_inputs(&object)?),
+            Some(object) => with_inputs(options, &object)?,
             None => options,
         };
         let Some(object) = objects.next() else { return Ok((payload, options)) };
@@ -185,13 +187,51 @@ pub(super) fn job_batch(call: &mut RecipeCall) -> Result<JobBatch, Error> {
             .map_err(|error| Error::invalid_argument(format!("invalid metadata: {error}")))?;
         Ok((payload, options.metadata(metadata)))
     });
-    Ok(JobBatch::new(each.collect::<Result<_, Error>>()?, call.boolean("keeps_first"))?)
+    let batch = JobBatch::new(each.collect::<Result<_, Error>>()?, call.boolean("keeps_first"))?;
+    let receipts = call.strings("receipts");
+    Ok(if receipts.is_empty() { batch } else { batch.with_receipts(&receipts)? })
 }
 
-fn parse_inputs(object: &str) -> Result<Vec<(String, TaskId)>, Error> {
-    let inputs: FxHashMap<String, String> = serde_json::from_str(object)
+/// The options that only an App's jobs have.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct AppOptions {
+    submit_once: bool,
+    on_failure_options: Option<TaskOptions>,
+}
+
+impl AppOptions {
+    fn parse(object: &str) -> Result<AppOptions, Error> {
+        if object.is_empty() {
+            return Ok(AppOptions::default());
+        }
+        serde_json::from_str(object)
+            .map_err(|error| Error::invalid_argument(format!("invalid task option: {error}")))
+    }
+
+    fn apply(&self, options: TaskOptions) -> TaskOptions {
+        let options = options.submit_once(self.submit_once);
+        self.on_failure_options.iter().cloned().fold(options, TaskOptions::on_failure_options)
+    }
+}
+
+fn with_inputs(options: TaskOptions, object: &str) -> Result<TaskOptions, Error> {
+    #[derive(Deserialize)]
+    #[serde(untagged)]
+    enum Input {
+        Output(String),
+        Outcome { outcome: String },
+    }
+    let given: FxHashMap<String, Input> = serde_json::from_str(object)
         .map_err(|error| Error::invalid_argument(format!("invalid inputs: {error}")))?;
-    inputs.into_iter().map(|(pointer, task)| Ok((pointer, task_id(&task)?))).collect()
+    let (mut outputs, mut outcomes) = (Vec::new(), Vec::new());
+    for (pointer, input) in given {
+        match input {
+            Input::Output(task) => outputs.push((pointer, task_id(&task)?)),
+            Input::Outcome { outcome } => outcomes.push((pointer, task_id(&outcome)?)),
+        }
+    }
+    Ok(options.inputs(outputs).outcomes(outcomes))
 }
 
 pub(super) fn result(
@@ -313,7 +353,7 @@ pub(crate) fn task_options(call: &mut RecipeCall) -> Result<TaskOptions, Error> 
         .map_err(|error| Error::invalid_argument(format!("invalid task option: {error}")))
 }
 
-pub(super) fn task_id(task: &str) -> Result<TaskId, Error> {
+pub(crate) fn task_id(task: &str) -> Result<TaskId, Error> {
     TaskId::parse(task).ok_or_else(|| {
         Error::invalid_argument(format!("invalid task ID {task:?}: it must start with \"t-\""))
     })

@@ -66,16 +66,21 @@ impl Inspector<'_> {
     }
 
     pub(super) fn add_input(&self, inputs: &mut Inputs, task: &FoundTask, input: CompactId) {
-        // A result that the user may not read does exist.
-        let result = self.tree.get(&self.layout.result(&input.expand()));
-        let stat = result.map_or(Some(Stat::default()), |found| found.map(|it| it.stat));
+        // A record that the user may not read does exist.
+        let stat = |path: String| {
+            self.tree.get(&path).map_or(Some(Stat::default()), |found| found.map(|it| it.stat))
+        };
+        let mut found = stat(self.layout.result(&input.expand()));
+        if found.is_none() && task.head.options.links.accepts_failure_of(input) {
+            found = stat(self.layout.dead_letter(&input.expand()));
+        }
         let has_expired = || {
             let id = input.expand();
             task.head.options.links.only_follows(input)
                 && !self.has_marker(&self.layout.task(&id))
                 && self.locate(&id).is_err()
         };
-        inputs.add(input, stat.or_else(|| has_expired().then(Stat::default)).as_ref());
+        inputs.add(input, found.or_else(|| has_expired().then(Stat::default)).as_ref());
     }
 
     pub(super) fn holder(&self, worker: &str) -> Holder {

@@ -12,6 +12,7 @@
 //! <root>/keys/<key>              persistent: maps an idempotence key to its task
 //! <root>/keys/<key>/m-<guid>     ephemeral: guards a pending write to the key
 //! <root>/submitters/m-<guid>     ephemeral: the number of a submitter's last applied request
+//! <root>/receipts/t-<seq>/<name> persistent: a task that this one has submitted with `submit_once`
 //! <root>/schedules/<name>        persistent: a schedule; the first one creates the parent
 //! <root>/limits/<period>-<key>   persistent: a limit key's recent starts, under a parent that the
 //!                                first one creates
@@ -150,6 +151,24 @@ impl Layout {
 
     pub(crate) fn submitters(&self) -> String {
         self.path(&["submitters"])
+    }
+
+    pub(crate) fn receipts(&self) -> String {
+        self.path(&["receipts"])
+    }
+
+    pub(crate) fn receipts_of(&self, task: &TaskId) -> String {
+        self.path(&["receipts", task.as_str()])
+    }
+
+    /// Returns the path of a receipt, whose name starts with the ID of the submitting task.
+    pub(crate) fn receipt(&self, name: &str) -> String {
+        self.path(&["receipts", name])
+    }
+
+    /// Returns the task whose receipts are stored under `path`.
+    pub(crate) fn parse_receipts_path(&self, path: &str) -> Option<TaskId> {
+        TaskId::parse(path.strip_prefix(&*self.root)?.strip_prefix("/receipts/")?)
     }
 
     pub(crate) fn limits(&self) -> String {

@@ -14,6 +14,7 @@ pub(crate) mod leader_loop;
 pub(crate) mod limiter;
 pub(crate) mod master;
 pub(crate) mod pins;
+pub(crate) mod receipts;
 pub(crate) mod requests;
 pub(crate) mod scheduler;
 pub(crate) mod schedules;

@@ -13,3 +13,4 @@ pub(crate) mod schedule;
 pub(crate) mod state;
 pub(crate) mod task;
 pub(crate) mod waiting;
+pub(crate) mod workflow;

@@ -11,6 +11,7 @@ pub(crate) mod inputs;
 pub(crate) mod locate;
 pub(crate) mod metrics;
 pub(crate) mod overlap;
+pub(crate) mod receipts;
 pub(crate) mod reclaim;
 pub(crate) mod replay;
 pub(crate) mod retention;

@@ -16,6 +16,7 @@ pub(crate) mod links;
 pub(crate) mod metadata;
 pub(crate) mod needs;
 pub(crate) mod pointers;
+pub(crate) mod receipt;
 pub(crate) mod starts;
 pub(crate) mod window;
 
@@ -119,6 +120,9 @@ pub(crate) struct StoredOptions {
     /// earlier release gives it a process of its own, which is always safe.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) share_last: bool,
+    /// For a task that `on_failure` has submitted, the type of the other task's exception.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) failure_type: Option<String>,
 }
 
 /// The state that decides when and where a task runs next, and how its assignment counts.
@@ -434,6 +438,9 @@ pub(crate) struct ResultHead {
     pub(crate) args: Option<arguments::KeptArguments>,
     #[serde(default, skip_serializing_if = "Metadata::is_empty")]
     pub(crate) metadata: Metadata,
+    /// The tasks that this one depended on, as ranges of consecutive IDs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) inputs: Vec<[CompactId; 2]>,
 }
 
 /// The header of a dead letter. The task's payload follows it, so that the task can be replayed.
@@ -516,6 +523,9 @@ pub(crate) struct WorkerHead {
     /// Whether the worker can run tasks that have links to other tasks.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) links: bool,
+    /// The highest version of links that the worker can run. Release 4478510d sets only `links`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) links_version: u32,
     /// Whether the worker runs each suspect in a process of its own. The master then does not keep
     /// suspects apart from the worker's other tasks.
     #[serde(default, skip_serializing_if = "is_default")]

@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::{Agenda, MemoryQueue};
 use crate::base::payload::{MAX_PAYLOAD, check_size_limit, decode};
+use crate::tasks::operations::inputs::Unresolved;
 use crate::tasks::operations::locate::Location;
 use crate::tasks::operations::settlement::{AttemptFailure, HeldTask, Misfit, Settlement};
 use crate::tasks::record::compact::CompactId;
@@ -47,10 +48,11 @@ impl MemoryQueue {
         let (token, details) = (self.tasks.get(task)?.token, AttemptDetails::of(&head));
         match self.with_results(&head, &payload) {
             Ok(payload) => Some(Attempt { attempt: head.attempt, token, payload, details }),
-            Err(failure) => {
-                self.settle(agenda, task, token, &failure.without_exception());
+            Err(Unresolved::Ended(settlement)) => {
+                self.settle(agenda, task, token, &settlement);
                 None
             }
+            Err(Unresolved::Interrupted(_)) => None,
         }
     }
 

@@ -8,10 +8,9 @@ use rustc_hash::FxHashMap;
 
 use super::queue::Entry;
 use super::{Agenda, MemoryQueue};
-use crate::Failure;
 use crate::base::payload::split;
 use crate::tasks::master::step::{Consequence, Ending, Finding, Step, WaitingRecord, Work};
-use crate::tasks::operations::inputs::{insert_results, json_result, missing_input};
+use crate::tasks::operations::inputs::{Unresolved, insert_results, json_result, outcome_at};
 use crate::tasks::operations::locate::Location;
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::pointers::PLACEHOLDER;
@@ -100,8 +99,17 @@ impl MemoryQueue {
     }
 
     /// Returns the payload that a handler receives.
-    pub(super) fn with_results(&self, head: &TaskHead, payload: &[u8]) -> Result<Bytes, Failure> {
-        self.fill(head, payload, |input| Err(Failure::fatal(missing_input(input))))
+    pub(super) fn with_results(
+        &self,
+        head: &TaskHead,
+        payload: &[u8],
+    ) -> Result<Bytes, Unresolved> {
+        fill(head, payload, |input| {
+            let is_usable = |record: &&Location| {
+                matches!(record, Location::Done(..)) || head.options.links.accepts_failure_of(input)
+            };
+            outcome_at(input, self.record(&input.expand()).filter(is_usable))
+        })
     }
 
     /// Inserts the results that exist so far, and also returns the inputs that have none.
@@ -111,24 +119,26 @@ impl MemoryQueue {
         payload: &Bytes,
     ) -> (Bytes, Vec<CompactId>) {
         let mut pending = head.options.links.outputs();
-        let Ok(filled) = self.fill(head, payload, |_| Ok(Bytes::from_static(PLACEHOLDER))) else {
-            return (payload.clone(), pending);
-        };
         pending.retain(|input| self.result_record(*input).is_none());
-        (filled, pending)
-    }
-
-    fn fill(
-        &self,
-        head: &TaskHead,
-        payload: &[u8],
-        if_absent: impl Fn(CompactId) -> Result<Bytes, Failure>,
-    ) -> Result<Bytes, Failure> {
-        let mut results = FxHashMap::default();
-        for input in head.options.links.outputs() {
-            let found = self.result_record(input).map(|record| json_result(input, record));
-            results.insert(input, found.unwrap_or_else(|| if_absent(input))?);
+        let value_of = |input| match self.result_record(input) {
+            Some(record) => Ok(json_result(input, record)?),
+            None => Ok(Bytes::from_static(PLACEHOLDER)),
+        };
+        match fill(head, payload, value_of) {
+            Ok(filled) => (filled, pending),
+            Err(_) => (payload.clone(), head.options.links.outputs()),
         }
-        insert_results(payload, head.options.links.placeholders(), &results)
     }
+}
+
+fn fill(
+    head: &TaskHead,
+    payload: &[u8],
+    value_of: impl Fn(CompactId) -> Result<Bytes, Unresolved>,
+) -> Result<Bytes, Unresolved> {
+    let mut results = FxHashMap::default();
+    for input in head.options.links.outputs() {
+        results.insert(input, value_of(input)?);
+    }
+    Ok(insert_results(payload, head.options.links.placeholders(), &results)?)
 }

@@ -6,13 +6,14 @@ use bytes::Bytes;
 use pinfold_client::{EventKind, MultiOp, Stat};
 use tokio::time::Instant;
 
+use super::submission::NewTask;
 use super::{Agenda, Step};
 use crate::base::payload::decode;
 use crate::tasks::handles::progress::TaskProgress;
 use crate::tasks::layout::{Layout, QueueNode};
 use crate::tasks::master::graph::Graph;
 use crate::tasks::operations::dead_letter::{DeadTask, NewDeadLetter, last_trace};
-use crate::tasks::operations::failure_task::failure_task;
+use crate::tasks::operations::failure_task::FailureTask;
 use crate::tasks::operations::locate::Location;
 use crate::tasks::record::{Cause, TaskHead, TaskId};
 
@@ -26,6 +27,8 @@ pub struct MemoryQueue {
     pub(super) tasks: BTreeMap<TaskId, Entry>,
     /// The last task that was stored with each key. The key is free if that task was forgotten.
     pub(super) keys: HashMap<String, TaskId>,
+    /// The task that was submitted with each receipt.
+    pub(super) receipts: HashMap<String, TaskId>,
     /// The number of tasks that have been created.
     pub(super) created: u64,
     /// The tasks whose results have been forgotten.
@@ -64,6 +67,7 @@ impl MemoryQueue {
             now_ms: 0,
             tasks: BTreeMap::new(),
             keys: HashMap::new(),
+            receipts: HashMap::new(),
             created: 0,
             expired: HashSet::new(),
             writes: 0,
@@ -129,6 +133,9 @@ impl MemoryQueue {
     pub fn forget(&mut self, task: &TaskId) -> bool {
         if let Some(Location::Done(..)) = self.record(task) {
             self.expired.insert(task.clone());
+        }
+        if let Some(letter) = self.dead_task(task) {
+            self.receipts.remove(&letter.head.id);
         }
         self.is_finished(task) && self.tasks.remove(task).is_some()
     }
@@ -202,7 +209,7 @@ impl MemoryQueue {
     }
 
     fn on_dead_letter(&mut self, agenda: &mut Agenda, DeadTask { task, head, .. }: DeadTask) {
-        let handler = failure_task(&task, &head);
+        let handler = FailureTask::of(&task, &head);
         agenda.changes.push_back(Step::Dead {
             task: task.to_string(),
             name: self.name_of(&task).unwrap_or_default(),
@@ -211,9 +218,8 @@ impl MemoryQueue {
             trace: head.trace,
             input: head.failed_input.map(|input| input.expand().to_string()),
         });
-        if let Some((head, payload)) = handler {
-            let task = self.new_id();
-            self.store(agenda, &task, (&head, &payload), None);
+        if let Some(FailureTask { head, payload, policy }) = handler {
+            self.submit_one(agenda, NewTask { head, payload, policy }, None);
         }
     }
 }

@@ -24,11 +24,10 @@ pub(super) struct PendingBatch {
 }
 
 #[derive(Debug)]
-struct NewTask {
-    head: TaskHead,
-    payload: Bytes,
-    key: Option<String>,
-    policy: KeyPolicy,
+pub(super) struct NewTask {
+    pub(super) head: TaskHead,
+    pub(super) payload: Bytes,
+    pub(super) policy: KeyPolicy,
 }
 
 impl MemoryQueue {
@@ -42,7 +41,8 @@ impl MemoryQueue {
         for (index, (payload, options)) in tasks.into_iter().enumerate() {
             let policy = options.key_policy()?;
             let head = options.head(&payload, self.now_ms, MAX_PAYLOAD)?;
-            let is_repeated = options.key.as_ref().is_some_and(|key| self.holder(key).is_some());
+            let is_repeated = self.receipts.contains_key(&head.id)
+                || options.key.as_ref().is_some_and(|key| self.holder(key).is_some());
             let mut inputs = head.awaited().into_iter().filter(|_| !is_repeated);
             let outputs = head.options.links.outputs();
             let is_missing = |input: &CompactId| {
@@ -53,7 +53,7 @@ impl MemoryQueue {
                 return Err(invalid_argument(missing_input(input)).with_path(self.layout.root()));
             }
             check_payload_of_batch(&self.layout, (index, count), &payload, MAX_PAYLOAD)?;
-            unstored.push_back(NewTask { head, payload, key: options.key, policy });
+            unstored.push_back(NewTask { head, payload, policy });
         }
         agenda.batch = Some(PendingBatch { unstored, stored: Vec::new(), order });
         Ok(())
@@ -66,12 +66,24 @@ impl MemoryQueue {
             return agenda.changes.push_back(Step::Submitted { tasks: tasks.collect() });
         };
         let call = batch.order.call_of(batch.stored.len());
-        batch.stored.push(self.submit_one(agenda, new, call));
+        let receipt = new.head.id.clone();
+        let known = self.receipts.get(&receipt).cloned();
+        let task = known.unwrap_or_else(|| self.submit_one(agenda, new, Some(call)));
+        self.receipts.extend((!receipt.is_empty()).then(|| (receipt, task.clone())));
+        self.follow_dependencies(agenda);
+        batch.stored.push(task);
         agenda.batch = Some(batch);
     }
 
-    fn submit_one(&mut self, agenda: &mut Agenda, new: NewTask, call: usize) -> TaskId {
-        let NewTask { mut head, payload, key, policy } = new;
+    /// Applies the policy of a task's key. `call` is the task's position in the caller's batch.
+    pub(super) fn submit_one(
+        &mut self,
+        agenda: &mut Agenda,
+        new: NewTask,
+        call: Option<usize>,
+    ) -> TaskId {
+        let NewTask { mut head, payload, policy } = new;
+        let key = Some(head.options.key.clone()).filter(|key| !key.is_empty());
         head.history.submitted = self.now_ms;
         let holder = key.as_ref().and_then(|key| self.holder(key)).cloned();
         let task = match holder.map(|task| (policy.decide(self.stage_of(&task)), task)) {
@@ -80,8 +92,7 @@ impl MemoryQueue {
             Some((KeyDecision::TakeOver, _)) | None => self.new_id(),
         };
         self.keys.extend(key.map(|key| (key, task.clone())));
-        self.store(agenda, &task, (&head, &payload), Some(call));
-        self.follow_dependencies(agenda);
+        self.store(agenda, &task, (&head, &payload), call);
         task
     }
 
@@ -98,13 +109,13 @@ impl MemoryQueue {
         }
     }
 
-    pub(super) fn new_id(&mut self) -> TaskId {
+    fn new_id(&mut self) -> TaskId {
         self.created += 1;
         TaskId::parse(&format!("t-{:010}", self.created - 1)).expect("digits form a valid task ID")
     }
 
     /// Creates or replaces a waiting task. `call` is its position in the caller's batch.
-    pub(super) fn store(
+    fn store(
         &mut self,
         agenda: &mut Agenda,
         task: &TaskId,

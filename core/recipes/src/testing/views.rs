@@ -82,17 +82,22 @@ impl MemoryQueue {
         JobCounts::of(jobs.map(|found| self.standing(&found).state()), self.is_paused)
     }
 
-    fn found(&self, task: &TaskId) -> Option<FoundTask> {
+    pub(super) fn found(&self, task: &TaskId) -> Option<FoundTask> {
         Some(self.record(task)?.clone().decode(task.clone()))
     }
 
-    fn standing(&self, found: &FoundTask) -> Standing {
+    pub(super) fn standing(&self, found: &FoundTask) -> Standing {
         let mut inputs = Inputs::default();
         for input in found.head.awaited() {
             match self.record(&input.expand()) {
                 Some(Location::Done(_, stat)) => inputs.add(input, Some(stat)),
                 None if found.head.options.links.only_follows(input) => {
                     inputs.add(input, Some(&Stat::default()));
+                }
+                Some(Location::Dead(_, stat))
+                    if found.head.options.links.accepts_failure_of(input) =>
+                {
+                    inputs.add(input, Some(stat));
                 }
                 _ => inputs.add(input, None),
             }

@@ -167,7 +167,7 @@ class _Runner(Worker):
         if details is None:
             raise GiveBack
         send = partial(self._progress, it)
-        running = RunningTask(it.task, it.name, it.attempt, it.token, send, *details)
+        running = RunningTask(it.task, it.name, it.attempt, it.token, send, *details[:3])
         self._running[it] = running
         try:
             if it.reason is not None:

@@ -233,8 +233,10 @@ class RemoteTask(Generic[P, R]):
         limit_keys = [options["limit_key"] for options in each if "limit_key" in options]
         has_hooks = bool(self._app._hooks.on_submit)
         metadata = [dump(options["metadata"]).decode() for options in each if has_hooks]
-        arguments = (payloads, keys, metadata, limit_keys, inputs, False, *submit_options(each[0]))
-        op = Op.recipe("task_queue_submit_each", self._app.root, *arguments)
+        arguments = (payloads, keys, metadata, limit_keys, inputs, False, (), "")
+        op = Op.recipe(
+            "task_queue_submit_each", self._app.root, *arguments, *submit_options(each[0])
+        )
         if (queue := self._app._test_queue) is not None:
             return await queue.submit(call, op, Batch(self, outputs, submission))
         return [self._own_job(id) for id in await call(op, self._submit_timeout)]

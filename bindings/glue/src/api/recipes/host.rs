@@ -86,9 +86,25 @@ static TASK_QUEUE: &[Operation] = &[
         errors: &["INVALID_ARGUMENT"],
     },
     Operation {
+        name: "task_queue_workflow",
+        doc: "Counts a job and everything that it depends on by state, as a description in JSON. \
+              Returns null if the job does not exist.",
+        args: &[ROOT, TASK],
+        result: "record",
+        errors: &["INVALID_ARGUMENT"],
+    },
+    Operation {
+        name: "task_queue_cancel_workflow",
+        doc: "Cancels a job and every unfinished job that only this one needs. Returns false if \
+              there was nothing to cancel.",
+        args: &[ROOT, TASK, arg("reason", Kind::Text, "The reason for the dead letters.")],
+        result: "truth",
+        errors: &["INVALID_ARGUMENT"],
+    },
+    Operation {
         name: "task_queue_submit_each",
         doc: "Submits tasks like `task_queue_submit_many_keyed`, with options for each task.",
-        args: &with_options::<7, { 7 + SUBMIT_OPTIONS.len() }>([
+        args: &with_options::<9, { 9 + SUBMIT_OPTIONS.len() }>([
             ROOT,
             arg("payloads", Kind::BytesList, "The payloads of the tasks."),
             arg("keys", Kind::TextList, "One idempotency key for each payload, or none at all."),
@@ -101,13 +117,20 @@ static TASK_QUEUE: &[Operation] = &[
             arg(
                 "each_inputs",
                 Kind::TextList,
-                "For each payload, a JSON object from JSON pointers to task IDs, or none at all.",
+                "For each payload, a JSON object from JSON pointers to task IDs or to \
+                 `{\"outcome\": ID}`, or none at all.",
             ),
             arg(
                 "keeps_first",
                 Kind::Bool,
                 "Whether the first of several payloads with one key counts. Otherwise they must be \
                  equal. With `replace`, the last one counts in either case.",
+            ),
+            arg("receipts", Kind::TextList, "One receipt for each payload, or none at all."),
+            arg(
+                "app_options",
+                Kind::Text,
+                "A JSON object with `submit_once` and `on_failure_options`, or an empty string.",
             ),
         ]),
         result: "paths",

@@ -2,8 +2,9 @@
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
-use pinfold_recipes::inspect::{JobCounts, JobFilter, JobReader, JobView};
+use pinfold_recipes::inspect::{JobFilter, JobReader, JobView};
 use pinfold_recipes::{TaskProgress, TaskQueue};
+use serde::Serialize;
 use serde_json::json;
 
 use super::task_id;
@@ -16,8 +17,17 @@ pub(super) async fn run(
     verb: &str,
     mut call: RecipeCall,
 ) -> Result<Value, Error> {
-    if verb == "next_progress" {
-        return next_progress(queue, call).await;
+    match verb {
+        "next_progress" => return next_progress(queue, call).await,
+        "workflow" => {
+            let found = queue.workflow(&task_id(&call.text("task"))?).await?;
+            return Ok(found.as_ref().map_or(Value::Null, counts));
+        }
+        "cancel_workflow" => {
+            let (task, reason) = (task_id(&call.text("task"))?, call.text("reason"));
+            return Ok(Value::Bool(queue.cancel_workflow(&task, &reason).await?));
+        }
+        _ => {}
     }
     let reader = JobReader::open(queue).await?;
     match verb {
@@ -44,7 +54,7 @@ pub(in crate::recipe) fn filter(call: &mut RecipeCall) -> Result<JobFilter, Erro
     })
 }
 
-pub(in crate::recipe) fn counts(counts: &JobCounts) -> Value {
+pub(in crate::recipe) fn counts(counts: &impl Serialize) -> Value {
     Value::Record(Record::new([("description", Field::Text(json!(counts).to_string()))]))
 }
 

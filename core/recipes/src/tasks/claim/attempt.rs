@@ -97,9 +97,8 @@ impl ClaimAttempt {
                 match Box::pin(held_task.resolve_payload(client)).await {
                     Ok(resolved) => payload = resolved,
                     Err(Unresolved::Interrupted(error)) => return Err(error),
-                    Err(Unresolved::Failure(failure)) => {
-                        let failed = failure.without_exception();
-                        Box::pin(held_task.settle(client, &failed)).await?;
+                    Err(Unresolved::Ended(settlement)) => {
+                        Box::pin(held_task.settle(client, &settlement)).await?;
                         return Ok(ClaimOutcome::NotApplied);
                     }
                 }

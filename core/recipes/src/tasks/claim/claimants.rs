@@ -81,8 +81,7 @@ impl Claimants {
         let (client, layout) = (&self.client, &self.layout);
         retry_on_disconnect(client, || layout.prepare(client)).await?;
         retry_on_disconnect(client, || layout.prepare_assignments(client, worker)).await?;
-        let head =
-            WorkerHead { abilities: abilities.to_vec(), links: true, ..WorkerHead::default() };
+        let head = WorkerHead { abilities: abilities.to_vec(), ..WorkerHead::with_links() };
         let registration =
             Registration::register(client, &layout.worker(worker), &head, b"").await?;
         let registration = registration.with_companion(layout.assignments(worker));

@@ -242,7 +242,7 @@ impl Dispatcher {
             }
             if let Some(failing) = self.policy.unpublished_failing(worker, now) {
                 let abilities = abilities.clone();
-                let head = WorkerHead { abilities, failing, links: true, ..WorkerHead::default() };
+                let head = WorkerHead { abilities, failing, ..WorkerHead::with_links() };
                 none_if_unreadable(registration.write(encode(&head, b"")).await)?;
                 self.policy.mark_published(worker, failing);
             }

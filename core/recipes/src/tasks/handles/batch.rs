@@ -1,14 +1,16 @@
-//! The keys of an App's jobs, and batches in which several calls share a key.
+//! The keys of an App's jobs, and batches whose calls can share a key or have receipts.
 
 use std::collections::HashMap;
 
 use bytes::Bytes;
 use pinfold_client::Error;
 
+use crate::base::session::invalid_argument;
 use crate::tasks::handles::queue::TaskQueue;
 use crate::tasks::model::options::TaskOptions;
 use crate::tasks::operations::submission::check_distinct_keys;
 use crate::tasks::record::TaskId;
+use crate::tasks::record::receipt::parent_of;
 
 /// Returns the idempotence key for a job of the App's task `name`.
 ///
@@ -60,12 +62,37 @@ impl JobBatch {
         Ok(JobBatch { tasks, order })
     }
 
+    /// Gives each call a name from [`crate::Receipts`]. A call that an earlier attempt has made
+    /// under that name then returns its task, even if the task has been deleted since.
+    ///
+    /// # Errors
+    /// Returns `INVALID_ARGUMENT` unless there is one name for each call, all from one attempt.
+    pub fn with_receipts(mut self, names: &[String]) -> Result<JobBatch, Error> {
+        let (parent, calls) =
+            (names.first().and_then(|it| parent_of(it)), self.order.task_of_call.len());
+        if names.len() != calls
+            || names.iter().any(|it| parent.is_none() || parent_of(it) != parent)
+        {
+            return Err(invalid_argument(format!(
+                "{calls} calls need as many receipts of one task"
+            )));
+        }
+        for ((_, options), call) in self.tasks.iter_mut().zip(&self.order.call_of_task) {
+            options.receipt.clone_from(&names[*call]);
+        }
+        Ok(self)
+    }
+
     /// Submits the batch, and returns the task of each call.
     ///
     /// # Errors
-    /// Returns the same errors as [`TaskQueue::submit_batch_with`].
+    /// Returns the same errors as [`TaskQueue::submit_batch_with`]. With receipts, it returns
+    /// `CLAIM_LOST` if the submitting task has ended.
     pub async fn submit(self, queue: &TaskQueue) -> Result<Vec<TaskId>, Error> {
-        let tasks = queue.submit_batch_with(self.tasks).await?;
+        let tasks = match self.tasks.first().and_then(|(_, options)| parent_of(&options.receipt)) {
+            Some(parent) => Box::pin(queue.submit_once(&parent, &self.tasks)).await?,
+            None => queue.submit_batch_with(self.tasks).await?,
+        };
         Ok(self.order.task_of_each_call(&tasks).cloned().collect())
     }
 }

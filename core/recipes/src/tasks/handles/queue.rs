@@ -2,8 +2,10 @@
 
 mod cancellation;
 mod finished;
+mod once;
 mod pause;
 pub(crate) mod purge;
+mod workflow;
 
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;

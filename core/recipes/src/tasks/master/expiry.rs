@@ -12,7 +12,7 @@
 //! the parent znode, so that a new master knows whether it must *search* for such results.
 
 use std::convert::Infallible;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use pinfold_client::{Error, EventKind};
@@ -25,6 +25,7 @@ use crate::tasks::layout::RecordKind;
 use crate::tasks::layout::listing::Listing;
 use crate::tasks::master::failed_tasks::FailedTasks;
 use crate::tasks::master::pins::Pins;
+use crate::tasks::master::receipts::ReceiptKeeper;
 use crate::tasks::operations::clock::{now, refresh_server_time};
 use crate::tasks::operations::retention::records::{BATCH_LEN, Deleted, Record};
 use crate::tasks::operations::retention::{RetentionSweep, millis};
@@ -57,13 +58,19 @@ pub(crate) struct Policy {
 pub(crate) struct Expiry {
     kind: RecordKind,
     policy: Policy,
+    receipts: Option<Arc<ReceiptKeeper>>,
     /// The records that were created or changed since the last step, and whether each was changed.
     written: Mutex<Vec<(TaskId, bool)>>,
 }
 
 impl Expiry {
     pub(crate) fn new(kind: RecordKind, policy: Policy) -> Expiry {
-        Expiry { kind, policy, written: Mutex::default() }
+        Expiry { kind, policy, receipts: None, written: Mutex::default() }
+    }
+
+    /// Also keeps the results that the next attempt of a task with receipts may need.
+    pub(crate) fn with_receipts(self, receipts: Arc<ReceiptKeeper>) -> Expiry {
+        Expiry { receipts: Some(receipts), ..self }
     }
 
     fn written(&self) -> MutexGuard<'_, Vec<(TaskId, bool)>> {
@@ -97,6 +104,7 @@ impl Expiry {
         failed: &FailedTasks,
     ) -> Result<Infallible, Error> {
         let mut state = Progress::start(sweep, self.kind, self.policy, failed).await?;
+        state.receipts = self.receipts.as_deref();
         loop {
             let written = std::mem::take(&mut *self.written());
             state.on_written(written);
@@ -113,6 +121,7 @@ struct Progress<'a> {
     /// The records that are kept beyond the policy, and do not count towards `max_count`.
     pins: &'a Pins,
     failed: &'a FailedTasks,
+    receipts: Option<&'a ReceiptKeeper>,
     walk: Listing,
     /// The last task that the walk has reviewed. The listing is further ahead if the server has
     /// returned all names at once.
@@ -154,6 +163,7 @@ impl<'a> Progress<'a> {
             policy,
             pins: failed.pins(),
             failed,
+            receipts: None,
             walk: Listing::ascending(parent.clone(), BATCH_LEN),
             walked: None,
             listed_ms: i64::MIN,
@@ -270,7 +280,8 @@ impl<'a> Progress<'a> {
         };
         let parent = self.kind.parent_path(&self.sweep.layout);
         let count = self.sweep.client.exists(&parent).await?.map_or(0, |stat| stat.num_children);
-        let allowed = max_count.saturating_add(self.pins.deferred(self.kind) as u64);
+        let kept = self.pins.deferred(self.kind) + self.receipts.map_or(0, ReceiptKeeper::withheld);
+        let allowed = max_count.saturating_add(kept as u64);
         let excess = u64::try_from(count).unwrap_or(0).saturating_sub(allowed);
         let wanted = excess.min(BATCH_LEN.into()) as usize;
         let mut oldest = pop_until(&mut self.by_age, self.horizon_ms, wanted);
@@ -367,6 +378,9 @@ impl<'a> Progress<'a> {
         }
         if !is_planted(&self.sweep.client, Failpoint::IgnorePins) {
             self.defer_pinned(&mut records).await?;
+        }
+        if let Some(receipts) = self.receipts {
+            receipts.withhold(self.sweep, &mut records).await?;
         }
         let mut deleted = Deleted::default();
         self.sweep.delete(records, self.kind, &mut deleted).await?;

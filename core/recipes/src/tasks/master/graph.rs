@@ -47,7 +47,9 @@ enum Role {
 #[derive(Debug)]
 struct Dependent {
     inputs: Box<[CompactId]>,
-    /// The number of inputs that are not known to be done.
+    /// The inputs that need not be done if they have failed, in ascending order.
+    outcomes: Box<[CompactId]>,
+    /// The number of inputs that the task still waits for.
     pending: u32,
     role: Role,
     /// The time at which the last input was done, if `pending` is 0.
@@ -60,6 +62,8 @@ pub(crate) struct Graph {
     dependents: PackedMap<CompactId, Dependent>,
     /// The time at which each input was done, or [`Moment::NEVER`].
     inputs: PackedMap<CompactId, Moment>,
+    /// The time at which each input that has a dead letter was found to have one.
+    failed: PackedMap<CompactId, Moment>,
     /// Each input, paired with each of its dependents.
     edges: PackedMap<(CompactId, CompactId)>,
     /// The inputs that have moved while they were awaited. An event would report their results.
@@ -109,7 +113,9 @@ impl Graph {
         if !links.placeholders().is_empty()
             && let Some(task) = CompactId::of(task).filter(|task| !self.dependents.contains(*task))
         {
-            self.insert(task, Role::Reads, links.outputs(), now.into());
+            // An input whose failure the task accepts may not be done, so it must be looked up.
+            let role = if links.outcomes().is_empty() { Role::Reads } else { Role::Waits };
+            self.insert(task, role, (links.outputs(), links), now.into());
         }
     }
 
@@ -140,7 +146,7 @@ impl Graph {
         };
         if self.dependents.get(task).is_none_or(|it| it.role != role || *it.inputs != *inputs) {
             self.remove(task);
-            self.insert(task, role, inputs, now);
+            self.insert(task, role, (inputs, &head.options.links), now);
         }
         match self.dependents.get(task) {
             Some(Dependent { role: Role::Reads, .. }) | None => true,
@@ -152,7 +158,13 @@ impl Graph {
         }
     }
 
-    fn insert(&mut self, task: CompactId, role: Role, inputs: Vec<CompactId>, now: Moment) {
+    fn insert(
+        &mut self,
+        task: CompactId,
+        role: Role,
+        (inputs, links): (Vec<CompactId>, &Links),
+        now: Moment,
+    ) {
         if inputs.is_empty() {
             return;
         }
@@ -165,6 +177,8 @@ impl Graph {
                 done_at
             });
             self.edges.add((input, task));
+            let failed_at = self.failed.get(input).filter(|_| links.accepts_failure_of(input));
+            let done_at = failed_at.copied().unwrap_or(done_at);
             if done_at != Moment::NEVER {
                 ready_at = ready_at.max(done_at);
             } else if role != Role::Reads {
@@ -175,7 +189,9 @@ impl Graph {
         // A cycle through this task also passes through one of its inputs, which has inputs too.
         let may_close_cycle = self.inputs.contains(task)
             && inputs.iter().any(|input| *input == task || self.is_blocked(*input));
-        self.dependents.insert(task, Dependent { inputs: inputs.into(), pending, role, ready_at });
+        let outcomes = inputs.iter().copied().filter(|it| links.accepts_failure_of(*it)).collect();
+        self.dependents
+            .insert(task, Dependent { inputs: inputs.into(), outcomes, pending, role, ready_at });
         while may_close_cycle && let Some(culprit) = self.find_cycle(task) {
             self.dependents.get_mut(culprit).into_iter().for_each(|it| it.role = Role::ClosesCycle);
             self.mark_due(culprit);
@@ -188,6 +204,7 @@ impl Graph {
             if self.dependents_of(input).next().is_none() {
                 self.inputs.remove(input);
                 self.observed.remove(input);
+                self.failed.remove(input);
                 self.pins.unpin(input);
             }
         }
@@ -247,7 +264,10 @@ impl Graph {
             (Result(_), EventKind::Created) => self.on_done(task, now.into()),
             (Dead(_), EventKind::Created) => self.remove(task),
             // The task has just been deleted elsewhere, in the same multi.
-            (Task(_) | Assignment(..), EventKind::Created) => _ = self.due.remove(task),
+            (Task(_) | Assignment(..), EventKind::Created) => {
+                self.due.remove(task);
+                self.clear_failure(task);
+            }
             (Task(_) | Assignment(..), EventKind::Deleted) => {}
             _ => return,
         }
@@ -262,11 +282,41 @@ impl Graph {
 
     fn on_done(&mut self, task: CompactId, at: Moment) {
         self.remove(task);
+        self.clear_failure(task);
         match self.inputs.get_mut(task) {
             Some(done_at) if *done_at == Moment::NEVER => *done_at = at,
             _ => return,
         }
-        for task in self.dependents_of(task).collect::<Vec<_>>() {
+        self.count_input(self.dependents_of(task).collect(), at);
+    }
+
+    /// Counts a dead input for the dependents that accept its failure.
+    fn on_failed(&mut self, input: CompactId, at: Moment) {
+        if self.is_awaited(input) && !self.failed.contains(input) {
+            self.failed.insert(input, at);
+            self.count_input(self.accepting_failure_of(input), at);
+        }
+    }
+
+    /// Undoes [`Graph::on_failed`] for an input that no longer has a dead letter.
+    fn clear_failure(&mut self, input: CompactId) {
+        if self.failed.remove(input).is_some() {
+            for task in self.accepting_failure_of(input) {
+                self.dependents.get_mut(task).into_iter().for_each(|it| it.pending += 1);
+            }
+        }
+    }
+
+    fn accepting_failure_of(&self, input: CompactId) -> Vec<CompactId> {
+        let accepts = |it: &CompactId| {
+            self.dependents.get(*it).is_some_and(|it| it.accepts_failure_of(input))
+        };
+        self.dependents_of(input).filter(accepts).collect()
+    }
+
+    /// Notes that `dependents` wait for one input less.
+    fn count_input(&mut self, dependents: Vec<CompactId>, at: Moment) {
+        for task in dependents {
             let Some(dependent) = self.dependents.get_mut(task).filter(|it| it.pending > 0) else {
                 continue;
             };
@@ -357,9 +407,15 @@ impl Graph {
             }
             Some(Finding::Ended(ending)) => {
                 self.remove(task);
-                let waits =
-                    |it: &CompactId| self.dependents.get(*it).is_some_and(|it| it.pending > 0);
-                let dependents: Vec<_> = self.dependents_of(task).filter(waits).collect();
+                match ending {
+                    Ending::Dead => self.on_failed(task, now),
+                    Ending::Missing | Ending::Unreadable => self.clear_failure(task),
+                }
+                let must_fail = |it: &Dependent| {
+                    it.pending > 0 && !(ending == Ending::Dead && it.accepts_failure_of(task))
+                };
+                let fails = |it: &CompactId| self.dependents.get(*it).is_some_and(must_fail);
+                let dependents: Vec<_> = self.dependents_of(task).filter(fails).collect();
                 if self.is_awaited(task) && !dependents.is_empty() {
                     self.in_flight.insert(task, false);
                     self.follow_ups.push(Step { task, work: Work::Fail { dependents, ending } });
@@ -375,6 +431,10 @@ impl Graph {
 }
 
 impl Dependent {
+    fn accepts_failure_of(&self, input: CompactId) -> bool {
+        self.outcomes.binary_search(&input).is_ok()
+    }
+
     /// Returns `true` if the task is ready to be finished without a worker.
     fn is_due(&self) -> bool {
         self.role == Role::ClosesCycle || (self.role == Role::Forwards && self.pending == 0)

@@ -31,6 +31,7 @@ use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::expiry::{Expiry, Policy};
 use crate::tasks::master::failed_tasks::FailedTasks;
 use crate::tasks::master::limiter::WindowWrite;
+use crate::tasks::master::receipts::ReceiptKeeper;
 use crate::tasks::master::requests::{InFlight, Reply, Requests, is_deposed};
 use crate::tasks::master::scheduler::{Action, AssignFailure, Scheduler};
 use crate::tasks::master::schedules::Submitter;
@@ -55,11 +56,12 @@ pub(crate) enum TermEnd {
     Failed(Error),
 }
 
-/// The retention of both kinds of records.
+/// The retention of results, dead letters and receipts.
 struct Expiries {
     results: Expiry,
     dead: Expiry,
     failed: FailedTasks,
+    receipts: Arc<ReceiptKeeper>,
 }
 
 pub(crate) struct LeaderLoop<'a> {
@@ -160,16 +162,20 @@ impl LeaderLoop<'_> {
                 *scheduler = Scheduler::from_scan(scan, scheduler, Instant::now(), &mut out);
                 // Retention relies on the watch, so it starts over after a disconnect too.
                 let sweep = self.sweep();
+                let receipts = Arc::new(ReceiptKeeper::new(scheduler.graph.pins().clone()));
                 let expiries = Expiries {
-                    results: Expiry::new(RecordKind::Done, self.retention),
+                    results: Expiry::new(RecordKind::Done, self.retention)
+                        .with_receipts(receipts.clone()),
                     dead: Expiry::new(RecordKind::Dead, self.dead_retention),
                     failed: FailedTasks::new(scheduler.graph.pins().clone()),
+                    receipts,
                 };
                 // A busy `follow` uses up the task's cooperative budget, so it is polled last.
                 tokio::select! {
                     biased;
                     never = expiries.results.run(&sweep, &expiries.failed) => match never {},
                     never = expiries.dead.run(&sweep, &expiries.failed) => match never {},
+                    never = expiries.receipts.run(&sweep) => match never {},
                     ended = self.follow(scheduler, (&mut active, &expiries), states, out) => ended?,
                 }
             }
@@ -284,7 +290,13 @@ impl LeaderLoop<'_> {
         event: &WatchEvent,
         out: &mut Vec<Action>,
     ) {
+        if event.kind == EventKind::Created
+            && let Some(task) = self.layout.parse_receipts_path(&event.path)
+        {
+            expiries.receipts.track(&task);
+        }
         let Some(node) = self.layout.parse_path(&event.path) else { return };
+        expiries.receipts.on_event(&node, event.kind);
         match &node {
             QueueNode::Result(task) => expiries.results.on_event(task, event.kind),
             QueueNode::Dead(task) => {

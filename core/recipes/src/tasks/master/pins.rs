@@ -114,6 +114,12 @@ impl Pins {
         is_pinned
     }
 
+    /// Hands results that were kept for another reason back to retention, each after its creation
+    /// time.
+    pub(super) fn hand_back(&self, results: impl Iterator<Item = (i64, CompactId)>) {
+        self.state().deferred[RecordKind::Done as usize].released.extend(results);
+    }
+
     /// Returns the number of deferred records that have not been taken back.
     pub(crate) fn deferred(&self, kind: RecordKind) -> usize {
         let Deferred { overdue, released } = &self.state().deferred[kind as usize];

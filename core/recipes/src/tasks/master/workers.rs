@@ -125,7 +125,9 @@ impl WorkerState {
 
     fn is_capable(&self, lane: &LaneId) -> bool {
         self.head.as_ref().is_some_and(|head| {
-            head.capacity > 0 && (head.links || !lane.is_linked) && lane.accepts(&head.abilities)
+            head.capacity > 0
+                && head.supports_links(lane.links_version)
+                && lane.accepts(&head.abilities)
         })
     }
 

@@ -1,13 +1,15 @@
 //! The options that control how a submitted task is scheduled and retried.
 
+mod failure;
 pub(crate) mod key_policy;
 pub(crate) mod submit_options;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use pinfold_client::Error;
-use serde::{Deserialize, Deserializer};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::base::session::invalid_argument;
 use crate::tasks::model::options::key_policy::{KeyPolicy, KeyUntil};
@@ -46,7 +48,7 @@ const MAX_NEEDS: usize = 2_048;
 /// The options can also be deserialized from a map with the names that the bindings use, such as
 /// `{"name": "report", "start_to_close_ms": 600000}`. There, 0 or an empty string leaves an option
 /// without a default unset.
-#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 #[must_use]
 pub struct TaskOptions {
@@ -82,8 +84,16 @@ pub struct TaskOptions {
     /// The JSON pointer of each placeholder in the payload, and the task whose result replaces it.
     #[serde(skip)]
     inputs: Vec<(String, TaskId)>,
+    /// Like `inputs`, for the tasks whose failure also replaces the placeholder.
+    #[serde(skip)]
+    outcomes: Vec<(String, TaskId)>,
     on_failure: String,
     share_last_attempt: bool,
+    on_failure_options: Option<Box<TaskOptions>>,
+    submit_once: bool,
+    /// The name of the submission's receipt, or an empty string.
+    #[serde(skip)]
+    pub(crate) receipt: String,
 }
 
 impl Default for TaskOptions {
@@ -276,6 +286,19 @@ impl TaskOptions {
         TaskOptions { inputs, ..self }
     }
 
+    /// Passes the outcomes of other tasks to this one, like [`TaskOptions::inputs`]. The task waits
+    /// until each of them has finished, and also runs if they have failed or were cancelled.
+    ///
+    /// In place of such a task's result, the payload has `{"$pinfold.type": "pinfold.JobFailure",
+    /// "value": failure}`. [`TaskOptions::on_failure`] lists the fields, and `error_type` is added.
+    pub fn outcomes(
+        self,
+        outcomes: impl IntoIterator<Item = (impl Into<String>, TaskId)>,
+    ) -> TaskOptions {
+        let outcomes = outcomes.into_iter().map(|(pointer, task)| (pointer.into(), task)).collect();
+        TaskOptions { outcomes, ..self }
+    }
+
     /// Submits a task for the function `name` when this task becomes a dead letter, whatever the
     /// cause. Both are created in one multi.
     ///
@@ -283,6 +306,22 @@ impl TaskOptions {
     /// where `failure` has the fields `id`, `name`, `cause`, `reason` and `attempts`.
     pub fn on_failure(self, name: impl Into<String>) -> TaskOptions {
         TaskOptions { on_failure: name.into(), ..self }
+    }
+
+    /// Sets the options of the task that [`TaskOptions::on_failure`] submits. They take at most
+    /// 4,096 bytes as JSON, and must not have inputs.
+    ///
+    /// A priority other than 0 replaces that of the failed task, and the metadata is added to that
+    /// of the failed task. The name is ignored, and so is [`TaskOptions::max_waiting`], because a
+    /// full queue must not keep a task from ending.
+    pub fn on_failure_options(self, options: TaskOptions) -> TaskOptions {
+        TaskOptions { on_failure_options: Some(Box::new(options)), ..self }
+    }
+
+    /// Marks a task whose handler submits other tasks with [`crate::Receipts`].
+    #[doc(hidden)]
+    pub fn submit_once(self, submit_once: bool) -> TaskOptions {
+        TaskOptions { submit_once, ..self }
     }
 
     /// Checks the options as a submission does.
@@ -294,6 +333,7 @@ impl TaskOptions {
         self.key_policy()?;
         count_inputs(&Links::new(Default::default(), self.after_ids()?, ""))?;
         self.checked_needs()?;
+        self.stored_failure_options()?;
         self.checked_limit().map(drop)
     }
 
@@ -330,7 +370,7 @@ impl TaskOptions {
     }
 
     /// Recovers the options from a task's header. The delay is omitted, because it has already
-    /// elapsed.
+    /// elapsed, and so are the inputs and the options of the `on_failure` task.
     pub(crate) fn from_head(head: &TaskHead) -> TaskOptions {
         let head = &head.options;
         let limit = head.limit.as_deref().cloned().unwrap_or_default();
@@ -362,8 +402,12 @@ impl TaskOptions {
             metadata: head.metadata.clone(),
             after: Vec::new(),
             inputs: Vec::new(),
+            outcomes: Vec::new(),
             on_failure: head.links.on_failure().to_owned(),
             share_last_attempt: head.share_last,
+            on_failure_options: None,
+            submit_once: head.links.submits_once(),
+            receipt: String::new(),
         }
     }
 
@@ -406,8 +450,15 @@ impl TaskOptions {
             },
             metadata: self.metadata.clone(),
             share_last: self.share_last_attempt,
+            failure_type: None,
         };
-        Ok(TaskHead { attempt: 1, options, scheduling, ..TaskHead::default() })
+        Ok(TaskHead {
+            attempt: 1,
+            id: self.receipt.clone(),
+            options,
+            scheduling,
+            ..TaskHead::default()
+        })
     }
 
     /// Validates and returns the options that apply if the key exists.
@@ -435,7 +486,7 @@ impl TaskOptions {
     }
 
     fn has_inputs(&self) -> bool {
-        !self.after.is_empty() || !self.inputs.is_empty()
+        !self.after.is_empty() || !self.inputs.is_empty() || !self.outcomes.is_empty()
     }
 
     fn after_ids(&self) -> Result<Vec<CompactId>, Error> {
@@ -444,13 +495,19 @@ impl TaskOptions {
 
     /// Validates and returns the links of a task with `payload`.
     fn links(&self, payload: &[u8], limit: usize) -> Result<Links, Error> {
-        if !self.has_inputs() && self.on_failure.is_empty() {
+        if !self.has_inputs() && self.on_failure.is_empty() && !self.submit_once {
             return Ok(Links::default());
         }
-        let inputs = self.inputs.iter().map(|(at, task)| Ok((&**at, input_id(task.as_str())?)));
-        let inputs = inputs.collect::<Result<Vec<_>, Error>>()?;
-        let placeholders = find_placeholders(payload, &inputs).map_err(invalid_argument)?;
-        let links = Links::new(placeholders, self.after_ids()?, &self.on_failure);
+        let all = self.inputs.iter().chain(&self.outcomes);
+        let all = all.map(|(at, task)| Ok((&**at, input_id(task.as_str())?)));
+        let all = all.collect::<Result<Vec<_>, Error>>()?;
+        let placeholders = find_placeholders(payload, &all).map_err(invalid_argument)?;
+        let (after, (inputs, outcomes)) = (self.after_ids()?, all.split_at(self.inputs.len()));
+        let required: BTreeSet<_> = inputs.iter().map(|it| it.1).chain(after.clone()).collect();
+        let links = Links::new(placeholders, after, &self.on_failure)
+            .with_outcomes(outcomes.iter().map(|it| it.1).filter(|it| !required.contains(it)))
+            .with_failure_options(self.stored_failure_options()?)
+            .with_submit_once(self.submit_once);
         let count = count_inputs(&links)?;
         // A header has no room of its own for thousands of IDs.
         let bytes = payload.len() + links.stored_len();

@@ -7,6 +7,7 @@ use crate::base::payload::decode;
 use crate::tasks::layout::Layout;
 use crate::tasks::model::delays::DueTime;
 use crate::tasks::record::compact::CompactId;
+use crate::tasks::record::links::MAX_INPUTS;
 use crate::tasks::record::needs::Needs;
 use crate::tasks::record::{Cause, DeadHead, LastFailure, ResultHead, TaskHead, TaskId};
 
@@ -57,6 +58,8 @@ pub(crate) struct FoundTask {
     pub(crate) payload: Option<(Bytes, usize)>,
     pub(crate) result: Option<Bytes>,
     pub(crate) ended_ms: Option<i64>,
+    /// For a result, the tasks that it depended on.
+    former_inputs: Vec<[CompactId; 2]>,
 }
 
 impl FoundTask {
@@ -70,7 +73,17 @@ impl FoundTask {
         let is_finished = matches!(place, TaskState::Done | TaskState::Dead);
         let head = TaskHead::without_deadlines();
         let (payload, result, ended_ms) = (None, None, is_finished.then_some(stat.ctime));
-        let mut found = FoundTask { id, place, worker, stat, head, payload, result, ended_ms };
+        let mut found = FoundTask {
+            id,
+            place,
+            worker,
+            stat,
+            head,
+            payload,
+            result,
+            ended_ms,
+            former_inputs: Vec::new(),
+        };
         if let Err(reason) = found.read_record(&data) {
             let (cause, trace) = (Cause::Unreadable, String::new());
             found.head.history.last = Some(LastFailure { cause, reason, trace });
@@ -110,6 +123,7 @@ impl FoundTask {
                 (options.key, options.metadata) = (done.key, done.metadata);
                 self.payload = done.args.map(|kept| (Bytes::from(kept.text), kept.bytes));
                 (self.worker, self.result) = (done.worker, Some(result));
+                self.former_inputs = done.inputs;
                 return Ok(());
             }
         };
@@ -130,9 +144,12 @@ impl FoundTask {
 
     /// Returns the task's inputs, followed by the task whose output its handler has returned.
     pub(crate) fn dependencies(&self) -> Vec<CompactId> {
-        let mut tasks = self.head.options.links.inputs();
-        tasks.extend(self.head.options.links.forward());
-        tasks
+        self.head.options.links.dependencies()
+    }
+
+    /// Returns the tasks that a task with a result depended on.
+    pub(crate) fn former_dependencies(&self) -> impl Iterator<Item = CompactId> {
+        CompactId::in_ranges(&self.former_inputs).take(MAX_INPUTS + 1)
     }
 
     pub(crate) fn due_ms(&self) -> Option<i64> {

@@ -12,8 +12,8 @@ pub(crate) const MAX_WORKERS_READ: usize = 256;
 /// The maximum number of assignments that a reader examines.
 pub(crate) const MAX_ASSIGNMENTS_READ: usize = 4_096;
 
-const NO_WORKER_FOR_LINKS: &str = "the task has inputs or on_failure, but the workers that can run \
-                                   it are of a release without workflows";
+const NO_WORKER_FOR_LINKS: &str = "the task has inputs, on_failure or submit_once, but the workers \
+                                   that can run it are of a release without these options";
 
 const NO_MASTER_FOR_LIMIT: &str = "no master is running, and a task with a limit cannot be claimed";
 
@@ -130,6 +130,8 @@ fn explain_due(head: &TaskHead, workforce: &Workforce, usage: LimitUsage) -> Wai
     let can_run =
         |worker: &&RegisteredWorker| head.options.needs.are_met_by(&worker.head.abilities);
     let capable: Vec<_> = workers.iter().filter(can_run).collect();
+    let version = head.options.links.version();
+    let lacks_links = !capable.iter().any(|worker| worker.head.supports_links(version));
     let all = |test: fn(&RegisteredWorker) -> bool| {
         !capable.is_empty() && capable.iter().all(|worker| test(worker))
     };
@@ -150,7 +152,7 @@ fn explain_due(head: &TaskHead, workforce: &Workforce, usage: LimitUsage) -> Wai
         WaitReason::unserved(NO_MASTER_FOR_LIMIT)
     } else if limit.is_some() && reached_limit.is_none() && all(|it| it.head.capacity == 0) {
         WaitReason::unserved(NO_WORKER_FOR_LIMIT)
-    } else if knows_all && !head.options.links.is_empty() && all(|worker| !worker.head.links) {
+    } else if knows_all && lacks_links {
         WaitReason::unserved(NO_WORKER_FOR_LINKS)
     } else if workers.iter().any(|worker| worker.head.runs(head)) {
         WaitReason::expected("the task waits for its cancelled handler to return")

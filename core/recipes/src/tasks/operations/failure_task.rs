@@ -1,59 +1,112 @@
 //! The task that `on_failure` submits, in the multi that creates the dead letter.
 
+use std::mem::take;
+
 use bytes::Bytes;
-use pinfold_client::{Client, Error, ErrorKind, MultiOp};
-use serde_json::json;
+use pinfold_client::ErrorCode::{BadVersion, NoAuth, NoNode, NodeExists};
+use pinfold_client::ErrorKind::Protocol;
+use pinfold_client::{Client, Error, ErrorKind, MultiOp, MultiResult};
+use serde_json::{Value, json};
 
 use crate::base::failpoint::{Failpoint, is_planted};
+use crate::base::retry::Backoff;
 use crate::base::session::unique_id;
 use crate::tasks::layout::Layout;
-use crate::tasks::operations::submission::{new_task_op, new_task_path};
+use crate::tasks::model::options::key_policy::KeyPolicy;
+use crate::tasks::operations::submission::Enclosed;
 use crate::tasks::record::error_type::error_type_of;
-use crate::tasks::record::needs::Needs;
 use crate::tasks::record::{DeadHead, TaskHead, TaskId};
 
-/// Returns the operation that submits the `on_failure` task of `task`, if it has one.
-pub(crate) async fn failure_task_op(
-    client: &Client,
-    layout: &Layout,
-    task: &TaskId,
-    letter: &DeadHead,
-) -> Result<Option<MultiOp>, Error> {
-    let Some((mut head, payload)) = failure_task(task, letter) else { return Ok(None) };
-    if is_planted(client, Failpoint::SkipFailureTask) {
-        return Ok(None);
-    }
-    let path = match Box::pin(new_task_path(client, layout)).await {
-        // The queue has run out of task numbers, which must not keep the task from ending.
-        Err(error) if error.kind() == ErrorKind::InvalidArgument => {
-            tracing::warn!(%error, %task, "cannot submit the on_failure task; skipping it");
-            return Ok(None);
-        }
-        path => path?,
-    };
-    head.id = unique_id(client);
-    Ok(Some(new_task_op(path, &head, &payload)))
+/// The number of times that the task's key may change before the settlement reports the conflict.
+const MAX_CONFLICTS: u32 = 64;
+
+/// The `on_failure` task of a task that has failed.
+pub(crate) struct FailureTask {
+    pub(crate) head: TaskHead,
+    pub(crate) payload: Bytes,
+    pub(crate) policy: KeyPolicy,
 }
 
-/// Returns the header and the payload of the `on_failure` task of `task`, if it has one.
-pub(crate) fn failure_task(task: &TaskId, letter: &DeadHead) -> Option<(TaskHead, Bytes)> {
-    let failed = letter.task.as_ref().filter(|it| !it.options.links.on_failure().is_empty())?;
-    let mut head = TaskHead { attempt: 1, ..TaskHead::without_deadlines() };
-    head.options.priority = failed.options.priority;
-    head.options.needs = Needs::new(failed.options.links.on_failure(), &[]);
-    head.options.metadata.clone_from(&failed.options.metadata);
-    head.history.submitted = letter.ended;
-    let mut failure = json!({
+impl FailureTask {
+    /// Returns the `on_failure` task of `task`, if it has one.
+    pub(crate) fn of(task: &TaskId, letter: &DeadHead) -> Option<FailureTask> {
+        let failed = letter.task.as_ref().filter(|it| !it.options.links.on_failure().is_empty())?;
+        let (mut head, policy) = failed
+            .options
+            .failure_head(letter.ended)
+            .inspect_err(|it| warn_skipped(task, it))
+            .ok()?;
+        head.options.failure_type = Some(letter.error_type().to_owned());
+        let mut failure = describe_failure(task, letter);
+        // A released handler may reject unknown fields, so omit a type that the reason implies.
+        if letter.error_type() == error_type_of(letter.cause, &letter.reason, None) {
+            failure.as_object_mut()?.remove("error_type");
+        }
+        Some(FailureTask { head, payload: json!({ "args": [failure] }).to_string().into(), policy })
+    }
+}
+
+/// Runs the multi `ops`, which creates `letter`, together with the submission of the `on_failure`
+/// task of `task`. `commit` sends a multi.
+pub(crate) async fn commit_with_failure_task<Reply>(
+    (client, layout): (&Client, &Layout),
+    (task, letter): (&TaskId, &DeadHead),
+    ops: Vec<MultiOp>,
+    commit: impl Fn(Vec<MultiOp>) -> Reply,
+) -> Result<Vec<MultiResult>, Error>
+where
+    Reply: Future<Output = Result<Vec<MultiResult>, Error>>,
+{
+    let is_skipped = is_planted(client, Failpoint::SkipFailureTask);
+    let found = FailureTask::of(task, letter).filter(|_| !is_skipped);
+    let Some(FailureTask { mut head, payload, policy }) = found else { return commit(ops).await };
+    head.id = unique_id(client);
+    let (mut backoff, mut guards_key) = (Backoff::new(), true);
+    loop {
+        let mut all = ops.clone();
+        let new = (&head, &payload, policy);
+        let enclosed = match Enclosed::plan((client, layout), new, guards_key, &mut all).await {
+            // The queue has run out of task numbers, which must not keep the task from ending.
+            Err(error) if error.kind() == ErrorKind::InvalidArgument => {
+                warn_skipped(task, &error);
+                return commit(ops).await;
+            }
+            planned => planned?,
+        };
+        let error = match commit(all).await {
+            Ok(results) => {
+                enclosed.finish(client, &results);
+                return Ok(results);
+            }
+            Err(error) => error,
+        };
+        let is_own = error.path().is_some_and(|path| ops.iter().all(|op| op.path() != path));
+        match error.kind() {
+            _ if !is_own || head.options.key.is_empty() => return Err(error),
+            // Another task has failed at the same time, or the key's task has moved.
+            Protocol(NoNode | NodeExists | BadVersion) if backoff.attempts() < MAX_CONFLICTS => {
+                backoff.wait().await;
+            }
+            Protocol(NoAuth) if take(&mut guards_key) => {}
+            _ => return Err(error),
+        }
+    }
+}
+
+fn warn_skipped(task: &TaskId, error: &Error) {
+    tracing::warn!(%error, %task, "cannot submit the on_failure task; skipping it");
+}
+
+/// Returns the description of a failure that other tasks receive.
+pub(crate) fn describe_failure(task: &TaskId, letter: &DeadHead) -> Value {
+    let failed = letter.task.as_deref();
+    json!({
         "id": task.as_str(),
-        "name": failed.options.needs.function(),
+        "name": failed.map_or("", |it| it.options.needs.function()),
         "cause": letter.cause,
         "reason": letter.reason,
         // A task that was never assigned has used no attempt.
-        "attempts": if failed.scheduling.turn == 0 { 0 } else { letter.attempt },
-    });
-    // A released handler may reject unknown fields, so omit a type that the reason implies.
-    if letter.error_type() != error_type_of(letter.cause, &letter.reason, None) {
-        failure["error_type"] = letter.error_type().into();
-    }
-    Some((head, json!({ "args": [failure] }).to_string().into()))
+        "attempts": if failed.is_some_and(|it| it.scheduling.turn == 0) { 0 } else { letter.attempt },
+        "error_type": letter.error_type(),
+    })
 }

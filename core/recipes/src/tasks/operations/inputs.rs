@@ -4,21 +4,25 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
+use futures::stream::{self, StreamExt};
 use pinfold_client::ErrorCode::NoNode;
 use pinfold_client::{Client, Error};
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde::de::IgnoredAny;
+use serde_json::json;
 
 use crate::base::bulk::{self, window};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::split;
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, classify, invalid_argument};
-use crate::base::znode::create_path;
+use crate::base::znode::{create_path, none_if_missing};
 use crate::tasks::layout::Layout;
+use crate::tasks::operations::dead_letter::DeadTask;
 use crate::tasks::operations::discards::has_succeeded;
-use crate::tasks::operations::locate::locate;
-use crate::tasks::operations::settlement::{Failure, HeldTask};
+use crate::tasks::operations::failure_task::describe_failure;
+use crate::tasks::operations::locate::{Location, locate};
+use crate::tasks::operations::settlement::{Failure, HeldTask, Settlement};
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::links::Placeholder;
 use crate::tasks::record::pointers::PLACEHOLDER;
@@ -30,6 +34,9 @@ const MAX_RESOLVED_BYTES: usize = 256 << 20;
 
 /// The number of results that are read concurrently.
 const MAX_IN_FLIGHT: usize = 256;
+
+/// The number of failed inputs that are read concurrently. Each dead letter has a whole payload.
+const MAX_FAILURES_IN_FLIGHT: usize = 16;
 
 /// A submission checks this many of its oldest inputs, which expire first, and as many of its
 /// newest. The master checks all of them, so reading more would only slow a large fan-in down.
@@ -152,15 +159,15 @@ async fn is_only_needed_by_duplicates(
 
 /// The reason why a task cannot receive the results of its inputs.
 pub(crate) enum Unresolved {
-    /// The task must fail.
-    Failure(Failure),
+    /// The attempt must end in this way, without calling the handler.
+    Ended(Box<Settlement>),
     /// The session has ended, so the worker has lost the task.
     Interrupted(Error),
 }
 
 impl From<Failure> for Unresolved {
     fn from(failure: Failure) -> Unresolved {
-        Unresolved::Failure(failure)
+        Unresolved::Ended(Box::new(failure.without_exception()))
     }
 }
 
@@ -220,17 +227,23 @@ impl HeldTask {
         let inputs = self.head.options.links.outputs();
         let get = |input: CompactId| bulk::get(client, &self.layout.result(&input.expand()));
         let (mut unsent, mut in_flight) = (inputs.iter().copied(), VecDeque::new());
-        let (mut results, mut bytes) = (FxHashMap::default(), 0_usize);
+        let (mut results, mut bytes, mut failed) = (FxHashMap::default(), 0_usize, Vec::new());
         loop {
             while in_flight.len() < MAX_IN_FLIGHT
                 && let Some(input) = unsent.next()
             {
                 in_flight.push_back((input, get(input)));
             }
-            let Some((input, read)) = in_flight.pop_front() else { return Ok(results) };
+            let Some((input, read)) = in_flight.pop_front() else { break };
             let mut read = read.await;
             if read.as_ref().is_err_and(|error| classify(error) == ErrorClass::Connection) {
                 read = retry_on_disconnect(client, || get(input)).await;
+            }
+            if read.as_ref().is_err_and(|error| error.is(NoNode))
+                && self.head.options.links.accepts_failure_of(input)
+            {
+                failed.push(input);
+                continue;
             }
             let (record, _) = read.map_err(|error| unreadable(input, error))?;
             let result = json_result(input, &record)?;
@@ -240,6 +253,47 @@ impl HeldTask {
             }
             results.insert(input, result);
         }
+        let read = |input| async move {
+            let find = || locate_failed(client, &self.layout, input);
+            let found = retry_on_disconnect(client, find).await;
+            outcome_at(input, found.map_err(|error| unreadable(input, error))?.as_ref())
+                .map(|outcome| (input, outcome))
+        };
+        let mut reads =
+            stream::iter(failed).map(read).buffered(window(client, MAX_FAILURES_IN_FLIGHT)).boxed();
+        while let Some(read) = reads.next().await {
+            results.extend([read?]);
+        }
+        Ok(results)
+    }
+}
+
+/// Finds an input that probably has a dead letter.
+async fn locate_failed(
+    client: &Client,
+    layout: &Layout,
+    input: CompactId,
+) -> Result<Option<Location>, Error> {
+    match none_if_missing(bulk::get(client, &layout.dead_letter(&input.expand())).await)? {
+        Some((data, stat)) => Ok(Some(Location::Dead(data, stat))),
+        None => locate(client, layout, &input.expand()).await,
+    }
+}
+
+/// Returns the result or the failure of an input in the form in which a handler receives it.
+pub(crate) fn outcome_at(input: CompactId, found: Option<&Location>) -> Result<Bytes, Unresolved> {
+    match found {
+        Some(Location::Done(record, _)) => Ok(json_result(input, record)?),
+        Some(Location::Dead(data, stat)) => {
+            let letter = DeadTask::decode(input.expand(), data.clone(), *stat);
+            let failure = describe_failure(&letter.task, &letter.head);
+            Ok(json!({ "$pinfold.type": "pinfold.JobFailure", "value": failure })
+                .to_string()
+                .into())
+        }
+        // The input has been retried since the task was assigned, so the task waits for it again.
+        Some(_) => Err(Unresolved::Ended(Box::new(Settlement::Returned))),
+        None => Err(Failure::fatal(missing_input(input)).into()),
     }
 }
 
@@ -247,7 +301,7 @@ fn unreadable(input: CompactId, error: Error) -> Unresolved {
     match classify(&error) {
         _ if error.is(NoNode) => Failure::fatal(missing_input(input)).into(),
         ErrorClass::Rejected => {
-            Unresolved::Failure(format!("cannot read input {}: {error}", input.expand()).into())
+            Failure::from(format!("cannot read input {}: {error}", input.expand())).into()
         }
         _ => Unresolved::Interrupted(error),
     }

@@ -89,6 +89,7 @@ impl RetentionSweep {
         let mut ops: Vec<MultiOp> = self.check.iter().cloned().collect();
         ops.push(MultiOp::Delete { path: path.to_owned(), version: stat.version });
         let (head, _) = decode::<RecordHead>(&data).unwrap_or_default();
+        ops.extend(self.receipt_deletion(&head).await?);
         let key = self.own_key(task, &head).await?;
         ops.extend(key.iter().flat_map(GuardedKey::deletion_ops));
         Ok(Some((ops, key)))

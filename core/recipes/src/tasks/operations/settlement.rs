@@ -306,7 +306,7 @@ impl HeldTask {
         match settlement {
             Settlement::Done(result) => {
                 let mut ops =
-                    result_ops(&self.layout, &self.task, &self.result_head(now_ms), result);
+                    result_ops(&self.layout, &self.task, &self.result_head(result, now_ms), result);
                 ops.extend(progress.then(|| delete_progress(&self.layout, &self.task)));
                 ops
             }
@@ -328,7 +328,7 @@ impl HeldTask {
         }
     }
 
-    fn result_head(&self, now_ms: i64) -> ResultHead {
+    fn result_head(&self, result: &[u8], now_ms: i64) -> ResultHead {
         let (head, name) = (&self.head, self.head.options.needs.function());
         ResultHead {
             attempt: head.attempt,
@@ -344,6 +344,7 @@ impl HeldTask {
             name: name.to_owned(),
             args: (!name.is_empty()).then(|| KeptArguments::of(&self.payload)).flatten(),
             metadata: head.options.metadata.clone(),
+            inputs: head.options.links.to_ranges(result.len()),
         }
     }
 

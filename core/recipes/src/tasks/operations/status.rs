@@ -3,6 +3,7 @@
 
 mod counts;
 mod limit;
+mod workflow;
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -15,7 +16,7 @@ pub(crate) use self::counts::{Place, StateCounts};
 use crate::base::bulk::{read_all, window};
 use crate::base::retry::retry_on_disconnect;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
-use crate::tasks::layout::Layout;
+use crate::tasks::layout::{Layout, RecordKind};
 use crate::tasks::model::state::{Facts, Holder, Inputs, Standing, classify};
 use crate::tasks::model::task::{FoundTask, TaskState};
 use crate::tasks::model::waiting::{
@@ -142,30 +143,43 @@ impl StateReader {
         mut batch_len: usize,
         assigned: &OnceCell<HashSet<String>>,
     ) -> Result<Inputs, Error> {
-        let StateReader { client, layout } = self;
         let (mut inputs, is_waiting) = (Inputs::default(), task.place == TaskState::Waiting);
         let mut awaited = if is_waiting { task.head.awaited() } else { Vec::new() };
         while inputs.pending.is_none() && !awaited.is_empty() {
             // The newest inputs tend to finish last.
             let batch = awaited.split_off(awaited.len().saturating_sub(batch_len));
-            let paths = || batch.iter().map(|input| layout.result(&input.expand())).collect();
-            let read = || read_all(client, paths(), |path| stat_of(client, &path));
-            let mut may_have_expired = Vec::new();
-            for (input, result) in batch.iter().zip(retry_on_disconnect(client, read).await?) {
-                match result.is_none() && task.head.options.links.only_follows(*input) {
-                    true => may_have_expired.push(*input),
-                    false => inputs.add(*input, result.as_ref()),
+            let (links, mut may_have_failed, mut may_have_expired) =
+                (&task.head.options.links, Vec::new(), Vec::new());
+            for (input, result) in batch.iter().zip(self.stats(&batch, RecordKind::Done).await?) {
+                match result {
+                    None if links.accepts_failure_of(*input) => may_have_failed.push(*input),
+                    None if links.only_follows(*input) => may_have_expired.push(*input),
+                    result => inputs.add(*input, result.as_ref()),
                 }
+            }
+            let letters = self.stats(&may_have_failed, RecordKind::Dead).await?;
+            for (input, letter) in may_have_failed.iter().zip(letters) {
+                inputs.add(*input, letter.as_ref());
             }
             let read = || self.are_deleted(&may_have_expired, assigned);
             for (input, is_deleted) in
-                may_have_expired.iter().zip(retry_on_disconnect(client, read).await?)
+                may_have_expired.iter().zip(retry_on_disconnect(&self.client, read).await?)
             {
                 inputs.add(*input, is_deleted.then(Stat::default).as_ref());
             }
             batch_len = batch_len.saturating_mul(2);
         }
         Ok(inputs)
+    }
+
+    async fn stats(
+        &self,
+        tasks: &[CompactId],
+        kind: RecordKind,
+    ) -> Result<Vec<Option<Stat>>, Error> {
+        let StateReader { client, layout } = self;
+        let paths = || tasks.iter().map(|task| kind.path(layout, &task.expand())).collect();
+        retry_on_disconnect(client, || read_all(client, paths(), |it| stat_of(client, &it))).await
     }
 
     /// Returns for each of `tasks`, which have no results, whether it has no other record either.

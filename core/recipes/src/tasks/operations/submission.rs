@@ -7,6 +7,7 @@
 
 mod admission;
 mod checkpoint;
+mod enclosed;
 mod key;
 mod marker;
 mod numbering;
@@ -34,9 +35,11 @@ use crate::base::retry::Backoff;
 use crate::base::session::{has_ended, session_ended_error, unique_id};
 use crate::tasks::layout::Layout;
 use crate::tasks::model::options::key_policy::KeyPolicy;
+use crate::tasks::record::receipt::parent_of;
 use crate::tasks::record::{TaskHead, TaskId};
 pub(crate) use admission::Admission;
 use checkpoint::Checkpoint;
+pub(crate) use enclosed::Enclosed;
 pub(crate) use key::{GuardedKey, Key, check_distinct_keys, complete_keys};
 use marker::Marker;
 use numbering::{LAST_SEQUENCE, numbers_exhausted};
@@ -45,7 +48,7 @@ use request::Request;
 pub(crate) use request::created_task;
 pub(crate) use reuse::is_first_attempt;
 use reuse::{Duplicate, Replacement, Resolution};
-pub(crate) use search::find;
+pub(crate) use search::{find, find_by_receipt};
 pub(crate) use sequencer::Sequencer;
 use sequencer::open_queue;
 
@@ -106,7 +109,10 @@ impl<'a> Submission<'a> {
         let count = items.len();
         for (index, (head, payload)) in items.iter_mut().enumerate() {
             check_payload_of_batch(layout, (index, count), payload, max_payload(client))?;
-            head.id = format!("{guid}-{index}");
+            head.id = match parent_of(&head.id) {
+                Some(_) => format!("{}/{guid}-{index}", head.id),
+                None => format!("{guid}-{index}"),
+            };
             // If the servers' time is unknown, readers use the creation time of the task's znode.
             head.history.submitted = client.server_ms().unwrap_or(0);
         }

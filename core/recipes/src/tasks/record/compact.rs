@@ -34,6 +34,16 @@ impl CompactId {
         CompactId::parse(task.as_str())
     }
 
+    /// Combines ascending IDs into ranges, each of which includes its first and its last ID.
+    pub(crate) fn to_ranges(tasks: &[CompactId]) -> Vec<[CompactId; 2]> {
+        let runs = tasks.chunk_by(|one, next| one.0 + 1 == next.0);
+        runs.map(|run| [run[0], run[run.len() - 1]]).collect()
+    }
+
+    pub(crate) fn in_ranges(ranges: &[[CompactId; 2]]) -> impl Iterator<Item = CompactId> {
+        ranges.iter().flat_map(|[first, last]| (first.0..=last.0).map(CompactId))
+    }
+
     pub(crate) fn expand(self) -> TaskId {
         let mut name = [0; 2 + MAX_DIGITS as usize];
         let (mut position, mut start) = (self.0, name.len());

@@ -3,12 +3,20 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
-use super::TaskHead;
+use super::{TaskHead, WorkerHead, is_default};
+use crate::base::payload::MAX_PAYLOAD;
 use crate::tasks::record::compact::CompactId;
 
 /// The maximum number of distinct tasks that one task can name as inputs or wait for.
 pub const MAX_INPUTS: usize = 10_000;
+
+/// The number of ranges of IDs that fit into the header of a result of any size.
+const MAX_RANGES_OF_LARGE_RESULT: usize = 256;
+
+/// The highest [version](Links::version) of links that this release can run.
+const LINKS_VERSION: u32 = 2;
 
 /// The links of one task. They take no allocation if there are none, and are cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +33,9 @@ struct Stored {
     /// The placeholders, in ascending order of position.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     outputs: Vec<Placeholder>,
+    /// The tasks of `outputs` whose failure replaces a placeholder too, in ascending order.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    outcomes: Vec<CompactId>,
     /// The tasks that must be done first, and whose results are not passed on.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     after: Vec<CompactId>,
@@ -33,11 +44,37 @@ struct Stored {
     forward: Option<(CompactId, String)>,
     #[serde(skip_serializing_if = "String::is_empty")]
     on_failure: String,
+    /// The options of the `on_failure` task that differ from the defaults, under their API names.
+    #[serde(skip_serializing_if = "Map::is_empty")]
+    on_failure_options: Map<String, Value>,
+    /// Whether the handler's submissions have receipts.
+    #[serde(skip_serializing_if = "is_default")]
+    submit_once: bool,
 }
 
 impl Links {
     pub(crate) fn new(outputs: Vec<Placeholder>, after: Vec<CompactId>, on_failure: &str) -> Links {
-        Stored { outputs, after, forward: None, on_failure: on_failure.to_owned() }.into()
+        Stored { outputs, after, on_failure: on_failure.to_owned(), ..Stored::default() }.into()
+    }
+
+    /// Lets the task run even if these inputs fail.
+    pub(crate) fn with_outcomes(&self, tasks: impl Iterator<Item = CompactId>) -> Links {
+        Stored { outcomes: distinct(tasks), ..self.to_stored() }.into()
+    }
+
+    pub(crate) fn with_failure_options(&self, on_failure_options: Map<String, Value>) -> Links {
+        Stored { on_failure_options, ..self.to_stored() }.into()
+    }
+
+    pub(crate) fn with_submit_once(&self, submit_once: bool) -> Links {
+        Stored { submit_once, ..self.to_stored() }.into()
+    }
+
+    /// Returns the version that a worker must support to run the task, or 0 if there are no links.
+    pub(crate) fn version(&self) -> u32 {
+        let Some(stored) = &self.0 else { return 0 };
+        let has_options = stored.submit_once || !stored.on_failure_options.is_empty();
+        if has_options || !stored.outcomes.is_empty() { 2 } else { 1 }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -50,6 +87,16 @@ impl Links {
 
     fn after(&self) -> &[CompactId] {
         self.0.as_ref().map_or(&[], |stored| &stored.after)
+    }
+
+    /// Returns the inputs whose failure the handler receives, in ascending order.
+    pub(crate) fn outcomes(&self) -> &[CompactId] {
+        self.0.as_ref().map_or(&[], |stored| &stored.outcomes)
+    }
+
+    /// Returns `true` if the task continues although `input` has failed.
+    pub(crate) fn accepts_failure_of(&self, input: CompactId) -> bool {
+        self.forward().is_none() && self.outcomes().binary_search(&input).is_ok()
     }
 
     /// Returns the distinct tasks whose results the handler receives, in ascending order.
@@ -84,9 +131,32 @@ impl Links {
         self.0.as_ref().map_or("", |stored| &stored.on_failure)
     }
 
+    pub(crate) fn on_failure_options(&self) -> Map<String, Value> {
+        self.0.as_ref().map(|stored| stored.on_failure_options.clone()).unwrap_or_default()
+    }
+
+    pub(crate) fn submits_once(&self) -> bool {
+        self.0.as_ref().is_some_and(|stored| stored.submit_once)
+    }
+
     /// Returns `true` if the task depends on any other task.
     pub(crate) fn has_dependencies(&self) -> bool {
         !self.placeholders().is_empty() || !self.after().is_empty() || self.forward().is_some()
+    }
+
+    /// Returns the task's inputs, followed by the task whose output its handler has returned.
+    pub(crate) fn dependencies(&self) -> Vec<CompactId> {
+        let mut tasks = self.inputs();
+        tasks.extend(self.forward());
+        tasks
+    }
+
+    /// Returns the dependencies for the header of a result with `result_len` bytes. They are left
+    /// out if there are so many ranges that the record could become too large.
+    pub(crate) fn to_ranges(&self, result_len: usize) -> Vec<[CompactId; 2]> {
+        let ranges = CompactId::to_ranges(&self.dependencies());
+        let fits = ranges.len() <= MAX_RANGES_OF_LARGE_RESULT || result_len <= MAX_PAYLOAD / 4;
+        if fits { ranges } else { Vec::new() }
     }
 
     fn to_stored(&self) -> Stored {
@@ -99,12 +169,14 @@ impl Links {
 
     /// Returns the links for a payload in which the placeholders have been replaced.
     pub(crate) fn without_placeholders(&self) -> Links {
-        Stored { outputs: Vec::new(), after: self.inputs(), ..self.to_stored() }.into()
+        let mut after = self.inputs();
+        after.retain(|input| !self.accepts_failure_of(*input));
+        Stored { outputs: Vec::new(), outcomes: Vec::new(), after, ..self.to_stored() }.into()
     }
 
     /// Returns the memory that the links take, in bytes.
     pub(crate) fn memory(&self) -> usize {
-        size_of_val(self.placeholders()) + size_of_val(self.after())
+        size_of_val(self.placeholders()) + size_of_val(self.outcomes()) + size_of_val(self.after())
     }
 }
 
@@ -131,11 +203,25 @@ impl TaskHead {
     /// Returns the tasks that must have a result before this waiting task can continue.
     ///
     /// A task that has been assigned no longer waits for its inputs, because they were all done.
+    /// The exception is a task with outcomes, because an input that had failed can be retried.
     pub(crate) fn awaited(&self) -> Vec<CompactId> {
         match self.options.links.forward() {
             Some(task) => vec![task],
             None if self.scheduling.turn == 0 => self.options.links.inputs(),
+            None if !self.options.links.outcomes().is_empty() => self.options.links.outputs(),
             None => Vec::new(),
         }
+    }
+}
+
+impl WorkerHead {
+    /// Returns the registration of a worker that can run all links of this release.
+    pub(crate) fn with_links() -> WorkerHead {
+        WorkerHead { links: true, links_version: LINKS_VERSION, ..WorkerHead::default() }
+    }
+
+    /// Returns `true` if the worker can run a task whose links have this [version](Links::version).
+    pub(crate) fn supports_links(&self, version: u32) -> bool {
+        version <= self.links_version.max(self.links.into())
     }
 }

@@ -45,13 +45,7 @@ impl WorkerOptions {
     /// Returns the worker's registration for the capacity that it advertises at the moment.
     pub(crate) fn head(&self, capacity: u32) -> WorkerHead {
         let abilities = self.abilities.clone();
-        WorkerHead {
-            capacity,
-            abilities,
-            records_starts: true,
-            links: true,
-            ..WorkerHead::default()
-        }
+        WorkerHead { capacity, abilities, records_starts: true, ..WorkerHead::with_links() }
     }
 }
 

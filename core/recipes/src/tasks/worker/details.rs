@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::tasks::record::{DEFAULT_MAX_ATTEMPTS, TaskHead};
+use crate::tasks::record::{DEFAULT_MAX_ATTEMPTS, TaskHead, is_default};
 
 /// The details of a running task. [`crate::Worker::details`] and [`crate::Claim::details`] return
 /// them.
@@ -18,6 +18,14 @@ pub struct AttemptDetails {
     pub max_attempts: u32,
     /// The time of submission on the servers' clock, in milliseconds since the Unix epoch.
     pub submitted_at_ms: i64,
+    /// Whether the task was submitted with the App's option `submit_once`.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "is_default")]
+    pub submit_once: bool,
+    /// For a task that [`crate::TaskOptions::on_failure`] has submitted, the name of the class of
+    /// the other task's exception. It is empty if there was no exception.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failure_type: Option<String>,
 }
 
 impl AttemptDetails {
@@ -26,6 +34,8 @@ impl AttemptDetails {
             metadata: head.options.metadata.clone(),
             max_attempts: head.options.max.unwrap_or(DEFAULT_MAX_ATTEMPTS),
             submitted_at_ms: head.history.submitted,
+            submit_once: head.options.links.submits_once(),
+            failure_type: head.options.failure_type.clone(),
         }
     }
 }

@@ -27,6 +27,8 @@ struct Submit {
     keys: Vec<&'static str>,
     keeps_first: bool,
     outputs: Vec<Job>,
+    /// Whether the job also accepts the failures of `outputs`.
+    are_outcomes: bool,
     after: Vec<Job>,
 }
 
@@ -97,7 +99,9 @@ impl Ids {
         let id = |job: &Job| self.0[*job].clone();
         let inputs = (1..).map(|at| format!("/{at}")).zip(submit.outputs.iter().map(id));
         // Each submission has a function of its own, so that a worker can ask for a certain job.
-        let options = submit.options.clone().name(format!("f{number}")).inputs(inputs);
+        let options = submit.options.clone().name(format!("f{number}"));
+        let options =
+            if submit.are_outcomes { options.outcomes(inputs) } else { options.inputs(inputs) };
         let options = options.after(submit.after.iter().map(id)).initial_backoff(Duration::ZERO);
         let nulls = ",null".repeat(submit.outputs.len());
         let payload = |call| Bytes::from(format!("[\"{number}.{call}\"{nulls}]"));
@@ -415,6 +419,25 @@ async fn fan_in_fails_and_revives_alike() {
     let cycle = "the returned output of #3 would close a cycle, because it depends on #2";
     let failed = [format!("failed {cycle}"), format!("failed input #2 failed: {cycle}")];
     assert_eq!(jobs.await[2..], failed);
+}
+
+#[tokio::test]
+async fn outcomes_block_and_release_alike() {
+    let plain = || submit(Submit::default());
+    let jobs = run([
+        plain(),
+        plain(),
+        submit(Submit { outputs: vec![0, 1], are_outcomes: true, ..Submit::default() }),
+        Call::Cancel(0),
+        Call::Retry(0),
+        Call::Start(1),
+        Call::End(1, Ending::FailFatally),
+        Call::Start(0),
+        Call::End(0, Ending::Return),
+        Call::Start(2),
+        Call::End(2, Ending::Return),
+    ]);
+    assert_eq!(jobs.await[2], "done");
 }
 
 #[tokio::test]

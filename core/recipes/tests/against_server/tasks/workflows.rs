@@ -1,7 +1,11 @@
 //! Tests of tasks that depend on other tasks.
 
 mod failures;
+mod on_failure;
+mod outcomes;
+mod receipts;
 mod repairs;
+mod units;
 
 use std::time::Duration;
 
@@ -90,7 +94,11 @@ impl Flow {
     }
 
     async fn wait_until_deleted(&self, task: &TaskId) {
-        let path = format!("{}/results/{task}", self.root);
+        self.wait_until_missing(&format!("results/{task}")).await;
+    }
+
+    async fn wait_until_missing(&self, name: &str) {
+        let path = format!("{}/{name}", self.root);
         while let (Some(_), mut watch) = self.client.exists_watch(&path).await.expect("watch") {
             watch.next().await;
         }
@@ -239,18 +247,28 @@ async fn claiming_workers_follow_a_workflow_without_a_master() {
 }
 
 #[tokio::test]
-async fn worker_of_an_earlier_release_receives_only_unlinked_tasks() {
-    let flow = Flow::start(0).await;
-    let (path, acl) = (format!("{}/workers/old", flow.root), Acl::open_unsafe());
-    flow.client.create(&path, "{\"capacity\":9}\n", CreateMode::Ephemeral, &acl).await.unwrap();
-    let linked = flow.submit(plain().on_failure("alert")).await;
-    let unlinked = flow.submit(plain()).await;
-    let path = format!("{}/assign/old/{unlinked}", flow.root);
-    while let (None, mut watch) = flow.client.exists_watch(&path).await.unwrap() {
-        watch.next().await;
+async fn worker_of_an_earlier_release_receives_only_tasks_that_it_can_run() {
+    let alert = || plain().on_failure("alert");
+    for (record, known, unknown) in [
+        ("{\"capacity\":9}\n", plain(), alert()),
+        ("{\"capacity\":9,\"links\":true}\n", alert(), plain().submit_once(true)),
+        (
+            "{\"capacity\":9,\"links\":true}\n",
+            alert().on_failure_options(plain()),
+            alert().on_failure_options(plain().max_attempts(9)),
+        ),
+    ] {
+        let flow = Flow::start(0).await;
+        let (path, acl) = (format!("{}/workers/old", flow.root), Acl::open_unsafe());
+        flow.client.create(&path, record, CreateMode::Ephemeral, &acl).await.unwrap();
+        let (unknown, known) = (flow.submit(unknown).await, flow.submit(known).await);
+        let path = format!("{}/assign/old/{known}", flow.root);
+        while let (None, mut watch) = flow.client.exists_watch(&path).await.unwrap() {
+            watch.next().await;
+        }
+        flow.worker.drain().await;
+        assert!(flow.waits_for(&unknown).await.contains("a release without these options"));
     }
-    flow.worker.drain().await;
-    assert!(flow.waits_for(&linked).await.contains("a release without workflows"));
 }
 
 #[tokio::test]

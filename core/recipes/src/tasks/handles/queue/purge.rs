@@ -15,12 +15,13 @@ use crate::base::bulk::{self, window};
 use crate::base::payload::decode;
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, after_partial_write, classify};
-use crate::base::znode::none_if_missing;
+use crate::base::znode::{none_if_missing, parent};
 use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::{FULL_PAGE, Listing};
 use crate::tasks::model::task::TaskState;
 use crate::tasks::operations::dead_letter::delete_progress;
 use crate::tasks::operations::discards::DiscardLog;
+use crate::tasks::operations::receipts::receipt_deletion;
 use crate::tasks::operations::retention::{Deletion, is_conflict};
 use crate::tasks::operations::settlement::batcher::Batcher;
 use crate::tasks::operations::submission::{GuardedKey, Key};
@@ -212,6 +213,9 @@ impl Purge<'_> {
         let mut ops = vec![MultiOp::Delete { path: path.to_owned(), version: stat.version }];
         if head.progress && client.exists(&layout.progress_of(task)).await?.is_some() {
             ops.push(delete_progress(layout, task));
+        }
+        if parent(path) != layout.results() {
+            ops.extend(receipt_deletion(client, layout, &head.id).await?);
         }
         // Guarding a key is a write, which a dry run must not make.
         let key = if self.options.is_dry_run { "" } else { &head.key };

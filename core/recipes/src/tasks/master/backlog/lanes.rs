@@ -49,8 +49,8 @@ pub(crate) struct LaneKey {
     pub(crate) kind: TaskKind,
     /// Whether the tasks need a process of their own. They must not hold up those that can share.
     pub(crate) needs_own_process: bool,
-    /// Whether the tasks have links to other tasks, which workers of earlier releases would ignore.
-    pub(crate) is_linked: bool,
+    /// The version of the tasks' links, which workers of earlier releases would ignore.
+    pub(crate) links_version: u32,
 }
 
 impl LaneKey {
@@ -60,7 +60,7 @@ impl LaneKey {
             needs_master: head.options.limit.is_some() && limit.is_none(),
             kind: TaskKind::of(head),
             needs_own_process: head.needs_own_process(),
-            is_linked: !head.options.links.is_empty(),
+            links_version: head.options.links.version(),
         })
     }
 

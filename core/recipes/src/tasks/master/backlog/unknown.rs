@@ -69,7 +69,7 @@ mod tests {
                 needs,
                 needs_master: false,
                 kind: TaskKind::New,
-                is_linked: false,
+                links_version: 0,
             }));
         }
         let start = Instant::now();

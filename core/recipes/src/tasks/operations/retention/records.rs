@@ -12,10 +12,12 @@ use crate::base::payload::decode;
 use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::RecordKind;
+use crate::tasks::operations::receipts::receipt_deletion;
 use crate::tasks::operations::settlement::batcher::batch_limit;
 use crate::tasks::operations::submission::{GuardedKey, Key};
 use crate::tasks::record::TaskId;
 use crate::tasks::record::compact::CompactId;
+use crate::tasks::record::receipt::parent_of;
 
 /// The number of records that are read or deleted together.
 pub(crate) const BATCH_LEN: u16 = 512;
@@ -50,6 +52,11 @@ impl RecordHead {
     /// Returns the time of submission in milliseconds since the Unix epoch, or 0 if it is unknown.
     pub(crate) fn submitted(&self) -> i64 {
         self.task.as_ref().map_or(self.submitted, |task| task.submitted)
+    }
+
+    /// Returns the task that has submitted this one with a receipt.
+    pub(crate) fn parent(&self) -> Option<TaskId> {
+        parent_of(&self.id)
     }
 
     fn key(&self) -> &str {
@@ -124,6 +131,21 @@ impl RetentionSweep {
         Key::guard_own((&self.client, &self.layout), record.key(), task, &record.id).await
     }
 
+    /// Returns the operation that deletes the receipt of a dead letter. A result keeps its receipt.
+    pub(super) async fn receipt_deletion(
+        &self,
+        record: &RecordHead,
+    ) -> Result<Option<MultiOp>, Error> {
+        let id = record.task.as_ref().map_or("", |task| &task.id);
+        receipt_deletion(&self.client, &self.layout, id).await
+    }
+
+    /// Returns `false` if the znode at `path` is known to have no children.
+    pub(crate) async fn has_children(&self, path: &str) -> Result<bool, Error> {
+        let found = none_if_unreadable(self.client.exists(path).await)?;
+        Ok(found.is_none_or(|stat| stat.is_some_and(|stat| stat.num_children > 0)))
+    }
+
     /// Deletes records with their idempotence keys, and adds the outcome to `deleted`.
     ///
     /// # Errors
@@ -139,10 +161,10 @@ impl RetentionSweep {
         }
         let tasks: Vec<_> = records.iter().map(|record| record.task.expand()).collect();
         self.record_discards(kind, &tasks).await?;
-        // A key exists before its task's record. A queue without keys needs no headers.
-        let keys = none_if_unreadable(self.client.exists(&self.layout.keys()).await)?;
-        let has_keys = keys.is_none_or(|stat| stat.is_some_and(|stat| stat.num_children > 0));
-        self.read_heads(&mut records, kind, |_| has_keys).await?;
+        // A key or a receipt exists before its task's record. A queue without them needs no headers.
+        let needs_heads = self.has_children(&self.layout.keys()).await?
+            || (kind == RecordKind::Dead && self.has_children(&self.layout.receipts()).await?);
+        self.read_heads(&mut records, kind, |_| needs_heads).await?;
         for records in records.chunks(batch_window(&self.client)) {
             let deletions = join_all(records.iter().map(|it| self.deletion(it, kind))).await;
             let (mut ops, mut bytes, mut tasks) = (Vec::new(), 0, Vec::new());
@@ -171,6 +193,7 @@ impl RetentionSweep {
         let task = record.task.expand();
         let mut ops = vec![MultiOp::delete(kind.path(&self.layout, &task), record.stat.version)];
         let Some(head) = &record.head else { return Ok((ops, None)) };
+        ops.extend(self.receipt_deletion(head).await?);
         let key = self.own_key(&task, head).await?;
         ops.extend(key.iter().flat_map(GuardedKey::deletion_ops));
         Ok((ops, key))

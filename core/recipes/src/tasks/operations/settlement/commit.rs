@@ -11,38 +11,42 @@ use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::dead_letter::{NewDeadLetter, last_trace};
-use crate::tasks::operations::failure_task::failure_task_op;
+use crate::tasks::operations::failure_task::commit_with_failure_task;
 use crate::tasks::record::{Cause, DeadHead, TaskHead, TaskId};
 
 /// Runs a multi that settles a task. Every dead letter is created here, so this function also adds
 /// the submission of the task's `on_failure` task.
-///
-/// If the task's progress znode has been deleted manually, the multi is repeated without it, so
-/// that the task can still finish.
 pub(crate) async fn commit_settlement(
     client: &Client,
     layout: &Layout,
     task: &TaskId,
-    mut ops: Vec<MultiOp>,
+    ops: Vec<MultiOp>,
 ) -> Result<Vec<MultiResult>, Error> {
-    let (progress, letter) = (layout.progress_of(task), find_dead_letter(layout, task, &ops));
-    if let Some(letter) = &letter {
-        ops.extend(failure_task_op(client, layout, task, letter).await?);
-    }
+    let commit = |ops| commit_despite_progress(client, layout.progress_of(task), ops);
+    let Some(letter) = find_dead_letter(layout, task, &ops) else { return commit(ops).await };
+    let results =
+        Box::pin(commit_with_failure_task((client, layout), (task, &letter), ops, commit)).await?;
+    log_dead_letter(layout, task, &letter);
+    Ok(results)
+}
+
+/// Runs a multi. If the task's `progress` znode has been deleted manually, the multi is repeated
+/// without it, so that the task can still finish.
+async fn commit_despite_progress(
+    client: &Client,
+    progress: String,
+    ops: Vec<MultiOp>,
+) -> Result<Vec<MultiResult>, Error> {
     let rest = ops
         .iter()
         .any(|op| op.path() == progress)
         .then(|| ops.iter().filter(|op| op.path() != progress).cloned().collect::<Vec<MultiOp>>());
-    let results = match (bulk::multi(client, ops).await, rest) {
+    match (bulk::multi(client, ops).await, rest) {
         (Err(error), Some(rest)) if error.is(NoNode) && error.path() == Some(&progress) => {
-            bulk::multi(client, rest).await?
+            bulk::multi(client, rest).await
         }
-        (outcome, _) => outcome?,
-    };
-    if let Some(letter) = letter {
-        log_dead_letter(layout, task, &letter);
+        (outcome, _) => outcome,
     }
-    Ok(results)
 }
 
 /// Returns the header of the dead letter that `ops` create, if any.

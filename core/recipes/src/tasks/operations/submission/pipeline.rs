@@ -20,7 +20,9 @@ use super::{Submission, new_task_op};
 use crate::base::bulk::window;
 use crate::base::session::{ErrorClass, classify};
 use crate::tasks::layout::Layout;
+use crate::tasks::operations::receipts::{is_receipt_conflict, receipt_ops};
 use crate::tasks::operations::settlement::batcher::batch_limit;
+use crate::tasks::record::receipt::receipt_of;
 use crate::tasks::record::{TaskHead, TaskId};
 
 /// The maximum number of requests in flight.
@@ -77,7 +79,9 @@ impl Submission<'_> {
         {
             let (head, payload) = &self.items[index];
             let create = new_task_op(path.clone(), head, payload);
-            bytes += self.client.multi_op_size(&create) + key_bytes(self.layout, head);
+            let receipt = receipt_ops(self.layout, &head.id);
+            let sizes = receipt.iter().chain([&create]).map(|op| self.client.multi_op_size(op));
+            bytes += sizes.sum::<usize>() + key_bytes(self.layout, head);
             if !creates.is_empty() && bytes > batch_limit(&self.client) {
                 break;
             }
@@ -88,6 +92,7 @@ impl Submission<'_> {
                     GuardedKey::create(&self.client, key, self.guards_keys, &mut ops)
                 }
             });
+            ops.extend(receipt);
             self.todo.pop_first();
             self.admitted -= 1;
             contents.tasks.push((index, key));
@@ -98,7 +103,8 @@ impl Submission<'_> {
     }
 
     pub(super) fn next_replacement(&mut self) -> Option<Draft> {
-        let (index, Replacement { task, key, ops }) = self.replacements.pop_first()?;
+        let (index, Replacement { task, key, mut ops }) = self.replacements.pop_first()?;
+        ops.extend(receipt_ops(self.layout, &self.items[index].0.id));
         Some((Contents { tasks: vec![(index, Some(key))], replaced: Some(task), floor: 0 }, ops))
     }
 
@@ -145,6 +151,7 @@ impl Submission<'_> {
         self.requeue(request);
         match error.kind() {
             _ if is_marker_retired => {}
+            _ if is_receipt_conflict(self.layout, &error) => return Err(error),
             Protocol(NoNode) if creates => self.refuted = Some(self.checkpoint),
             // Another client has changed a key or the replaced task.
             Protocol(NoNode | NodeExists | BadVersion) if has_keys => {}
@@ -165,7 +172,9 @@ impl Submission<'_> {
     /// a task has already been assigned, the request counts as applied instead.
     async fn withdraw(&mut self, request: Request, last: TaskId) -> Result<(), Error> {
         let mut ops = Vec::new();
-        for ((_, key), task) in request.contents.tasks.iter().rev().zip(downwards_from(&last)) {
+        for ((index, key), task) in request.contents.tasks.iter().rev().zip(downwards_from(&last)) {
+            let receipt = receipt_of(&self.items[*index].0.id);
+            ops.extend(receipt.map(|name| MultiOp::delete(self.layout.receipt(name), 0)));
             ops.push(MultiOp::delete(self.layout.task(&task), 0));
             ops.extend(key.iter().flat_map(GuardedKey::deletion_ops));
         }

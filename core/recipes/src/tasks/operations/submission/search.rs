@@ -3,7 +3,7 @@
 //! A task only moves backwards by entering `tasks`. A pass over the parents in the order of a
 //! task's life therefore misses no task if the children of `tasks` have not changed meanwhile.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::{ControlFlow, Range};
 
 use futures::stream::{self, StreamExt};
@@ -17,6 +17,7 @@ use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::Listing;
 use crate::tasks::operations::locate::{Location, locate};
 use crate::tasks::record::compact::CompactId;
+use crate::tasks::record::receipt::receipt_of;
 use crate::tasks::record::{IdHead, TaskId};
 
 /// The number of tasks that are listed in one request.
@@ -37,20 +38,47 @@ pub(crate) async fn find(
     id: &str,
     zxid: i64,
 ) -> Result<Option<TaskId>, Error> {
+    let found = find_all(client, layout, [id].into(), zxid, |id| Some(id)).await?;
+    Ok(found.into_values().next())
+}
+
+/// Searches like [`find`] for the tasks that were submitted with the receipts `names`.
+pub(crate) async fn find_by_receipt(
+    client: &Client,
+    layout: &Layout,
+    names: HashSet<&str>,
+    zxid: i64,
+) -> Result<HashMap<String, TaskId>, Error> {
+    match names.is_empty() {
+        true => Ok(HashMap::new()),
+        false => find_all(client, layout, names, zxid, receipt_of).await,
+    }
+}
+
+/// Searches for the tasks whose submission IDs `name_of` maps to one of the `wanted` names.
+async fn find_all(
+    client: &Client,
+    layout: &Layout,
+    mut wanted: HashSet<&str>,
+    zxid: i64,
+    name_of: fn(&str) -> Option<&str>,
+) -> Result<HashMap<String, TaskId>, Error> {
     client.sync(layout.root()).await?;
     let mut floor = 0;
     for parent in [layout.tasks(), layout.results(), layout.dead()] {
         floor = raise_floor(client, parent, floor, zxid).await?;
     }
-    let (mut search, mut found) = (Search::new(client, layout), None);
-    let visit = |task: &TaskId, its_id: &str| {
-        found = (its_id == id).then(|| task.clone());
-        if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    let (mut search, mut found) = (Search::new(client, layout), HashMap::new());
+    let visit = |task: &TaskId, id: &str| {
+        if let Some(name) = name_of(id).filter(|name| wanted.remove(*name)) {
+            found.insert(name.to_owned(), task.clone());
+        }
+        if wanted.is_empty() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     };
     search.run(floor..u64::MAX, visit).await?;
-    match (found, search.gap) {
-        (None, Some(gap)) => Err(gap),
-        (found, _) => Ok(found),
+    match search.gap {
+        Some(gap) if !wanted.is_empty() => Err(gap),
+        _ => Ok(found),
     }
 }
 

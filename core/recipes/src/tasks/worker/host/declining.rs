@@ -95,7 +95,8 @@ async fn find_untried_worker(
             // A worker that has registered again under the same ID may run other code.
             let is_untried = declined_by.get(id).is_none_or(|token| *token < stat.czxid);
             let is_able = |it: WorkerHead| {
-                (it.links || task.head.options.links.is_empty()) && needs.are_met_by(&it.abilities)
+                it.supports_links(task.head.options.links.version())
+                    && needs.are_met_by(&it.abilities)
             };
             if is_untried && worker_head(&data).is_some_and(is_able) {
                 declined_by.remove(id);

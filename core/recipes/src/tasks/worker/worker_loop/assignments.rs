@@ -135,20 +135,20 @@ impl WorkerLoop {
     }
 }
 
-/// Reads the results that a starting task receives, or fails the task if that is impossible. This
+/// Reads the results that a starting task receives, or ends the attempt if that is impossible. This
 /// outlasts a disconnect.
 async fn resolve_inputs(held_tasks: Arc<HeldTasks>, client: Client, held_task: Arc<HeldTask>) {
-    let failure = match held_task.resolve_payload(&client).await {
+    let settlement = match held_task.resolve_payload(&client).await {
         Ok(payload) => return held_tasks.update(|table| table.on_resolved(&held_task, payload)),
         // The worker loop drops all tasks when the session ends.
         Err(Unresolved::Interrupted(_)) => return,
-        Err(Unresolved::Failure(failure)) => failure.without_exception(),
+        Err(Unresolved::Ended(settlement)) => settlement,
     };
     let (task, token) = (&held_task.task, Some(held_task.czxid));
     if held_tasks.update(|table| table.begin_settlement(task, token)).is_none() {
         return;
     }
-    let outcome = held_task.settle(&client, &failure).await;
+    let outcome = held_task.settle(&client, &settlement).await;
     // A task that is kept returns to the queue, like any other that the worker does not run.
     let is_kept = outcome.is_err_and(|error| {
         classify(&error) == ErrorClass::Rejected && error.kind() != ErrorKind::ClaimLost

@@ -23,7 +23,7 @@ impl Flow {
     }
 
     /// Runs the next task, which must come from `on_failure`, and returns its argument.
-    async fn next_alert(&self) -> Value {
+    pub(super) async fn next_alert(&self) -> Value {
         let next = next_assignment(&self.worker).await;
         assert_eq!(next.name, "alert");
         self.worker.complete(&next, "".into()).await.expect("commit the result");

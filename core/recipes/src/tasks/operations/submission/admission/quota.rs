@@ -19,6 +19,7 @@ use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::parent;
 use crate::tasks::layout::Layout;
 use crate::tasks::record::TaskHead;
+use crate::tasks::record::receipt::receipt_of;
 
 /// The reserve is a tenth of the limit. For a small limit it is a quarter, up to this amount.
 const SMALL_RESERVE: Usage = Usage { znodes: 64, bytes: 64 << 10 };
@@ -44,9 +45,13 @@ impl Usage {
     /// Returns the room that a task needs until it has finished.
     fn of_task((head, payload): &(TaskHead, Bytes)) -> Usage {
         let keys = i64::from(!head.options.key.is_empty());
+        let receipts = i64::from(receipt_of(&head.id).is_some());
         let record = (encode(head, b"").len() + payload.len()) as i64;
         let growth = Usage::growth(head);
-        Usage { znodes: 1 + keys + growth.znodes, bytes: record + keys * KEY_BYTES + growth.bytes }
+        Usage {
+            znodes: 1 + keys + receipts + growth.znodes,
+            bytes: record + keys * KEY_BYTES + growth.bytes,
+        }
     }
 
     fn growth(head: &TaskHead) -> Usage {

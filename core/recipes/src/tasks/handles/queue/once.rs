@@ -1,0 +1,58 @@
+//! Submits tasks on behalf of a running task, unless an earlier attempt has submitted them.
+
+use bytes::Bytes;
+use pinfold_client::ErrorCode::ConnectionLoss;
+use pinfold_client::{Error, Outcome};
+
+use super::{Inner, TaskQueue};
+use crate::base::retry::Backoff;
+use crate::base::session::after_partial_write;
+use crate::tasks::model::options::TaskOptions;
+use crate::tasks::operations::receipts::{ReceiptStore, is_receipt_conflict};
+use crate::tasks::record::TaskId;
+
+impl TaskQueue {
+    /// Submits those of `tasks` whose receipts do not exist yet, and returns the IDs of all.
+    pub(crate) async fn submit_once(
+        &self,
+        parent: &TaskId,
+        tasks: &[(Bytes, TaskOptions)],
+    ) -> Result<Vec<TaskId>, Error> {
+        let Inner { client, layout, sequencer, .. } = &*self.inner();
+        // Reading the receipts must not reorder the parent's calls that share a key.
+        let keys =
+            tasks.iter().filter_map(|(_, it)| Some(format!("{parent}/{}", it.key.as_ref()?)));
+        let place = sequencer.join(keys.collect(), &[]);
+        place.wait().await;
+        let names: Vec<_> = tasks.iter().map(|(_, options)| options.receipt.as_str()).collect();
+        let (mut client, mut backoff, mut has_written) = (client.clone(), Backoff::new(), false);
+        loop {
+            let store = ReceiptStore { client: &client, layout, parent };
+            let known = match store.look_up(&names).await {
+                Ok(known) => known,
+                Err(error) => {
+                    let retried = backoff.retry_in_any_session(&mut client, error).await;
+                    retried.map_err(|error| after_partial_write(error, has_written))?;
+                    continue;
+                }
+            };
+            let new: Vec<_> = (0..tasks.len()).filter(|index| known[*index].is_none()).collect();
+            let batch = new.iter().map(|index| tasks[*index].clone()).collect();
+            let created = match self.submit_batch_with(batch).await {
+                Ok(created) => created,
+                // The receipts show what a lost request or a rival attempt has created.
+                Err(error) if error.is(ConnectionLoss) || is_receipt_conflict(layout, &error) => {
+                    has_written |= error.outcome() == Outcome::MaybeApplied;
+                    backoff.wait().await;
+                    continue;
+                }
+                Err(error) => return Err(after_partial_write(error, has_written)),
+            };
+            let names = new.iter().map(|index| names[*index].to_owned());
+            let store = ReceiptStore { client: &client.living(), ..store };
+            store.record(names.zip(created.clone()).collect()).await;
+            let mut created = created.into_iter();
+            return Ok(known.into_iter().filter_map(|it| it.or_else(|| created.next())).collect());
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! A task together with everything that it depends on, directly or through other tasks.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+
+use crate::tasks::model::state::{JobState, STATES};
+use crate::tasks::model::task::FoundTask;
+use crate::tasks::record::TaskHead;
+use crate::tasks::record::compact::CompactId;
+
+/// The number of a workflow's tasks in each state. It serializes as a map from states to numbers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct WorkflowCounts(BTreeMap<JobState, u64>);
+
+impl WorkflowCounts {
+    /// Returns the number of tasks in `state`.
+    pub fn get(&self, state: JobState) -> u64 {
+        self.0[&state]
+    }
+}
+
+struct Member {
+    state: JobState,
+    dependencies: Vec<CompactId>,
+}
+
+impl Member {
+    fn is_unfinished(&self) -> bool {
+        !matches!(self.state, JobState::Done | JobState::Failed | JobState::Cancelled)
+    }
+}
+
+/// The tasks of a workflow. A reader adds those that [`Workflow::take_unread`] asks for, until it
+/// asks for none.
+pub(crate) struct Workflow {
+    root: CompactId,
+    members: BTreeMap<CompactId, Member>,
+    seen: BTreeSet<CompactId>,
+    unread: Vec<CompactId>,
+}
+
+/// The dependencies between the waiting tasks of a whole queue.
+#[derive(Default)]
+pub(crate) struct Demand {
+    /// Each input, paired with each task that waits for it, and whether that task accepts a failure.
+    edges: BTreeMap<(CompactId, CompactId), bool>,
+}
+
+impl Demand {
+    pub(crate) fn add(&mut self, task: CompactId, head: &TaskHead) {
+        let edge = |input| ((input, task), head.options.links.accepts_failure_of(input));
+        self.edges.extend(head.awaited().into_iter().map(edge));
+    }
+
+    /// Returns the tasks that fail if `input` does.
+    fn failing_with(&self, input: CompactId) -> impl Iterator<Item = CompactId> {
+        let edges = self.edges.range((input, CompactId::LOWEST)..);
+        let edges = edges.take_while(move |((from, _), _)| *from == input);
+        edges.filter(|(_, accepts_failure)| !**accepts_failure).map(|((_, task), _)| *task)
+    }
+}
+
+impl Workflow {
+    pub(crate) fn new(root: CompactId) -> Workflow {
+        Workflow { root, members: BTreeMap::new(), seen: [root].into(), unread: vec![root] }
+    }
+
+    pub(crate) fn take_unread(&mut self) -> Vec<CompactId> {
+        std::mem::take(&mut self.unread)
+    }
+
+    pub(crate) fn add(&mut self, task: &FoundTask, state: JobState) {
+        let dependencies = task.dependencies();
+        let all = dependencies.iter().copied().chain(task.former_dependencies());
+        self.unread.extend(all.filter(|it| self.seen.insert(*it)));
+        self.members.extend(CompactId::of(&task.id).map(|id| (id, Member { state, dependencies })));
+    }
+
+    /// Counts the tasks that exist. Returns `None` if the root does not.
+    pub(crate) fn counts(&self) -> Option<WorkflowCounts> {
+        let mut counts = BTreeMap::from(STATES.map(|(state, _)| (state, 0)));
+        self.members.values().for_each(|member| *counts.entry(member.state).or_default() += 1);
+        (!self.members.is_empty()).then_some(WorkflowCounts(counts))
+    }
+
+    pub(crate) fn has_unfinished(&self) -> bool {
+        self.members.values().any(Member::is_unfinished)
+    }
+
+    /// Returns the unfinished tasks that no task needs once the root has failed, in stages.
+    ///
+    /// A task's stage precedes those of its inputs. If the stages are cancelled in order, no task
+    /// therefore starts or fails because one of its inputs was cancelled.
+    pub(crate) fn unneeded(&self, demand: &Demand) -> Vec<Vec<CompactId>> {
+        let own = reachable([self.root], |task| self.dependencies(task));
+        let doomed = reachable([self.root], |task| demand.failing_with(task));
+        let is_foreign = |task: &CompactId| !own.contains(task) && !doomed.contains(task);
+        let wanted = demand.edges.keys().filter(|(_, task)| is_foreign(task)).map(|edge| edge.0);
+        let is_unfinished =
+            |task: CompactId| self.members.get(&task).is_some_and(Member::is_unfinished);
+        let needed =
+            reachable(wanted, |task| self.dependencies(task).filter(move |_| is_unfinished(task)));
+
+        // The number of each task's dependents that are in no stage yet.
+        let mut dependents: BTreeMap<_, usize> = own.iter().map(|task| (*task, 0)).collect();
+        for input in own.iter().flat_map(|task| self.dependencies(*task)) {
+            *dependents.entry(input).or_default() += 1;
+        }
+        let (mut stages, mut stage) = (Vec::new(), vec![self.root]);
+        dependents.remove(&self.root);
+        while !stage.is_empty() {
+            let mut next = Vec::new();
+            for input in stage.iter().flat_map(|task| self.dependencies(*task)) {
+                if let Some(count) = dependents.get_mut(&input) {
+                    *count -= 1;
+                    if *count == 0 {
+                        next.extend(dependents.remove_entry(&input).map(|(task, _)| task));
+                    }
+                }
+            }
+            stages.push(std::mem::replace(&mut stage, next));
+        }
+        // The remaining tasks are in or below a cycle that the master has not broken yet.
+        stages.push(dependents.into_keys().collect());
+        for stage in &mut stages {
+            stage.retain(|task| is_unfinished(*task) && !needed.contains(task));
+        }
+        stages
+    }
+
+    fn dependencies(&self, task: CompactId) -> impl Iterator<Item = CompactId> {
+        self.members.get(&task).into_iter().flat_map(|member| member.dependencies.iter().copied())
+    }
+}
+
+/// Returns `starts` and all tasks to which `next` leads from them.
+fn reachable<Next: Iterator<Item = CompactId>>(
+    starts: impl IntoIterator<Item = CompactId>,
+    next: impl Fn(CompactId) -> Next,
+) -> BTreeSet<CompactId> {
+    let (mut found, mut todo) = (BTreeSet::new(), Vec::from_iter(starts));
+    while let Some(task) = todo.pop() {
+        if found.insert(task) {
+            todo.extend(next(task));
+        }
+    }
+    found
+}

@@ -1,0 +1,69 @@
+//! Submits one task as a part of another operation's multi.
+
+use bytes::Bytes;
+use pinfold_client::{Client, Error, MultiOp, MultiResult};
+
+use super::key::{GuardedKey, complete_keys};
+use super::request::created_task;
+use super::reuse::{Duplicate, Replacement, Resolution};
+use super::{new_task_op, new_task_path};
+use crate::tasks::layout::Layout;
+use crate::tasks::model::options::key_policy::KeyPolicy;
+use crate::tasks::record::TaskHead;
+
+/// What remains to be done for such a task once the multi has been applied.
+#[derive(Default)]
+pub(crate) enum Enclosed {
+    #[default]
+    Nothing,
+    /// The key of a new task, and that task's submission ID.
+    NewKey(GuardedKey, String),
+    Replaced(GuardedKey),
+}
+
+impl Enclosed {
+    /// Appends the operations that submit a task under the policy of its key, which must stay the
+    /// last ones. If one of them fails because of a concurrent change, the caller plans again.
+    ///
+    /// `guards_key` is whether a new key gets a guard, which the client's default ACL can deny.
+    pub(crate) async fn plan(
+        (client, layout): (&Client, &Layout),
+        (head, payload, policy): (&TaskHead, &Bytes, KeyPolicy),
+        guards_key: bool,
+        ops: &mut Vec<MultiOp>,
+    ) -> Result<Enclosed, Error> {
+        let create = new_task_op(new_task_path(client, layout).await?, head, payload);
+        if head.options.key.is_empty() {
+            ops.push(create);
+            return Ok(Enclosed::Nothing);
+        }
+        let key = match (Duplicate { client, layout, head, payload, policy }).resolve().await? {
+            Resolution::Existing(_) => return Ok(Enclosed::Nothing),
+            Resolution::Replace(Replacement { key, ops: replacement, .. }) => {
+                ops.extend(replacement);
+                return Ok(Enclosed::Replaced(key));
+            }
+            Resolution::Expired(key) => key.take_over(&head.id, ops),
+            Resolution::Unused => {
+                let key = (layout.key(&head.options.key), head.id.as_str());
+                GuardedKey::create(client, key, guards_key, ops)
+            }
+        };
+        ops.push(create);
+        Ok(Enclosed::NewKey(key, head.id.clone()))
+    }
+
+    /// Completes the submission, given the results of the multi.
+    pub(crate) fn finish(self, client: &Client, results: &[MultiResult]) {
+        match self {
+            Enclosed::Nothing => {}
+            Enclosed::Replaced(key) => key.applied(),
+            Enclosed::NewKey(key, id) => {
+                complete_keys(
+                    client,
+                    Vec::from_iter(created_task(results).map(|it| (key, id, it))),
+                );
+            }
+        }
+    }
+}

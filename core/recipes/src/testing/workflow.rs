@@ -1,0 +1,42 @@
+//! Counts and cancels the workflows of a queue in memory.
+
+use super::{Agenda, MemoryQueue};
+use crate::tasks::model::workflow::{Demand, Workflow};
+use crate::tasks::record::compact::CompactId;
+use crate::{TaskId, WorkflowCounts};
+
+impl MemoryQueue {
+    /// Counts a workflow like [`crate::TaskQueue::workflow`].
+    pub fn workflow(&self, task: &TaskId) -> Option<WorkflowCounts> {
+        self.read_workflow(task)?.counts()
+    }
+
+    /// Cancels a workflow like [`crate::TaskQueue::cancel_workflow`].
+    pub fn cancel_workflow(&mut self, agenda: &mut Agenda, task: &TaskId, reason: &str) -> bool {
+        let mut has_cancelled = self.cancel(agenda, task, reason);
+        let mut demand = Demand::default();
+        for task in self.tasks.keys() {
+            if let Some((id, (head, _))) = CompactId::of(task).zip(self.waiting_task(task)) {
+                demand.add(id, &head);
+            }
+        }
+        let stages = self.read_workflow(task).map(|it| it.unneeded(&demand)).unwrap_or_default();
+        for task in stages.concat() {
+            has_cancelled |= self.cancel(agenda, &task.expand(), reason);
+        }
+        has_cancelled
+    }
+
+    fn read_workflow(&self, root: &TaskId) -> Option<Workflow> {
+        let mut workflow = Workflow::new(CompactId::of(root)?);
+        loop {
+            let unread = workflow.take_unread();
+            if unread.is_empty() {
+                return Some(workflow);
+            }
+            for task in unread.into_iter().filter_map(|task| self.found(&task.expand())) {
+                workflow.add(&task, self.standing(&task).state());
+            }
+        }
+    }
+}
