@@ -29,6 +29,7 @@ export const {
   Hold,
   Job,
   JobFailedError,
+  JobFailure,
   LeaderElection,
   Leadership,
   Lock,

@@ -21,8 +21,9 @@ export async function startReport(urls) {
   return report;
 }
 
-export const crawl = app.task("crawl", async (site) => {
+async function crawlSite(site) {
   const parts = await countWords.submitMany(pages(site).map((url) => [url]));
   return (await total.submit(parts.map((part) => part.output))).output;
-});
+}
+export const crawl = app.task("crawl", crawlSite, { submitOnce: true });
 // readme]

@@ -8,14 +8,21 @@ export function addErrorReports(app: App): void {
     return () => Sentry.close(2000);
   });
 
-  app.middleware(({ name, id, attempt }, next) =>
+  app.middleware(({ name, id, attempt, isLastAttempt, signal }, next) =>
     Sentry.withIsolationScope(async (scope) => {
       scope.setTags({ task: name, job: id, attempt });
+      // A handler that exceeds its time limit may never return.
+      const hasTimedOut = () => signal.reason?.cause === "deadline";
+      signal.addEventListener(
+        "abort",
+        () => hasTimedOut() && scope.captureException(signal.reason),
+      );
       try {
         await next();
       } catch (error) {
-        const isExpected = error instanceof RetryError || error instanceof GiveBackError;
-        if (!isExpected) Sentry.captureException(error);
+        const isRetry = error instanceof RetryError && !isLastAttempt;
+        if (!isRetry && !(error instanceof GiveBackError) && !hasTimedOut())
+          Sentry.captureException(error);
         throw error;
       }
     }),

@@ -13,13 +13,15 @@ export {
 } from "./app/app";
 export { type CurrentTask, currentTask, currentTaskOrNull, type RunningTask } from "./app/current";
 export type { Lifespan, Middleware, SubmitHook } from "./app/hooks";
-export type { JobCounts, JobFailure, JobInfo, JobQuery, JobState } from "./app/info";
+export type { JobCounts, JobInfo, JobQuery, JobState, WorkflowCounts } from "./app/info";
 export {
+  type CancelOptions,
   Job,
   JobFailedError,
   JobFailedError as TaskFailedError,
   type ResultOptions,
 } from "./app/job";
+export { JobFailure } from "./app/job-failure";
 export type { CallOptions, JobOptions, TaskKey } from "./app/options";
 export type { ScheduleTiming, TaskSchedule } from "./app/schedule";
 export type { Serializer, TypeConversion } from "./app/serializer";

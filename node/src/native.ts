@@ -156,6 +156,8 @@ export type TaskDetails = [
   metadata: [string, string][],
   maxAttempts: number,
   submittedAtMs: number,
+  submitOnce: boolean,
+  failureType: string | null,
 ];
 
 /** @internal */
@@ -184,6 +186,13 @@ export interface NativeMemoryQueue {
   skip(task: string, reason: string): Buffer | NativeError;
 }
 
+/** @internal Names the submits of one attempt, so that the next attempt finds their jobs. */
+export interface NativeReceipts {
+  take(name: string, key: string, payload: string, inputs: string, after: string[]): string;
+  /** Makes the names of a failed submit available again. */
+  giveBack(names: string[]): void;
+}
+
 interface NativeModule {
   /** `options` are in the order of the API table. `env` fills in those that an App leaves out. */
   open(options: unknown[], env: object | null, wake: () => void): NativeClient | NativeError;
@@ -193,6 +202,7 @@ interface NativeModule {
   /** Returns the key under which the queue stores a job of the task `name`. */
   jobKey(name: string, key: string): string;
   NativeMemoryQueue: new (root: string, isEager: boolean) => NativeMemoryQueue;
+  NativeReceipts: new (parent: string) => NativeReceipts;
   /** Returns the fields `hosts` and `client` that a child reports to `pinfold work`, as JSON. */
   describeOptions(options: unknown[], env: object): string | NativeError;
   startServer(

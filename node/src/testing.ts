@@ -44,6 +44,18 @@ export interface JobsFixture {
   readonly jobs: SubmittedJob[];
 }
 
+/** Options for `withEager`. */
+export interface EagerOptions {
+  /**
+   * Whether the test fails with a `JobFailedError` if a job is in the state `failed` when the test
+   * has returned. Default: `false`.
+   */
+  readonly strict?: boolean | undefined;
+}
+
+/** An App, or a function that returns it when the test starts, such as after `beforeEach`. */
+export type AppSource = App | (() => App | Promise<App>);
+
 /** A test function in the form that test runners accept. */
 type WrappedTest = (...context: readonly unknown[]) => Promise<void>;
 
@@ -59,9 +71,10 @@ interface Context {
   onTestFinished?(cleanUp: () => Promise<void>): void;
 }
 
-/** The global hook that Jest provides instead of a test context. */
+/** The globals that Jest provides instead of a test context. */
 interface Hooks {
   afterEach?(cleanUp: () => Promise<void>): void;
+  expect?: { getState?(): { currentTestName?: string } };
 }
 
 /**
@@ -92,20 +105,23 @@ export function withServer(
  * Tests that use the same App cannot run concurrently in one process.
  */
 export function withApp(
-  app: App,
+  source: AppSource,
   test: (fixture: AppFixture) => unknown,
   options?: AppFixtureOptions,
 ): WrappedTest {
-  if (!(app instanceof App)) throw argument.invalid("call withApp(app, test) with an App");
+  const resolve = resolver("withApp", source);
   argument.listener("test", test ?? null);
   const given = argument.options("options", options, { server: 1, client: 1, concurrency: 1 });
-  const { connection } = app;
   return wrap(async (fixture, defer) => {
+    const app = await resolve();
+    const { connection } = app;
     checkUnused(app);
     const closed = app.close();
     connection.override = { hosts: fixture.server.address, client: given.client ?? {} };
     defer(async () => {
-      await app.close({ graceMs: 0 });
+      // The server's data is about to be deleted, so no submit is worth waiting for.
+      await app.stopWorkers(0);
+      await connection.close();
       connection.override = undefined;
     });
     await closed;
@@ -124,27 +140,37 @@ export function withApp(
  * hooks. A failed attempt is repeated at once, and `job.result()` rejects with the last failure.
  * Delays and limits have no effect, and a task that `app` does not define is only recorded.
  */
-export function withEager(app: App, test: (fixture: JobsFixture) => unknown): WrappedTest {
-  return withTestQueue("withEager", app, test);
+export function withEager(
+  app: AppSource,
+  test: (fixture: JobsFixture) => unknown,
+  options?: EagerOptions,
+): WrappedTest {
+  const { strict = false } = argument.options("options", options, { strict: 1 });
+  return withTestQueue("withEager", app, test, argument.bool("options.strict", strict));
 }
 
 /**
  * Wraps a test function, during which `app` lists its submitted jobs and runs none of them. The
  * arguments are checked and the `onSubmit` hooks run as usual.
  */
-export function withRecording(app: App, test: (fixture: JobsFixture) => unknown): WrappedTest {
-  return withTestQueue("withRecording", app, test);
+export function withRecording(
+  app: AppSource,
+  test: (fixture: JobsFixture) => unknown,
+): WrappedTest {
+  return withTestQueue("withRecording", app, test, false);
 }
 
 function withTestQueue(
   caller: "withEager" | "withRecording",
-  app: App,
+  source: AppSource,
   test: (fixture: JobsFixture) => unknown,
+  isStrict: boolean,
 ): WrappedTest {
-  if (!(app instanceof App)) throw argument.invalid(`call ${caller}(app, test) with an App`);
+  const resolve = resolver(caller, source);
   argument.listener("test", test ?? null);
   const isEager = caller === "withEager";
   return withCleanUp(async (defer) => {
+    const app = await resolve();
     checkUnused(app);
     const queue = new TestQueue(app, isEager);
     let leaveLifespans = (): Promise<void> => Promise.resolve();
@@ -155,7 +181,23 @@ function withTestQueue(
     });
     if (isEager) leaveLifespans = await app.manifest({ mayBeEmpty: true }).hooks.enterLifespans();
     await test({ jobs: queue.submitted });
+    if (!isStrict) return;
+    await queue.settled();
+    const [failed] = await app.jobs({ state: "failed", limit: 1 });
+    if (failed) await app.job(failed.id).result();
   });
+}
+
+/** Checks the first argument of `caller`, and returns a function that resolves to the App. */
+function resolver(caller: string, source: AppSource): () => Promise<App> {
+  const invalid = (): Error =>
+    argument.invalid(`call ${caller}(app, test) with an App, or with a function that returns one`);
+  if (!(source instanceof App) && typeof source !== "function") throw invalid();
+  return async () => {
+    const app = source instanceof App ? source : await source();
+    if (!(app instanceof App)) throw invalid();
+    return app;
+  };
 }
 
 function checkUnused({ connection, root }: App): void {
@@ -186,7 +228,9 @@ function withCleanUp(body: (defer: Defer) => Promise<void>): WrappedTest {
   let cleanUp = (): Promise<void> => Promise.resolve();
   // If a test times out, the test runner abandons it and the `finally` block below might never run.
   // We also register a cleanup hook, because an open server or client would keep the process alive.
-  (globalThis as Hooks).afterEach?.(() => cleanUp());
+  // Jest fails a test that defines a hook, which happens if a test calls the wrapper itself.
+  const { afterEach, expect } = globalThis as Hooks;
+  if (expect?.getState?.().currentTestName === undefined) afterEach?.(() => cleanUp());
   return async (...context) => {
     let closed: Promise<void> | undefined;
     let deferred: (() => Promise<void>) | undefined;

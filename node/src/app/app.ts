@@ -22,10 +22,16 @@ import { checkId, Job } from "./job";
 import { onAppCreated, refuseWhileLoading } from "./loading";
 import { checkJobOptions, checkSubmitTimeout, type JobOptions } from "./options";
 import type { IfUntyped, Open } from "./parameters";
-import { checkRetention, expectedPeriods, type Retention, type RetentionOptions } from "./retention";
+import {
+  checkRetention,
+  expectedPeriods,
+  type Retention,
+  type RetentionOptions,
+} from "./retention";
 import { type Declaration, declare, type TaskSchedule } from "./schedule";
 import { type Conversions, type Serializer, toConversions } from "./serializer";
 import { type JobResult, type RemoteTask, type Route, submitter, type Task } from "./task";
+import { failureHandler, type Template } from "./template";
 import { type Manifest, startWorker } from "./worker";
 
 /** Options for `new App`. The inherited options configure the App's client. */
@@ -51,6 +57,12 @@ export interface TaskOptions<Args extends unknown[] = unknown[]> extends JobOpti
    * handler that blocks the event loop. Default: `false`.
    */
   readonly exclusive?: boolean | undefined;
+  /**
+   * Whether a later attempt finds the jobs that an earlier one has submitted, instead of repeating
+   * them. Two submits count as the same if they have the same task, key and arguments. Default:
+   * `false`.
+   */
+  readonly submitOnce?: boolean | undefined;
   /**
    * Former names of the task. Workers also run the jobs that have these names, and a schedule that
    * is named after the task continues where its predecessor stopped.
@@ -119,6 +131,7 @@ export class App {
   /** The options that apply to each job unless its task overrides them. */
   readonly #jobDefaults: Pick<JobOptions, "maxWaiting" | "submitTimeoutMs">;
   readonly #definitions = new Map<string, Definition>();
+  readonly #templates = new Map<string, Template>();
   readonly #conversions: Conversions;
   readonly #hooks = new Hooks();
   readonly #workers = new Set<Promise<AppWorker>>();
@@ -168,9 +181,10 @@ export class App {
     const given = checkJobOptions(`${subject}: options`, options, {
       schedule: 1,
       exclusive: 1,
+      submitOnce: 1,
       aliases: 1,
     });
-    const { schedule = [], exclusive = false, aliases, ...defaults } = given;
+    const { schedule = [], exclusive = false, submitOnce = false, aliases, ...defaults } = given;
     const names = [name, ...argument.texts(`${subject}: options.aliases`, aliases)] as const;
     for (const one of names) {
       const task = checkName(one);
@@ -178,21 +192,23 @@ export class App {
         throw argument.invalid(`${task} is defined twice in ${this.root}; rename one of them`);
       }
     }
+    const isExclusive = argument.bool(`${subject}: options.exclusive`, exclusive);
+    const submitsOnce = argument.bool(`${subject}: options.submitOnce`, submitOnce);
+    const [route, jobOptions] = [this.#route(names), { ...this.#jobDefaults, ...defaults }];
+    const { connection, lookUp } = route;
+    const template = { name, connection, options: jobOptions, submitsOnce, lookUp };
+    failureHandler(template);
     const schedules = ([schedule].flat() as TaskSchedule<Args>[]).map((one) =>
-      declare<Args>(names, one, defaults, this.#conversions),
+      declare<Args>(names, one, defaults, template, this.#conversions),
     );
     this.#checkScheduleNames(schedules);
-    const isExclusive = argument.bool(`${subject}: options.exclusive`, exclusive);
     for (const one of names) {
-      const own = one === name ? schedules : [];
-      this.#definitions.set(
-        one,
-        new Definition(one, handler as Handler, own, isExclusive, this.#route(names)),
-      );
+      const [own, traits] = [one === name ? schedules : [], { isExclusive, submitsOnce }];
+      this.#definitions.set(one, new Definition(one, handler as Handler, own, traits, route));
+      this.#templates.set(one, template);
     }
     const call = (...args: Args): Returned => runDirectly(name, () => handler(...args));
-    const jobOptions = { ...this.#jobDefaults, ...defaults };
-    const methods = submitter(this.#route(names), jobOptions, this.#definitions.get(name));
+    const methods = submitter(route, jobOptions, this.#definitions.get(name));
     const task = Object.defineProperties(call, Object.getOwnPropertyDescriptors(methods));
     return task as Task<Args, Returned>;
   }
@@ -230,6 +246,7 @@ export class App {
   /**
    * Adds a synchronous function that runs in the caller before each job is stored, and may change
    * its metadata. If it throws, nothing is submitted. It does not run for the jobs of a schedule.
+   * It may return a function, which is called when the submit has ended, with the error if any.
    */
   onSubmit(hook: SubmitHook): void {
     this.#hooks.addOnSubmit(hook);
@@ -326,14 +343,19 @@ export class App {
   }
 
   /**
-   * Stops the App's workers in this process and closes its session, which rejects pending calls. A
-   * later call connects again.
+   * Stops the App's workers in this process, and waits up to 10 seconds for the submits that are
+   * under way. It then closes the session, which rejects pending calls. A later call connects again.
    */
   async close(options?: Pick<WorkOptions, "graceMs">): Promise<void> {
     const { graceMs } = argument.options("options", options, { graceMs: 1 });
+    await this.stopWorkers(graceMs);
+    await this.connection.closeAfterSubmits();
+  }
+
+  /** @internal */
+  async stopWorkers(graceMs: number | undefined): Promise<void> {
     // A worker that has failed reports its error through `ended`.
     await Promise.allSettled([...this.#workers].map(async (one) => (await one).stop({ graceMs })));
-    await this.connection.close();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -373,6 +395,7 @@ export class App {
       hooks: this.#hooks,
       conversions: this.#conversions,
       names,
+      lookUp: (name) => this.#templates.get(name),
     };
   }
 

@@ -4,11 +4,12 @@
 import { inspect } from "node:util";
 import * as argument from "../argument";
 import { type Ending, endingOf, errorType, failed, isError } from "../recipes/tasks/failure";
-import { type Attempt, runAs } from "./current";
+import { type Attempt, type CurrentTask, runAs } from "./current";
 import type { Definition } from "./definition";
 import type { Hooks } from "./hooks";
 import { checkOrigin } from "./job";
-import { jobOfOutput } from "./output";
+import { withReceipts } from "./once";
+import { sourceOf } from "./output";
 import { decodeCall, encodeValue, MAX_PAYLOAD_BYTES } from "./values";
 
 /** How an attempt ended, with the fields of the frame that reports it to `pinfold work`. */
@@ -25,6 +26,9 @@ export async function runAttempt(
   let args: unknown[];
   try {
     args = decodeCall(definition.subject, payload, definition.conversions);
+    if (typeof attempt.failureType === "string") {
+      args = definition.failureArguments({ ...Object(args[0]), errorType: attempt.failureType });
+    }
     definition.checkCount(args);
   } catch (error) {
     // Another worker may run a version of the task that fits, unless the payload is not JSON.
@@ -47,11 +51,14 @@ export async function runAttempt(
       invalid = { error };
       throw error;
     }
-    if (outcome.type === "forward") await jobOfOutput(result)?.checkTask(undefined);
+    if (outcome.type === "forward") await sourceOf(result)?.job.checkTask(undefined);
     return result;
   };
+  const run = hasMiddleware ? (task: CurrentTask) => hooks.around(task, call) : call;
+  const runOnce = (task: CurrentTask): Promise<unknown> =>
+    withReceipts(task, definition.connection, () => run(task));
   try {
-    await runAs(attempt, publish, hasMiddleware ? (task) => hooks.around(task, call) : call);
+    await runAs(attempt, publish, definition.submitsOnce || attempt.submitOnce ? runOnce : run);
     return outcome;
   } catch (error) {
     return invalid ? fatal(invalid.error) : endingOf(error, describeThrown);
@@ -62,8 +69,8 @@ export async function runAttempt(
 function outcomeOf(definition: Definition, result: unknown): AttemptOutcome {
   const { conversions, connection } = definition;
   const subject = `the result of ${definition.subject}`;
-  const job = jobOfOutput(result);
-  if (job) {
+  const { job, kind } = sourceOf(result) ?? {};
+  if (job && kind === "output") {
     checkOrigin(subject, job, connection);
     return { type: "forward", task: job.id, reason: job.id };
   }

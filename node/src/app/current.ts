@@ -45,6 +45,32 @@ export interface CurrentTask extends RunningTask {
 export interface Attempt extends Omit<CurrentTask, "report" | "isLastAttempt" | "signal"> {
   /** Provides the signal. A signal is slow to create, so it is only read on demand. */
   readonly source: { readonly signal: AbortSignal };
+  /** Whether the job was submitted with `submitOnce`. */
+  readonly submitOnce?: boolean | undefined;
+  /** For a job of `onFailure`, the name of the class of the failed job's exception. */
+  readonly failureType?: string | null | undefined;
+}
+
+/** @internal The details of an attempt in the core's JSON form. */
+export interface Details {
+  readonly metadata?: Readonly<Record<string, string>>;
+  readonly max_attempts: number;
+  readonly submitted_at_ms: number;
+  readonly submit_once?: boolean;
+  readonly failure_type?: string;
+}
+
+/** @internal */
+export function fromDetails(
+  details: Details,
+): Omit<Attempt, "id" | "name" | "attempt" | "token" | "source"> {
+  return {
+    metadata: details.metadata ?? {},
+    maxAttempts: details.max_attempts,
+    submittedAtMs: details.submitted_at_ms,
+    submitOnce: details.submit_once,
+    failureType: details.failure_type,
+  };
 }
 
 const storage = new AsyncLocalStorage<CurrentTask>();

@@ -19,6 +19,8 @@ export class Definition {
   readonly schedules: readonly Declaration[];
   /** Whether a child of `pinfold work` runs no other task at the same time. */
   readonly isExclusive: boolean;
+  /** Whether each attempt finds the jobs that an earlier one has submitted. */
+  readonly submitsOnce: boolean;
   readonly conversions: Conversions;
   readonly connection: Connection;
   readonly #maxArguments: number;
@@ -27,7 +29,7 @@ export class Definition {
     name: string,
     handler: Handler,
     schedules: Declaration[],
-    isExclusive: boolean,
+    { isExclusive, submitsOnce }: Pick<Definition, "isExclusive" | "submitsOnce">,
     { conversions, connection, names }: Route,
   ) {
     this.name = name;
@@ -36,9 +38,15 @@ export class Definition {
     this.handler = handler;
     this.schedules = schedules;
     this.isExclusive = isExclusive;
+    this.submitsOnce = submitsOnce;
     this.conversions = conversions;
     this.connection = connection;
     this.#maxArguments = maxArguments(handler);
+  }
+
+  /** Returns the arguments for a job of `onFailure`, whose handler may ignore the failure. */
+  failureArguments(failure: object): unknown[] {
+    return this.#maxArguments > 0 ? [failure] : [];
   }
 
   /**

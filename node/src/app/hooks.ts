@@ -21,8 +21,14 @@ export type Middleware = (task: CurrentTask, next: () => Promise<unknown>) => un
 /**
  * Runs in the caller before a job of the task `name` is stored, and may change `metadata`. An entry
  * that it sets to `undefined` is left out.
+ *
+ * If it returns a function, that function is called when the submit has ended: with the error if
+ * it has failed, and otherwise without an argument.
  */
 export type SubmitHook = (name: string, metadata: Record<string, string | undefined>) => void;
+
+/** @internal The function that a `SubmitHook` has returned. */
+export type SubmitListener = (...error: [unknown?]) => unknown;
 
 /** @internal Ends the start of the lifespans, because the worker has to stop. */
 export class StoppedError extends Error {}
@@ -54,10 +60,38 @@ export class Hooks {
     this.onSubmit.push(checked("an onSubmit hook", hook));
   }
 
-  /** Returns the metadata of a new job, as the `onSubmit` hooks have changed it. */
+  /** Runs `submit`, and reports its end to the listeners that it has collected. */
+  reportSubmit<Result>(submit: (listeners: SubmitListener[]) => Promise<Result>): Promise<Result> {
+    const listeners: SubmitListener[] = [];
+    const report = (...error: [unknown?]): void => {
+      for (const listener of listeners) {
+        // The job may exist, so a listener must not make the submit fail.
+        (async () => listener(...error))().catch((thrown: unknown) =>
+          console.error("pinfold: the function that an onSubmit hook returned has failed:", thrown),
+        );
+      }
+    };
+    const reported = async (): Promise<Result> => {
+      try {
+        const result = await submit(listeners);
+        report();
+        return result;
+      } catch (error) {
+        report(error);
+        throw error;
+      }
+    };
+    return this.onSubmit.length === 0 ? submit(listeners) : reported();
+  }
+
+  /**
+   * Returns the metadata of a new job, as the `onSubmit` hooks have changed it. Adds the functions
+   * that they return to `listeners`.
+   */
   metadataOf(
     task: string,
     given: Readonly<Record<string, string>> | undefined,
+    listeners: SubmitListener[],
   ): Record<string, string> {
     const metadata: Record<string, string> = { ...given };
     for (const hook of this.onSubmit) {
@@ -66,6 +100,7 @@ export class Hooks {
         returned.catch(() => {});
         throw argument.invalid(`${describe("onSubmit hook", hook)} must not be asynchronous`);
       }
+      if (typeof returned === "function") listeners.push(returned as SubmitListener);
       for (const name in metadata) if (metadata[name] === undefined) delete metadata[name];
     }
     // Invalid metadata in one call of `submitMany` must keep the other calls from being sent.

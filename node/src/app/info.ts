@@ -20,19 +20,6 @@ export const JOB_STATES = [
 export type JobState =
   "waiting" | "delayed" | "blocked" | "running" | "done" | "failed" | "cancelled";
 
-/** The argument of a task that the option `onFailure` names. */
-export interface JobFailure {
-  /** The ID of the job that has failed. */
-  readonly id: string;
-  /** The name of its task. */
-  readonly name: string;
-  readonly cause: DeadLetter["cause"];
-  /** The reason for the failure, such as `TypeError: x is not a function`. */
-  readonly reason: string;
-  /** The number of attempts. */
-  readonly attempts: number;
-}
-
 /** A job at one moment. Times are on the servers' clock. */
 export interface JobInfo {
   readonly id: string;
@@ -78,6 +65,9 @@ export interface JobCounts extends Readonly<Record<JobState, number>> {
   /** Whether the queue is so long that jobs were divided among states according to a sample. */
   readonly isEstimate: boolean;
 }
+
+/** The number of jobs in each state, over one job and everything that it depends on. */
+export type WorkflowCounts = Readonly<Record<JobState, number>>;
 
 /** Options for `App.jobs`. */
 export interface JobQuery extends WaitOptions {

@@ -5,7 +5,8 @@ import type { WaitOptions } from "../recipes/hold";
 import * as record from "../record";
 import type { DeadLetter, RecipeEvent, TaskStatus } from "../vocabulary";
 import { Connection, type Endpoint } from "./connection";
-import { type JobInfo, toJobInfo } from "./info";
+import { type JobInfo, toJobInfo, type WorkflowCounts } from "./info";
+import type { JobFailure } from "./job-failure";
 import { refuseWhileLoading } from "./loading";
 import { roundUp } from "./options";
 import { createOutput } from "./output";
@@ -19,8 +20,16 @@ export interface ResultOptions extends WaitOptions {
   readonly timeoutMs?: number | undefined;
 }
 
+/** Options for `Job.cancel`. */
+export interface CancelOptions extends WaitOptions {
+  /** Whether to also cancel every unfinished job that only this one needs. Default: `false`. */
+  readonly workflow?: boolean | undefined;
+}
+
 /** How long a call that has timed out may take to find out why, in milliseconds. */
 const DIAGNOSIS_MS = 500;
+
+const CANCEL_NAMES = { workflow: 1, signal: 1 };
 
 const fields = (value: NativeValue): unknown[] => value;
 
@@ -61,6 +70,7 @@ export class Job<Result = unknown> {
   /** The name and aliases of the task that the job must belong to, until that is verified. */
   #uncheckedNames: readonly string[];
   #output: unknown;
+  #outcome: unknown;
 
   /** @internal */
   constructor(
@@ -83,8 +93,18 @@ export class Job<Result = unknown> {
    * as a value throws a `TypeError`, except in a test for truth or strict equality.
    */
   get output(): Result {
-    this.#output ??= createOutput(this);
+    this.#output ??= createOutput({ job: this, kind: "output" });
     return this.#output as Result;
+  }
+
+  /**
+   * A placeholder for the job's result or its failure. Pass it to `submit` like `output`: the new
+   * job waits until this one has finished, and receives a `JobFailure` if it has failed or was
+   * cancelled. A handler cannot return it.
+   */
+  get outcome(): Result | JobFailure {
+    this.#outcome ??= createOutput({ job: this, kind: "outcome" });
+    return this.#outcome as Result | JobFailure;
   }
 
   /**
@@ -173,11 +193,30 @@ export class Job<Result = unknown> {
   }
 
   /**
-   * Cancels the job. If it is running, its `signal` aborts and its result is discarded. Resolves to
-   * `false` if the job had already finished, and rejects with NO_NODE if it does not exist.
+   * Resolves to the number of jobs in each state, over this job and everything that it depends on.
+   * Rejects with NO_NODE if the job does not exist or has expired.
    */
-  async cancel(reason = "", options?: WaitOptions): Promise<boolean> {
-    return this.#change("task_queue_cancel", [argument.text("reason", reason)], options);
+  async workflow(options?: WaitOptions): Promise<WorkflowCounts> {
+    await this.checkTask(options);
+    const [, description] = await this.#request("task_queue_workflow", fields, options);
+    if (description === null) throw this.#missing();
+    return JSON.parse(description as string);
+  }
+
+  /**
+   * Cancels the job. If it is running, its `signal` aborts and its result is discarded. Resolves to
+   * `false` if there was nothing to cancel, and rejects with NO_NODE if the job does not exist.
+   */
+  cancel(reason?: string, options?: CancelOptions): Promise<boolean>;
+  cancel(options: CancelOptions): Promise<boolean>;
+  async cancel(first: string | CancelOptions = "", second?: CancelOptions): Promise<boolean> {
+    const hasReason = typeof first !== "object" || first === null || second !== undefined;
+    const reason = hasReason ? argument.text("reason", first) : "";
+    const given = hasReason ? second : first;
+    const { workflow = false, signal } = argument.options("options", given, CANCEL_NAMES);
+    const isWorkflow = argument.bool("options.workflow", workflow);
+    const operation = isWorkflow ? "task_queue_cancel_workflow" : "task_queue_cancel";
+    return this.#change(operation, [reason], { signal });
   }
 
   /**

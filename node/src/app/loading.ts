@@ -5,14 +5,13 @@ import { PinfoldError } from "../error";
 /** The Apps that the module has created so far. It is undefined at any other time. */
 let created: object[] | undefined;
 
-/** Runs `load`, and returns its result together with the Apps that were created meanwhile. */
-export async function collectApps<Loaded>(
-  load: () => Promise<Loaded>,
-): Promise<[Loaded, object[]]> {
-  const apps: object[] = [];
-  created = apps;
+/** Runs `load` with the list of the Apps that have been created since it started. */
+export async function whileLoading<Loaded>(
+  load: (apps: readonly object[]) => Promise<Loaded>,
+): Promise<Loaded> {
+  created = [];
   try {
-    return [await load(), apps];
+    return await load(created);
   } finally {
     created = undefined;
   }

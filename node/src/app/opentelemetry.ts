@@ -15,6 +15,7 @@ import {
   trace,
 } from "@opentelemetry/api";
 import * as argument from "../argument";
+import { clearTimeout, setTimeout } from "../host/timers";
 import { errorType, GiveBackError } from "../recipes/tasks/failure";
 import type { App } from "./app";
 import { describeThrown } from "./attempt";
@@ -33,6 +34,9 @@ interface Flushable extends TracerProvider {
 
 const MAX_METADATA_BYTES = 4096;
 
+/** How long the span of an aborted attempt waits for the handler's own spans, in milliseconds. */
+const ABORT_GRACE_MS = 250;
+
 const instrumented = new WeakSet<App>();
 
 /**
@@ -48,6 +52,11 @@ export function instrument(app: App, options?: InstrumentOptions): void {
   // The SDK may be registered after this call, and by another copy of the API.
   const provider = (): Flushable => tracerProvider ?? trace.getTracerProvider();
   const tracer = (): Tracer => provider().getTracer("pinfold");
+  const flush = async (): Promise<void> =>
+    (provider().getDelegate?.() ?? provider()).forceFlush?.();
+  const flushInBackground = (): void => {
+    flush().catch((error: unknown) => console.error("pinfold: cannot flush the spans:", error));
+  };
   const describe = (operation: string, task: string): Attributes => ({
     "messaging.system": "pinfold",
     "messaging.operation.name": operation,
@@ -58,12 +67,21 @@ export function instrument(app: App, options?: InstrumentOptions): void {
 
   app.onSubmit(function traceSubmission(name, metadata) {
     const attributes = describe("create", name);
-    const span = tracer().startSpan(`create ${name}`, { kind: SpanKind.PRODUCER, attributes });
-    inject(span, metadata);
-    span.end();
+    const own = trace.getSpanContext(propagation.extract(ROOT_CONTEXT, metadata));
+    const links = own ? [{ context: own }] : [];
+    const span = tracer().startSpan(`create ${name}`, {
+      kind: SpanKind.PRODUCER,
+      attributes,
+      links,
+    });
+    if (!own) inject(span, metadata);
+    return (...error: unknown[]) => {
+      if (error.length > 0) recordFailure(span, error[0]);
+      span.end();
+    };
   });
 
-  app.middleware(async function traceAttempt({ id, name, attempt, metadata }, next) {
+  app.middleware(async function traceAttempt({ id, name, attempt, metadata, signal }, next) {
     const parent = propagation.extract(ROOT_CONTEXT, metadata);
     const creation = trace.getSpanContext(parent);
     const attributes = { "messaging.message.id": id, "pinfold.attempt": attempt };
@@ -73,29 +91,50 @@ export function instrument(app: App, options?: InstrumentOptions): void {
       links: creation ? [{ context: creation }] : [],
     };
     const span = tracer().startSpan(`process ${name}`, spanOptions, parent);
+    let timer: NodeJS.Timeout | undefined;
+    let hasEnded = false;
+    const end = (...error: unknown[]): void => {
+      if (hasEnded) return;
+      hasEnded = true;
+      if (error.length > 0 && !(error[0] instanceof GiveBackError)) recordFailure(span, error[0]);
+      span.end();
+    };
+    // The process is killed if the handler ignores its signal, and no clean-up runs then.
+    const onAbort = (): void => {
+      timer = setTimeout(() => {
+        end(signal.reason);
+        flushInBackground();
+      }, ABORT_GRACE_MS);
+    };
+    signal.addEventListener("abort", onAbort);
     try {
       await context.with(trace.setSpan(parent, span), next);
+      // The result of an aborted attempt is discarded.
+      end(...(signal.aborted ? [signal.reason] : []));
     } catch (error) {
-      if (!(error instanceof GiveBackError)) recordFailure(span, error);
+      end(error);
       throw error;
     } finally {
-      span.end();
+      signal.removeEventListener("abort", onAbort);
+      clearTimeout(timer);
+      // The process may be about to be killed because of another job.
+      if (signal.aborted) flushInBackground();
     }
   });
 
   app.lifespan(function flushSpans() {
-    return () => (provider().getDelegate?.() ?? provider()).forceFlush?.();
+    return flush;
   });
 }
 
-/** Adds the context of `span`, except for fields that would make the metadata too large. */
+/** Adds the context of `span`, except for fields that are already set or do not fit. */
 function inject(span: Span, metadata: Record<string, string | undefined>): void {
   const fields: Record<string, string> = {};
   propagation.inject(trace.setSpan(context.active(), span), fields);
   // The smallest fields go first, so that large baggage cannot displace the trace's ID.
   for (const [name, value] of Object.entries(fields).sort(([, a], [, b]) => a.length - b.length)) {
     const bytes = Buffer.byteLength(JSON.stringify({ ...metadata, [name]: value }));
-    if (bytes <= MAX_METADATA_BYTES) metadata[name] = value;
+    if (bytes <= MAX_METADATA_BYTES) metadata[name] ??= value;
   }
 }
 

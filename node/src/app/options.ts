@@ -6,9 +6,9 @@ import { PinfoldError } from "../error";
 import { native } from "../native";
 import { submitOptions } from "../recipes/tasks/queue";
 import { SUBMIT_OPTIONS, type SubmitOptions } from "../vocabulary";
-import type { JobFailure } from "./info";
 import type { Job } from "./job";
-import { jobOfOutput } from "./output";
+import type { JobFailure } from "./job-failure";
+import { sourceOf } from "./output";
 import { toKeepResultMs } from "./retention";
 
 /** A key, or a function that computes it from the arguments of the task. */
@@ -37,7 +37,10 @@ export interface JobOptions<Args extends unknown[] = unknown[]>
   readonly key?: TaskKey<Args> | undefined;
   /** Jobs, or their IDs, that must be done before the job starts. */
   readonly after?: readonly (Job | string)[] | undefined;
-  /** A task, or its name, that is submitted when the job fails permanently or is cancelled. */
+  /**
+   * A task, or its name, that is submitted with its own options when the job fails permanently or
+   * is cancelled. Its `key` and `limitKey` must not be functions.
+   */
   readonly onFailure?:
     | { readonly name: string; readonly submit: (failure: JobFailure) => unknown }
     | string
@@ -135,7 +138,7 @@ function toLinks(
   { after, onFailure }: Pick<JobOptions, "after" | "onFailure">,
 ): Pick<SubmitOptions, "after" | "onFailure"> {
   const toId = (job: unknown, index: number): string => {
-    const id = typeof job === "string" || jobOfOutput(job) ? job : (job as Job | null)?.id;
+    const id = typeof job === "string" || sourceOf(job) ? job : (job as Job | null)?.id;
     if (typeof id === "string") return id;
     throw argument.invalid(`${prefix}after[${index}] must be a job or its ID`);
   };
@@ -178,4 +181,13 @@ export function toSubmitOptions<Args extends unknown[]>(
   const keepResultMs = toKeepResultMs("keepResultMs", keep);
   const own = { ...keys, ...toLinks("", shared), keepResultMs, name, startToCloseMs: timeLimitMs };
   return { ...shared, ...own } as SubmitOptions;
+}
+
+/** @internal Converts options to JSON values under the snake_case names of the API table. */
+export function toTableNames(options: object): Record<string, unknown> {
+  const entries = Object.entries(options).map(([name, value]) => [
+    name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`),
+    typeof value === "bigint" ? Number(value) : value,
+  ]);
+  return Object.fromEntries(entries);
 }

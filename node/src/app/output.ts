@@ -4,30 +4,37 @@
 import { inspect } from "node:util";
 import type { Job } from "./job";
 
-/** An output in a value, and the JSON pointer to its place. */
-export interface Input {
-  pointer: string;
+/** What a placeholder stands for. */
+export interface Source {
   readonly job: Job;
+  /** An outcome is the job's result or its failure. */
+  readonly kind: "output" | "outcome";
 }
 
-const jobs = new WeakMap<object, Job>();
+/** A placeholder in a value, and the JSON pointer to its place. */
+export interface Input extends Source {
+  pointer: string;
+}
+
+const sources = new WeakMap<object, Source>();
 
 /** The target of an output's proxy, which `console.log` shows without calling any trap. */
 class Output {
-  readonly id: string;
+  readonly subject: string;
 
-  constructor(id: string) {
-    this.id = id;
+  constructor({ job, kind }: Source) {
+    this.subject = `${kind} of job ${job.id}`;
   }
 
   [inspect.custom](): string {
-    return `[output of job ${jobs.get(this)?.id}]`;
+    const source = sources.get(this);
+    return `[${source?.kind} of job ${source?.job.id}]`;
   }
 }
 
-function refuse({ id }: Output): never {
+function refuse({ subject }: Output): never {
   throw new TypeError(
-    `the output of job ${id} is a placeholder, not a value: pass it to submit() or return ` +
+    `the ${subject} is a placeholder, not a value: pass it to submit() or return ` +
       "it from a task, or await job.result() for the value",
   );
 }
@@ -42,16 +49,24 @@ const TRAPS: ProxyHandler<Output> = {
   defineProperty: refuse,
 };
 
-/** Returns an object that stands for the result of `job`, and throws when it is used as a value. */
-export function createOutput(job: Job): unknown {
-  const output = new Proxy(new Output(job.id), TRAPS);
-  jobs.set(output, job);
+/** Returns an object that stands for `source`, and throws when it is used as a value. */
+export function createOutput(source: Source): unknown {
+  const output = new Proxy(new Output(source), TRAPS);
+  sources.set(output, source);
   return output;
 }
 
-/** Returns the job whose output `value` is, if it is one. */
-export function jobOfOutput(value: unknown): Job | undefined {
-  return typeof value === "object" && value !== null ? jobs.get(value) : undefined;
+/** Returns what `value` stands for, if it is a placeholder. */
+export function sourceOf(value: unknown): Source | undefined {
+  return typeof value === "object" && value !== null ? sources.get(value) : undefined;
+}
+
+/** Returns the inputs of a call in the form that the core accepts. */
+export function encodeInputs(inputs: readonly Input[]): string {
+  // Building the text is several times faster than an object with thousands of keys.
+  const place = ({ pointer, job, kind }: Input): string =>
+    `${JSON.stringify(pointer)}:${kind === "output" ? `"${job.id}"` : `{"outcome":"${job.id}"}`}`;
+  return `{${inputs.map(place).join(",")}}`;
 }
 
 /** Prepends `key` to the pointers of the inputs from index `first` on. */

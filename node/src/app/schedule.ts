@@ -2,8 +2,9 @@
 
 import * as argument from "../argument";
 import { MISSED_TIMES_VALUES, type MissedTimes } from "../vocabulary";
-import { findProblem, type JobOptions, roundUp, toSubmitOptions } from "./options";
+import { findProblem, type JobOptions, roundUp, toSubmitOptions, toTableNames } from "./options";
 import type { Conversions } from "./serializer";
+import { appOptions, type Template } from "./template";
 import { encodeCall } from "./values";
 
 /** When a schedule is due. Set either `cron` or `everyMs`. */
@@ -39,6 +40,7 @@ export function declare<Args extends unknown[]>(
   [task, ...aliases]: readonly [string, ...string[]],
   schedule: ScheduleTiming & { readonly args?: Args | undefined },
   options: JobOptions<Args>,
+  template: Template,
   conversions: Conversions,
 ): Declaration {
   const subject = `task ${JSON.stringify(task)}: schedule`;
@@ -69,15 +71,9 @@ export function declare<Args extends unknown[]>(
     task,
     former_names: name === task ? aliases : [],
     payload: encodeCall(task, args, conversions),
-    options: toTableNames(submitted),
+    // The task that `onFailure` names may be defined later.
+    get options() {
+      return { ...toTableNames(submitted), ...appOptions(template) };
+    },
   };
-}
-
-/** Converts options to JSON values under the snake_case names of the API table. */
-function toTableNames(options: object): Record<string, unknown> {
-  const entries = Object.entries(options).map(([name, value]) => [
-    name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`),
-    typeof value === "bigint" ? Number(value) : value,
-  ]);
-  return Object.fromEntries(entries);
 }

@@ -9,16 +9,18 @@ import * as record from "../record";
 import type { SubmitOptions } from "../vocabulary";
 import type { Connection } from "./connection";
 import type { Definition } from "./definition";
-import type { Hooks } from "./hooks";
+import type { Hooks, SubmitListener } from "./hooks";
 import { checkOrigin, Job } from "./job";
+import { storeOnce } from "./once";
 import {
   type CallOptions,
   checkJobOptions,
   type DatedCallOptions,
   toSubmitOptions,
 } from "./options";
-import type { Input } from "./output";
+import { encodeInputs, type Input } from "./output";
 import type { Conversions } from "./serializer";
+import { appOptions, failureHandler, type Template, templates } from "./template";
 import { within } from "./timeout";
 import { encodeCall } from "./values";
 
@@ -73,10 +75,16 @@ export interface Route {
   readonly conversions: Conversions;
   /** The name of the task, followed by its aliases. */
   readonly names: readonly [string, ...string[]];
+  readonly lookUp: Template["lookUp"];
 }
 
-/** The connection of each task, by its `submit` method, which every copy of the task shares. */
-const connections = new WeakMap<object, Connection>();
+/** @internal Calls of one task that are stored together. */
+export interface Batch {
+  readonly calls: readonly Call[];
+  /** One name for each call, or none unless the caller is a task with `submitOnce`. */
+  readonly receipts: readonly string[];
+  readonly appOptions: object | undefined;
+}
 
 /** @internal Returns a task that submits jobs. Its methods do not depend on `this`. */
 export function submitter<Args extends unknown[], Result>(
@@ -84,21 +92,24 @@ export function submitter<Args extends unknown[], Result>(
   defaults: CallOptions<Args>,
   definition?: Definition,
 ): RemoteTask<Args, Result> {
-  const { connection, hooks, conversions, names } = route;
+  const { connection, hooks, conversions, names, lookUp } = route;
   const [name] = names;
+  const submitsOnce = definition?.submitsOnce ?? false;
+  const template: Template = { name, connection, options: defaults, submitsOnce, lookUp };
+  failureHandler(template);
   const timeoutMs = defaults.submitTimeoutMs;
   const subject = `task ${JSON.stringify(name)}`;
   const after = (defaults.after ?? []).filter((job) => job instanceof Job);
   const hasKeyFunction = [defaults.key, defaults.limitKey].some((it) => typeof it === "function");
   let shared: SubmitOptions | undefined;
-  const prepare = (args: Args): Call => {
+  const prepare = (args: Args, listeners: SubmitListener[]): Call => {
     definition?.checkCount(args);
     const inputs: Input[] = [];
     const payload = encodeCall(name, args, conversions, inputs);
     const options = shared ?? toSubmitOptions(name, defaults, args);
     if (!hasKeyFunction) shared = options;
     if (hooks.onSubmit.length === 0) return { payload, inputs, options };
-    const metadata = hooks.metadataOf(name, options.metadata);
+    const metadata = hooks.metadataOf(name, options.metadata, listeners);
     return { payload, inputs, options: { ...options, metadata } };
   };
   // The queue does not say which task has the invalid option or the oversized payload.
@@ -107,53 +118,54 @@ export function submitter<Args extends unknown[], Result>(
     throw argument.invalid(`cannot submit ${subject}: ${error.message}`);
   };
   const store = async (
-    calls: readonly Call[],
+    batch: Batch,
     awaited: ReadonlySet<Job>,
     signal?: AbortSignal,
   ): Promise<Job<Result>[]> => {
     for (const job of awaited) if (job.isUnchecked) await job.checkTask({ signal });
     try {
       const ids = await connection.use((client) =>
-        submitCalls(client, connection.root, calls, signal),
+        submitBatch(client, connection.root, batch, signal),
       );
       return ids.map((id) => new Job(connection, id, conversions));
     } catch (error) {
       return rethrow(error);
     }
   };
-  const send = async (calls: readonly Call[]): Promise<Job<Result>[]> => {
-    const other = connections.get(Object(defaults.onFailure).submit) ?? connection;
-    if (other !== connection && other.identify() !== connection.identify()) {
-      throw argument.invalid(`${subject}: onFailure is a task of another App`);
-    }
+  const send = async (batch: Batch): Promise<Job<Result>[]> => {
     const awaited = new Set(after);
-    for (const { inputs } of calls) for (const { job } of inputs) awaited.add(job);
+    for (const { inputs } of batch.calls) for (const { job } of inputs) awaited.add(job);
     for (const job of awaited) checkOrigin(subject, job, connection);
     const { testQueue } = connection;
     if (testQueue) {
-      return testQueue.submit<Result>({ calls, given: defaults, conversions }).catch(rethrow);
+      return testQueue.submit<Result>({ ...batch, given: defaults, conversions }).catch(rethrow);
     }
-    if (timeoutMs === undefined) return store(calls, awaited, defaults.signal);
-    const stored = await within(Number(timeoutMs), defaults.signal, (signal) =>
-      store(calls, awaited, signal),
-    );
+    const storing = (signal?: AbortSignal): Promise<Job<Result>[]> =>
+      connection.delayClose(store(batch, awaited, signal));
+    if (timeoutMs === undefined) return storing(defaults.signal);
+    const stored = await within(Number(timeoutMs), defaults.signal, storing);
     if (stored) return stored.value;
     const message = `cannot submit ${subject}: the servers did not respond within ${timeoutMs} ms`;
     throw new PinfoldError("TIMEOUT", message, { outcome: "maybe_applied" });
   };
+  const submitAll = (list: readonly Args[]): Promise<Job<Result>[]> =>
+    hooks.reportSubmit((listeners) => {
+      const calls = list.map((args) => prepare(args, listeners));
+      return storeOnce(connection, calls, async (receipts) =>
+        send({ calls, receipts, appOptions: appOptions(template) }),
+      );
+    });
   const submit = async (...args: Args): Promise<Job<Result>> =>
-    (await send([prepare(args)]))[0] as Job<Result>;
-  connections.set(submit, connection);
+    (await submitAll([args]))[0] as Job<Result>;
+  templates.set(submit, template);
   return {
     name,
     submit,
     async submitMany(calls) {
-      const prepared = Array.from(argument.list(`${subject}: calls`, calls), (args, index) =>
-        prepare(
-          (Array.isArray(args) ? args : argument.list(`${subject}: calls[${index}]`, args)) as Args,
-        ),
+      const list = Array.from(argument.list(`${subject}: calls`, calls), (args, index) =>
+        Array.isArray(args) ? args : argument.list(`${subject}: calls[${index}]`, args),
       );
-      return prepared.length === 0 ? [] : send(prepared);
+      return list.length === 0 ? [] : submitAll(list as Args[]);
     },
     job: (id) =>
       connection.testQueue?.job(id, conversions, names) ??
@@ -168,35 +180,36 @@ export function submitter<Args extends unknown[], Result>(
   };
 }
 
-/** Stores calls of one task as a batch, and resolves to the ID of each call's job. */
-async function submitCalls(
+/** Stores a batch, and resolves to the ID of each call's job. */
+async function submitBatch(
   client: Client,
   root: string,
-  calls: readonly Call[],
+  batch: Batch,
   signal: AbortSignal | undefined,
 ): Promise<string[]> {
-  const { payload, inputs, options } = calls[0] as Call;
-  if (calls.length === 1 && inputs.length === 0) {
+  const { payload, inputs, options } = batch.calls[0] as Call;
+  const isPlain = inputs.length === 0 && batch.receipts.length === 0 && !batch.appOptions;
+  if (batch.calls.length === 1 && isPlain) {
     return [await new TaskQueue(client, root).submit(payload, { ...options, signal })];
   }
-  const args = (): unknown[] => batchArguments(root, calls);
+  const args = (): unknown[] => batchArguments(root, batch);
   return client.inbox.recipe("task_queue_submit_each", args, record.paths, { signal }, SIGNAL);
 }
 
-/** @internal Returns the arguments of `task_queue_submit_each` for calls of one task. */
-export function batchArguments(root: string, calls: readonly Call[]): unknown[] {
+/** @internal Returns the arguments of `task_queue_submit_each`. */
+export function batchArguments(root: string, { calls, receipts, appOptions }: Batch): unknown[] {
   const { options } = calls[0] as Call;
   const hasInputs = calls.some((call) => call.inputs.length > 0);
-  // Building the text is several times faster than an object with thousands of keys.
-  const place = ({ pointer, job }: Input): string => `${JSON.stringify(pointer)}:"${job.id}"`;
   return [
     root,
     calls.map((call) => Buffer.from(call.payload)),
     options.key ? calls.map((call) => call.options.key) : [],
     options.metadata ? calls.map((call) => JSON.stringify(call.options.metadata)) : [],
     options.limitKey ? calls.map((call) => call.options.limitKey) : [],
-    hasInputs ? calls.map((call) => `{${call.inputs.map(place).join(",")}}`) : [],
+    hasInputs ? calls.map((call) => encodeInputs(call.inputs)) : [],
     true, // keeps_first
+    receipts,
+    JSON.stringify(appOptions) ?? "",
     ...submitOptions({ ...options, key: undefined }),
   ];
 }

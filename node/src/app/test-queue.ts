@@ -9,11 +9,12 @@ import { settleArguments } from "../recipes/tasks/failure";
 import type { App } from "./app";
 import { runAttempt } from "./attempt";
 import type { Endpoint } from "./connection";
+import { fromDetails } from "./current";
 import { checkId, Job } from "./job";
 import type { CallOptions, JobOptions } from "./options";
 import { putAt } from "./output";
 import type { Conversions } from "./serializer";
-import { batchArguments, type Call } from "./task";
+import { type Batch, batchArguments } from "./task";
 import { revive } from "./values";
 
 /** One job that an App has submitted during a test. */
@@ -31,8 +32,7 @@ export interface SubmittedJob {
 }
 
 /** The calls of one submission, and the user's own options. */
-interface Batch {
-  readonly calls: readonly Call[];
+interface Submission extends Batch {
   readonly given: Pick<CallOptions, "signal">;
   readonly conversions: Conversions;
 }
@@ -72,6 +72,8 @@ export class TestQueue implements Endpoint {
   readonly #identity = randomUUID();
   readonly #records = new Map<string, SubmittedJob>();
   readonly #running = new Map<string, AbortController>();
+  /** The calls that are still running jobs. */
+  readonly #calls = new Set<Promise<unknown>>();
 
   constructor(app: App, isEager: boolean) {
     this.root = app.root;
@@ -96,11 +98,11 @@ export class TestQueue implements Endpoint {
   }
 
   /** Submits a batch, and runs the jobs that it makes ready. */
-  async submit<Result>(batch: Batch): Promise<Job<Result>[]> {
-    const { calls, given, conversions } = batch;
+  async submit<Result>(batch: Submission): Promise<Job<Result>[]> {
+    const { given, conversions } = batch;
     if (given.signal?.aborted) throw cancelled(given.signal, "aborted before it was submitted");
     const caller = this.#native.forCaller();
-    call(caller, "task_queue_submit_each", batchArguments(this.root, calls));
+    call(caller, "task_queue_submit_each", batchArguments(this.root, batch));
     const ids = await this.#takeSteps(caller, batch);
     return ids.map((id) => new Job(this, id, conversions));
   }
@@ -118,8 +120,19 @@ export class TestQueue implements Endpoint {
     return new Job(this, id, conversions);
   }
 
+  /** Resolves once no job is running, including those of submits that nothing awaits. */
+  async settled(): Promise<void> {
+    while (this.#calls.size > 0) await Promise.allSettled(this.#calls);
+  }
+
   /** Takes the steps that follow from a call, and resolves to the IDs that it has submitted. */
-  async #takeSteps(caller: NativeMemoryQueue, batch?: Batch): Promise<string[]> {
+  #takeSteps(caller: NativeMemoryQueue, batch?: Submission): Promise<string[]> {
+    const steps = this.#follow(caller, batch);
+    this.#calls.add(steps);
+    return steps.finally(() => this.#calls.delete(steps));
+  }
+
+  async #follow(caller: NativeMemoryQueue, batch?: Submission): Promise<string[]> {
     for (let ids: string[] = []; ; ) {
       const [, description, payload] = unwrap(caller.nextStep(nowMs()));
       if (description === null) return ids;
@@ -133,13 +146,13 @@ export class TestQueue implements Endpoint {
   }
 
   /** Lists a job that has been stored, in place of the one that it has replaced. */
-  #record(step: Stored, payload: string, batch: Batch | undefined): void {
+  #record(step: Stored, payload: string, batch: Submission | undefined): void {
     const { task: id, name, metadata } = step;
     const own = step.call === null ? undefined : batch;
     const pending = new Set(step.pending);
     let data: unknown = JSON.parse(payload);
-    for (const { pointer, job } of own?.calls[step.call ?? 0]?.inputs ?? []) {
-      if (pending.has(job.id)) putAt(data, pointer, job.output);
+    for (const { pointer, job, kind } of own?.calls[step.call ?? 0]?.inputs ?? []) {
+      if (pending.has(job.id)) putAt(data, pointer, job[kind]);
     }
     try {
       if (own) data = revive(data, own.conversions);
@@ -173,13 +186,12 @@ export class TestQueue implements Endpoint {
     const [, description, payload] = unwrap(caller.start(nowMs(), id));
     if (description === null) return;
     const details = JSON.parse(description as string);
-    const { attempt, metadata = {}, max_attempts: maxAttempts } = details;
+    const { attempt } = details;
     const [token, source] = [BigInt(details.token), new AbortController()];
     const report = (operation: string, ...args: unknown[]): void =>
       void call(caller, operation, [0, id, ...args]);
     const publish = (progress: Buffer): void => report("worker_progress", progress, token);
-    const submittedAtMs = details.submitted_at_ms;
-    const context = { id, name, attempt, token, source, metadata, maxAttempts, submittedAtMs };
+    const context = { id, name, attempt, token, source, ...fromDetails(details) };
     this.#running.set(id, source);
     const outcome = await runAttempt(definition, hooks, String(payload), context, publish);
     if (this.#running.get(id) === source) this.#running.delete(id);

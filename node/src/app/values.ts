@@ -4,7 +4,8 @@
 // and a Map into `{}`, and the inferred types would then describe a value that never arrives.
 
 import * as argument from "../argument";
-import { type Input, jobOfOutput, nestInputs } from "./output";
+import { decodeFailure, encodeFailure, FAILURE_TYPE, JobFailure } from "./job-failure";
+import { type Input, nestInputs, sourceOf } from "./output";
 import type { Conversions } from "./serializer";
 
 /** A value that JSON cannot represent, and the keys that lead to it. */
@@ -146,11 +147,13 @@ function isPlainObject(value: unknown): value is Record<string, unknown> {
 /** Returns `value` as JSON text, or the first part of it that cannot be represented. */
 function write(value: unknown, writer: Writer): string | Mismatch {
   const { ancestors, inputs } = writer;
-  const job = jobOfOutput(value);
-  if (job) {
-    inputs?.push({ pointer: "", job });
-    const allowed = "can only be an argument of submit() or the whole result of a task";
-    return inputs ? "null" : { path: "", problem: `the output of job ${job.id}, which ${allowed}` };
+  const source = sourceOf(value);
+  if (source) {
+    inputs?.push({ pointer: "", ...source });
+    if (inputs) return "null";
+    const { job, kind } = source;
+    const allowed = `an argument of submit()${kind === "output" ? " or the whole result of a task" : ""}`;
+    return { path: "", problem: `the ${kind} of job ${job.id}, which can only be ${allowed}` };
   }
   if (ancestors.includes(value)) return { path: "", problem: "a circular reference" };
   const problem = describeProblem(value) ?? describeLoss(value, writer);
@@ -173,6 +176,9 @@ function writeAt(key: string | number, part: unknown, writer: Writer): string | 
 }
 
 function writeAdded(value: unknown, problem: string, writer: Writer): string | Mismatch {
+  if (value instanceof JobFailure) {
+    return JSON.stringify({ [TYPE_MARK]: FAILURE_TYPE, value: encodeFailure(value) });
+  }
   const [name, conversion] = [...writer.conversions].find(([, one]) => one.matches(value)) ?? [];
   if (!conversion) return { path: "", problem };
   const text = writeAt("value", conversion.encode(value) ?? null, writer);
@@ -207,6 +213,7 @@ export function revive(data: unknown, conversions: Conversions): unknown {
     const entries = Object.entries(data);
     return Object.fromEntries(entries.map(([key, item]) => [key, revive(item, conversions)]));
   }
+  if (name === FAILURE_TYPE) return decodeFailure(data.value);
   const conversion = conversions.get(String(name));
   if (!conversion) throw new Error(`the App's serializer does not define the type ${name}`);
   return conversion.decode(revive(data.value, conversions));

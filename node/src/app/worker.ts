@@ -70,9 +70,20 @@ function register(
 function asFunction(definition: Definition, hooks: Hooks): AttemptFunction {
   return (source) => {
     const { task: id, item: name, attempt, token, payload } = source.event;
-    const [entries, maxAttempts, submittedAtMs] = source.details;
+    const [entries, maxAttempts, submittedAtMs, submitOnce, failureType] = source.details;
     const metadata = entries.length === 0 ? {} : Object.fromEntries(entries);
-    const context = { id, name, attempt, token, source, metadata, maxAttempts, submittedAtMs };
+    const context = {
+      id,
+      name,
+      attempt,
+      token,
+      source,
+      metadata,
+      maxAttempts,
+      submittedAtMs,
+      submitOnce,
+      failureType,
+    };
     const publish = (progress: Buffer): void => void source.progress(progress);
     return runAttempt(definition, hooks, payload.toString(), context, publish).then((outcome) => {
       if (outcome.type === "done") return outcome.result;

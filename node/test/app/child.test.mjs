@@ -28,11 +28,18 @@ const dir = project({
     app.task("retry", () => { throw new RetryError(5); });
     app.task("throw", () => { setTimeout(() => { throw new Error("timer"); }); return never; });
     app.task("reject", () => void Promise.reject(new Error("floating")));
+    app.task("micro", () => queueMicrotask(() => { throw new Error("micro"); }));
     app.task("exit", () => process.exit(3));
     app.task("late", () => void setTimeout(() => { throw new Error("late"); }, 50));
     app.task("spin", () => { currentTask().report("spinning"); for (;;); }, { exclusive: true });`,
   "named.cjs": `${HEAD} new App("/a"); const b = new App("/b"); b${TASK} module.exports = { b };`,
   "default.cjs": `${HEAD} new App("/a"); module.exports = new App("/b"); module.exports${TASK}`,
+  "later.cjs": `${HEAD} new App("/a"); exports.app = exports.b = new Promise(setImmediate).then(() => {
+    const app = new App("/b"); app${TASK} return app; });`,
+  "bootstrap.cjs": `${HEAD} module.exports = (async () => {
+    await new Promise(setImmediate); const app = new App("/b"); app${TASK} return app; })();`,
+  "endless.cjs": `${HEAD} new App("/b")${TASK} module.exports = new Promise(() => {});`,
+  "factory.cjs": "exports.app = Promise.resolve(() => {});",
   "mixed.mjs": 'import "./hidden.cjs";',
   "hidden.cjs": `${HEAD} new App("/b")${TASK}`,
   "empty.cjs": `${HEAD} new App("/b");`,
@@ -103,11 +110,13 @@ test("a task that misbehaves fails alone, and the child ends with its socket", a
     [2, "throw", "Error: timer"],
     [3, "reject", "Error: floating"],
     [4, "exit", "ExitError: the task called process.exit(3)"],
+    [9, "micro", "Error: micro"],
   ]) {
     start(run, name);
     // The exception may have come from a callback on which the first task waits.
     const fault = `had an uncaught error: ${reason}`;
-    if (name === "throw") assert.deepEqual(await next(), { type: "retire", fault });
+    if (["throw", "micro"].includes(name))
+      assert.deepEqual(await next(), { type: "retire", fault });
     assert.deepEqual(await next(), { type: "retire" });
     const { trace, ...frame } = await next();
     const failure = { type: "failed", run, reason, retryable: true, delay_ms: null };
@@ -167,7 +176,15 @@ test("output to a full pipe is not lost when the child exits", async () => {
 });
 
 test("the App is found by its export, or as the only one", async (t) => {
-  for (const target of ["named.cjs:b", "default.cjs", "mixed.mjs"]) {
+  for (const target of [
+    "named.cjs:b",
+    "default.cjs",
+    "mixed.mjs",
+    "later.cjs",
+    "later.cjs:b",
+    "bootstrap.cjs",
+    "endless.cjs",
+  ]) {
     assert.equal((await startChild(t, target).next()).root, "/b", target);
   }
 });
@@ -190,6 +207,7 @@ test("a module that cannot be used gives one clear message", async (t) => {
     ["missing.js", /cannot find .*missing\.js/],
     ["named.cjs", /creates 2 Apps; .*named\.cjs:NAME/],
     ["named.cjs:c", /named\.cjs has no export named c/],
+    ["factory.cjs", /the export app of factory\.cjs is not a pinfold App, or a promise of one/],
     ["empty.cjs", /the App \/b has no tasks/],
     ["import.mjs", /^Error .*'left-pad'/],
     ["floating.cjs", /^Error: no database/],

@@ -108,3 +108,32 @@ test(
     assert.equal((await promisify(execFile)(process.execPath, args)).stdout, "finished\n");
   }),
 );
+
+test(
+  "an App takes over the idle session of an equal App",
+  withServer(
+    async ({ server }) => {
+      const apps = Array.from({ length: 9 }, () => new App("/web", { hosts: server.address }));
+      for (const reloaded of [...apps, apps[0]]) await reloaded.remote("greet").submit();
+      const job = await apps[1].remote("greet").submit();
+      const waiting = assert.rejects(job.result(), failing("TASK_FAILED"));
+      // Closing one App must not affect the calls of another.
+      await apps[0].close();
+      await apps[2].job(job.id).cancel();
+      await waiting;
+      await Promise.all(apps.map((one) => one.close()));
+    },
+    { server: { properties: { maxClientCnxns: "4" } } },
+  ),
+);
+
+test(
+  "closing an App waits for its submits",
+  withServer(async ({ server, client }) => {
+    const closing = new App("/closing", { hosts: server.address });
+    const submits = [closing.remote("add").submit(), closing.remote("add").submitMany([[], []])];
+    await closing.close();
+    await Promise.all(submits);
+    assert.equal((await client.getChildren("/closing/tasks")).names.length, 3);
+  }),
+);

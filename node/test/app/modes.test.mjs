@@ -123,3 +123,28 @@ test("the core's checks of a definition name the option as Node does", () => {
   assert.throws(define({ keyUntil: "start" }), /options\.keyUntil is "start", but must be started/);
   assert.throws(define({ backoffJitter: 2 }), /options\.backoffJitter is 2, but must be between/);
 });
+
+test("a test can use an App that is created just before it runs", async (t) => {
+  // Jest has these globals, and fails a test that defines a hook.
+  const jest = { afterEach: t.mock.fn(), expect: { getState: () => state } };
+  Object.assign(globalThis, jest);
+  t.after(() => Object.keys(jest).map((name) => delete globalThis[name]));
+  let [state, injected] = [{}, undefined];
+  const body = async () => assert.equal(await (await injected.remote("one").submit()).result(), 1);
+  const wrapped = withEager(() => injected, body);
+  [state, injected] = [{ currentTestName: "adds" }, new App("/injected")];
+  injected.task("one", () => 1);
+  await wrapped();
+  await withEager(injected, body)();
+  assert.equal(jest.afterEach.mock.callCount(), 1);
+  await assert.rejects(withEager(() => undefined, body)(), /with a function that returns one/);
+});
+
+test("a strict test fails if a job is left failed", async (t) => {
+  t.mock.method(console, "error", () => {});
+  const strictly = (body) => withEager(app, body, { strict: true })();
+  await strictly(() => charge.submit("plain", 2));
+  await strictly(async () => (await charge.submit("fatal", 9)).forget());
+  const unawaited = () => void charge.submit("plain", 9);
+  await assert.rejects(strictly(unawaited), { codeName: "TASK_FAILED", reason: /declined/ });
+});

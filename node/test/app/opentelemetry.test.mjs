@@ -12,7 +12,8 @@ import { App, currentTask, GiveBackError } from "../../index.mjs";
 import { hosts } from "../fixtures.mjs";
 
 const exporter = new InMemorySpanExporter();
-new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register();
+const provider = new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] });
+provider.register();
 
 let count = 0;
 
@@ -75,4 +76,33 @@ test("baggage is carried unless it is too large", async (t) => {
   await app.worker();
   assert.deepEqual(await run("acme"), ["acme", true]);
   assert.deepEqual(await run("x".repeat(4050)), [null, true]);
+});
+
+test("a failed submit is an error in the trace", async (t) => {
+  const limited = tracedApp(t).remote("limited", { maxWaiting: 1 });
+  await limited.submit();
+  await assert.rejects(limited.submit(), { codeName: "QUEUE_FULL" });
+  const codes = exporter.getFinishedSpans().map(({ status }) => status.code);
+  assert.deepEqual(codes, [SpanStatusCode.UNSET, SpanStatusCode.ERROR]);
+});
+
+test("a trace context in the caller's metadata is kept", async (t) => {
+  const traceId = "1".repeat(32);
+  const metadata = { traceparent: `00-${traceId}-${"2".repeat(16)}-01` };
+  const job = await tracedApp(t).remote("relayed", { metadata }).submit();
+  assert.deepEqual((await job.info()).metadata, metadata);
+  assert.equal(exporter.getFinishedSpans()[0].links[0].context.traceId, traceId);
+});
+
+test("spans are flushed while an aborted handler is still running", async (t) => {
+  const app = tracedApp(t);
+  const flushed = new Promise((resolve) =>
+    t.mock.method(provider, "forceFlush", async () => resolve([...exporter.getFinishedSpans()])),
+  );
+  await app
+    .task("deaf", () => flushed.then(() => {}), { maxAttempts: 1, timeLimitMs: 50 })
+    .submit();
+  await app.worker();
+  const { name, status } = (await flushed).at(-1);
+  assert.deepEqual([name, status.code], ["process deaf", SpanStatusCode.ERROR]);
 });

@@ -18,7 +18,8 @@ async function eventually(read) {
   while (!(await read())) await setTimeout(10);
 }
 
-const deleted = (app, job) => eventually(async () => (await app.jobs()).every(({ id }) => id !== job.id));
+const deleted = (app, job) =>
+  eventually(async () => (await app.jobs()).every(({ id }) => id !== job.id));
 
 /** Defines a test that runs with a worker, and one in the eager mode. */
 function inBothModes(title, define) {
@@ -125,7 +126,9 @@ test("a retried job waits for its cancelled handler", async (t) => {
   const job = await rebuild.submit();
   await eventually(() => events.length > 0);
   assert.deepEqual([await job.cancel(), await job.retry()], [true, true]);
-  await eventually(async () => events[1] || /cancelled handler/.test((await job.status()).waitsFor));
+  await eventually(
+    async () => events[1] || /cancelled handler/.test((await job.status()).waitsFor),
+  );
   mayReturn = true;
   await job.result();
   assert.deepEqual(events, ["start", "end", "start", "end"]);

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { EventEmitter, once } from "node:events";
-import { writeFileSync } from "node:fs";
+import { symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -146,6 +146,24 @@ describe("pinfold work", { concurrency: true }, () => {
     await logged("has changed[^]*INFO ready");
     assert.match((await about()).join(), /^2,ws:/);
   });
+
+  for (const options of [["--reload"], ["--reload", "--poll"]]) {
+    test(`${options.join(" ")} follows symbolic links`, async (t) => {
+      const [file, directory] = [project({ "a.mjs": "" }), project({ "b.mjs": "" })];
+      const cwd = project({
+        "tasks.mjs": `import { App } from "pinfold"; new App(process.env.ROOT).task("one", () => 1);`,
+      });
+      symlinkSync(join(file, "a.mjs"), join(cwd, "linked.mjs"));
+      symlinkSync(directory, join(cwd, "library"));
+      symlinkSync("..", join(cwd, "up"));
+      const { logged } = work(t, ["-p1", ...options], hosts, cwd);
+      await logged("INFO ready");
+      writeFileSync(join(file, "a.mjs"), "1");
+      await logged("linked.mjs[^]*INFO ready");
+      writeFileSync(join(directory, "b.mjs"), "2");
+      await logged("has changed.*b.mjs");
+    });
+  }
 
   test("an outage uses no attempt, and does not stop a job with one attempt", async (t) => {
     const server = await Server.start({ tickTimeMs: 100 });

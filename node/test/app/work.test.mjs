@@ -130,3 +130,26 @@ test("the web example shows the progress and the result of a report", async (t) 
   const { result } = await poll(short.id, ({ state }) => state === "done");
   assert.deepEqual(result, { rows: 3, total: 14 });
 });
+
+test("a time limit records where the handler was", async (t) => {
+  const root = `/stacks-${process.pid}`;
+  const dir = project({
+    "tasks.js": `
+      const app = new (require("pinfold").App)("${root}");
+      function callBank() { return new Promise((resolve) => setTimeout(resolve, 100_000)); }
+      function crunch() { for (;;); }
+      app.task("wait", async () => { await new Promise(setImmediate); await callBank(); });
+      app.task("spin", () => crunch());`,
+  });
+  const app = new App(root, { hosts });
+  t.after(() => app.close());
+  const waiting = await app.remote("wait", { maxAttempts: 1, timeLimitMs: 300 }).submit();
+  const spinning = await app.remote("spin", { maxAttempts: 1, heartbeatMs: 500 }).submit();
+  // Like node, the command adds the file's extension.
+  start(t, dir, program, ["work", "tasks", "--processes", "2"]);
+  await assert.rejects(waiting.result(), {
+    cause: "deadline",
+    trace: /started\n +at .*tasks\.js:3/,
+  });
+  await assert.rejects(spinning.result(), { cause: "deadline", trace: /blocked\n +at crunch/ });
+});

@@ -7,7 +7,7 @@ import * as search from "../../../examples/jobs/debounce.mjs";
 import * as billing from "../../../examples/jobs/failed-jobs.mjs";
 import * as crawler from "../../../examples/jobs/workflow.mjs";
 import { withApp, withEager, withRecording } from "../../dist/testing.js";
-import { App, currentTask, JobFailedError, TaskFailedError } from "../../index.mjs";
+import { App, currentTask, JobFailedError, JobFailure, TaskFailedError } from "../../index.mjs";
 import { failing, hosts } from "../fixtures.mjs";
 
 // The long form sets PINFOLD_FAN_OUTS=50, for 50 jobs with 200 parts each.
@@ -247,4 +247,104 @@ test("progress is streamed until the job ends", async (t) => {
     onSeen();
   }
   assert.deepEqual([seen, (await job.info()).state], [steps, "done"]);
+});
+
+inBothModes("a later attempt finds the jobs that an earlier one has submitted", (app, echo) => {
+  const paid = [];
+  const pay = app.task("pay", (name) => paid.push(name) && name, { keepResultMs: false });
+  const payAll = app.task(
+    "pay all",
+    async () => {
+      const { attempt } = currentTask();
+      const names = attempt === 1 ? ["a", "b", "a"] : ["c", "b", "a", "a"];
+      const parts = await Promise.all(names.map((name) => pay.submit(name)));
+      if (attempt === 1) throw new Error("interrupted");
+      return (await echo.submit(parts.map((part) => part.output))).output;
+    },
+    { submitOnce: true, initialBackoffMs: 0 },
+  );
+  return async () => {
+    assert.deepEqual(await (await payAll.submit()).result(), ["c", "b", "a", "a"]);
+    assert.deepEqual(paid.sort(), ["a", "a", "b", "c"]);
+    await (await payAll.submit()).result();
+    assert.equal(paid.length, 8);
+  };
+});
+
+inBothModes("submitOnce waits for a submit that its handler has not awaited", (app, echo) => {
+  let submitted;
+  const handler = () => {
+    submitted = echo.submit(1);
+  };
+  const hasty = app.task("hasty", handler, { submitOnce: true });
+  return async () => {
+    await (await hasty.submit()).result();
+    assert.equal(await (await submitted).result(), 1);
+  };
+});
+
+inBothModes("an outcome is a result or a JobFailure", (app, echo) => {
+  const fragile = app.task("fragile", () => null.length, { maxAttempts: 1 });
+  const lookAlike = { id: "t-1", name: "", cause: "failed", reason: "", attempts: 1 };
+  const returner = app.task("returner", async () => (await echo.submit(1)).outcome);
+  return async () => {
+    const parts = [await echo.submit(lookAlike), await fragile.submit()];
+    const report = await echo.submit(parts.map((part) => part.outcome));
+    const [result, failure] = await report.result();
+    assert.deepEqual(result, lookAlike);
+    assert.ok(failure instanceof JobFailure);
+    const { id, name, attempts, errorType } = failure;
+    assert.deepEqual([id, name, attempts, errorType], [parts[1].id, "fragile", 1, "TypeError"]);
+    const { done, failed, blocked } = await report.workflow();
+    assert.deepEqual([done, failed, blocked], [2, 1, 0]);
+    await assert.rejects((await returner.submit()).result(), /outcome of job .* can only be/);
+  };
+});
+
+inBothModes("cancelling a workflow spares the jobs that others need", (app, echo) => async () => {
+  const [own, shared] = await app.remote("absent").submitMany([[], []]);
+  const report = await echo.submit([own.output, shared.output]);
+  const other = await echo.submit(shared.output);
+  assert.equal(await report.cancel({ workflow: true }), true);
+  const states = [report, own, shared, other].map(async (job) => (await job.info()).state);
+  assert.deepEqual(await Promise.all(states), ["cancelled", "cancelled", "waiting", "blocked"]);
+  assert.equal(await report.cancel("again", { workflow: true }), false);
+  await assert.rejects(report.cancel({ workflows: true }), invalid(/workflows/));
+});
+
+inBothModes("onFailure uses its task's options, and passes the error's type", (app) => {
+  const seen = [];
+  const note = (value) => void seen.push([currentTask().maxAttempts, value]);
+  const charge = app.task("charge", () => null.length, { maxAttempts: 1, onFailure: "alert" });
+  const alert = app.task("alert", ({ errorType }) => note(errorType), { maxAttempts: 7 });
+  const page = app.task("page", () => note("paged"), { key: "once" });
+  const fail = async (options) => {
+    await assert.rejects((await charge.options(options).submit()).result());
+    await eventually(async () => (await app.jobs()).every(({ finishedAt }) => finishedAt));
+  };
+  return async () => {
+    for (const onFailure of [undefined, alert.options({ maxAttempts: 9 }), page, page]) {
+      await fail({ onFailure });
+    }
+    assert.deepEqual(seen.flat(), [7, "TypeError", 9, "TypeError", 3, "paged"]);
+    const onFailure = alert.options({ key: ({ id }) => id });
+    assert.throws(() => charge.options({ onFailure }), invalid(/has a key function/));
+  };
+});
+
+test("a scheduled job has submitOnce and the options of its onFailure task", async (t) => {
+  const [app, echo] = newApp(t);
+  const handler = async () => {
+    await echo.submit(currentTask().id);
+    throw new Error("interrupted");
+  };
+  const options = { maxAttempts: 2, initialBackoffMs: 0, submitOnce: true, onFailure: "alert" };
+  app.task("tick", handler, { ...options, schedule: { everyMs: 100, skipOverlap: true } });
+  const alerted = new Promise((resolve) =>
+    app.task("alert", ({ id }) => resolve([id, currentTask().maxAttempts]), { maxAttempts: 7 }),
+  );
+  await app.worker();
+  const [id, maxAttempts] = await alerted;
+  const own = (await app.jobs({ task: echo })).filter(({ args }) => args[0] === id);
+  assert.deepEqual([own.length, maxAttempts], [1, 7]);
 });

@@ -1,11 +1,12 @@
 // The socket between a child and `pinfold work`. Each frame is one line of JSON.
 
 import { Socket } from "node:net";
+import type { Details } from "../current";
 
 /** Node marks inherited descriptors close-on-exec when it starts, so subprocesses do not get it. */
 const DESCRIPTOR = 3;
 
-export interface StartFrame {
+export interface StartFrame extends Details {
   readonly type: "start";
   readonly run: number;
   readonly id: string;
@@ -13,9 +14,8 @@ export interface StartFrame {
   readonly payload: string;
   readonly attempt: number;
   readonly token: bigint;
-  readonly metadata?: Readonly<Record<string, string>>;
-  readonly max_attempts: number;
-  readonly submitted_at_ms: number;
+  readonly time_limit_ms?: number;
+  readonly heartbeat_ms?: number;
   /** Whether the supervisor expects a `started` frame before the handler is called. */
   readonly confirm?: boolean;
 }
@@ -24,6 +24,8 @@ export interface CancelFrame {
   readonly type: "cancel";
   readonly run: number;
   readonly reason: string;
+  /** Whether the attempt has exceeded a limit. The supervisor then accepts a `stack` frame. */
+  readonly timed_out?: boolean;
 }
 
 type Frame = { readonly type: string; readonly [field: string]: unknown };

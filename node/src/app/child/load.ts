@@ -9,7 +9,7 @@ import { setTimeout } from "../../host/timers";
 import { trace } from "../../recipes/tasks/failure";
 import { App } from "../app";
 import { describeThrown } from "../attempt";
-import { collectApps } from "../loading";
+import { whileLoading } from "../loading";
 
 /** The longest wait for the requests that the import has left pending, in milliseconds. */
 const MAX_SETTLE_MS = 250;
@@ -25,26 +25,45 @@ class TargetError extends Error {}
 export async function loadApp(target: string): Promise<App> {
   const [file, name] = split(target);
   if (!existsSync(file)) throw new TargetError(`cannot find ${resolve(file)}`);
-  const [namespace, created] = await collectApps(() => evaluate(resolve(file)));
-  // The exports of a CommonJS module are the properties of its default export.
-  const exported = (key: string): unknown => namespace[key] ?? namespace.default?.[key];
-  if (name !== undefined) {
-    const app = exported(name);
-    if (app instanceof App) return app;
-    if (app === undefined) throw new TargetError(`${file} has no export named ${name}`);
-    checkNotForeign(file, app);
-    throw new TargetError(`the export ${name} of ${file} is not a pinfold App`);
-  }
-  const only = created.length === 1 ? created : [];
-  const candidates = [exported("app"), namespace.default, namespace.default?.default, ...only];
-  const app = candidates.find((candidate) => candidate instanceof App);
-  if (app) return app;
-  for (const candidate of candidates) checkNotForeign(file, candidate);
-  throw new TargetError(
-    created.length > 1
-      ? `${file} creates ${created.length} Apps; export one as app, or choose one with ${file}:NAME`
-      : `${file} creates no pinfold App; if it is a bundle, mark pinfold as external`,
-  );
+  return whileLoading(async (created) => {
+    const namespace = await evaluate(resolve(file));
+    // The exports of a CommonJS module are the properties of its default export.
+    const exported = (key: string): unknown => namespace[key] ?? namespace.default?.[key];
+    if (name !== undefined) {
+      const app = await exported(name);
+      if (app instanceof App) return app;
+      if (app === undefined) throw new TargetError(`${file} has no export named ${name}`);
+      throw notAnApp(file, name, app);
+    }
+    const named = await exported("app");
+    const defaults: unknown[] = [namespace.default, namespace.default?.default];
+    const find = (): App | undefined =>
+      [named, ...defaults, ...(created.length === 1 ? created : [])].find(
+        (it) => it instanceof App,
+      );
+    // A default export can also be the promise of a program that never ends.
+    if (!find()?.manifest({ mayBeEmpty: true }).definitions.length) {
+      defaults.push(...(await Promise.all(defaults)));
+    }
+    const app = find();
+    if (app) return app;
+    for (const candidate of defaults) checkNotForeign(file, candidate);
+    if (created.length > 1) {
+      throw new TargetError(
+        `${file} creates ${created.length} Apps; export one as app, or choose one with ${file}:NAME`,
+      );
+    }
+    if (named !== undefined) throw notAnApp(file, "app", named);
+    throw new TargetError(
+      `${file} creates no pinfold App; export one, or a promise of one, as app. If it is a ` +
+        "bundle, mark pinfold as external",
+    );
+  });
+}
+
+function notAnApp(file: string, name: string, value: unknown): TargetError {
+  checkNotForeign(file, value);
+  return new TargetError(`the export ${name} of ${file} is not a pinfold App, or a promise of one`);
 }
 
 type Namespace = Record<string, unknown> & { readonly default?: Record<string, unknown> };

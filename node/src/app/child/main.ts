@@ -2,7 +2,7 @@
 
 import { syncBuiltinESMExports } from "node:module";
 import { LONGEST_MS } from "../../anchor";
-import { setTimeout } from "../../host/timers";
+import { reportUncaught, setTimeout } from "../../host/timers";
 import type { App } from "../app";
 import { stopper } from "../hooks";
 import { Channel } from "./channel";
@@ -23,6 +23,7 @@ async function main(target: string): Promise<void> {
   // when its children stop.
   for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => {});
   makeOutputBlocking();
+  keepContextOfMicrotaskErrors();
   let runner: Runner | undefined;
   let leaveLifespans = (): Promise<void> => Promise.resolve();
   let isImported = false;
@@ -79,6 +80,21 @@ function makeOutputBlocking(): void {
   for (const stream of [process.stdout, process.stderr]) {
     (stream as Stream)._handle?.setBlocking?.(true);
   }
+}
+
+/** Node 20 reports an error in `queueMicrotask` outside the context of the task that queued it. */
+function keepContextOfMicrotaskErrors(): void {
+  const original = globalThis.queueMicrotask;
+  globalThis.queueMicrotask = function queueMicrotask(callback) {
+    if (typeof callback !== "function") return original(callback);
+    original(() => {
+      try {
+        callback();
+      } catch (error) {
+        reportUncaught(error);
+      }
+    });
+  };
 }
 
 /** Runs `step`, and rejects if an error occurs meanwhile that would end the process. */

@@ -1,15 +1,17 @@
 // Runs the tasks that `pinfold work` starts, and reports when each handler has returned.
 
 import { AsyncLocalStorage } from "node:async_hooks";
-import { lost } from "../../error";
+import { lost, PinfoldError } from "../../error";
 import { setImmediate } from "../../host/timers";
 import { endingOf, failed } from "../../recipes/tasks/failure";
 import { ProgressReports } from "../../recipes/tasks/progress";
 import { type AttemptOutcome, describeThrown, runAttempt } from "../attempt";
+import { fromDetails } from "../current";
 import type { Definition } from "../definition";
 import type { Hooks } from "../hooks";
 import type { Manifest } from "../worker";
 import type { CancelFrame, Channel, StartFrame } from "./channel";
+import { Stacks } from "./stacks";
 
 interface Run {
   readonly start: StartFrame;
@@ -30,6 +32,10 @@ export class Runner {
   readonly #open = new Map<number, Run>();
   readonly #waiting: Run[] = [];
   readonly #finished: [Run, AttemptOutcome][] = [];
+  readonly #stacks = new Stacks(
+    () => this.#origin.getStore()?.start.run,
+    (run, trace) => void this.#channel.send({ type: "stack", run, trace }),
+  );
   #hasTurn = false;
   /** Whether an error of unknown origin has occurred, after which no handler is called. */
   #isBroken = false;
@@ -53,8 +59,19 @@ export class Runner {
       this.#scheduleTurn();
     } else if (frame.type === "cancel") {
       const run = this.#open.get(frame.run);
-      if (run) this.#abort(run, frame.reason);
+      if (run) this.#abort(run, frame.timed_out ? this.#timeOut(frame) : lost(frame.reason));
     }
+  }
+
+  /** Reports where an overdue handler is, and returns the reason for its signal. */
+  #timeOut({ run, reason }: CancelFrame): PinfoldError {
+    const trace = this.#stacks.describe(run);
+    const error = new PinfoldError("CLAIM_LOST", reason, {}, { cause: "deadline" });
+    if (trace) {
+      void this.#channel.send({ type: "stack", run, trace });
+      error.stack = `${error}\n${trace}`;
+    }
+    return error;
   }
 
   /** Whether no handler is running or about to run. */
@@ -98,7 +115,7 @@ export class Runner {
       const ending = endingOf(error, describeThrown);
       void this.#channel.send({ type: "retire" });
       void this.#channel.send({ ...ending, run: number, is_running: true });
-      this.#abort(run, reason);
+      this.#abort(run, lost(reason));
     }
   }
 
@@ -129,6 +146,7 @@ export class Runner {
         if (!this.#open.has(number)) return;
         await this.#channel.send({ type: "progress", run: number, progress: report.toString() });
       });
+      this.#stacks.onProgress(number);
       void reports.add(data);
     };
     const definition = this.#definitions.get(name);
@@ -140,14 +158,10 @@ export class Runner {
       // If the socket is full, a handler that blocks the event loop would hold back these frames.
       const written = this.#channel.flush();
       if (written !== undefined) await written;
-      const {
-        metadata = {},
-        max_attempts: maxAttempts,
-        submitted_at_ms: submittedAtMs,
-      } = run.start;
-      const source = run.abort;
-      const context = { id, name, attempt, token, source, metadata, maxAttempts, submittedAtMs };
+      this.#stacks.add(run.start);
+      const context = { id, name, attempt, token, source: run.abort, ...fromDetails(run.start) };
       outcome = await runAttempt(definition, this.#hooks, payload, context, publish);
+      this.#stacks.delete(number);
     }
     this.#finished.push([run, outcome]);
     this.#scheduleTurn();
@@ -163,8 +177,9 @@ export class Runner {
   }
 
   /** Aborts the signal in the context of its task, which is charged if a listener throws. */
-  #abort(run: Run, reason: string): void {
+  #abort(run: Run, reason: PinfoldError): void {
     run.isAborted = true;
-    this.#origin.run(run, () => run.abort.abort(lost(reason)));
+    this.#stacks.delete(run.start.run);
+    this.#origin.run(run, () => run.abort.abort(reason));
   }
 }
