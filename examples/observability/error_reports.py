@@ -1,8 +1,10 @@
 """Reports each failed attempt to the Sentry project that SENTRY_DSN names."""
 
+import logging
 from collections.abc import Iterator
 
 import sentry_sdk
+from sentry_sdk.integrations.logging import LoggingIntegration
 
 import pinfold
 
@@ -10,7 +12,8 @@ import pinfold
 def add_error_reports(app: pinfold.App) -> None:
     @app.lifespan
     def sentry() -> Iterator[None]:
-        sentry_sdk.init()
+        # Time limits and crashes pass no middleware, but they are logged.
+        sentry_sdk.init(integrations=[LoggingIntegration(event_level=logging.ERROR)])
         yield
         sentry_sdk.flush()
 

@@ -10,7 +10,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -29,6 +29,7 @@ PATIENCE = 120
 class Telemetry:
     spans: list[Span] = field(default_factory=list)
     errors: list[dict[str, Any]] = field(default_factory=list)
+    messages: list[str] = field(default_factory=list)
     logs: list[dict[str, Any]] = field(default_factory=list)
 
 
@@ -45,8 +46,11 @@ def collector(telemetry: Telemetry) -> ThreadingHTTPServer:
                     for scope in resource.scope_spans:
                         telemetry.spans.extend(scope.spans)
             else:
-                items = map(json.loads, body.splitlines())
-                telemetry.errors.extend(item for item in items if "exception" in item)
+                for item in map(json.loads, body.splitlines()):
+                    if "exception" in item:
+                        telemetry.errors.append(item)
+                    elif "logentry" in item:
+                        telemetry.messages.append(item["logentry"]["formatted"])
             self.send_response(200)
             self.end_headers()
 
@@ -142,3 +146,55 @@ def test_sentry_receives_each_failure_once(telemetry: Telemetry) -> None:
 def test_log_lines_name_the_request_and_their_job(telemetry: Telemetry) -> None:
     assert [line["request"] for line in telemetry.logs] == ["r-17", "r-17"]
     assert len({line["job"] for line in telemetry.logs}) == 2
+
+
+FAILING_TASKS = """
+import os, time, pinfold
+from error_reports import add_error_reports
+
+app = pinfold.App("/failing")
+add_error_reports(app)
+
+@app.task
+def crash():
+    os._exit(3)
+
+@app.task
+def hang():
+    time.sleep(1000)
+
+@app.task
+def ask_again():
+    raise pinfold.Retry(0, "the webhook returned 503")
+"""
+
+
+def test_sentry_receives_every_kind_of_final_failure(tmp_path: Path) -> None:
+    (tmp_path / "failing.py").write_text(FAILING_TASKS)
+    telemetry, directory = Telemetry(), Path(__file__).parent
+    with pinfold.Server() as server, collector(telemetry) as http, ExitStack() as running:
+        threading.Thread(target=http.serve_forever).start()
+        running.callback(http.shutdown)
+        env = os.environ | {
+            "PINFOLD_HOSTS": server.address,
+            "PINFOLD_PYTHON": sys.executable,
+            "PYTHONPATH": os.pathsep.join([str(directory), os.environ.get("PYTHONPATH", "")]),
+            "SENTRY_DSN": f"http://key@127.0.0.1:{http.server_port}/1",
+        }
+        command = ["pinfold", "work", "failing.py", "--processes", "1"]
+        worker = running.enter_context(subprocess.Popen(command, cwd=tmp_path, env=env))
+        running.callback(worker.terminate)
+        app = running.enter_context(closing(pinfold.App("/failing", server.address)))
+        for task in (
+            app.remote("crash"),
+            app.remote("hang", time_limit=1),
+            app.remote("ask_again"),
+        ):
+            with pytest.raises(pinfold.JobFailedError):
+                task.options(max_attempts=1).submit().result(PATIENCE)
+    reports = {it["tags"]["task"]: it["exception"]["values"][0] for it in telemetry.errors}
+    assert len(telemetry.errors) == 2
+    [message] = telemetry.messages
+    assert "failed in crash(): the process exited" in message
+    assert (reports["hang"]["type"], reports["ask_again"]["type"]) == ("TimeoutError", "Retry")
+    assert reports["hang"]["stacktrace"]["frames"][-1]["function"] == "hang"

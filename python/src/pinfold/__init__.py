@@ -28,6 +28,7 @@ from ._app.job_info import JobCounts as JobCounts
 from ._app.job_info import JobFailure as JobFailure
 from ._app.job_info import JobInfo as JobInfo
 from ._app.job_info import JobState as JobState
+from ._app.job_info import WorkflowCounts as WorkflowCounts
 from ._app.local_worker import LocalWorker as LocalWorker
 from ._app.task import AsyncTask as AsyncTask
 from ._app.task import RemoteTask as RemoteTask

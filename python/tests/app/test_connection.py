@@ -47,3 +47,20 @@ async def test_close_waits_for_submissions_of_its_own_event_loop(hosts: str) -> 
     app.close()
     assert len({job.id for job in await asyncio.gather(*submitted)}) == 50
     assert not app._connection._memberships
+
+
+async def test_checking_an_input_does_not_reorder_calls_with_one_key(hosts: str) -> None:
+    with closing(pinfold.App("/shop", hosts)) as app:
+        render, index = app.remote("render"), app.remote("index", key="page")
+        unchecked = render.job((await render.submit_async()).id)
+        first = index.options(after=[unchecked]).submit_async(1)
+        job, _ = await asyncio.gather(first, index.submit_async(2))
+        assert (await job.info_async()).args == (1,)
+
+
+async def test_debounced_job_keeps_the_arguments_of_the_last_call(hosts: str) -> None:
+    with closing(pinfold.App("/docs", hosts)) as app:
+        index = app.remote("index", key=lambda page, _: page, replace=True, delay=600)
+        for page in "abcde":
+            jobs = await asyncio.gather(*(index.submit_async(page, it) for it in range(20)))
+            assert (await jobs[0].info_async()).args == (page, 19)

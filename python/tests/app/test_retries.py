@@ -126,7 +126,8 @@ def test_retried_job_waits_for_its_cancelled_handler(app: pinfold.App) -> None:
     with app.worker(), app.worker():
         job = rebuild.submit()
         eventually(lambda: events)
-        assert job.cancel() and job.retry()
+        assert job.cancel()
+        assert job.retry()
         eventually(lambda: len(events) > 1 or "cancelled handler" in job.status().waits_for)
         may_return.set()
         job.result(timeout=60)

@@ -49,6 +49,15 @@ def alert(failure: pinfold.JobFailure) -> str:
     return add.submit(failure.attempts).output  # type: ignore[return-value]
 
 
+@app.task
+def page() -> None: ...
+
+
+@app.task(submit_once=True, on_failure=page)
+def summarize(numbers: list[int | pinfold.JobFailure]) -> int:
+    return len(numbers)
+
+
 async def accepted() -> None:
     assert_type(add(1, 2), int)
     assert_type(add.submit(1, y=2).result(timeout=10), int)
@@ -64,11 +73,15 @@ async def accepted() -> None:
     assert_type(app.remote("other").submit(1, a=2).result(), Any)
     parts = add.submit_many([(1, 2)])
     total.options(after=parts, on_failure=alert).submit([part.output for part in parts])
+    summary = summarize.submit([part.outcome for part in parts])
+    assert_type(await summary.workflow_async(), pinfold.WorkflowCounts)
+    assert_type(summary.cancel(workflow=True), bool)
     assert_type(app.jobs("failed", add)[0].state, pinfold.JobState)
 
 
 async def rejected() -> None:
     total.submit([fetch.submit("a").output])  # type: ignore[list-item]
+    total.submit([add.submit(1).outcome])  # type: ignore[list-item]
     bill.submit(add.submit(1).output)  # type: ignore[arg-type]
     add.options(on_failure=bill)  # type: ignore[arg-type]
     app.jobs("dead")  # type: ignore[arg-type]

@@ -35,5 +35,3 @@ def payroll(company: int) -> int:
     record(f"payroll {company}")
     payouts = pay.submit_many([(company, employee) for employee in range(PARTS)])
     return report.submit(company, [payout.output for payout in payouts]).output
-
-

@@ -113,7 +113,7 @@ class App(Management):
         expectation = self._retention.expectation(root, keep_results is not DEFAULT_KEEP_RESULTS)
         self._connection = Connection(root, hosts, client_options, expectation)
         self._tasks: dict[str, DefinedTask[..., Any]] = {}
-        self._schedules: dict[str, dict[str, Any]] = {}
+        self._schedules: dict[str, tuple[DefinedTask[..., Any], dict[str, Any]]] = {}
         self._hooks = Hooks()
         # Functions that define further tasks. Only a process that runs a worker calls them.
         self._loaders: list[Callable[[], None]] = []
@@ -293,6 +293,13 @@ class App(Management):
         while self._loaders:
             self._loaders[0]()
             del self._loaders[0]
+
+    def _describe_schedules(self) -> list[dict[str, Any]]:
+        """Returns the schedules for the core. By now, every ``on_failure`` task is defined."""
+        return [
+            schedule | {"options": schedule["options"] | task._app_options()}
+            for task, schedule in self._schedules.values()
+        ]
 
     def _check_has_tasks(self) -> None:
         if not self._tasks:

@@ -21,8 +21,10 @@ from .._vocabulary import ClaimLostError, ForkedError
 from .connection import Call, complete, within
 from .event_loop import RunCoroutine
 from .json_form.output import Output
+from .json_form.signature import Arguments
 from .json_form.values import MismatchError, checked, dump, to_plain
 from .stack import current_traceback
+from .submit_once import SubmitOnce
 
 if TYPE_CHECKING:
     from .task import DefinedTask
@@ -64,6 +66,8 @@ class RunningTask:
         metadata: Mapping[str, str] | None = None,
         max_attempts: int = 1,
         submitted_at_ms: int = 0,
+        submit_once: bool = False,
+        failure_type: str | None = None,
     ) -> None:
         self.id = id
         """The ID of the job."""
@@ -78,6 +82,8 @@ class RunningTask:
         self.max_attempts = max_attempts
         """The number of attempts after which the job fails."""
         self._submitted_at_ms = submitted_at_ms
+        self._has_submit_once, self._failure_type = submit_once, failure_type
+        self._submit_once: SubmitOnce | None = None
         self._send = send
         self._process = os.getpid()
         self._is_cancelled = False
@@ -181,7 +187,7 @@ def run(
     run_coroutine: RunCoroutine,
 ) -> bytes:
     """Runs a ``def`` handler in the calling thread, and returns its result as JSON."""
-    args, kwargs = task._signature.decode_call(payload)
+    args, kwargs = _begin(task, running, payload)
 
     def call() -> bytes | Output:
         with _entered(running):
@@ -194,10 +200,14 @@ def run(
         return task._signature.encode_result(result)
 
     if not (hooks := task._app._hooks).middleware:
-        return _conclude(call())
-    # `call` enters the task again, so that a forked process ends before it reaches the middleware.
-    with _entered(running), hooks.around(running, run_coroutine):
         result = call()
+    else:
+        # `call` enters the task again, so that a forked process ends before the middleware does.
+        with _entered(running), hooks.around(running, run_coroutine):
+            result = call()
+    if (submit_once := running._submit_once) is not None:
+        running._submit_once = None
+        submit_once.wait()
     return _conclude(result)
 
 
@@ -205,7 +215,7 @@ async def run_async(
     task: DefinedTask[..., Any], running: RunningTask, payload: str | bytes
 ) -> bytes:
     """Runs an ``async def`` handler in the current asyncio task, and returns its result as JSON."""
-    args, kwargs = task._signature.decode_call(payload)
+    args, kwargs = _begin(task, running, payload)
 
     async def call() -> bytes | Output:
         with _entered(running):
@@ -215,15 +225,28 @@ async def run_async(
         return task._signature.encode_result(result)
 
     if not (hooks := task._app._hooks).middleware:
-        return _conclude(await call())
-    with _entered(running):
-        async with hooks.around_async(running):
-            result = await call()
+        result = await call()
+    else:
+        with _entered(running):
+            async with hooks.around_async(running):
+                result = await call()
+    if (submit_once := running._submit_once) is not None:
+        running._submit_once = None
+        await submit_once.wait_async()
     return _conclude(result)
+
+
+def _begin(task: DefinedTask[..., Any], running: RunningTask, payload: str | bytes) -> Arguments:
+    """Prepares an attempt, and returns the arguments of its handler."""
+    if running._has_submit_once or task._options.get("submit_once"):
+        running._submit_once = SubmitOnce(task._app, running.id)
+    return task._signature.decode_call(payload, running._failure_type)
 
 
 async def _check_output(task: DefinedTask[..., Any], output: Output, call: Call) -> Output:
     """Returns the output that a handler has returned, after the checks that an input gets."""
+    if output._kind != "output":
+        raise Fatal(f"task {task.name} cannot return the outcome of a job; return its output")
     try:
         task._check_origin([output._job])
     except ValueError as error:

@@ -8,7 +8,6 @@ takes longer than a short task, so the main thread also reads the socket between
 
 from __future__ import annotations
 
-import _thread
 import asyncio
 import io
 import json
@@ -19,6 +18,7 @@ import signal
 import sys
 import threading
 import time
+from _thread import start_new_thread
 from collections.abc import Coroutine, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from contextvars import copy_context
@@ -41,7 +41,7 @@ from .task import AsyncTask
 
 _SOCKET = 3
 _PROTOCOL = 1
-_DETAILS = ("metadata", "max_attempts", "submitted_at_ms")
+_DETAILS = ("metadata", "max_attempts", "submitted_at_ms", "submit_once", "failure_type")
 _STARTUP = -1
 """Stands for the start of the lifespans where a run is expected."""
 _PAUSE_SECONDS = 0.05
@@ -154,6 +154,9 @@ class _Child:
                 self._start(frame)
             elif frame["type"] == "cancel" and (running := self._running.get(frame["run"])):
                 self._cancel(running, frame)
+            elif frame["type"] == "dead":
+                # A handler may hold the lock of a log handler, and this thread must not wait.
+                start_new_thread(_log_dead, (frame,))
         return frames is not None
 
     def _cancel(self, running: RunningTask, cancel: Frame) -> None:
@@ -288,7 +291,7 @@ def _ready(app: App) -> Frame:
             }
             for name, task in tasks
         ],
-        "schedules": list(app._schedules.values()),
+        "schedules": app._describe_schedules(),
     }
 
 
@@ -304,6 +307,12 @@ def _failed(task: RunningTask, error: BaseException) -> Frame:
             where = f"in {task.name}()"
             log_failure(_failures, error, task.attempt, task.is_last_attempt, task.id, where)
     return ending_of(error)
+
+
+def _log_dead(job: Frame) -> None:
+    """Logs a final failure that no handler has seen, such as the crash of another process."""
+    message = "attempt %d of task %s failed in %s(): %s"
+    _failures.error(message, job["attempt"], job["id"], job["name"], job["reason"])
 
 
 def _load_error(error: BaseException) -> Frame:
@@ -355,7 +364,7 @@ def main() -> int:
     channel = _Channel()
     child, begin_exit = _Child(channel), prepare_exit(_flush)
     # gevent cannot patch the lock of a running import if `threading` knows of a second thread.
-    _thread.start_new_thread(child.read, ())
+    start_new_thread(child.read, ())
     with ExitStack() as lifespans:
         try:
             app = load_app(sys.argv[1])

@@ -113,19 +113,23 @@ class Connection:
 
     def close(self) -> None:
         """Waits for the submissions that are under way, and then leaves this process's session."""
-        process, deadline = os.getpid(), time.monotonic() + _CLOSE_SECONDS
-        # A signal handler cannot wait for the call that it has interrupted.
-        own = (process, threading.get_ident())
         # Later calls join again, so the session outlives this call if they need it.
-        if (membership := self._memberships.pop(process, None)) is None:
-            return
-        for token, caller in self._submissions.copy().items():
+        if (membership := self._memberships.pop(os.getpid(), None)) is not None:
+            try:
+                self.wait_for_submissions()
+            finally:
+                membership.leave()
+
+    def wait_for_submissions(self) -> None:
+        """Waits, for a limited time, until the submissions that are under way have a response."""
+        process, deadline = os.getpid(), time.monotonic() + _CLOSE_SECONDS
+        for token, (owner, thread) in self._submissions.copy().items():
+            # A signal handler cannot wait for the call that it has interrupted.
+            if owner != process or thread == threading.get_ident():
+                continue
             # Polling takes no lock, which a signal handler or a forked process could find held.
-            while caller[0] == process and caller != own and token in self._submissions:
-                if time.monotonic() > deadline:
-                    break
+            while token in self._submissions and time.monotonic() < deadline:
                 time.sleep(_POLL_SECONDS)
-        membership.leave()
 
     async def call_blocking(self, op: Op, timeout: float | None) -> Any:
         """Runs an operation by blocking the thread. The coroutine never suspends."""

@@ -25,7 +25,7 @@ from .._vocabulary import (
 from ..errors import Error
 from .connection import Call, Endpoint, TimedCall, complete, in_any_session, within
 from .importing import refuse_during_import
-from .job_info import ERROR_TYPE, JobInfo, to_job_info
+from .job_info import ERROR_TYPE, JobFailure, JobInfo, WorkflowCounts, to_job_info
 from .json_form.output import Output
 from .json_form.signature import Signature
 from .json_form.values import MismatchError, load
@@ -98,6 +98,15 @@ class Job(Generic[R_co]):
         """
         return cast(R_co, self._output)
 
+    @property
+    def outcome(self) -> R_co | JobFailure:
+        """A placeholder like :attr:`output`, for a job that must run even if this one fails.
+
+        The new job receives the result, or a :class:`JobFailure` if this job has failed or was
+        cancelled. A handler cannot return an outcome.
+        """
+        return cast(R_co, self._outcome)
+
     def result(self, timeout: float | None = None) -> R_co:
         """Waits for the job to finish, and returns the task's return value.
 
@@ -126,13 +135,23 @@ class Job(Generic[R_co]):
         """Returns the latest progress report. See :meth:`progress`."""
         return await self._progress(within(self._connection.call_async, timeout))
 
-    def cancel(self, reason: str = "", timeout: float | None = None) -> bool:
-        """Cancels the job and notifies its handler. Returns ``False`` if it had finished."""
-        return complete(self._change(self._connection.call_blocking, timeout, "cancel", reason))
+    def cancel(
+        self, reason: str = "", timeout: float | None = None, *, workflow: bool = False
+    ) -> bool:
+        """Cancels the job and notifies its handler. Returns ``False`` if it had finished.
 
-    async def cancel_async(self, reason: str = "", timeout: float | None = None) -> bool:
+        :param workflow: Whether to also cancel every unfinished job that only this one needs. The
+            method then returns ``True`` if it has cancelled any job.
+        """
+        verb = "cancel_workflow" if workflow else "cancel"
+        return complete(self._change(self._connection.call_blocking, timeout, verb, reason))
+
+    async def cancel_async(
+        self, reason: str = "", timeout: float | None = None, *, workflow: bool = False
+    ) -> bool:
         """Cancels the job. See :meth:`cancel`."""
-        return await self._change(self._connection.call_async, timeout, "cancel", reason)
+        verb = "cancel_workflow" if workflow else "cancel"
+        return await self._change(self._connection.call_async, timeout, verb, reason)
 
     def retry(self, timeout: float | None = None) -> bool:
         """Runs a failed or cancelled job again, with the same ID and all of its attempts.
@@ -165,6 +184,14 @@ class Job(Generic[R_co]):
         """Describes the job. See :meth:`info`."""
         return await self._info(within(self._connection.call_async, timeout))
 
+    def workflow(self, timeout: float | None = None) -> WorkflowCounts:
+        """Counts this job and all the jobs that it waits for, directly or not, by state."""
+        return complete(self._workflow(within(self._connection.call_blocking, timeout)))
+
+    async def workflow_async(self, timeout: float | None = None) -> WorkflowCounts:
+        """Counts the jobs of the workflow. See :meth:`workflow`."""
+        return await self._workflow(within(self._connection.call_async, timeout))
+
     def watch_progress(self, timeout: float | None = None) -> Iterator[JsonData]:
         """Yields the latest progress report and then each new one, until the job has finished.
 
@@ -184,7 +211,11 @@ class Job(Generic[R_co]):
 
     @cached_property
     def _output(self) -> Output:
-        return Output(self)
+        return Output(self, "output")
+
+    @cached_property
+    def _outcome(self) -> Output:
+        return Output(self, "outcome")
 
     @property
     def _origin(self) -> object:
@@ -286,6 +317,12 @@ class Job(Generic[R_co]):
         if (reply := await in_any_session(call, self._op("task_queue_job"))) is None:
             raise self._missing()
         return to_job_info(reply)
+
+    async def _workflow(self, call: TimedCall) -> WorkflowCounts:
+        await self._check_task(call)
+        if (reply := await in_any_session(call, self._op("task_queue_workflow"))) is None:
+            raise self._missing()
+        return WorkflowCounts(**json.loads(reply[0]))
 
     async def _change(self, call: Call, timeout: float | None, verb: str, *arguments: str) -> bool:
         """Runs an operation that only applies to jobs in some states. Returns whether it did."""

@@ -43,7 +43,7 @@ ERROR_TYPE: Any = _ErrorType()
 
 @dataclass(frozen=True, kw_only=True)
 class JobFailure:
-    """The argument of a task that the option ``on_failure`` names."""
+    """A job that has failed or was cancelled, as ``on_failure`` and :attr:`Job.outcome` pass it."""
 
     _skips_unknown_fields: ClassVar[bool] = True
 
@@ -121,6 +121,19 @@ class JobCounts:
     """Whether the application is paused."""
     is_estimate: bool
     """Whether the queue is so long that jobs were divided among states according to a sample."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class WorkflowCounts:
+    """The number of jobs in each state, among a job and all the jobs that it waits for."""
+
+    waiting: int
+    delayed: int
+    blocked: int
+    running: int
+    done: int
+    failed: int
+    cancelled: int
 
 
 def to_job_info(reply: tuple[str, bytes | None]) -> JobInfo:

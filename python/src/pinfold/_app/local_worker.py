@@ -156,7 +156,7 @@ class _Runner(Worker):
             self.capacity,
             to.words("abilities", self.abilities),
             list(self._named_handlers),
-            dump(list(app._schedules.values())).decode(),
+            dump(app._describe_schedules()).decode(),
             retention.keep_results_ms,
             retention.keep_failed_ms,
             retention.max_results,
@@ -167,7 +167,7 @@ class _Runner(Worker):
         if details is None:
             raise GiveBack
         send = partial(self._progress, it)
-        running = RunningTask(it.task, it.name, it.attempt, it.token, send, *details[:3])
+        running = RunningTask(it.task, it.name, it.attempt, it.token, send, *details)
         self._running[it] = running
         try:
             if it.reason is not None:

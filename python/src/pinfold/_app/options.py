@@ -51,9 +51,12 @@ class TaskOptions(PlainTaskOptions, total=False):
     """The largest fraction by which each retry delay is shortened at random, from 0 to 1."""
     after: Collection[Job[Any] | str] | None
     """Jobs, or their IDs, that must be done before the job starts."""
-    on_failure: RemoteTask[[JobFailure], Any] | str | None
-    """A task, or its name, that is submitted with a :class:`JobFailure` when the job fails
-    permanently or is cancelled."""
+    on_failure: RemoteTask[[JobFailure], Any] | RemoteTask[[], Any] | str | None
+    """A task, or its name, that is submitted with its own options when the job fails permanently or
+    is cancelled. It receives a :class:`JobFailure`, unless it has no parameter."""
+    submit_once: bool | None
+    """Whether a later attempt finds the jobs that an earlier one has submitted with the same task,
+    key and arguments, instead of submitting them again."""
     limit_key: str | Callable[..., object] | None
     """The key that the limits count by, or a function that computes it from the task's arguments.
     The default is the task's name."""
@@ -200,6 +203,7 @@ _OPTIONS: dict[str, tuple[str, Callable[[str, Any], object]]] = {
     "backoff_jitter": ("backoff_jitter", _number),
     "after": ("after", _jobs),
     "on_failure": ("on_failure", _task_name),
+    "submit_once": ("submit_once", _flag),
     "limit_key": ("limit_key", _key),
     "keep_result": ("keep_result_ms", keep_result_ms),
     **{

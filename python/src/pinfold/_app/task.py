@@ -14,12 +14,14 @@ from .._client.duration import Duration, to_milliseconds
 from .._native import Op, check_metadata, job_key
 from .._recipes.tasks.queue import submit_options
 from .._vocabulary import MissedTimes
+from .attempt import current_task_or_none
 from .connection import Call, complete, within
 from .job import Job
 from .json_form.output import Output
 from .json_form.signature import Signature
 from .json_form.values import dump
 from .options import TaskOptions, check_definition, queue_options, timeout_seconds, zone_name
+from .submit_once import SubmitOnce
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -29,7 +31,7 @@ if TYPE_CHECKING:
 P = ParamSpec("P")
 R = TypeVar("R")
 
-_NOT_PLAIN = ("inputs", "after")
+_NOT_PLAIN = ("inputs", "after", "on_failure")
 """The options that only ``task_queue_submit_each`` takes, or that need to be linked."""
 
 _linking: WeakValueDictionary[tuple[object, str], asyncio.Lock] = WeakValueDictionary()
@@ -71,17 +73,51 @@ class RemoteTask(Generic[P, R]):
         self._queue_options = queue_options(
             self.name, {"max_waiting": self._app._max_waiting, **options}
         )
-        handler = options.get("on_failure")
-        if isinstance(handler, RemoteTask) and handler._app.root != self._app.root:
-            raise ValueError(f"task {self.name}: on_failure is {handler!r}, a task of another App")
+        # The API table lacks this option, so `_app_options` passes it.
+        self._queue_options.pop("submit_once", None)
+        if isinstance(handler := options.get("on_failure"), RemoteTask):
+            if handler._app.root != self._app.root:
+                problem = f"on_failure is {handler!r}, a task of another App"
+                raise ValueError(f"task {self.name}: {problem}")
+            handler._options_on_failure_of(self.name)
         own = timeout_seconds(f"task {self.name}: submit_timeout", options.get("submit_timeout"))
         self._submit_timeout = own or self._app._submit_timeout
+
+    def _options_on_failure_of(self, failed: str) -> dict[str, Any]:
+        """Returns the options with which the core submits this task when a job fails."""
+        options = {name: it for name, it in self._queue_options.items() if name != "name"}
+        subject = f"task {failed}: the on_failure task {self.name}"
+        for name in ("key", "limit_key"):
+            if callable(options.get(name)):
+                raise ValueError(
+                    f"{subject} has a function as {name}, which cannot be called when a job "
+                    f"fails; pass {self.name}.options({name}=...) with a str or None"
+                )
+        if options.pop("after", None):
+            raise ValueError(f"{subject} cannot wait for other jobs; remove its option after")
+        if options.get("key"):
+            options["key"] = job_key(self.name, options["key"])
+        return options
+
+    def _app_options(self, enclosing: tuple[RemoteTask[..., Any], ...] = ()) -> dict[str, Any]:
+        """Returns the options that only an App has. ``enclosing`` has failed before this task."""
+        options: dict[str, Any] = {"submit_once": True} if self._options.get("submit_once") else {}
+        handler = self._options.get("on_failure")
+        if isinstance(handler, str):
+            handler = self._app._tasks.get(handler)
+        if handler is not None and self not in enclosing:
+            nested = handler._app_options((*enclosing, self))
+            options["on_failure_options"] = handler._options_on_failure_of(self.name) | nested
+        return options
 
     def options(self, **options: Unpack[TaskOptions]) -> Self:
         """Returns a copy of the task in which ``options`` override those of the definition.
 
         For example, ``add.options(priority=5).submit(1, 2)``.
         """
+        defined = self._app._tasks.get(self.name)
+        if defined and defined._options.get("submit_once") and not options.get("submit_once", True):
+            raise ValueError(f"task {self.name}: a call cannot turn off its submit_once")
         # `copy.copy` would return the task itself, because a defined task is pickled by name.
         changed = object.__new__(type(self))
         vars(changed).update(vars(self))
@@ -193,6 +229,14 @@ class RemoteTask(Generic[P, R]):
         for options in each:
             options["after"] = ids
 
+    def _submit_once(self) -> SubmitOnce | None:
+        """Returns the record of the calling attempt's submissions, if it covers this task."""
+        running = current_task_or_none()
+        if running is None or (record := running._submit_once) is None:
+            return None
+        is_same_queue = record.app is self._app or record.app._origin == self._app._origin
+        return record if is_same_queue else None
+
     async def _submit(self, call: Call, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Job[R]:
         with ExitStack() as submission:
             return await self._send(call, *self._prepare_job(args, kwargs, submission), submission)
@@ -201,7 +245,8 @@ class RemoteTask(Generic[P, R]):
         self, call: Call, payload: bytes, options: dict[str, Any], submission: ExitStack
     ) -> Job[R]:
         """Stores a job that :meth:`_prepare_job` has prepared."""
-        if self._app._test_queue is not None or not options.keys().isdisjoint(_NOT_PLAIN):
+        is_plain = options.keys().isdisjoint(_NOT_PLAIN) and "submit_once" not in self._options
+        if not is_plain or self._app._test_queue is not None or self._submit_once() is not None:
             return (await self._send_many(call, [payload], [dict(options)], submission))[0]
         if "key" in options:
             await self._link_in_order(call, [options])
@@ -225,28 +270,37 @@ class RemoteTask(Generic[P, R]):
     async def _send_many(
         self, call: Call, payloads: list[bytes], each: list[dict[str, Any]], submission: ExitStack
     ) -> list[Job[R]]:
-        has_inputs = any("inputs" in options for options in each)
+        record = self._submit_once()
         await self._link_in_order(call, each)
+        has_inputs = any("inputs" in options for options in each)
         outputs = [options.pop("inputs", {}) for options in each]
         inputs = [_encode_inputs(it) for it in outputs if has_inputs]
-        keys = [key for options in each if (key := options.pop("key", None))]
         limit_keys = [options["limit_key"] for options in each if "limit_key" in options]
         has_hooks = bool(self._app._hooks.on_submit)
         metadata = [dump(options["metadata"]).decode() for options in each if has_hooks]
-        arguments = (payloads, keys, metadata, limit_keys, inputs, False, (), "")
-        op = Op.recipe(
-            "task_queue_submit_each", self._app.root, *arguments, *submit_options(each[0])
-        )
-        if (queue := self._app._test_queue) is not None:
-            return await queue.submit(call, op, Batch(self, outputs, submission))
-        return [self._own_job(id) for id in await call(op, self._submit_timeout)]
+        app_options = dump(found).decode() if (found := self._app_options()) else ""
+        with ExitStack() as stack:
+            receipts = (
+                stack.enter_context(record.receipts(payloads, each, inputs)) if record else []
+            )
+            keys = [key for options in each if (key := options.pop("key", None))]
+            arguments = (payloads, keys, metadata, limit_keys, inputs, False, receipts, app_options)
+            shared = submit_options(each[0])
+            op = Op.recipe("task_queue_submit_each", self._app.root, *arguments, *shared)
+            if (queue := self._app._test_queue) is not None:
+                return await queue.submit(call, op, Batch(self, outputs, submission))
+            return [self._own_job(id) for id in await call(op, self._submit_timeout)]
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.name} in {self._app.root}>"
 
 
 def _encode_inputs(outputs: Mapping[str, Output]) -> str:
-    return dump({pointer: output._job.id for pointer, output in outputs.items()}).decode()
+    inputs = {
+        pointer: it._job.id if it._kind == "output" else {"outcome": it._job.id}
+        for pointer, it in outputs.items()
+    }
+    return dump(inputs).decode()
 
 
 class DefinedTask(RemoteTask[P, R]):
@@ -314,7 +368,7 @@ class DefinedTask(RemoteTask[P, R]):
         check_definition(f"schedule {name}", {"after": after}, is_scheduled=True)
         # These options apply to a single submission.
         omitted = ("name", "key", "key_until", "replace", "delay_ms", "not_before_ms")
-        self._app._schedules[name] = {
+        schedule = {
             "name": name,
             "task": self.name,
             "former_names": self._names[1:] if name == self.name else (),
@@ -328,6 +382,7 @@ class DefinedTask(RemoteTask[P, R]):
             "skip_overlap": skip_overlap,
             "options": {key: value for key, value in options.items() if key not in omitted},
         }
+        self._app._schedules[name] = self, schedule
 
 
 class Task(DefinedTask[P, R]):

@@ -85,7 +85,8 @@ class Backend(BaseTaskBackend):
         options.pop("modules", None)
         served = set(options.pop("worker_queues", None) or self.queues)
         try:
-            queue_options("default", options.pop("task_options", {}))
+            if queue_options("default", options.pop("task_options", {})).get("submit_once"):
+                raise ValueError("submit_once cannot apply, because each enqueue has a new ID")
             if unknown := served - self.queues:
                 raise ValueError(f"worker_queues has {min(unknown)!r}, which is not in QUEUES")
             if self._is_routed:

@@ -15,7 +15,7 @@ from .._app.attempt import RunningTask
 from .._app.connection import Call, TimedCall, within
 from .._app.job import Job, JobFailedError
 from .._app.job_info import to_job_info
-from .._app.json_form.labels import load_labelled
+from .._app.json_form.failures import load_call
 from .._app.json_form.output import Output, put_at
 from .._app.json_form.signature import Signature, any_call
 from .._app.management import Query
@@ -146,7 +146,7 @@ class RecordingQueue:
         outputs: Mapping[str, Output],
     ) -> None:
         """Lists a job that has been stored, in place of the one that it has replaced."""
-        data, pending = load_labelled(payload), set(step["pending"])
+        data, pending = load_call(payload), set(step["pending"])
         for pointer, output in outputs.items():
             if output._job.id in pending:
                 put_at(data, pointer, output)

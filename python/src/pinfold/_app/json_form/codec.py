@@ -80,6 +80,8 @@ class Added(Codec):
         return self._serializer.encode_as(self._conversion, value)
 
     def decode(self, data: Any) -> Any:
+        if not isinstance(data, PLAIN_TYPES):
+            raise WrongTypeError(data, self.name)
         return self._serializer.decode_as(self._conversion, without_type_mark(data))
 
 

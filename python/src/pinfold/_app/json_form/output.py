@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import TYPE_CHECKING, Any, Literal, NoReturn
 
 if TYPE_CHECKING:
     from ..job import Job
@@ -15,20 +15,21 @@ _PROTOCOLS = (
 
 
 class Output:
-    """Stands for the result of a job. :attr:`Job.output` returns one.
+    """Stands for the result of a job. :attr:`Job.output` and :attr:`Job.outcome` return one.
 
     Its places are sent beside the payload, so no JSON data can be mistaken for an output.
     """
 
-    __slots__ = ("_job",)
+    __slots__ = ("_job", "_kind")
 
-    def __init__(self, job: Job[Any]) -> None:
-        self._job = job
+    def __init__(self, job: Job[Any], kind: Literal["output", "outcome"]) -> None:
+        self._job, self._kind = job, kind
 
     def _describe_misuse(self) -> str:
+        other_use = " or return it from a task" if self._kind == "output" else ""
         return (
-            f"the output of job {self._job.id} is a placeholder, not a value: pass it to submit() "
-            "or return it from a task, or call job.result() to wait for the value"
+            f"the {self._kind} of job {self._job.id} is a placeholder, not a value: pass it to "
+            f"submit(){other_use}, or call job.result() to wait for the value"
         )
 
     def _refuse(self, *_: object, **__: object) -> NoReturn:
@@ -45,7 +46,7 @@ class Output:
         return self
 
     def __repr__(self) -> str:
-        return f"<output of job {self._job.id}>"
+        return f"<{self._kind} of job {self._job.id}>"
 
 
 for _name in (*_PROTOCOLS.split(), *(r + it for it in _ARITHMETIC.split() for r in ("", "r"))):

@@ -102,6 +102,9 @@ class Dataclass(Record):
         return data
 
     def decode(self, data: Any) -> Any:
+        if type(data) is self.cls:
+            # `load_call` has already rebuilt a failure.
+            return data
         values = super().decode(data)
         names = [it.name for it in dataclasses.fields(self.cls) if not it.init]
         computed = {name: values.pop(name) for name in names if name in values}

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 from ..._recipes.tasks.failure import Declined, Fatal
 from .codec import Codec, Form, Opaque, Unsupported, Untyped
+from .failures import load_call
 from .fidelity import find_ignored_field, warn_of_unset_fields
 from .labels import OUTPUT_PLACE, dump_labelled, load_labelled, with_labels
 from .output import Output, take_outputs
@@ -27,6 +28,7 @@ from .values import (
     OutputError,
     at,
     checked,
+    dump,
     may_omit_fields,
 )
 
@@ -158,16 +160,20 @@ class Signature:
             raise ValueError(self._too_large("the arguments take", payload))
         return payload
 
-    def decode_call(self, payload: str | bytes) -> Arguments:
+    def decode_call(self, payload: str | bytes, failure_type: str | None = None) -> Arguments:
         """Returns the arguments in a payload. Raises :class:`Declined` if they do not fit.
 
         If only a field of a model or of another job's result is unknown, the job is left to a
         worker that knows the field. If there is none, it runs without the field.
+
+        :param failure_type: The type of the exception, if ``on_failure`` has submitted the job.
         """
         try:
-            call = checked(load_labelled, payload)
+            call = checked(load_call, payload)
         except MismatchError as error:
             raise Fatal(self._describe(error, "the payload")) from None
+        if failure_type is not None and (fitting := self._decode_failure(call, failure_type)):
+            return fitting
         arguments, loss = self.decode_arguments(call)
         if loss and not call.get(_LAST_RESORT):
             text = payload if isinstance(payload, str) else payload.decode()
@@ -191,6 +197,27 @@ class Signature:
             raise Declined(str(error)) from None
         return arguments, self._find_loss(arguments, stored) if "pydantic" in sys.modules else None
 
+    def _decode_failure(self, call: Any, error_type: str) -> Arguments | None:
+        """Returns as much of the argument of an ``on_failure`` task as the function accepts."""
+        match call:
+            case {"args": [dict(failure)]}:
+                failure = {**failure, "error_type": error_type}
+            case _:
+                return None
+        if not self._binds(failure):
+            return Arguments((), {}) if self._binds() else None
+        for fields in (failure, {name: it for name, it in failure.items() if name != "error_type"}):
+            with suppress(TypeError):
+                return self._convert((fields,), {}, "decode")
+        return None
+
+    def _binds(self, *args: object) -> bool:
+        for layout in self._layouts:
+            with suppress(TypeError):
+                layout.bind(args, {})
+                return True
+        return False
+
     def _find_loss(self, values: Arguments, stored: Arguments) -> str | None:
         pairs = [*zip(values.args, stored.args, strict=False)]
         pairs += [(value, stored.kwargs[name]) for name, value in values.kwargs.items()]
@@ -211,6 +238,8 @@ class Signature:
 
     def _dump_result(self, value: Any) -> bytes:
         data = self._encode_result(value)
+        if data is value and type(value) in (type(None), bool, int, float, str):
+            return dump(data)
         labelled = dump_labelled(with_labels(value, data, self._serializer.added_class))
         return labelled if len(labelled) <= MAX_PAYLOAD_BYTES else dump_marked(data)
 

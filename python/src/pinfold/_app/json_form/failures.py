@@ -1,0 +1,33 @@
+"""Decodes the failures that the core puts into a payload, in place of a job's outcome."""
+
+from __future__ import annotations
+
+import dataclasses
+from typing import Any
+
+from ..job_info import JobFailure
+from .labels import load_labelled
+from .values import TYPE_MARK, MismatchError
+
+_TYPE = "pinfold.JobFailure"
+_FIELDS = {field.name for field in dataclasses.fields(JobFailure)}
+
+
+def load_call(payload: str | bytes) -> Any:
+    """Parses a payload. Its failures become instances, which no codec mistakes for a result."""
+    call = load_labelled(payload)
+    has_failure = _TYPE in payload if isinstance(payload, str) else _TYPE.encode() in payload
+    return _with_failures(call) if has_failure else call
+
+
+def _with_failures(data: Any) -> Any:
+    if isinstance(data, dict) and data.get(TYPE_MARK) == _TYPE:
+        try:
+            return JobFailure(**{name: it for name, it in data["value"].items() if name in _FIELDS})
+        except (AttributeError, KeyError, TypeError) as error:
+            raise MismatchError(f"contains an invalid {_TYPE}: {error}") from None
+    if isinstance(data, dict):
+        data.update({key: _with_failures(item) for key, item in data.items()})
+    elif isinstance(data, list):
+        data[:] = map(_with_failures, data)
+    return data

@@ -1,0 +1,206 @@
+"""Tests `submit_once`, outcomes, whole workflows and `on_failure`, on a server and eagerly."""
+
+import asyncio
+import dataclasses
+from collections import Counter
+from fractions import Fraction
+from typing import Any
+
+import pytest
+from test_app import eventually
+from test_workflows import Mode, app, echo, failure, running
+from typing_extensions import TypedDict
+
+import pinfold
+from pinfold.testing import recording
+
+__all__ = ["app", "running"]
+
+
+@dataclasses.dataclass
+class Bill:
+    customer: str
+
+
+def test_later_attempt_finds_the_jobs_of_an_earlier_one(app: pinfold.App, running: Mode) -> None:
+    billed: Counter[str] = Counter()
+    bill = app.task(lambda customer: billed.update([customer]) or customer, name="bill")
+    report = app.task(echo)
+
+    @app.task(submit_once=True, initial_backoff=0.001)
+    def bill_all() -> Any:
+        attempt = pinfold.current_task().attempt
+        # Equal calls are separate jobs, and the order of the calls may change.
+        customers = ["ann", "ann", "bob"] if attempt == 1 else ["cy", "bob", "ann", "ann"]
+        bills = bill.submit_many([(it,) for it in customers])
+        if attempt == 1:
+            raise ConnectionError
+        summary = report.submit([job.output for job in bills])
+        if attempt == 2:
+            raise ConnectionError
+        return summary.output
+
+    with running(app):
+        assert bill_all.submit().result() == ["cy", "bob", "ann", "ann"]
+        assert (billed, len(app.jobs(task=report))) == ({"ann": 2, "bob": 1, "cy": 1}, 1)
+        bill_all.submit().result()
+    assert billed == {"ann": 4, "bob": 2, "cy": 2}
+
+
+def test_submit_once_survives_a_retry_and_covers_coroutines(
+    app: pinfold.App, running: Mode
+) -> None:
+    part, seen = app.task(echo), []
+
+    @app.task(max_attempts=1)
+    async def fan_out() -> None:
+        values = [{"a": 1, "b": 2}, 3] if not seen else [{"b": 2, "a": 1}, 3]
+        jobs = await asyncio.gather(*map(part.submit_async, values))
+        seen.append([job.id for job in jobs])
+        if len(seen) == 1:
+            raise ConnectionError
+
+    with running(app):
+        job = fan_out.options(submit_once=True).submit()
+        failure(job)
+        job.retry()
+        job.result()
+    assert seen[0] == seen[1]
+
+
+def test_attempt_waits_for_a_submission_that_it_has_left_under_way(app: pinfold.App) -> None:
+    part, started = app.task(echo), []
+
+    @app.task(submit_once=True)
+    async def fan_out() -> None:
+        started.append(asyncio.create_task(part.submit_async(1)))
+        await asyncio.sleep(0)
+
+    with app.worker():
+        fan_out.submit().result()
+        assert started[0].result().result() == 1
+
+
+def test_call_cannot_turn_off_submit_once(app: pinfold.App) -> None:
+    with pytest.raises(ValueError, match="cannot turn off its submit_once"):
+        app.task(echo, submit_once=True).options(submit_once=False)
+
+
+def test_outcome_is_the_result_or_the_failure(hosts: str, running: Mode) -> None:
+    app = pinfold.App("/flows", hosts, serializer={Fraction: (str, lambda _: Fraction(1))})
+
+    @app.task(max_attempts=1)
+    def bill(customer: str) -> Bill:
+        return Bill({"ann": "Ann"}[customer])
+
+    @app.task
+    def report(
+        bills: list[Bill | pinfold.JobFailure],
+        lenient: dict[str, Any] | Fraction | pinfold.JobFailure,
+        untyped: Any,
+    ) -> list[str]:
+        return [getattr(it, "error_type", repr(it)) for it in (*bills, lenient, untyped[0])]
+
+    @app.task
+    def unprepared(bill: Bill) -> None: ...
+
+    delegate = app.task(lambda: bill.submit("ann").outcome, name="delegate")
+    with running(app):
+        paid, failed = bill.submit("ann"), bill.submit("bob")
+        job = report.submit([paid.outcome, failed.outcome], failed.outcome, [failed.outcome])
+        assert job.result() == [repr(Bill("Ann")), "KeyError", "KeyError", "KeyError"]
+        assert "must be Bill, not JobFailure" in failure(unprepared.submit(failed.outcome)).reason
+        assert "cannot return the outcome of a job" in failure(delegate.submit()).reason
+    app.close()
+
+
+def test_recording_lists_an_outcome_as_a_placeholder(app: pinfold.App) -> None:
+    task = app.task(echo)
+    with recording(app) as jobs:
+        first = task.submit(1)
+        task.submit(first.outcome)
+    assert jobs[1].args[0] is first.outcome
+
+
+async def test_workflow_is_counted_and_cancelled_as_a_unit(app: pinfold.App, running: Mode) -> None:
+    task, absent = app.task(echo), app.remote("absent")
+    with running(app):
+        done, own, shared = task.submit(1), absent.submit(), absent.submit()
+        done.result()
+        last = task.submit([done.output, task.submit(own.output).output, shared.outcome])
+        other = task.submit(shared.output)
+        counts = last.workflow()
+        assert (counts.done, counts.waiting, counts.blocked, counts.failed) == (1, 2, 2, 0)
+        assert await last.cancel_async("enough", workflow=True)
+        states = [job.info().state for job in (last, own, shared, other)]
+        assert states == ["cancelled", "cancelled", "waiting", "blocked"]
+        assert (await last.workflow_async()).cancelled == 3
+        assert not last.cancel(workflow=True)
+        last.forget()
+        with pytest.raises(pinfold.NoNodeError):
+            last.workflow()
+
+
+def test_on_failure_task_has_its_own_options(app: pinfold.App, running: Mode) -> None:
+    seen = []
+    charge = app.task(lambda: 1 / 0, name="charge", max_attempts=1, on_failure="alert")
+
+    @app.task(max_attempts=10, key="charges")
+    def alert() -> None:
+        seen.append(pinfold.current_task().max_attempts)
+
+    with running(app):
+        for job in charge.submit_many([()] * 2):
+            failure(job)
+        failure(charge.options(on_failure=alert.options(max_attempts=20, key=None)).submit())
+        eventually(lambda: len(seen) == 2)
+        assert (sorted(seen), len(app.jobs(task=alert))) == ([10, 20], 2)
+
+
+class ReleasedFailure(TypedDict):
+    id: str
+    name: str
+    cause: str
+    reason: str
+    attempts: int
+
+
+@pytest.mark.parametrize(
+    ("annotation", "expected"),
+    [(pinfold.JobFailure, "KeyError"), (Any, "KeyError"), (ReleasedFailure, None)],
+)
+def test_on_failure_task_gets_the_type_if_it_accepts_it(
+    app: pinfold.App, running: Mode, annotation: Any, expected: str | None
+) -> None:
+    def alert(failure: Any) -> Any:
+        return (failure if isinstance(failure, dict) else vars(failure)).get("error_type")
+
+    alert.__annotations__["failure"] = annotation
+    charge = app.task(lambda: {}[1], name="charge", max_attempts=1, on_failure=app.task(alert))
+    with running(app):
+        failure(charge.submit())
+        [job] = app.jobs(task="alert")
+        assert app.job(job.id).result() == expected
+
+
+def test_on_failure_options_reach_a_schedule_and_may_form_a_cycle(app: pinfold.App) -> None:
+    seen = []
+    app.task(lambda: 1 / 0, name="tick", max_attempts=1, on_failure="alert").schedule(every=0.1)
+
+    @app.task(max_attempts=7, on_failure="alert")
+    def alert() -> None:
+        seen.append(pinfold.current_task().max_attempts)
+
+    with app.worker():
+        assert eventually(lambda: seen)[0] == 7
+
+
+@pytest.mark.parametrize(
+    ("options", "problem"),
+    [({"key": str}, "has a function as key"), ({"after": ["t-1"]}, "cannot wait for other jobs")],
+)
+def test_option_that_on_failure_cannot_honour_is_rejected(
+    app: pinfold.App, options: Any, problem: str
+) -> None:
+    with pytest.raises(ValueError, match=f"task echo: the on_failure task alert {problem}"):
+        app.task(echo, on_failure=app.remote("alert", **options))
