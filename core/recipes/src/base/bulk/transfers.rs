@@ -61,7 +61,7 @@ pub(crate) fn is_paced(ops: &[MultiOp]) -> bool {
     data_bytes(ops) > MAX_UNPACED_BYTES
 }
 
-/// Applies `ops` like [`Client::multi`]. If they are large, they wait until the connection has room.
+/// Applies `ops` like [`Client::multi`]. Large ones wait until the connection has room.
 pub(crate) fn multi(
     client: &Client,
     ops: Vec<MultiOp>,
