@@ -108,7 +108,8 @@ class Connection:
             membership = Membership((self._root, settings), self.open)
             self._memberships[process] = membership
             if self._first_op is not None:
-                membership.client._dispatcher.submit(self._first_op(), lambda *_: None)
+                client: Any = membership.client
+                client._dispatcher.submit(self._first_op(), lambda *_: None)
         return membership.client
 
     def close(self) -> None:
