@@ -106,7 +106,7 @@ impl DeadTask {
         self.head.task.as_ref()?.options.links.forward().filter(|_| !is_own_fault)
     }
 
-    /// Returns the tasks whose results this task needs after a retry, in ascending order.
+    /// Returns the tasks whose results or outcomes this task needs after a retry, in ascending order.
     pub(crate) fn needed_results(&self) -> Vec<CompactId> {
         match (self.returned_output(), &self.head.task) {
             (Some(output), _) => vec![output],
@@ -115,7 +115,14 @@ impl DeadTask {
         }
     }
 
-    /// Returns the tasks that must succeed before this task can, in ascending order.
+    /// Returns `true` if the task continues after a retry although `input` has failed.
+    pub(crate) fn accepts_failure_of(&self, input: CompactId) -> bool {
+        let outcomes =
+            self.head.task.as_ref().map_or(&[][..], |task| task.options.links.outcomes());
+        self.returned_output().is_none() && outcomes.binary_search(&input).is_ok()
+    }
+
+    /// Returns the tasks that must finish before this task can, in ascending order.
     pub(crate) fn needed_inputs(&self) -> Vec<CompactId> {
         match &self.head.task {
             Some(task) if task.scheduling.turn == 0 => task.awaited(),

@@ -21,6 +21,8 @@ pub(crate) const JOBS: &str = "/jobs";
 pub(crate) const SCHEDULE: &str = "tick";
 /// The function whose tasks the operators purge.
 pub(crate) const SCRAP: &str = "scrap";
+/// The key of some `on_failure` tasks.
+pub(crate) const ALERT_KEY: &str = "finished-alert";
 
 /// The payload of a task. That of an `on_failure` task has only `args`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -30,7 +32,13 @@ pub(crate) struct Call {
     /// The result of each of `inputs`, which is `null` until a worker has inserted it.
     pub(crate) values: Vec<Value>,
     pub(crate) after: Vec<String>,
+    /// Whether the task receives the outcomes of `inputs`, and so also runs if they have failed.
+    pub(crate) accepts_failures: bool,
     pub(crate) has_on_failure: bool,
+    /// Whether the `on_failure` task has the key [`ALERT_KEY`].
+    pub(crate) shares_alert: bool,
+    /// The task whose handler has submitted this one, and the number of the part.
+    pub(crate) part: Option<(String, u32)>,
     pub(crate) handling: Handling,
     /// The position of the call among those that replace one task, starting at 1, or else 0.
     pub(crate) edit: u32,
@@ -53,6 +61,8 @@ pub(crate) enum Handling {
     Overrun,
     /// It cancels and retries its own task, and keeps running.
     CancelAndContinue,
+    /// It submits parts with receipts, and then fails or returns the output of one.
+    FanOut,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -120,7 +130,14 @@ impl Task {
         }
     }
 
-    /// Returns the tasks that must succeed before this task can continue.
+    /// Returns `true` if the task continues although `input` has failed.
+    fn accepts_failure_of(&self, input: &str) -> bool {
+        self.call.accepts_failures
+            && self.forward().is_none()
+            && self.call.after.iter().all(|it| it != input)
+    }
+
+    /// Returns the tasks that must finish before this task can continue.
     fn needs(&self) -> Vec<String> {
         let after = self.call.after.iter().filter(|_| self.token == 0);
         self.outputs().into_iter().chain(after.cloned()).collect()
@@ -221,9 +238,10 @@ impl JobChecks {
             if !self.tasks.contains_key(name) {
                 if head["id"].as_str().is_some_and(|id| id.starts_with("replay-")) {
                     self.on_renamed(name, &head, &left)?;
-                } else {
+                } else if head["key"] != ALERT_KEY {
                     announced.extend(body["args"].get(0).map(|failure| failure["id"].clone()));
                 }
+                self.check_first_submission(name, &body["part"])?;
                 self.tasks.insert(name.to_owned(), Task { needs_since: zxid, ..Task::default() });
             }
             self.check_move(name, stage, (&head, &body))?;
@@ -232,7 +250,7 @@ impl JobChecks {
             }
             let Some(task) = self.tasks.get_mut(name) else { continue };
             task.apply(stage, (head, body), zxid)?;
-            if stage == Stage::Dead && task.call.has_on_failure {
+            if stage == Stage::Dead && task.call.has_on_failure && !task.call.shares_alert {
                 failed.push(Value::from(name));
             }
         }
@@ -242,6 +260,25 @@ impl JobChecks {
             failed == announced,
             "{failed:?} failed, but on_failure was called for {announced:?}"
         )
+    }
+
+    /// Checks that a handler only submits a part again if that was deleted without succeeding.
+    fn check_first_submission(&self, name: &str, part: &Value) -> Result<(), String> {
+        let Ok(part) = <(String, u32)>::deserialize(part) else { return Ok(()) };
+        let is_repeated = |task: &Task| {
+            let is_lost = task.result.is_none() || task.is_disposable();
+            task.call.part.as_ref() == Some(&part) && !(task.stage == Stage::Deleted && is_lost)
+        };
+        match self.tasks.iter().find(|(_, task)| is_repeated(task)) {
+            Some((other, _)) => Err(format!("{name} repeats {other}, which is the part {part:?}")),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns `true` if `task` need not wait for `input`, or did not have to at some time.
+    fn was_ready(&self, task: &Task, input: &str) -> bool {
+        let has_failed = self.tasks.get(input).is_some_and(|it| !it.letter.is_null());
+        self.result(input).is_some() || (has_failed && task.accepts_failure_of(input))
     }
 
     /// Checks that a task may enter `stage` with this record.
@@ -261,7 +298,7 @@ impl JobChecks {
             (Stage::Assigned, Some(other)) => {
                 Err(format!("{name} ran again after it had returned the output of {other}"))
             }
-            (Stage::Assigned, None) => match needs.iter().find(|it| self.result(it).is_none()) {
+            (Stage::Assigned, None) => match needs.iter().find(|it| !self.was_ready(task, it)) {
                 Some(input) => {
                     Err(format!("{name} was assigned before its input {input} was done"))
                 }
@@ -275,7 +312,9 @@ impl JobChecks {
                 let reason = head["reason"].as_str().unwrap_or_default();
                 let Some(input) = named_input(reason) else { return Ok(()) };
                 let is_justified = match head["failed_input"] == input {
-                    true => self.stage(input) == Some(Stage::Dead),
+                    true => {
+                        self.stage(input) == Some(Stage::Dead) && !task.accepts_failure_of(input)
+                    }
                     false => self.is_missing(input, task.outputs().iter().any(|it| it == input)),
                 };
                 verify!(
@@ -330,7 +369,9 @@ impl JobChecks {
             // Failed tasks can need each other, so only a younger dead letter keeps an older one.
             let keeps = |task: &Task| match task.stage {
                 Stage::Dead => stage == Stage::Done || task.since > record.since,
-                _ => stage == Stage::Done && task.is_unfinished(),
+                _ => {
+                    task.is_unfinished() && (stage == Stage::Done || task.accepts_failure_of(name))
+                }
             };
             let needs_it = |task: &Task| {
                 keeps(task)
@@ -360,8 +401,12 @@ impl JobChecks {
     /// Checks the payload that a handler has received.
     pub(crate) fn check_call(&self, name: &str, call: &Call) -> Result<(), String> {
         let expected: Vec<_> = call.inputs.iter().map(|input| self.result(input)).collect();
+        let is_expected = |((value, result), input): ((&Value, &Option<&Value>), &String)| {
+            let is_failure = call.accepts_failures && value["value"]["id"] == **input;
+            Some(value) == *result || (is_failure && !self.tasks[input].letter.is_null())
+        };
         verify!(
-            call.values.iter().map(Some).eq(expected.iter().copied()),
+            call.values.iter().zip(&expected).zip(&call.inputs).all(is_expected),
             "{name} received the values {:?}, but its inputs have {expected:?}",
             call.values
         )

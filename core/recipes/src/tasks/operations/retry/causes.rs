@@ -27,7 +27,7 @@ struct Letter {
     returned_output: Option<CompactId>,
     /// The tasks that must succeed first, in ascending order.
     inputs: Vec<CompactId>,
-    /// The tasks whose results must exist, in ascending order.
+    /// The tasks whose records must exist, in ascending order.
     results: Vec<CompactId>,
 }
 
@@ -69,16 +69,19 @@ impl Causes {
             Fate::Expired => _ = self.expired.insert(task),
             Fate::Discarded => _ = self.discarded.insert(task),
             Fate::Dead(dead) => {
+                let mut inputs = dead.needed_inputs();
+                inputs.retain(|input| !dead.accepts_failure_of(*input));
                 let letter = Letter {
                     czxid: dead.stat.czxid,
                     is_cancelled: dead.is_cancelled(),
                     failed_input: dead.head.failed_input,
                     returned_output: dead.returned_output(),
-                    inputs: dead.needed_inputs(),
+                    inputs,
                     results: dead.needed_results(),
                 };
                 if self.may_revive(task, &letter) {
-                    self.unread.extend(letter.inputs.iter().filter(|it| self.seen.insert(**it)));
+                    let needed = letter.inputs.iter().chain(&letter.results);
+                    self.unread.extend(needed.filter(|it| self.seen.insert(**it)));
                 }
                 self.letters.insert(task, letter);
             }
@@ -128,7 +131,10 @@ impl Causes {
 
     fn lacks_input(&self, letter: &Letter, hopeless: &BTreeSet<CompactId>) -> bool {
         letter.inputs.iter().any(|input| hopeless.contains(input))
-            || letter.results.iter().any(|input| self.expired.contains(input))
+            || letter
+                .results
+                .iter()
+                .any(|it| self.expired.contains(it) || self.discarded.contains(it))
     }
 
     /// Returns the input whose revival revives `task`. An input that has failed again since does

@@ -145,7 +145,9 @@ impl Duplicate<'_> {
     }
 }
 
-/// Returns `true` if no attempt of the task has ended in a way that counts.
+/// Returns `true` if no attempt of the task has ended in a way that counts, or may still be running.
 pub(crate) fn is_first_attempt(head: &TaskHead) -> bool {
-    head.attempt == 1 && head.options.links.forward().is_none()
+    head.attempt == 1
+        && head.options.links.forward().is_none()
+        && head.scheduling.cancelled_run.is_none()
 }

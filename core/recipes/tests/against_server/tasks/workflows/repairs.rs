@@ -215,3 +215,16 @@ async fn cancelled_handler_holds_back_its_retry_and_its_limit_until_it_returns()
     host.free_slot(&handlers[0]);
     assert_eq!(next_task().await, handlers[0].task);
 }
+
+#[tokio::test]
+async fn retry_leaves_a_failed_input_alone_if_the_task_accepts_its_failure() {
+    let flow = Flow::start(1).await;
+    let part = flow.submit(plain()).await;
+    let options = plain().outcomes([("/0", part.clone())]);
+    let report = flow.queue.submit_with("[null]".into(), options).await.unwrap();
+    flow.fail(&part, "broken").await;
+    flow.fail(&report, "broken").await;
+    assert!(flow.queue.retry(&report).await.unwrap());
+    assert_eq!(flow.queue.dead_tasks(&[]).await.unwrap(), [part]);
+    flow.complete(&report, "0").await;
+}

@@ -62,7 +62,9 @@ impl JobChecks {
     pub(crate) fn begin_repair(&mut self, names: Vec<String>) -> RepairCall {
         let mut causes = Vec::new();
         for name in &names {
-            let is_passable = |task: &Task| task.stage == Stage::Dead && !task.is_cancelled();
+            let is_passable = |task: &Task, input: &str| {
+                task.stage == Stage::Dead && !task.is_cancelled() && !task.accepts_failure_of(input)
+            };
             let upstream = self.upstream(name, is_passable);
             // A deleted cause makes a handler run again instead.
             if upstream.iter().all(|(_, task)| task.stage != Stage::Deleted) {
@@ -98,7 +100,7 @@ impl JobChecks {
             return Ok(());
         }
         let has_deleted = |name: &str| {
-            self.upstream(name, |task| task.result.is_none())
+            self.upstream(name, |task, _| task.result.is_none())
                 .iter()
                 .any(|it| it.1.stage == Stage::Deleted)
         };
@@ -119,15 +121,18 @@ impl JobChecks {
         Ok(())
     }
 
-    /// Returns `name` and the tasks that it needs, directly or through tasks that are passable.
-    fn upstream(&self, name: &str, is_passable: impl Fn(&Task) -> bool) -> Vec<(String, &Task)> {
+    /// Returns `name` and the tasks that it needs, through the links that are passable.
+    fn upstream(
+        &self,
+        name: &str,
+        is_passable: impl Fn(&Task, &str) -> bool,
+    ) -> Vec<(String, &Task)> {
         let (mut found, mut todo) = (BTreeMap::new(), vec![name.to_owned()]);
         while let Some(name) = todo.pop() {
             if let Some(task) = self.tasks.get(&name)
                 && found.insert(name, task).is_none()
-                && is_passable(task)
             {
-                todo.extend(task.needs());
+                todo.extend(task.needs().into_iter().filter(|input| is_passable(task, input)));
             }
         }
         found.into_iter().collect()
@@ -142,7 +147,7 @@ impl JobChecks {
             && forward_of(head).is_none()
         {
             // The failed tasks in between may have been revived since the retry read them.
-            let upstream = self.upstream(&output, |task| task.result.is_none());
+            let upstream = self.upstream(&output, |task, _| task.result.is_none());
             verify!(
                 upstream.iter().any(|(_, task)| task.stage == Stage::Deleted),
                 "a retry runs {name} again, which had returned the output of {output}"
@@ -211,13 +216,17 @@ impl JobChecks {
 
     /// Checks that a handler does not start beside a cancelled handler of the same job.
     pub(crate) fn on_handler_start(&mut self, name: &str, token: i64) -> Result<(), String> {
+        let task = &self.tasks[name];
         let Repairs { handlers, originals, cancelled_tokens, .. } = &mut self.repairs;
         let job = std::iter::successors(Some(name), |it| originals.get(*it).map(String::as_str));
         let job = job.last().unwrap_or(name).to_owned();
         let is_beside_itself =
             handlers.iter().any(|(token, other)| *other == job && cancelled_tokens.contains(token));
         handlers.insert(token, job);
-        verify!(!is_beside_itself, "{name} started while its cancelled handler was running")
+        verify!(
+            !is_beside_itself,
+            "{name} started while its cancelled handler was running: {task:?}"
+        )
     }
 
     pub(crate) fn on_handler_return(&mut self, token: i64) {

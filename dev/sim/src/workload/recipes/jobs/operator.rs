@@ -39,7 +39,8 @@ async fn act(user: &User, script: Script, random: &mut Random) -> Result<(), Err
     let (queue, way) = (user.job_queue(), *random.pick(&[Repair::Retry, Repair::Replay]));
     let Some(recent) = user.pick_recent(random) else { return Ok(()) };
     match random.below(16) {
-        0..=3 => queue.cancel(&recent, "").await.map(drop),
+        0..=2 => queue.cancel(&recent, "").await.map(drop),
+        3 => queue.cancel_workflow(&recent, "").await.map(drop),
         4 | 5 => {
             user.with_jobs(|jobs| jobs.allow_deletion(recent.as_str()));
             queue.forget(&recent).await.map(drop)

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use super::{RECENT, Script, pick};
 use crate::Random;
-use crate::checks::recipes::jobs::{Call, Handling, JOBS, SCHEDULE, SCRAP};
+use crate::checks::recipes::jobs::{ALERT_KEY, Call, Handling, JOBS, SCHEDULE, SCRAP};
 use crate::checks::recipes::limits::{KEYS, LimitedKey};
 use crate::workload::recipes::{User, Waiting};
 
@@ -133,25 +133,36 @@ fn new_task(user: &User, has_inputs: bool, random: &mut Random) -> (Bytes, TaskO
         0 => Handling::Overrun,
         1 => Handling::CancelAndContinue,
         2..=5 => Handling::FailOften,
+        6 | 7 if has_inputs => Handling::FanOut,
         _ => Handling::Finish,
     };
     let call = Call {
         inputs: inputs.iter().map(TaskId::to_string).collect(),
         values: vec![Value::Null; inputs.len()],
         after: after.iter().map(TaskId::to_string).collect(),
+        accepts_failures: random.one_in(3),
         has_on_failure: random.one_in(5),
+        shares_alert: random.one_in(3),
         handling,
         ..Call::default()
     };
     let pointers = (0..).map(|index| format!("/values/{index}"));
-    let mut options = TaskOptions::new()
-        .inputs(pointers.zip(inputs))
+    let options = match call.accepts_failures {
+        true => TaskOptions::new().outcomes(pointers.zip(inputs)),
+        false => TaskOptions::new().inputs(pointers.zip(inputs)),
+    };
+    let mut options = options
+        .submit_once(handling == Handling::FanOut)
         .after(after)
         .on_failure(if call.has_on_failure { "alert" } else { "" })
         .max_attempts(1 + random.below(2) as u32)
         .initial_backoff(Duration::from_millis(100))
         .delay(Duration::from_millis(if random.one_in(12) { random.below(4_000) } else { 0 }))
         .priority(random.below(2) as i32);
+    if call.has_on_failure && call.shares_alert {
+        let shared = TaskOptions::new().key(ALERT_KEY).key_until(KeyUntil::Finished);
+        options = options.on_failure_options(shared);
+    }
     if handling == Handling::Overrun {
         options = options.start_to_close(TIME_LIMIT);
     }

@@ -7,7 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_client::{Error, ErrorKind};
 use pinfold_recipes::{
-    Assignment, Failure, HandlerOutcome, TaskId, Worker, WorkerEvent, WorkerOptions,
+    Assignment, Failure, HandlerOutcome, JobBatch, Receipts, TaskId, TaskOptions, Worker,
+    WorkerEvent, WorkerOptions, to_json,
 };
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -103,7 +104,14 @@ async fn run_offer(
         user.check(|checks| checks.recipes.jobs.on_handler_start(task.task.as_str(), task.token));
     }
     let call = Call::decode(&task.payload);
-    let outcome = handle(&user, &task.task, &call, &mut random).await;
+    let mut outcome = handle(&user, &task.task, &call, &mut random).await;
+    let mut output = None;
+    if call.handling == Handling::FanOut {
+        output = fan_out(&user, &task.task).await.ok().filter(|_| random.one_in(2));
+        outcome = Err("the handler failed after it had submitted its parts".into());
+    } else if script.has_workflows && random.one_in(6) {
+        output = user.pick_recent(&mut random);
+    }
     if call.handling == Handling::CancelAndContinue && user.phase.is_busy() {
         let _repairing = Waiting::begin(&user.recorder, "the last retry");
         // If the session has ended, the task simply finishes.
@@ -116,12 +124,26 @@ async fn run_offer(
     }
     user.recorder.with(|checks| checks.recipes.limits.on_handler_return(task.token));
     user.with_jobs(|jobs| jobs.on_handler_return(task.token));
-    let output = user.pick_recent(&mut random).filter(|_| script.has_workflows && random.one_in(6));
     // An error means that the task was revoked, which the checks of the log cover.
     drop(match output {
         Some(other) => host.finish(&task, HandlerOutcome::Forwarded(other)).await,
         None => worker.report(task, outcome).await,
     });
+}
+
+/// Submits the parts of `parent`, unless an earlier attempt has, and returns the last one.
+async fn fan_out(user: &User, parent: &TaskId) -> Result<TaskId, Error> {
+    // The run must not end while a call is in flight.
+    let _submitting = Waiting::begin(&user.recorder, "the last fan-out");
+    let (mut receipts, mut names, mut calls) = (Receipts::new(parent.clone()), vec![], vec![]);
+    for number in 0..2 {
+        let part = Some((parent.to_string(), number));
+        let payload = to_json(&Call { part, handling: Handling::FailOften, ..Call::default() })?;
+        names.push(receipts.take("", "", &payload, "", &[]));
+        calls.push((payload, TaskOptions::new().max_attempts(1).keep_result(Duration::ZERO)));
+    }
+    let batch = JobBatch::new(calls, true)?.with_receipts(&names)?;
+    Ok(batch.submit(&user.job_queue()).await?.remove(1))
 }
 
 async fn claim_tasks(user: &User, random: &mut Random) -> Result<(), Error> {
