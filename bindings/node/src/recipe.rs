@@ -10,7 +10,7 @@ use crate::argument::{self, MultiEntry, bytes};
 use crate::client::NativeClient;
 use crate::error::Submitted;
 
-/// The details of a task, as `[metadata, max_attempts, submitted_at_ms, submit_once, failure_type]`.
+/// The metadata, attempt limit, time of submission, `submit_once` and failure type of a task.
 type TaskDetails = (Vec<(String, String)>, u32, i64, bool, Option<String>);
 
 #[napi]

@@ -344,7 +344,7 @@ export class App {
 
   /**
    * Stops the App's workers in this process, and waits up to 10 seconds for the submits that are
-   * under way. It then closes the session, which rejects pending calls. A later call connects again.
+   * under way. Closing the session then rejects pending calls. A later call connects again.
    */
   async close(options?: Pick<WorkOptions, "graceMs">): Promise<void> {
     const { graceMs } = argument.options("options", options, { graceMs: 1 });

@@ -152,7 +152,8 @@ function write(value: unknown, writer: Writer): string | Mismatch {
     inputs?.push({ pointer: "", ...source });
     if (inputs) return "null";
     const { job, kind } = source;
-    const allowed = `an argument of submit()${kind === "output" ? " or the whole result of a task" : ""}`;
+    const orResult = kind === "output" ? " or the whole result of a task" : "";
+    const allowed = `an argument of submit()${orResult}`;
     return { path: "", problem: `the ${kind} of job ${job.id}, which can only be ${allowed}` };
   }
   if (ancestors.includes(value)) return { path: "", problem: "a circular reference" };

@@ -34,7 +34,8 @@ const dir = project({
     app.task("spin", () => { currentTask().report("spinning"); for (;;); }, { exclusive: true });`,
   "named.cjs": `${HEAD} new App("/a"); const b = new App("/b"); b${TASK} module.exports = { b };`,
   "default.cjs": `${HEAD} new App("/a"); module.exports = new App("/b"); module.exports${TASK}`,
-  "later.cjs": `${HEAD} new App("/a"); exports.app = exports.b = new Promise(setImmediate).then(() => {
+  "later.cjs": `${HEAD} new App("/a");
+    exports.app = exports.b = new Promise(setImmediate).then(() => {
     const app = new App("/b"); app${TASK} return app; });`,
   "bootstrap.cjs": `${HEAD} module.exports = (async () => {
     await new Promise(setImmediate); const app = new App("/b"); app${TASK} return app; })();`,

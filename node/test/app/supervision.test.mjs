@@ -151,7 +151,8 @@ describe("pinfold work", { concurrency: true }, () => {
     test(`${options.join(" ")} follows symbolic links`, async (t) => {
       const [file, directory] = [project({ "a.mjs": "" }), project({ "b.mjs": "" })];
       const cwd = project({
-        "tasks.mjs": `import { App } from "pinfold"; new App(process.env.ROOT).task("one", () => 1);`,
+        "tasks.mjs": `import { App } from "pinfold";
+          new App(process.env.ROOT).task("one", () => 1);`,
       });
       symlinkSync(join(file, "a.mjs"), join(cwd, "linked.mjs"));
       symlinkSync(directory, join(cwd, "library"));

@@ -4,7 +4,7 @@ import {
   App,
   currentTask,
   type Job,
-  type JobFailure,
+  JobFailure,
   RetryError,
   type Task,
   TaskFailedError,
@@ -89,4 +89,21 @@ export async function refused(): Promise<unknown> {
   // @ts-expect-error the result is a number
   const text: string = await (await add.submit(1, 2)).result();
   return text;
+}
+
+export async function units(): Promise<number> {
+  const options = { submitOnce: true, onFailure: app.task("page", () => {}) };
+  const sum = app.task(
+    "sum",
+    (all: (number | JobFailure)[]) => all.map((it) => (it instanceof JobFailure ? 0 : it)),
+    options,
+  );
+  const part = await add.submit(1, 2);
+  const report: Job<number[]> = await sum.submit([part.outcome]);
+  // @ts-expect-error an outcome can be a failure
+  await total.submit([part.outcome]);
+  // @ts-expect-error the option is only for the definition
+  sum.options({ submitOnce: true });
+  await report.cancel({ workflow: true });
+  return (await report.workflow()).done;
 }

@@ -50,7 +50,8 @@ export async function loadApp(target: string): Promise<App> {
     for (const candidate of defaults) checkNotForeign(file, candidate);
     if (created.length > 1) {
       throw new TargetError(
-        `${file} creates ${created.length} Apps; export one as app, or choose one with ${file}:NAME`,
+        `${file} creates ${created.length} Apps; export one as app, or choose one with ` +
+          `${file}:NAME`,
       );
     }
     if (named !== undefined) throw notAnApp(file, "app", named);

@@ -10,7 +10,7 @@ import { Watchdog } from "./watchdog";
 
 /** The resources that never keep a handler waiting, or that are too frequent to record. */
 const SKIPPED = new Set(["PROMISE", "TickObject", "Microtask", "Immediate"]);
-/** The number of operations that are kept. Libraries start some of them from their own callbacks. */
+/** The number of operations that are kept. Libraries start some from their own callbacks. */
 const MAX_OPERATIONS = 16;
 const MAX_FRAMES = 30;
 const PACKAGE = dirname(dirname(__dirname));

@@ -13,7 +13,8 @@ const THREAD = `
   const { workerData: due } = require("node:worker_threads");
   setInterval(() => {
     const at = Atomics.load(due, 0);
-    if (process.hrtime.bigint() < at || Atomics.compareExchange(due, 0, at, ${NEVER}n) !== at) return;
+    if (process.hrtime.bigint() < at) return;
+    if (Atomics.compareExchange(due, 0, at, ${NEVER}n) !== at) return;
     const session = new (require("node:inspector").Session)();
     session.connectToMainThread();
     const expression = "globalThis[Symbol.for('${CALLBACK}')]()";

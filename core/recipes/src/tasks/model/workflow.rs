@@ -43,7 +43,7 @@ pub(crate) struct Workflow {
 /// The dependencies between the waiting tasks of a whole queue.
 #[derive(Default)]
 pub(crate) struct Demand {
-    /// Each input, paired with each task that waits for it, and whether that task accepts a failure.
+    /// Each input, paired with each task that waits for it, and whether it accepts a failure.
     edges: BTreeMap<(CompactId, CompactId), bool>,
 }
 

@@ -100,13 +100,14 @@ fn warn_skipped(task: &TaskId, error: &Error) {
 /// Returns the description of a failure that other tasks receive.
 pub(crate) fn describe_failure(task: &TaskId, letter: &DeadHead) -> Value {
     let failed = letter.task.as_deref();
+    // A task that was never assigned has used no attempt.
+    let was_assigned = failed.is_none_or(|it| it.scheduling.turn > 0);
     json!({
         "id": task.as_str(),
         "name": failed.map_or("", |it| it.options.needs.function()),
         "cause": letter.cause,
         "reason": letter.reason,
-        // A task that was never assigned has used no attempt.
-        "attempts": if failed.is_some_and(|it| it.scheduling.turn == 0) { 0 } else { letter.attempt },
+        "attempts": if was_assigned { letter.attempt } else { 0 },
         "error_type": letter.error_type(),
     })
 }

@@ -2,7 +2,7 @@
 //!
 //! A name has the form `<parent>/<digest>-<count>`: the ID of the submitting task, a digest of the
 //! call, and the number of equal calls that preceded it in the attempt. The new task's submission
-//! ID starts with the name and a slash, and every release keeps that ID in all of the task's records.
+//! ID starts with the name and a slash, and every release keeps that ID in all of its records.
 
 use std::collections::{BTreeSet, HashMap};
 

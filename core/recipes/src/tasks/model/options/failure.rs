@@ -44,7 +44,7 @@ impl TaskOptions {
 }
 
 impl StoredOptions {
-    /// Returns the header and the key policy of the `on_failure` task that is submitted at `now_ms`.
+    /// Returns the header and the key policy of the `on_failure` task, submitted at `now_ms`.
     ///
     /// # Errors
     /// Returns `INVALID_ARGUMENT` if the stored options have been edited and are no longer valid.

@@ -161,7 +161,7 @@ impl RetentionSweep {
         }
         let tasks: Vec<_> = records.iter().map(|record| record.task.expand()).collect();
         self.record_discards(kind, &tasks).await?;
-        // A key or a receipt exists before its task's record. A queue without them needs no headers.
+        // A key or receipt exists before its task's record. Without them, no header is needed.
         let needs_heads = self.has_children(&self.layout.keys()).await?
             || (kind == RecordKind::Dead && self.has_children(&self.layout.receipts()).await?);
         self.read_heads(&mut records, kind, |_| needs_heads).await?;
