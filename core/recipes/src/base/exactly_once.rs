@@ -38,7 +38,7 @@ pub(crate) struct MarkerNode {
 impl MarkerNode {
     /// Creates a marker znode under `parent`, along with any missing ancestors.
     pub(crate) async fn create_in(client: &Client, parent: &str) -> Result<MarkerNode, Error> {
-        let znode = OwnedZnode::create(client, parent, Bytes::new()).await?;
+        let znode = OwnedZnode::create(client, parent).await?;
         Ok(MarkerNode { client: client.clone(), znode, version: Some(0) })
     }
 

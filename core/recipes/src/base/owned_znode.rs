@@ -25,13 +25,9 @@ impl OwnedZnode {
         OwnedZnode { client: client.clone(), runtime: Handle::current(), path }
     }
 
-    /// Creates a znode under `parent`, along with any missing ancestors.
-    pub(crate) async fn create(
-        client: &Client,
-        parent: &str,
-        data: Bytes,
-    ) -> Result<OwnedZnode, Error> {
-        let znode = OwnedZnode::reserve(client, parent);
+    /// Creates an empty znode under `parent`, along with any missing ancestors.
+    pub(crate) async fn create(client: &Client, parent: &str) -> Result<OwnedZnode, Error> {
+        let (znode, data) = (OwnedZnode::reserve(client, parent), Bytes::new());
         let create = || async {
             create_with_parents(client, &znode.path, &data, CreateMode::Ephemeral).await.map(drop)
         };

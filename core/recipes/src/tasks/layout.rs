@@ -11,7 +11,7 @@
 //! <root>/progress/t-<seq>        persistent: the latest progress; deleted when the task finishes
 //! <root>/keys/<key>              persistent: maps an idempotence key to its task
 //! <root>/keys/<key>/m-<guid>     ephemeral: guards a pending write to the key
-//! <root>/submitters/m-<guid>     ephemeral: the number of a submitter's last applied request
+//! <root>/submitters/m-<guid>     ephemeral: its version counts a submitter's applied requests
 //! <root>/receipts/t-<seq>/<name> persistent: a task that this one has submitted with `submit_once`
 //! <root>/schedules/<name>        persistent: a schedule; the first one creates the parent
 //! <root>/limits/<period>-<key>   persistent: a limit key's recent starts, under a parent that the

@@ -125,8 +125,8 @@ impl TaskQueue {
     /// submitted repeatedly or by several clients.
     ///
     /// Concurrent calls on one handle and its clones create their tasks in the order in which the
-    /// futures are first polled, unless the connection is lost, the queue has been deleted, a key
-    /// is in use or a task has inputs. Calls with the same key always take effect in that order.
+    /// futures are first polled, unless the connection is lost, a request is rejected, a key is in
+    /// use or a task has inputs. Calls with the same key always take effect in that order.
     ///
     /// # Errors
     /// Returns `INVALID_ARGUMENT` if the payload exceeds [`crate::MAX_PAYLOAD`] bytes, an option

@@ -22,6 +22,7 @@ mod sequencer;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::mem::take;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join;
@@ -54,6 +55,8 @@ use sequencer::open_queue;
 
 /// The maximum number of tasks that one request creates.
 const MAX_TASKS_PER_REQUEST: usize = 64;
+/// The longest delay after a reconnect. A longer one could outlast every connection of a bad link.
+const MAX_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The maximum number of used keys that are examined concurrently.
 const MAX_KEYS_IN_FLIGHT: usize = 128;
 
@@ -179,7 +182,7 @@ impl<'a> Submission<'a> {
     }
 
     async fn submit_all(&mut self) -> Result<(), Error> {
-        let mut backoff = Backoff::new();
+        let mut backoff = Backoff::with_max_delay(MAX_RETRY_DELAY);
         loop {
             // Lost replies come first, because they determine which tasks must be sent again.
             let step = if !self.lost.is_empty() {

@@ -1,10 +1,11 @@
 //! The znode that proves which of a submitter's requests the servers have applied.
 //!
-//! Every request is a multi that also writes its serial number to the marker. A session's requests
-//! are applied in order, so a request whose number exceeds the marker's has not been applied.
-//! Deleting the marker then makes sure that it never will be.
+//! Every request is a multi that also advances the marker's version, and fails unless all earlier
+//! requests were applied. The version is therefore the number of applied requests. After the first
+//! request that was not applied, the submitter continues with a new marker.
 
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,10 +17,13 @@ use tokio::time::Instant;
 use crate::base::bulk;
 use crate::base::owned_znode::OwnedZnode;
 use crate::base::session::{ErrorClass, classify};
+use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
 
 /// How long a submitter does without a marker after an ACL or a quota has denied it one.
 const REFUSAL_LIFETIME: Duration = Duration::from_secs(60);
+/// The number of requests after which a marker is replaced, long before its version wraps.
+const MAX_REQUESTS: i32 = 1 << 30;
 
 /// The current marker of a queue handle.
 #[derive(Debug, Default)]
@@ -40,8 +44,10 @@ impl Markers {
         layout: &Layout,
     ) -> Result<Option<Arc<Marker>>, Error> {
         let mut current = unconstrained(self.0.lock()).await;
-        let retired = current.marker.take_if(|it| it.client != *client || it.end.get().is_some());
-        if retired.is_some_and(|marker| marker.end.get() == Some(&End::Denied)) {
+        let retired = current
+            .marker
+            .take_if(|it| it.client != *client || it.is_retired.load(Ordering::Relaxed));
+        if retired.is_some_and(|marker| marker.is_denied.load(Ordering::Relaxed)) {
             current.refused_at = Some(Instant::now());
         }
         let is_refused = current.refused_at.is_some_and(|at| at.elapsed() < REFUSAL_LIFETIME);
@@ -63,106 +69,135 @@ impl Markers {
 pub(super) struct Marker {
     client: Client,
     znode: OwnedZnode,
-    /// The serial number of the last request that was sent.
-    sent: Mutex<u64>,
-    /// Set once the marker must not be used for further requests.
-    end: OnceLock<End>,
-    /// The outcome of deleting the marker, which all lost requests share.
-    fence: tokio::sync::OnceCell<Fence>,
+    /// The number of requests that have been sent.
+    sent: Mutex<i32>,
+    /// Whether further requests need another marker.
+    is_retired: AtomicBool,
+    /// Whether the client's own default ACL does not let it write the marker.
+    is_denied: AtomicBool,
+    /// What the lost requests have found out so far. They take turns, and share their reads.
+    findings: tokio::sync::Mutex<Findings>,
 }
 
-#[derive(Debug, PartialEq, Eq)]
-enum End {
-    Deleted,
-    /// The client's own default ACL does not let it write the marker.
-    Denied,
+#[derive(Debug, Default)]
+struct Findings {
+    /// The version that was last read.
+    applied: i32,
+    /// Whether a delete at that version has been sent, whose reply may have been lost.
+    is_deleting: bool,
+    /// The verdict on all later requests, once it is final.
+    rest: Option<Verdict>,
 }
 
-/// What a marker proves once it has been deleted.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Fence {
-    /// The request with this number was applied. No later one was, or will be.
-    After(u64),
-    /// No further request will be applied. The marker was missing, so the last one is unknown.
-    Unnumbered,
-    /// The marker could not be deleted.
+/// What a marker proves about a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Applied,
+    /// The request was not applied, and never will be.
+    NotApplied,
+    /// The marker has disappeared. The request may have been applied before, but cannot be now.
+    Settled,
+    /// The marker could not be read or deleted.
     Open,
 }
 
-/// A request's serial number, and the marker to which it writes that number.
+/// A request's marker, and the version that the request expects it to have.
 #[derive(Debug)]
 pub(super) struct Stamp {
     marker: Arc<Marker>,
-    pub(super) serial: u64,
+    version: i32,
 }
 
 impl Marker {
     async fn create(client: &Client, layout: &Layout) -> Result<Marker, Error> {
         Ok(Marker {
             client: client.clone(),
-            znode: OwnedZnode::create(client, &layout.submitters(), encode_serial(0)).await?,
+            znode: OwnedZnode::create(client, &layout.submitters()).await?,
             sent: Mutex::default(),
-            end: OnceLock::new(),
-            fence: tokio::sync::OnceCell::new(),
+            is_retired: AtomicBool::new(false),
+            is_denied: AtomicBool::new(false),
+            findings: tokio::sync::Mutex::default(),
         })
     }
 
-    /// Sends `ops` in one multi, whose first operation writes the next serial number.
+    /// Sends `ops` in one multi, whose first operation advances the marker.
     pub(super) fn send(
         self: &Arc<Self>,
         ops: Vec<MultiOp>,
     ) -> (Stamp, impl Future<Output = Result<Vec<MultiResult>, Error>> + use<>) {
-        // The lock keeps the order of the numbers and that of the requests the same.
+        // The lock keeps the order of the versions and that of the requests the same.
         let mut sent = self.sent.lock().unwrap_or_else(PoisonError::into_inner);
+        let version = *sent;
         *sent += 1;
-        let (path, data) = (self.znode.path().to_owned(), Some(encode_serial(*sent)));
-        let write = MultiOp::SetData { path, data, version: -1 };
-        let reply = bulk::multi_in_order(&self.client, std::iter::once(write).chain(ops).collect());
-        (Stamp { marker: self.clone(), serial: *sent }, reply)
+        if *sent == MAX_REQUESTS {
+            self.retire();
+        }
+        let advance = MultiOp::set(self.znode.path(), Bytes::new(), version);
+        let ops = std::iter::once(advance).chain(ops).collect();
+        (Stamp { marker: self.clone(), version }, bulk::multi_in_order(&self.client, ops))
     }
 
-    /// Deletes the marker at the version that was read, so that the number read is the last one.
-    async fn delete(&self, client: &Client) -> Result<Fence, Error> {
+    fn retire(&self) {
+        self.is_retired.store(true, Ordering::Relaxed);
+    }
+
+    /// Reads the version. If the request that expects `version` has not been applied, this also
+    /// deletes the marker, so that the request cannot arrive later.
+    async fn examine(
+        &self,
+        client: &Client,
+        version: i32,
+        known: &mut Findings,
+    ) -> Result<(), Error> {
         let path = self.znode.path();
-        loop {
-            let (synced, read) = (client.sync(path), client.get(path));
-            let attempt = async {
-                synced.await?;
-                let (data, stat) = read.await?;
-                client.delete(path, stat.version).await?;
-                Ok::<_, Error>(str::from_utf8(&data).ok().and_then(|text| text.parse().ok()))
-            };
-            return match attempt.await {
-                Ok(last) => Ok(last.map_or(Fence::Unnumbered, Fence::After)),
-                Err(error) if error.is(BadVersion) => continue,
-                Err(error) if error.is(NoNode) => Ok(Fence::Unnumbered),
-                Err(error) if classify(&error) == ErrorClass::Rejected => Ok(Fence::Open),
-                Err(error) => Err(error),
-            };
+        let (synced, stat) = (client.sync(path), client.exists(path));
+        none_if_missing(synced.await)?;
+        let Some(stat) = stat.await? else {
+            self.retire();
+            // In a later session, the marker may also have expired after a further request.
+            let was_deleted = known.is_deleting && *client == self.client;
+            known.rest = Some(if was_deleted { Verdict::NotApplied } else { Verdict::Settled });
+            return Ok(());
+        };
+        known.applied = stat.version;
+        known.is_deleting = version >= stat.version;
+        if known.is_deleting {
+            self.retire();
+            match client.delete(path, stat.version).await {
+                Ok(()) => known.rest = Some(Verdict::NotApplied),
+                Err(error) if error.is(BadVersion) || error.is(NoNode) => known.is_deleting = false,
+                Err(error) => return Err(error),
+            }
         }
+        Ok(())
     }
 }
 
 impl Stamp {
-    /// Deletes the marker, unless that has been done. `client` may belong to a later session.
-    pub(super) async fn fence(&self, client: &Client) -> Result<Fence, Error> {
-        let _ = self.marker.end.set(End::Deleted);
-        self.marker.fence.get_or_try_init(|| self.marker.delete(client)).await.copied()
+    /// Finds out whether the request was applied. `client` may belong to a later session.
+    pub(super) async fn verdict(&self, client: &Client) -> Result<Verdict, Error> {
+        let mut known = self.marker.findings.lock().await;
+        loop {
+            match known.rest {
+                _ if self.version < known.applied => return Ok(Verdict::Applied),
+                Some(verdict) => return Ok(verdict),
+                None => {}
+            }
+            match self.marker.examine(client, self.version, &mut known).await {
+                Err(error) if classify(&error) == ErrorClass::Rejected => return Ok(Verdict::Open),
+                examined => examined?,
+            }
+        }
     }
 
-    /// Returns `true` if the request failed only because of its marker, which is then retired.
-    pub(super) fn is_cause_of(&self, error: &Error) -> bool {
-        let end = match error.op_index() {
-            Some(0) if error.is(NoNode) => End::Deleted,
-            Some(0) if error.is(NoAuth) => End::Denied,
-            _ => return false,
-        };
-        let _ = self.marker.end.set(end);
-        true
+    /// Retires the marker after the request has failed with `error` and was not applied. Returns
+    /// `true` if the marker was the only reason.
+    pub(super) fn on_failure(&self, error: &Error) -> bool {
+        let is_marker = error.op_index() == Some(0);
+        if is_marker && error.is(NoAuth) {
+            self.marker.is_denied.store(true, Ordering::Relaxed);
+        }
+        self.marker.retire();
+        is_marker && (error.is(BadVersion) || error.is(NoNode) || error.is(NoAuth))
     }
-}
-
-/// Encodes a number with a fixed width, so that writing it needs no room in a quota.
-fn encode_serial(serial: u64) -> Bytes {
-    format!("{serial:020}").into()
 }

@@ -145,12 +145,12 @@ impl Submission<'_> {
             self.lost.push(request);
             return Err(error);
         }
-        let is_marker_retired = request.stamp.as_ref().is_some_and(|it| it.is_cause_of(&error));
+        let is_due_to_marker = request.stamp.as_ref().is_some_and(|it| it.on_failure(&error));
         let has_keys = request.contents.tasks.iter().any(|(_, key)| key.is_some());
         let (creates, len) = (request.contents.replaced.is_none(), request.contents.tasks.len());
         self.requeue(request);
         match error.kind() {
-            _ if is_marker_retired => {}
+            _ if is_due_to_marker => {}
             _ if is_receipt_conflict(self.layout, &error) => return Err(error),
             Protocol(NoNode) if creates => self.refuted = Some(self.checkpoint),
             // Another client has changed a key or the replaced task.

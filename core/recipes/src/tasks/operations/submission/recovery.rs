@@ -11,7 +11,7 @@ use bytes::Bytes;
 use pinfold_client::{Client, Error};
 
 use super::checkpoint::Checkpoint;
-use super::marker::Fence;
+use super::marker::Verdict;
 use super::request::Request;
 use super::search::Search;
 use crate::base::failpoint::{Failpoint, is_planted};
@@ -48,16 +48,16 @@ impl Recovery<'_> {
     pub(super) async fn run(&self, lost: &[Request]) -> Result<Vec<Fate>, Error> {
         let (mut fates, mut unproven) = (Vec::with_capacity(lost.len()), Vec::new());
         for (at, request) in lost.iter().enumerate() {
-            let (fence, serial) = match &request.stamp {
-                Some(stamp) => (stamp.fence(self.client).await?, stamp.serial),
-                None => (Fence::Open, 0),
+            let verdict = match &request.stamp {
+                Some(stamp) => stamp.verdict(self.client).await?,
+                None => Verdict::Open,
             };
             // The servers reject a request from a session's earlier connection. But a client gives
             // up a session by its own clock, and a stalled server may not have noticed.
-            let may_arrive = matches!(fence, Fence::Open) && request.sender != *self.client;
-            fates.push(match (fence, &request.contents.replaced) {
-                (Fence::After(last), _) if serial > last => Fate::Absent,
-                (Fence::After(last), Some(task)) if serial == last => Fate::Applied(task.clone()),
+            let may_arrive = verdict == Verdict::Open && request.sender != *self.client;
+            fates.push(match (verdict, &request.contents.replaced) {
+                (Verdict::NotApplied, _) => Fate::Absent,
+                (Verdict::Applied, Some(task)) => Fate::Applied(task.clone()),
                 (_, Some(task)) => self.fate_of_replacement(request, task).await?,
                 (_, None) => {
                     unproven.push((at, may_arrive));

@@ -3,15 +3,17 @@
 //! A task only moves backwards by entering `tasks`. A pass over the parents in the order of a
 //! task's life therefore misses no task if the children of `tasks` have not changed meanwhile.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::ops::{ControlFlow, Range};
 
 use futures::stream::{self, StreamExt};
 use pinfold_client::ErrorCode::{ConnectionLoss, NoAuth};
 use pinfold_client::{Client, Error, Stat};
 
+use super::MAX_RETRY_DELAY;
 use crate::base::bulk::{self, window};
 use crate::base::payload::decode;
+use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::Listing;
@@ -131,25 +133,40 @@ impl<'a> Search<'a> {
     }
 
     /// Calls `visit` with each task in `numbers` and its submission ID, until it returns `Break`.
-    /// The caller must `sync` first.
+    /// The caller must `sync` first. The search continues after a disconnect.
     pub(super) async fn run(
         &mut self,
-        mut numbers: Range<u64>,
+        numbers: Range<u64>,
         mut visit: impl FnMut(&TaskId, &str) -> ControlFlow<()> + Send,
     ) -> Result<(), Error> {
-        self.set_workers(self.client.get_children(&self.layout.assign()).await)?;
-        let mut passes = 0;
-        while !numbers.is_empty() {
-            let page = self.list(&numbers).await?;
-            passes += 1;
-            let read = self.read(page.paths, passes == MAX_PASSES, &mut visit).await?;
-            let ControlFlow::Continue(has_read_all) = read else { break };
-            if !page.is_exact && passes == MAX_PASSES {
-                let message = "the queue kept changing during the search for a task";
-                self.gap.get_or_insert(Error::new(ConnectionLoss, message));
+        let (client, assign) = (self.client, self.layout.assign());
+        self.set_workers(retry_on_disconnect(client, || client.get_children(&assign)).await)?;
+        // A page is repeated after all others, because one of them usually ends the search.
+        let mut todo = VecDeque::from([(numbers, 1)]);
+        let mut backoff = Backoff::with_max_delay(MAX_RETRY_DELAY);
+        while let Some((numbers, pass)) = todo.pop_front() {
+            if numbers.is_empty() {
+                continue;
             }
-            if (page.is_exact && has_read_all) || passes == MAX_PASSES {
-                (numbers.start, passes) = (page.end, 0);
+            let step = async {
+                let Page { paths, end, is_exact } = self.list(&numbers).await?;
+                Ok((end, is_exact, self.read(paths, pass == MAX_PASSES, &mut visit).await?))
+            };
+            match step.await {
+                Ok((.., ControlFlow::Break(()))) => break,
+                Ok((end, is_exact, ControlFlow::Continue(has_read_all))) => {
+                    todo.push_front((end..numbers.end, pass));
+                    if pass < MAX_PASSES && !(is_exact && has_read_all) {
+                        todo.push_back((numbers.start..end, pass + 1));
+                    } else if !is_exact {
+                        let message = "the queue kept changing during the search for a task";
+                        self.gap.get_or_insert(Error::new(ConnectionLoss, message));
+                    }
+                }
+                Err(error) => {
+                    backoff.retry_on_disconnect(client, error).await?;
+                    todo.push_front((numbers, pass));
+                }
             }
         }
         Ok(())
@@ -157,8 +174,8 @@ impl<'a> Search<'a> {
 
     /// Stores a listing of the workers' parents, and returns `true` if it has no new one.
     fn set_workers(&mut self, listed: Result<(Vec<String>, Stat), Error>) -> Result<bool, Error> {
-        let known: HashSet<_> = std::mem::take(&mut self.workers).into_iter().collect();
-        self.workers = none_if_missing(listed)?.unwrap_or_default().0;
+        let listed = none_if_missing(listed)?.unwrap_or_default().0;
+        let known: HashSet<_> = std::mem::replace(&mut self.workers, listed).into_iter().collect();
         Ok(self.workers.iter().all(|worker| known.contains(worker)))
     }
 
