@@ -240,6 +240,7 @@ impl Layout {
             self.dead(),
             self.progress(),
             self.keys(),
+            self.submitters(),
         ];
         ensure_znodes(client, &parents).await
     }

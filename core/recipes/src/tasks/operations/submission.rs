@@ -19,9 +19,9 @@ mod reuse;
 mod search;
 mod sequencer;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::mem::take;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -48,7 +48,7 @@ use recovery::{Fate, Recovery};
 use request::Request;
 pub(crate) use request::created_task;
 pub(crate) use reuse::is_first_attempt;
-use reuse::{Duplicate, Replacement, Resolution};
+use reuse::{Duplicate, Holder, Replacement, Resolution};
 pub(crate) use search::{find, find_by_receipt};
 pub(crate) use sequencer::Sequencer;
 use sequencer::open_queue;
@@ -59,6 +59,10 @@ const MAX_TASKS_PER_REQUEST: usize = 64;
 const MAX_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The maximum number of used keys that are examined concurrently.
 const MAX_KEYS_IN_FLIGHT: usize = 128;
+/// The number of guarded keys at which a submission writes them before it examines further ones.
+const MAX_KEYS_PER_STEP: usize = 512;
+/// The approximate number of requests in flight while one key is examined.
+const REQUESTS_PER_KEY: usize = 8;
 
 /// The state of one batch of tasks that is being submitted. Tasks are named by their index.
 pub(crate) struct Submission<'a> {
@@ -77,7 +81,9 @@ pub(crate) struct Submission<'a> {
     /// Those of them that take over an existing key.
     takeovers: BTreeMap<usize, GuardedKey>,
     /// The tasks whose key is in use.
-    duplicates: Vec<usize>,
+    duplicates: VecDeque<usize>,
+    /// The holder of each such key, when the key was first read.
+    first_holders: BTreeMap<usize, OnceLock<Holder>>,
     /// The tasks whose key is also that of an earlier task of the batch, each with that task.
     repeats: Vec<(usize, usize)>,
     replacements: BTreeMap<usize, Replacement>,
@@ -140,7 +146,8 @@ impl<'a> Submission<'a> {
             todo,
             unread_keys,
             takeovers: BTreeMap::new(),
-            duplicates: Vec::new(),
+            duplicates: VecDeque::new(),
+            first_holders: BTreeMap::new(),
             repeats,
             replacements: BTreeMap::new(),
             lost: Vec::new(),
@@ -190,7 +197,9 @@ impl<'a> Submission<'a> {
                     Ok(Some(reason)) => return Err(self.unknown_outcome_error(reason)),
                     recovered => recovered.map(drop),
                 }
-            } else if !self.duplicates.is_empty() {
+            } else if !self.duplicates.is_empty()
+                && self.takeovers.len() + self.replacements.len() < MAX_KEYS_PER_STEP
+            {
                 Box::pin(self.resolve_keys()).await
             } else if !self.todo.is_empty() {
                 self.create_tasks().await
@@ -212,10 +221,11 @@ impl<'a> Submission<'a> {
         let (used_keys, turn) =
             join(self.find_used_keys(), sequencer.take_turn(client, layout, self.refuted)).await;
         let (mut turn, checkpoint) = turn?;
-        self.duplicates = used_keys?;
+        let used_keys = used_keys?;
         self.unread_keys.clear();
-        if !self.duplicates.is_empty() {
-            self.duplicates.iter().for_each(|index| _ = self.todo.remove(index));
+        if !used_keys.is_empty() {
+            used_keys.iter().for_each(|index| _ = self.todo.remove(index));
+            self.duplicates.extend(used_keys);
             return Ok(());
         }
         if has_ended(client.state()) {
@@ -269,7 +279,9 @@ impl<'a> Submission<'a> {
     async fn admit(&mut self, admission: &mut Admission) -> Result<Option<Arc<Marker>>, Error> {
         let queue = (&self.client, self.layout);
         admission.admit_to_backlog(queue, self.todo.len() as u64, self.max_waiting).await?;
-        self.max_waiting = 0;
+        if self.duplicates.is_empty() {
+            self.max_waiting = 0;
+        }
         self.admitted = admission.admit_to_quota(queue, self.pending_tasks()).await?;
         self.sequencer.markers.get(&self.client, self.layout).await
     }
@@ -300,20 +312,22 @@ impl<'a> Submission<'a> {
         Error::new(ConnectionLoss, message).with_path(self.layout.tasks())
     }
 
-    /// Applies the policy of each task whose idempotence key is in use.
+    /// Applies the policies of the next tasks whose idempotence key is in use.
     async fn resolve_keys(&mut self) -> Result<(), Error> {
         let (client, layout) = (&self.client, self.layout);
-        let (items, policies) = (&self.items, &self.policies);
+        let indices: Vec<_> = self.duplicates.iter().take(MAX_KEYS_PER_STEP).copied().collect();
+        indices.iter().for_each(|index| _ = self.first_holders.entry(*index).or_default());
+        let (items, policies, holders) = (&self.items, &self.policies, &self.first_holders);
         let resolve = |index: usize| {
-            let ((head, payload), policy) = (&items[index], policies.get(index).copied());
-            Duplicate { client, layout, head, payload, policy: policy.unwrap_or_default() }
-                .resolve()
+            let (head, payload) = &items[index];
+            let policy = policies.get(index).copied().unwrap_or_default();
+            Duplicate { client, layout, head, payload, policy }.resolve(&holders[&index])
         };
-        let mut resolutions = stream::iter(self.duplicates.clone().into_iter().rev())
-            .map(resolve)
-            .buffered(window(client, MAX_KEYS_IN_FLIGHT));
+        let requests = window(client, MAX_KEYS_IN_FLIGHT * REQUESTS_PER_KEY);
+        let mut resolutions =
+            stream::iter(indices).map(resolve).buffered(requests.div_ceil(REQUESTS_PER_KEY));
         while let Some(resolution) = resolutions.next().await.transpose()?
-            && let Some(index) = self.duplicates.pop()
+            && let Some(index) = self.duplicates.pop_front()
         {
             match resolution {
                 Resolution::Existing(task) => self.tasks[index] = Some(task),

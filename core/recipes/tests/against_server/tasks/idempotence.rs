@@ -153,6 +153,31 @@ async fn concurrent_calls_with_one_key_take_effect_in_their_order() {
     }
 }
 
+/// Apache ZooKeeper cannot restart after it has closed a session with too many ephemeral znodes.
+#[tokio::test]
+async fn large_batch_of_replacements_guards_few_keys_at_a_time() {
+    let fixture = Fixture::start();
+    let (root, client) = (fixture.root("queue"), fixture.client().await);
+    let queue = TaskQueue::new(client.clone(), &root);
+    let options = |n| TaskOptions::new().key(format!("k{n}")).replace(true);
+    let submit =
+        || queue.submit_batch_with((0..1_500).map(|n| (Bytes::new(), options(n))).collect());
+    let tasks = submit().await.expect("submit");
+    // ZooKeeper before 3.6 cannot list ephemeral znodes.
+    let Ok(guards) = client.get_ephemerals(&format!("{root}/keys")).await else { return };
+    assert_eq!(guards, [""; 0]);
+    let count_guards = async {
+        loop {
+            let guards = client.get_ephemerals(&root).await.expect("list the guards").len();
+            assert!(guards <= 1_025, "{guards}");
+        }
+    };
+    tokio::select! {
+        replaced = submit() => assert_eq!(replaced.expect("replace"), tasks),
+        () = count_guards => {}
+    }
+}
+
 fn replacing() -> TaskOptions {
     TaskOptions::new().key("k").replace(true)
 }

@@ -120,9 +120,14 @@ async fn lost_request_is_sent_again_although_later_tasks_were_deleted() {
             assert!(direct.forget(&complete_next(&direct).await).await.expect("forget"));
         }
         proxy.cut();
+        // A later request of the same handle must not hide that the first one never arrived.
+        submit(&queue).await.expect("submit")
     };
     let lost = queue.submit(vec![0; 1_000].into(), SubmitOptions::default());
-    assert_eq!(tokio::join!(lost, others).0.expect("submit"), complete_next(&direct).await);
+    let (lost, later) = tokio::join!(lost, others);
+    let mut tasks = [lost.expect("submit"), later];
+    tasks.sort();
+    assert_eq!(tasks, [complete_next(&direct).await, complete_next(&direct).await]);
     assert_eq!(direct.counts().await.expect("get the counts").waiting, 0);
 }
 

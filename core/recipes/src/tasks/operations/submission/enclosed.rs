@@ -1,5 +1,7 @@
 //! Submits one task as a part of another operation's multi.
 
+use std::sync::OnceLock;
+
 use bytes::Bytes;
 use pinfold_client::{Client, Error, MultiOp, MultiResult};
 
@@ -37,7 +39,8 @@ impl Enclosed {
             ops.push(create);
             return Ok(Enclosed::Nothing);
         }
-        let key = match (Duplicate { client, layout, head, payload, policy }).resolve().await? {
+        let duplicate = Duplicate { client, layout, head, payload, policy };
+        let key = match duplicate.resolve(&OnceLock::new()).await? {
             Resolution::Existing(_) => return Ok(Enclosed::Nothing),
             Resolution::Replace(Replacement { key, ops: replacement, .. }) => {
                 ops.extend(replacement);

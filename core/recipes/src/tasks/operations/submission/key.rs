@@ -9,11 +9,13 @@
 //! child with a unique name. The key cannot be deleted without its guards.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::join_all;
 use pinfold_client::ErrorCode::NoNode;
-use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, Stat};
+use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, Perms, Stat};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::owned_znode::OwnedZnode;
@@ -29,6 +31,11 @@ use crate::tasks::record::{KeyHead, TaskId};
 /// How many times we read a key while its submitter may be about to write the task ID. If the ID is
 /// still missing after that, we search for the task instead.
 const KEY_READS: u32 = 3;
+/// The limit on the paths of a session's guards, in bytes. Apache ZooKeeper logs them in one record
+/// when the session ends, and cannot restart if that record exceeds 1 MB.
+const MAX_GUARD_BYTES: usize = 512 << 10;
+/// An upper bound on what a guard's name adds to that record, in bytes.
+const GUARD_NAME_BYTES: usize = 40;
 
 /// Returns `INVALID_ARGUMENT` if two different payloads have the same key, because only one of them
 /// would become a task.
@@ -110,6 +117,11 @@ impl Key {
         Ok(task)
     }
 
+    /// Returns the ID of the submission that has the key.
+    pub(super) fn id(&self) -> &str {
+        &self.head.id
+    }
+
     /// Returns the operation that creates `key` for the existing `task` of the submission `id`.
     pub(crate) fn create_op(layout: &Layout, key: &str, id: &str, task: &TaskId) -> MultiOp {
         create_persistent_op(layout.key(key), record(id, task.as_str()))
@@ -148,7 +160,7 @@ impl Key {
             if classify(&error) != ErrorClass::Rejected {
                 return Err(error);
             }
-            key.guard.take().into_iter().for_each(OwnedZnode::forget);
+            key.guard.take().into_iter().for_each(|guard| guard.znode.forget());
             if error.is(NoNode) {
                 return Ok(None);
             }
@@ -159,6 +171,38 @@ impl Key {
     }
 }
 
+/// A guard's znode, and its share of [`MAX_GUARD_BYTES`].
+#[derive(Debug)]
+struct Guard {
+    znode: OwnedZnode,
+    _share: OwnedSemaphorePermit,
+}
+
+/// The part of [`MAX_GUARD_BYTES`] that a session has not used.
+struct GuardBytes(Arc<Semaphore>);
+
+impl Default for GuardBytes {
+    fn default() -> GuardBytes {
+        GuardBytes(Arc::new(Semaphore::new(MAX_GUARD_BYTES)))
+    }
+}
+
+impl Guard {
+    /// Names a guard of the key at `path`. Returns `None` if the session has too many, or if its
+    /// default ACL would let it create the guard but not delete it.
+    fn reserve(client: &Client, path: &str) -> Option<Guard> {
+        let only_creates = |it: &Acl| it.perms & (Perms::CREATE | Perms::DELETE) == Perms::CREATE;
+        if client.options().default_acl.iter().any(only_creates)
+            || is_planted(client, Failpoint::UnguardedKey)
+        {
+            return None;
+        }
+        let bytes = u32::try_from(path.len() + GUARD_NAME_BYTES).ok()?;
+        let share = client.session_local::<GuardBytes>().0.clone().try_acquire_many_owned(bytes);
+        Some(Guard { _share: share.ok()?, znode: OwnedZnode::reserve(client, path) })
+    }
+}
+
 /// One state of a key. The operations that it returns fail once the key has left that state.
 ///
 /// Keep this value until those operations have been sent, because dropping it deletes the guard.
@@ -166,7 +210,7 @@ impl Key {
 pub(crate) struct GuardedKey {
     path: String,
     version: i32,
-    guard: Option<OwnedZnode>,
+    guard: Option<Guard>,
     /// The names of all guards of the key, including those of other clients.
     children: Vec<String>,
 }
@@ -176,10 +220,9 @@ impl GuardedKey {
         GuardedKey { path, version, guard: None, children: Vec::new() }
     }
 
-    /// Names a guard, and returns the path that the caller must create.
+    /// Names a guard if the client may have one, and returns the path that the caller must create.
     fn add_guard(&mut self, client: &Client) -> Option<&str> {
-        let is_planted = is_planted(client, Failpoint::UnguardedKey);
-        self.guard = (!is_planted).then(|| OwnedZnode::reserve(client, &self.path));
+        self.guard = Guard::reserve(client, &self.path);
         self.guard_path()
     }
 
@@ -224,11 +267,11 @@ impl GuardedKey {
 
     /// Drops the key after its transfer or deletion has been applied, which has deleted the guard.
     pub(crate) fn applied(self) {
-        self.guard.into_iter().for_each(OwnedZnode::forget);
+        self.guard.into_iter().for_each(|guard| guard.znode.forget());
     }
 
     fn guard_path(&self) -> Option<&str> {
-        self.guard.as_ref().map(OwnedZnode::path)
+        self.guard.as_ref().map(|guard| guard.znode.path())
     }
 
     fn update_op(&self, record: Bytes) -> MultiOp {

@@ -26,7 +26,7 @@ use crate::tasks::record::receipt::receipt_of;
 use crate::tasks::record::{TaskHead, TaskId};
 
 /// The maximum number of requests in flight.
-const MAX_IN_FLIGHT: usize = 32;
+const MAX_IN_FLIGHT: usize = 16;
 
 impl Submission<'_> {
     /// Sends the requests that `next` builds until one fails, and waits for all replies. `turn` is
@@ -131,7 +131,7 @@ impl Submission<'_> {
     pub(super) fn requeue(&mut self, request: Request) {
         for (index, key) in request.contents.tasks {
             if request.contents.replaced.is_some() {
-                self.duplicates.push(index);
+                self.duplicates.push_back(index);
             } else {
                 self.todo.insert(index);
                 self.unread_keys.extend(key.map(|_| index));

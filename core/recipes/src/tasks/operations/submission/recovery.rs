@@ -31,7 +31,7 @@ pub(super) enum Fate {
     Unknown(&'static str),
 }
 
-const DELETED: &str = "it may have been deleted already, or this client may not read it";
+const DELETED: &str = "it may have been deleted or replaced, or this client may not read it";
 const UNFENCED: &str = "the request may still arrive from the expired session";
 
 pub(super) struct Recovery<'a> {
@@ -60,7 +60,7 @@ impl Recovery<'_> {
                 (Verdict::Applied, Some(task)) => Fate::Applied(task.clone()),
                 (_, Some(task)) => self.fate_of_replacement(request, task).await?,
                 (_, None) => {
-                    unproven.push((at, may_arrive));
+                    unproven.push((at, !may_arrive && verdict != Verdict::Applied));
                     Fate::Unknown(if may_arrive { UNFENCED } else { DELETED })
                 }
             });
@@ -86,7 +86,7 @@ impl Recovery<'_> {
     }
 
     /// Searches for the tasks of the `unproven` requests. Each entry has a position in `lost`, and
-    /// whether that request may still arrive.
+    /// whether the search can prove that request absent.
     async fn search(
         &self,
         lost: &[Request],
@@ -119,11 +119,13 @@ impl Recovery<'_> {
             if missing == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         };
         search.run(numbers.clone(), visit).await?;
-        if search.has_read_all(&numbers) || is_planted(client, Failpoint::ResendUnproven) {
-            for (at, may_arrive) in unproven {
-                if !may_arrive && matches!(fates[*at], Fate::Unknown(_)) {
-                    fates[*at] = Fate::Absent;
-                }
+        let (has_read_all, is_planted) =
+            (search.has_read_all(&numbers), is_planted(client, Failpoint::ResendUnproven));
+        for &(at, may_be_absent) in unproven {
+            if (may_be_absent && has_read_all || is_planted)
+                && matches!(fates[at], Fate::Unknown(_))
+            {
+                fates[at] = Fate::Absent;
             }
         }
         Ok(())

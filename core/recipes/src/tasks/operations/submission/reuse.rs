@@ -7,6 +7,8 @@
 //! A takeover and a replacement both write the key in the state that was read. Of several concurrent
 //! submissions, one succeeds and the others decide again. A key whose task is gone is taken over.
 
+use std::sync::OnceLock;
+
 use bytes::Bytes;
 use pinfold_client::{Client, Error, MultiOp, Stat};
 
@@ -37,6 +39,9 @@ pub(super) struct Replacement {
     pub(super) ops: Vec<MultiOp>,
 }
 
+/// The task that has a key, and the ID of the submission that last wrote it.
+pub(super) type Holder = (TaskId, String);
+
 /// A submitted task whose key is in use.
 pub(super) struct Duplicate<'a> {
     pub(super) client: &'a Client,
@@ -47,14 +52,23 @@ pub(super) struct Duplicate<'a> {
 }
 
 impl Duplicate<'_> {
-    /// Reads the key and its task, and decides how to continue.
-    pub(super) async fn resolve(self) -> Result<Resolution, Error> {
+    /// Reads the key and its task, and decides how to continue. `first` keeps the holder that the
+    /// submission saw first.
+    pub(super) async fn resolve(self, first: &OnceLock<Holder>) -> Result<Resolution, Error> {
         let Duplicate { client, layout, head, .. } = self;
         loop {
             let Some((key, task)) = Key::read_with_task(client, layout, &head.options.key).await?
             else {
                 return Ok(Resolution::Unused);
             };
+            if let Some(task) = task.as_ref().filter(|_| self.policy.replaces) {
+                let (first_task, id) = first.get_or_init(|| (task.clone(), key.id().to_owned()));
+                // Another replacement has won during this call, which counts as the earlier one.
+                // Otherwise a distant submitter could lose to a nearby one for ever.
+                if first_task == task && id != key.id() {
+                    return Ok(Resolution::Existing(task.clone()));
+                }
+            }
             let (decision, ops) = match &task {
                 Some(task) => self.decide(task).await?,
                 None => (KeyDecision::TakeOver, Vec::new()),

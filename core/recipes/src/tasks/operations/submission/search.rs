@@ -148,25 +148,26 @@ impl<'a> Search<'a> {
             if numbers.is_empty() {
                 continue;
             }
-            let step = async {
-                let Page { paths, end, is_exact } = self.list(&numbers).await?;
-                Ok((end, is_exact, self.read(paths, pass == MAX_PASSES, &mut visit).await?))
+            // Each step is repeated by itself, so a connection that lasts two round trips suffices.
+            let page = loop {
+                match self.list(&numbers).await {
+                    Ok(page) => break page,
+                    Err(error) => backoff.retry_on_disconnect(client, error).await?,
+                }
             };
-            match step.await {
-                Ok((.., ControlFlow::Break(()))) => break,
-                Ok((end, is_exact, ControlFlow::Continue(has_read_all))) => {
-                    todo.push_front((end..numbers.end, pass));
-                    if pass < MAX_PASSES && !(is_exact && has_read_all) {
-                        todo.push_back((numbers.start..end, pass + 1));
-                    } else if !is_exact {
-                        let message = "the queue kept changing during the search for a task";
-                        self.gap.get_or_insert(Error::new(ConnectionLoss, message));
-                    }
+            let has_read_all = loop {
+                match self.read(&page.paths, pass == MAX_PASSES, &mut visit).await {
+                    Ok(ControlFlow::Break(())) => return Ok(()),
+                    Ok(ControlFlow::Continue(has_read_all)) => break has_read_all,
+                    Err(error) => backoff.retry_on_disconnect(client, error).await?,
                 }
-                Err(error) => {
-                    backoff.retry_on_disconnect(client, error).await?;
-                    todo.push_front((numbers, pass));
-                }
+            };
+            todo.push_front((page.end..numbers.end, pass));
+            if pass < MAX_PASSES && !(page.is_exact && has_read_all) {
+                todo.push_back((numbers.start..page.end, pass + 1));
+            } else if !page.is_exact {
+                let message = "the queue kept changing during the search for a task";
+                self.gap.get_or_insert(Error::new(ConnectionLoss, message));
             }
         }
         Ok(())
@@ -198,22 +199,24 @@ impl<'a> Search<'a> {
             (end, after) = (end.min(listed.end), listed.stat);
             paths.extend(listed.tasks.into_iter().map(|it| (it.clone(), format!("{parent}/{it}"))));
         }
-        paths.retain(|task, _| task.sequence() < end && !self.seen.contains(task));
+        paths.retain(|task, _| task.sequence() < end);
         let is_unchanged = before.await?.unwrap_or_default().pzxid == after.pzxid;
         Ok(Page { paths, end, is_exact: self.set_workers(workers.await)? && is_unchanged })
     }
 
-    /// Visits the tasks at `paths`, and returns `true` if none had moved. Only the last pass
+    /// Visits the new tasks at `paths`, and returns `true` if none had moved. Only the last pass
     /// follows such a task, because listing the page again is cheaper.
     async fn read(
         &mut self,
-        paths: BTreeMap<TaskId, String>,
+        paths: &BTreeMap<TaskId, String>,
         is_last_pass: bool,
         visit: &mut (impl FnMut(&TaskId, &str) -> ControlFlow<()> + Send),
     ) -> Result<ControlFlow<(), bool>, Error> {
-        let reads: Vec<_> = paths.values().map(|path| bulk::get(self.client, path)).collect();
+        let unseen = paths.iter().filter(|(task, _)| !self.seen.contains(*task));
+        let reads: Vec<_> =
+            unseen.map(|(task, path)| (task.clone(), bulk::get(self.client, path))).collect();
         let mut has_read_all = true;
-        for (task, read) in paths.into_keys().zip(reads) {
+        for (task, read) in reads {
             let read = match none_if_missing(read.await) {
                 Ok(None) if is_last_pass => {
                     let found = Box::pin(locate(self.client, self.layout, &task)).await;
