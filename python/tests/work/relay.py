@@ -1,27 +1,45 @@
-"""A TCP relay that can cut a client off from its server."""
+"""A TCP relay that can delay a client, or cut it off from its server."""
 
 from __future__ import annotations
 
+import queue
 import socket
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
 
 @contextmanager
-def relay(server: str) -> Iterator[tuple[str, threading.Event]]:
-    """Yields an address that leads to `server`, and an event. While it is set, all data is lost."""
+def relay(
+    server: str, delay: float = 0, lifetime: float | None = None
+) -> Iterator[tuple[str, threading.Event]]:
+    """Yields an address that leads to `server`, and an event. While it is set, all data is lost.
+
+    Data takes `delay` seconds in each direction. A connection breaks after `lifetime` seconds.
+    """
     host, port = server.rsplit(":", 1)
     is_cut = threading.Event()
 
+    def receive(source: socket.socket, chunks: queue.SimpleQueue[tuple[float, bytes]]) -> None:
+        with suppress(OSError):
+            while data := source.recv(1 << 16):
+                if not is_cut.is_set():
+                    chunks.put((time.monotonic() + delay, data))
+        chunks.put((0, b""))
+
     def forward(source: socket.socket, target: socket.socket) -> None:
-        with source, suppress(OSError):
-            try:
-                while data := source.recv(1 << 16):
-                    if not is_cut.is_set():
-                        target.sendall(data)
-            finally:
-                target.shutdown(socket.SHUT_RDWR)
+        chunks: queue.SimpleQueue[tuple[float, bytes]] = queue.SimpleQueue()
+        threading.Thread(target=receive, args=(source, chunks), daemon=True).start()
+        end = time.monotonic() + (lifetime or float("inf"))
+        with suppress(OSError):
+            while (chunk := chunks.get())[1] and chunk[0] < end:
+                time.sleep(max(0, chunk[0] - time.monotonic()))
+                target.sendall(chunk[1])
+        for connection in source, target:
+            with suppress(OSError):
+                connection.shutdown(socket.SHUT_RDWR)
+        source.close()
 
     def accept() -> None:
         while (near := listener.accept()[0]) and not is_closed.is_set():
