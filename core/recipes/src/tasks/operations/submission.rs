@@ -2,8 +2,8 @@
 //!
 //! A submission reads its keys, and decides what to do about those that are in use (`reuse`). It
 //! then creates its tasks, several in each multi. Every task carries a unique submission ID, and
-//! every multi writes a marker (`marker`). If a reply is lost, these show what became of the request
-//! (`recovery`), in a new session if necessary.
+//! every multi writes a marker (`marker`). If a reply is lost, these show what became of the
+//! request (`recovery`), in a new session if necessary.
 
 mod admission;
 mod checkpoint;

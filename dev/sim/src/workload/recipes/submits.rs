@@ -2,8 +2,8 @@
 //!
 //! Client 0 runs the master and a worker, whose handler often gives a task back. Retention deletes
 //! most results at once. In some runs, the other clients may not read what client 0 creates. They
-//! submit single tasks and batches, half of them with one of a few keys, and also ask for the status
-//! of tasks and delete results.
+//! submit single tasks and batches, half of them with one of a few keys, and also ask for the
+//! status of tasks and delete results.
 
 use std::sync::Arc;
 use std::time::Duration;

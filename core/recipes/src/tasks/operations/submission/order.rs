@@ -1,4 +1,5 @@
-//! Makes the submissions of one queue handle that share a key take effect in the order of the calls.
+//! Makes the submissions of one queue handle that share a key take effect in the order of the
+//! calls.
 //!
 //! A call waits until the earlier calls with any of its keys have ended. Calls for a single task
 //! that wait next to each other with the same policy need only one submission: that of the last

@@ -4,8 +4,9 @@
 //! that task, and takes the key over if its lifetime has ended. Workers and masters therefore do no
 //! extra work, and need not know about lifetimes.
 //!
-//! A takeover and a replacement both write the key in the state that was read. Of several concurrent
-//! submissions, one succeeds and the others decide again. A key whose task is gone is taken over.
+//! A takeover and a replacement both write the key in the state that was read. Of several
+//! concurrent submissions, one succeeds and the others decide again. A key whose task is gone is
+//! taken over.
 
 use std::sync::OnceLock;
 

@@ -88,8 +88,8 @@ impl Sequencer {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Puts a call after the earlier calls that share one of its `keys`. `policies` has an entry for
-    /// each task of the call.
+    /// Puts a call after the earlier calls that share one of its `keys`. `policies` has an entry
+    /// for each task of the call.
     pub(crate) fn join(&self, keys: Vec<String>, policies: &[KeyPolicy]) -> Place<'_> {
         self.key_order.join(keys, if let [only] = policies { Some(*only) } else { None })
     }
