@@ -139,7 +139,9 @@ fn planted_worker_bugs_are_caught() {
 fn planted_limit_bugs_are_caught() {
     assert_caught(JOBS, 200, "forget-running-tasks", "but max_running is");
     assert_caught(JOBS, 200, "forget-recent-starts", "but max_starts is");
-    assert_caught(JOBS, 200, "hide-revoked-handlers", "handlers, but max_running is");
+    // These seeds have no faults, and keep the limits saturated.
+    let seeds = (4..400).step_by(12);
+    assert_caught_by(JOBS, seeds, "hide-revoked-handlers", "handlers, but max_running is");
 }
 
 #[test]

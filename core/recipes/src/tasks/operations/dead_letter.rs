@@ -106,7 +106,7 @@ impl DeadTask {
         self.head.task.as_ref()?.options.links.forward().filter(|_| !is_own_fault)
     }
 
-    /// Returns the tasks whose results or outcomes this task needs after a retry, in ascending order.
+    /// Returns the tasks whose outcomes this task needs after a retry, in ascending order.
     pub(crate) fn needed_results(&self) -> Vec<CompactId> {
         match (self.returned_output(), &self.head.task) {
             (Some(output), _) => vec![output],

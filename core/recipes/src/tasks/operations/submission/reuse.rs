@@ -160,7 +160,7 @@ impl Duplicate<'_> {
     }
 }
 
-/// Returns `true` if no attempt of the task has ended in a way that counts, or may still be running.
+/// Returns `true` if no attempt of the task has ended in a way that counts, and none is running.
 pub(crate) fn is_first_attempt(head: &TaskHead) -> bool {
     head.attempt == 1
         && head.options.links.forward().is_none()
