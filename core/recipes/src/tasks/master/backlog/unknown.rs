@@ -69,6 +69,7 @@ mod tests {
                 needs,
                 needs_master: false,
                 kind: TaskKind::New,
+                needs_own_process: false,
                 links_version: 0,
             }));
         }
