@@ -142,3 +142,21 @@ def test_healthy_tasks_complete_once_through_faults_and_a_deployment(
         seen = Counter(old.find(pattern) + new.find(pattern))
         assert [seen[job.id] for job in healthy] == [1] * len(healthy)
     assert new.find("done in")
+
+
+def test_next_process_logs_a_crash_on_the_last_attempt(hosts: str, tmp_path: Path) -> None:
+    source = """
+import logging, os, pinfold
+logging.basicConfig()
+app = pinfold.App("/crashes")
+@app.task
+def crash() -> None:
+    os._exit(3)
+"""
+    (tmp_path / "tasks.py").write_text(source)
+    with supervise(tmp_path, hosts, "-p1") as supervisor:
+        app = pinfold.App("/crashes", hosts)
+        app.remote("crash", max_attempts=2, initial_backoff=0).submit()
+        app.close()
+        supervisor.wait_for("ERROR:pinfold.tasks:attempt 2 .*exited with status 3")
+        assert len(supervisor.find("ERROR:pinfold.tasks:")) == 1
