@@ -81,6 +81,7 @@ def repairs(app: pinfold.App, hosts: str, console_port: int) -> list[Callable[[]
 
 
 @pytest.mark.extended
+@pytest.mark.timeout(300)  # It takes 25 s alone, but shares two cores with the simulations.
 def test_each_effect_happens_once_however_often_everything_is_retried(tmp_path: Path) -> None:
     shutil.copy(Path(__file__).with_name("payroll.py"), tmp_path / "tasks.py")
     with socket.create_server(("127.0.0.1", 0)) as listener:
