@@ -12,6 +12,7 @@
 //! loop. The *API table* is the description of all operations in the [`api`] module.
 
 pub mod api;
+pub mod app;
 
 mod argument;
 mod client;

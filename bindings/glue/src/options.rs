@@ -1,15 +1,13 @@
 //! Client options, which a binding sets by their names in the API table.
 
-mod environment;
 #[cfg(test)]
 mod tests;
 
 use std::time::Duration;
 
-use pinfold_client::settings::Settings;
 use pinfold_client::{self as client, ClientBuilder};
-use serde::Deserialize;
-use serde_json::{Map, Value as Json};
+use pinfold_recipes::app::ClientSettings;
+use serde_json::{Map, Value as Json, json};
 
 use crate::api::API;
 use crate::{Argument, Error};
@@ -41,8 +39,32 @@ impl Options {
         Ok(())
     }
 
-    fn text(&self, name: &str) -> Option<&str> {
-        self.0.get(name)?.as_str()
+    /// Fills in the options that an App leaves out. `lookup` returns the value of a variable.
+    ///
+    /// # Errors
+    ///
+    /// Returns `INVALID_ARGUMENT` if a variable is malformed or names a file that cannot be read.
+    pub fn with_environment(
+        self,
+        lookup: impl Fn(&str) -> Option<String>,
+    ) -> Result<Options, Error> {
+        Ok(Options(ClientSettings(self.0).with_environment(lookup).map_err(invalid)?.0))
+    }
+
+    /// Returns the fields `hosts` and `client` that a child reports to `pinfold work`, as JSON.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Options::with_environment`].
+    pub fn describe(self, lookup: impl Fn(&str) -> Option<String>) -> Result<String, Error> {
+        let (hosts, client) = ClientSettings(self.0).describe(lookup).map_err(invalid)?;
+        Ok(json!({ "hosts": hosts, "client": client.0 }).to_string())
+    }
+
+    /// Converts the options for an App whose binding cannot tell an empty option from an unset one.
+    pub fn into_app_settings(mut self) -> ClientSettings {
+        self.0.retain(|_, value| !value.is_null() && *value != json!([]));
+        ClientSettings(self.0)
     }
 
     /// Returns how long the host may be unresponsive. Zero disables the check.
@@ -51,9 +73,11 @@ impl Options {
     }
 
     pub(crate) fn into_builder(self) -> Result<ClientBuilder, Error> {
-        let defaults = client::Options::new(self.text("hosts").unwrap_or_default());
-        let settings = Settings::deserialize(Json::Object(self.0));
-        let settings = settings.map_err(|error| Error::invalid_argument(error.to_string()))?;
-        settings.apply(defaults).map_err(Error::invalid_argument)
+        ClientSettings(self.0).apply(client::Options::new("")).map_err(invalid)
     }
+}
+
+/// Converts the error for an invalid option. Its message omits the code.
+fn invalid(error: client::Error) -> Error {
+    Error::invalid_argument(error.message())
 }

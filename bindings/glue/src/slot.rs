@@ -9,15 +9,13 @@ use std::time::{Duration, Instant};
 use crate::inbox::{deadline_after, lock};
 use crate::{Error, Value};
 
-#[derive(Default)]
-pub(crate) struct Slot {
-    state: Mutex<State>,
+pub(crate) struct Slot<T = Value> {
+    state: Mutex<State<T>>,
     ready: Condvar,
 }
 
-#[derive(Default)]
-struct State {
-    result: Option<Result<Value, Error>>,
+struct State<T> {
+    result: Option<Result<T, Error>>,
     /// Whether the caller is blocked on `ready`. We only notify the `Condvar` if this flag is set,
     /// because a notification costs a system call even if there are no waiters.
     is_sleeping: bool,
@@ -26,8 +24,15 @@ struct State {
     is_away: bool,
 }
 
-impl Slot {
-    pub(crate) fn fill(&self, result: Result<Value, Error>) {
+impl<T> Default for Slot<T> {
+    fn default() -> Slot<T> {
+        let state = State { result: None, is_sleeping: false, is_away: false };
+        Slot { state: Mutex::new(state), ready: Condvar::new() }
+    }
+}
+
+impl<T> Slot<T> {
+    pub(crate) fn fill(&self, result: Result<T, Error>) {
         let mut state = lock(&self.state);
         state.result = Some(result);
         let is_sleeping = state.is_sleeping;
@@ -48,7 +53,7 @@ impl Slot {
     }
 
     /// Blocks until the completion arrives. Returns `None` if `timeout` elapses first.
-    pub(crate) fn wait(&self, timeout: Option<Duration>) -> Option<Result<Value, Error>> {
+    pub(crate) fn wait(&self, timeout: Option<Duration>) -> Option<Result<T, Error>> {
         let mut state = lock(&self.state);
         if state.result.is_some() || timeout == Some(Duration::ZERO) {
             return state.result.take();

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use crate::{Acl, ClientBuilder, Options, Sasl, Tls, Verify};
 
@@ -18,7 +18,7 @@ const MAX_I32: u32 = i32::MAX.unsigned_abs();
 const MIN_REQUEST_BYTES: u32 = 1_024;
 
 /// The options that an application has set. The names are those of the bindings' API table.
-#[derive(Clone, Default, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 #[allow(missing_docs, reason = "the API table documents the fields")]
 pub struct Settings {
@@ -38,7 +38,7 @@ pub struct Settings {
 }
 
 /// An ACL entry in the form that the bindings use.
-#[derive(Clone, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct AclEntry {
     perms: i32,
     scheme: String,
@@ -46,7 +46,7 @@ pub struct AclEntry {
 }
 
 /// The TLS options. Setting any of them enables TLS.
-#[derive(Clone, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TlsSettings {
     tls_ca_file: Option<PathBuf>,
     tls_cert_file: Option<PathBuf>,
@@ -56,7 +56,7 @@ pub struct TlsSettings {
     tls_server_name: Option<String>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum VerifyName {
     Full,

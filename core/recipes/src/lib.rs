@@ -29,6 +29,8 @@
 //! # }
 //! ```
 //!
+//! For background jobs, start with the [`app`] module.
+//!
 //! A lock, leadership or claim is released when its handle is dropped. If the client loses contact
 //! with the servers, the handle reports the loss before they can grant it to another client. Await
 //! [`Hold::lost`] to learn when to stop working.
@@ -61,8 +63,9 @@
 //! # Module layers
 //!
 //! The modules are layered in the order `base`, `lock`, `data`, `queue`, `tasks`, `inspect`,
-//! `testing`. A module may import only from the modules that precede it in this list.
+//! `testing`, `app`. A module may import only from the modules that precede it in this list.
 
+pub mod app;
 mod base;
 mod data;
 #[doc(hidden)]
@@ -95,7 +98,7 @@ pub use queue::items::{DEFAULT_PRIORITY, LAST_PRIORITY, QueueItem};
 pub use queue::locking_queue::{Consumption, LockingQueue};
 pub use queue::queue::{PriorityQueue, Queue};
 #[doc(hidden)]
-pub use tasks::app::App;
+pub use tasks::app::AppHost;
 #[doc(hidden)]
 pub use tasks::app::worker::{AppWorker, AppWorkerBuilder};
 pub use tasks::claim::claim::Claim;

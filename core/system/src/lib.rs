@@ -26,7 +26,8 @@ pub use platform::{
     start_time, unreclaimable_memory, usage,
 };
 pub use posix::{
-    continuous_time, default_stack_size, is_signal_ignored, monotonic_time, user_name,
+    StopSignals, continuous_time, default_stack_size, duplicate_inherited_socket, flush_c_output,
+    is_signal_ignored, monotonic_time, user_name,
 };
 
 /// The resources that the current process uses.

@@ -1,10 +1,17 @@
 //! The functions that use the same system call on Linux and macOS.
 
 use std::mem::MaybeUninit;
+use std::os::fd::{BorrowedFd, RawFd};
+use std::os::unix::net::UnixStream;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal as SignalName, sigaction};
 use nix::time::{ClockId, clock_gettime};
 use nix::unistd::{User, getuid};
+use rustix::fs::{FileType, fstat};
+use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::process::Signal;
 
 use crate::platform::{CONTINUOUS_CLOCK, INSTANT_CLOCK};
@@ -73,4 +80,84 @@ pub fn default_stack_size() -> usize {
         }
     }
     size
+}
+
+/// Duplicates the descriptor `number` if it is the socket with this inode, and keeps the programs
+/// that this process starts from inheriting it.
+#[allow(unsafe_code, reason = "no safe wrapper examines a descriptor by its number")]
+pub fn duplicate_inherited_socket(number: RawFd, inode: u64) -> Option<UnixStream> {
+    // SAFETY: If the descriptor is closed, `fstat` fails. It is only used further if it is the
+    // socket that the parent has provided, which nothing else in this process owns.
+    let descriptor = unsafe { BorrowedFd::borrow_raw(number) };
+    let status = fstat(descriptor).ok()?;
+    if FileType::from_raw_mode(status.st_mode) != FileType::Socket || status.st_ino != inode {
+        return None;
+    }
+    fcntl_setfd(descriptor, FdFlags::CLOEXEC).ok()?;
+    descriptor.try_clone_to_owned().ok().map(UnixStream::from)
+}
+
+/// The number of signals that [`StopSignals`] has caught.
+static STOP_SIGNALS: AtomicUsize = AtomicUsize::new(0);
+/// The number of [`StopSignals`], and the actions that the first of them has replaced.
+static CATCHERS: Mutex<(usize, Vec<(SignalName, SigAction)>)> = Mutex::new((0, Vec::new()));
+
+/// Catches SIGTERM and SIGINT. Their previous actions return when the last such value is dropped,
+/// which suits a library better than Tokio's handlers, which stay for ever.
+#[derive(Debug)]
+pub struct StopSignals {
+    earlier: usize,
+}
+
+#[allow(unsafe_code, reason = "no safe wrapper restores the previous action of a signal")]
+impl StopSignals {
+    /// Starts to catch the signals.
+    pub fn catch() -> StopSignals {
+        extern "C" fn count(_: libc::c_int) {
+            STOP_SIGNALS.fetch_add(1, Ordering::Relaxed);
+        }
+        let earlier = STOP_SIGNALS.load(Ordering::Relaxed);
+        let (catchers, replaced) = &mut *CATCHERS.lock().unwrap_or_else(PoisonError::into_inner);
+        if *catchers == 0 {
+            let action =
+                SigAction::new(SigHandler::Handler(count), SaFlags::SA_RESTART, SigSet::empty());
+            // SAFETY: The handler only changes an atomic.
+            let replace = |signal| Some((signal, unsafe { sigaction(signal, &action) }.ok()?));
+            replaced
+                .extend([SignalName::SIGTERM, SignalName::SIGINT].into_iter().filter_map(replace));
+        }
+        *catchers += 1;
+        StopSignals { earlier }
+    }
+
+    /// Returns `true` if a signal has arrived since this value was created.
+    pub fn has_arrived(&self) -> bool {
+        STOP_SIGNALS.load(Ordering::Relaxed) != self.earlier
+    }
+}
+
+#[allow(unsafe_code, reason = "no safe wrapper restores the previous action of a signal")]
+impl Drop for StopSignals {
+    fn drop(&mut self) {
+        let (catchers, replaced) = &mut *CATCHERS.lock().unwrap_or_else(PoisonError::into_inner);
+        *catchers -= 1;
+        if *catchers == 0 {
+            for (signal, action) in replaced.drain(..) {
+                // SAFETY: The process has had this action before.
+                let _ = unsafe { sigaction(signal, &action) };
+            }
+        }
+    }
+}
+
+/// Writes out what C code has printed to its buffered standard output.
+#[allow(unsafe_code, reason = "the standard library does not expose the streams of C")]
+pub fn flush_c_output() {
+    // SAFETY: The declaration matches that of the C library.
+    unsafe extern "C" {
+        #[cfg_attr(target_os = "macos", link_name = "__stdoutp")]
+        static mut stdout: *mut libc::FILE;
+    }
+    // SAFETY: `fflush` locks the stream, which exists for as long as the process does.
+    unsafe { libc::fflush(stdout) };
 }

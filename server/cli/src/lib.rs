@@ -77,7 +77,7 @@ enum Command {
     /// exits on its own.
     #[command(after_help = commands::CHILD_HELP)]
     Elect(commands::Elect),
-    /// Runs the tasks of a Python or Node application in a pool of processes.
+    /// Runs the tasks of an App in a pool of processes.
     ///
     /// A process that crashes, hangs or uses too much memory is replaced, which costs its task one
     /// attempt. The command includes a master candidate, so it needs nothing but the servers.

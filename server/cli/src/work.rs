@@ -1,4 +1,4 @@
-//! `pinfold work`, which runs the tasks of a Python or Node application in a pool of processes.
+//! `pinfold work`, which runs the tasks of an application in a pool of processes.
 //!
 //! ```text
 //! supervisor ─┬─ guard ── child ── descendants
@@ -25,13 +25,15 @@ mod npm;
 mod outcome;
 mod pool;
 mod process;
-mod protocol;
+mod rebuilds;
 mod reload;
 mod supervisor;
 
 use std::process::ExitCode;
 
+use futures::stream::{StreamExt, pending, unfold};
 use pinfold_recipes::FAILED_ATTEMPT;
+use pinfold_recipes::app::protocol;
 use rustix::process::Signal;
 
 pub(crate) use self::arguments::{WORK_HELP, WorkArgs};
@@ -70,12 +72,19 @@ async fn work(arguments: &WorkArgs) -> Result<(), Failure> {
     };
     let input = interpreter::has_debugger_input(arguments).then(process::share_stdin).flatten();
     let spec = ChildSpec { program, hosts, input };
-    let watch = || SourceWatcher::start(&arguments.application, arguments.poll);
-    let mut sources = arguments.reload.then(watch).transpose()?;
+    let mut changes = match (arguments.reload, &arguments.exec) {
+        (false, _) => pending().boxed_local(),
+        (true, Some(_)) => rebuilds::watch(spec.program[0].clone().into()),
+        (true, None) => {
+            let next = async |mut sources: SourceWatcher| Some((sources.next().await, sources));
+            unfold(SourceWatcher::start(&arguments.application, arguments.poll)?, next)
+                .boxed_local()
+        }
+    };
     // With `--reload`, the next edit can repair an application that does not load.
     let mut respawn = if arguments.reload { Respawn::restart() } else { Respawn::first_start() };
     while let PoolEnd::Changed = Supervisor::new(arguments, &spec, npm, respawn, monitor.clone())
-        .run(&mut signals, sources.as_mut())
+        .run(&mut signals, &mut changes)
         .await?
     {
         respawn = Respawn::restart();

@@ -91,7 +91,7 @@ fn hosts_come_from_the_supervisor_the_app_or_the_environment_in_that_order() {
     let own = [("hosts", "app:1".into())];
     let hosts = |given, variables| {
         let completed = options(given).with_environment(lookup(variables)).unwrap();
-        completed.text("hosts").unwrap().to_owned()
+        completed.0["hosts"].as_str().unwrap().to_owned()
     };
     assert_eq!(hosts(&own, &variables), "work:1");
     assert_eq!(hosts(&own, &variables[..1]), "app:1");

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_recipes::{
-    App, AttemptDetails, HandlerOutcome, ScheduleDefinition, TaskId, Worker, WorkerOptions,
+    AppHost, AttemptDetails, HandlerOutcome, ScheduleDefinition, TaskId, Worker, WorkerOptions,
     from_json,
 };
 use tokio::time::timeout;
@@ -171,9 +171,9 @@ impl Recipes {
 }
 
 /// Reads the description of an App from the arguments of `worker_serve_app`.
-fn app(call: &mut RecipeCall) -> Result<App, Error> {
+fn app(call: &mut RecipeCall) -> Result<AppHost, Error> {
     let schedules: Vec<ScheduleDefinition> = from_json(call.text("schedules").as_bytes())?;
-    Ok(App::new(call.text("root"))
+    Ok(AppHost::new(call.text("root"))
         .tasks(call.strings("tasks"))
         .schedules(schedules)
         .abilities(call.strings("abilities"))

@@ -9,15 +9,15 @@ use std::time::Duration;
 use crate::tasks::app::worker::AppWorkerBuilder;
 use crate::tasks::model::schedule::definition::ScheduleDefinition;
 
-const DEFAULT_KEEP_RESULTS: Duration = Duration::from_secs(24 * 3_600);
+pub(crate) const DEFAULT_KEEP_RESULTS: Duration = Duration::from_secs(24 * 3_600);
 
 /// The definition of an application: its queue, its tasks and its schedules.
 ///
 /// ```no_run
 /// # async fn doc(client: pinfold_client::Client) -> Result<(), pinfold_client::Error> {
-/// use pinfold_recipes::{App, Assignment, Functions};
+/// use pinfold_recipes::{AppHost, Assignment, Functions};
 ///
-/// let running = App::new("/shop").tasks(["echo"]).worker().capacity(4).start(&client).await?;
+/// let running = AppHost::new("/shop").tasks(["echo"]).worker().capacity(4).start(&client).await?;
 /// running.worker().serve(Functions::new("echo", async |job: Assignment| Ok(job.payload))).await;
 /// running.stop().await
 /// # }
@@ -25,7 +25,7 @@ const DEFAULT_KEEP_RESULTS: Duration = Duration::from_secs(24 * 3_600);
 #[derive(Clone, Debug)]
 #[doc(hidden)]
 #[must_use]
-pub struct App {
+pub struct AppHost {
     root: String,
     tasks: Vec<String>,
     schedules: Vec<ScheduleDefinition>,
@@ -35,10 +35,10 @@ pub struct App {
     max_results: u64,
 }
 
-impl App {
+impl AppHost {
     /// Defines an application without tasks, whose queue is under `root`.
-    pub fn new(root: impl Into<String>) -> App {
-        App {
+    pub fn new(root: impl Into<String>) -> AppHost {
+        AppHost {
             root: root.into(),
             tasks: Vec::new(),
             schedules: Vec::new(),
@@ -50,38 +50,38 @@ impl App {
     }
 
     /// Adds the tasks with these names.
-    pub fn tasks(mut self, names: impl IntoIterator<Item: Into<String>>) -> App {
+    pub fn tasks(mut self, names: impl IntoIterator<Item: Into<String>>) -> AppHost {
         self.tasks.extend(names.into_iter().map(Into::into));
         self
     }
 
     /// Adds schedules that submit the application's tasks. Each worker stores them when it starts,
     /// as [`crate::Schedules::declare_definitions`] describes.
-    pub fn schedules(mut self, schedules: impl IntoIterator<Item = ScheduleDefinition>) -> App {
+    pub fn schedules(mut self, schedules: impl IntoIterator<Item = ScheduleDefinition>) -> AppHost {
         self.schedules.extend(schedules);
         self
     }
 
     /// Adds abilities to the application's workers, which are matched against each job's needs.
-    pub fn abilities(mut self, abilities: impl IntoIterator<Item: Into<String>>) -> App {
+    pub fn abilities(mut self, abilities: impl IntoIterator<Item: Into<String>>) -> AppHost {
         self.abilities.extend(abilities.into_iter().map(Into::into));
         self
     }
 
     /// Sets how long results are kept. The default is one day, and `None` keeps them forever.
-    pub fn keep_results(self, keep_results: Option<Duration>) -> App {
-        App { keep_results, ..self }
+    pub fn keep_results(self, keep_results: Option<Duration>) -> AppHost {
+        AppHost { keep_results, ..self }
     }
 
     /// Sets how long failed and cancelled jobs are kept. The default, `None`, keeps them forever.
-    pub fn keep_failed(self, keep_failed: Option<Duration>) -> App {
-        App { keep_failed, ..self }
+    pub fn keep_failed(self, keep_failed: Option<Duration>) -> AppHost {
+        AppHost { keep_failed, ..self }
     }
 
     /// Sets the number of results above which the oldest are deleted. The default, 0, sets no
     /// limit.
-    pub fn max_results(self, max_results: u64) -> App {
-        App { max_results, ..self }
+    pub fn max_results(self, max_results: u64) -> AppHost {
+        AppHost { max_results, ..self }
     }
 
     /// Returns a builder for a worker of this application.

@@ -4,6 +4,7 @@
 //! The tests use an embedded server unless `PINFOLD_TEST_HOSTS` names an external one.
 
 mod access_control;
+mod app;
 mod bad_input;
 mod client_limits;
 mod fixture;

@@ -14,7 +14,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     // Replication accesses storage only through a trait that it defines itself.
     ("core/replication", &[]),
     ("core/client", &["core/proto"]),
-    ("core/recipes", &["core/client"]),
+    ("core/recipes", &["core/client", "core/system"]),
     (
         "server",
         &[

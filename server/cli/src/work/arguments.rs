@@ -3,6 +3,7 @@
 mod selection;
 
 use std::convert::Infallible;
+use std::ffi::OsString;
 use std::num::{NonZeroU16, NonZeroU64};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -27,7 +28,8 @@ Examples:
   pinfold work tasks:app --dev --reload
   pinfold work shop.tasks:app --processes 4 --max-memory-per-child 500M
   pinfold work tasks:app --only render,export --processes 2
-  npx pinfold work tasks.js --concurrency 50";
+  npx pinfold work tasks.js --concurrency 50
+  pinfold work --exec ./worker -- --config worker.toml";
 
 /// Arguments of `work`.
 #[derive(Debug, Args)]
@@ -35,7 +37,15 @@ pub(crate) struct WorkArgs {
     /// Names the application, as MODULE[:ATTRIBUTE] for Python or as FILE[:EXPORT] for Node. The
     /// attribute or export defaults to `app`.
     #[arg(value_name = "APP", value_parser = |name: &str| Ok::<_, Infallible>(complete_name(name)))]
+    #[arg(required_unless_present = "exec", default_value = "", hide_default_value = true)]
     pub(super) application: String,
+    /// Runs this C, C++ or Rust program as each child, instead of an APP. It must start the worker
+    /// of its App.
+    #[arg(long, value_name = "PROGRAM", conflicts_with_all = ["application", "inspect"])]
+    pub(super) exec: Option<PathBuf>,
+    /// Gives the arguments of the program that --exec names.
+    #[arg(last = true, value_name = "ARGUMENT", requires = "exec", conflicts_with = "application")]
+    pub(super) exec_arguments: Vec<OsString>,
     /// Runs this many child processes [default: the number of CPUs].
     #[arg(long, short, value_name = "NUMBER")]
     processes: Option<NonZeroU16>,
@@ -48,7 +58,8 @@ pub(crate) struct WorkArgs {
     /// Starts a temporary server at --hosts. Its data is deleted when the command exits.
     #[arg(long)]
     pub(super) dev: bool,
-    /// Restarts the processes when a source file below the current directory changes.
+    /// Restarts the processes when a source file below the current directory changes, or the
+    /// program of --exec.
     #[arg(long)]
     pub(super) reload: bool,
     /// Makes --reload poll the files, for file systems that report no changes, such as NFS.
@@ -103,6 +114,11 @@ pub(crate) struct WorkArgs {
 }
 
 impl WorkArgs {
+    /// Returns the name of the application or of its program, for messages.
+    pub(super) fn name(&self) -> String {
+        self.exec.as_ref().map_or_else(|| self.application.clone(), |it| it.display().to_string())
+    }
+
     pub(super) fn processes(&self) -> usize {
         match self.processes {
             Some(processes) => processes.get().into(),

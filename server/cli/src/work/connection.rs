@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use pinfold_client::{Client, ClientBuilder, Error, ErrorCode, ErrorKind};
-use pinfold_recipes::{App, AppWorker, HostHandle};
+use pinfold_client::{Client, ClientBuilder, Error, ErrorKind};
+use pinfold_recipes::{AppWorker, HostHandle};
 use tokio::time::{sleep, timeout};
 
 use super::arguments::WorkArgs;
@@ -57,7 +57,7 @@ impl QueueConnection {
                 Err(error) => Err(error),
             };
             match joined {
-                Err(error) if is_transient(&error) => sleep(RETRY_DELAY).await,
+                Err(error) if AppWorker::is_transient(&error) => sleep(RETRY_DELAY).await,
                 joined => return joined.map_err(|error| Failure::AtPath(app.root.clone(), error)),
             }
         }
@@ -120,14 +120,7 @@ async fn start_worker(
     arguments: &WorkArgs,
     definition: &AppDefinition,
 ) -> Result<AppWorker, Error> {
-    let period = |ms: Option<u64>| ms.filter(|ms| *ms > 0).map(Duration::from_millis);
-    let app = App::new(&definition.root)
-        .tasks(definition.tasks.iter().map(|task| &task.name))
-        .schedules(definition.schedules.iter().cloned())
-        .abilities(definition.abilities.iter().chain(&arguments.abilities))
-        .keep_results(period(definition.keep_results_ms))
-        .keep_failed(period(definition.keep_failed_ms))
-        .max_results(definition.max_results.unwrap_or(0));
+    let app = definition.host().abilities(&arguments.abilities);
     // The supervisor has already rejected an invalid selection.
     let selected = arguments.selection.apply(&definition.tasks).unwrap_or_default();
     app.worker()
@@ -137,10 +130,4 @@ async fn start_worker(
         .supervised()
         .start(client)
         .await
-}
-
-fn is_transient(error: &Error) -> bool {
-    error.kind() == ErrorKind::NotConnected
-        || error.is(ErrorCode::SessionExpired)
-        || error.is(ErrorCode::ConnectionLoss)
 }

@@ -52,11 +52,17 @@ fn is_local_python(source: &str) -> bool {
 
 /// Returns `true` if the child may read the command's standard input, which `breakpoint()` needs.
 pub(super) fn has_debugger_input(arguments: &WorkArgs) -> bool {
-    arguments.processes() == 1 && node_file(&arguments.application).is_none()
+    arguments.processes() == 1
+        && arguments.exec.is_none()
+        && node_file(&arguments.application).is_none()
 }
 
 /// Returns the program and the arguments of a child.
 pub(super) async fn command_line(arguments: &WorkArgs) -> Result<Vec<OsString>, Failure> {
+    if let Some(program) = &arguments.exec {
+        let program = find_program(program, "--exec, such as ./worker, and make it executable")?;
+        return Ok([&[program.into()], &arguments.exec_arguments[..]].concat());
+    }
     let application = arguments.application.as_str();
     let file = node_file(application);
     if arguments.inspect.is_some() && (file.is_none() || arguments.processes() > 1) {

@@ -5,15 +5,14 @@
 
 use std::ffi::OsString;
 use std::io;
-use std::os::fd::{AsRawFd, RawFd};
+use std::os::fd::AsRawFd;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode, Stdio};
 
 use clap::Args;
 use rustix::io::{FdFlags, fcntl_dupfd_cloexec, fcntl_setfd};
 
-/// The descriptor on which a child expects its socket.
-const SOCKET_DESCRIPTOR: RawFd = 3;
+use super::protocol::{SOCKET_DESCRIPTOR, SOCKET_VARIABLE};
 
 /// Arguments of the hidden `work-child` command.
 #[derive(Debug, Args)]
@@ -39,5 +38,7 @@ fn execute(launch: &Launch) -> io::Result<std::convert::Infallible> {
     let socket = fcntl_dupfd_cloexec(io::stdin(), SOCKET_DESCRIPTOR)?;
     debug_assert_eq!(socket.as_raw_fd(), SOCKET_DESCRIPTOR);
     fcntl_setfd(&socket, FdFlags::empty())?;
-    Err(Command::new(&launch.program).args(&launch.arguments).stdin(Stdio::null()).exec())
+    let mut command = Command::new(&launch.program);
+    command.env(SOCKET_VARIABLE, rustix::fs::fstat(&socket)?.st_ino.to_string());
+    Err(command.args(&launch.arguments).stdin(Stdio::null()).exec())
 }

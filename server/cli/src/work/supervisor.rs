@@ -2,12 +2,13 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::iter::{from_fn, once};
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{FutureExt, LocalBoxFuture, OptionFuture};
-use futures::stream::{FuturesUnordered, Stream, StreamExt};
+use futures::stream::{FuturesUnordered, LocalBoxStream, Stream, StreamExt};
 use pinfold_recipes::{Assignment, HandlerOutcome, TaskId, WorkerEvent};
 use pinfold_system::private_memory;
 use tokio::sync::mpsc::{Receiver, channel};
@@ -23,7 +24,6 @@ use super::outcome::AttemptNotes;
 use super::pool::{ChildId, Ending, Pool, PoolCommand, PoolEnd, Respawn, Run};
 use super::process::{ChildSpec, ProcessEvent, ProcessEvents, ProcessHandle};
 use super::protocol::{AppDefinition, ChildMessage, FinalFailure, SupervisorMessage};
-use super::reload::SourceWatcher;
 use super::{outcome, process};
 use crate::commands::{Failure, Signals};
 use crate::output::log_details;
@@ -38,6 +38,9 @@ const MIN_COMMIT_TIMEOUT: Duration = Duration::from_secs(2);
 const LOST_TASK_TIME: Duration = Duration::from_millis(100);
 /// The number of failures that can wait for a child to log them.
 const MAX_UNSEEN_FAILURES: usize = 1_024;
+
+/// The end of the error for a program that has sent no message.
+const EXEC_HINT: &str = "; the program must call pinfold_app_work, or App::work in C++ or Rust";
 
 struct Supervised {
     handle: ProcessHandle,
@@ -57,6 +60,8 @@ pub(super) struct Supervisor<'a> {
     app: Option<Box<AppDefinition>>,
     connecting: Option<LocalBoxFuture<'a, Result<QueueConnection, Failure>>>,
     connection: Option<QueueConnection>,
+    /// Whether any child has sent a message.
+    has_heard_child: bool,
     has_worker_stopped: bool,
     /// The capacity that the worker advertises.
     capacity: u32,
@@ -95,6 +100,7 @@ impl<'a> Supervisor<'a> {
             app: None,
             connecting: None,
             connection: None,
+            has_heard_child: false,
             has_worker_stopped: false,
             capacity: 0,
             exclusive_capacity: None,
@@ -112,7 +118,7 @@ impl<'a> Supervisor<'a> {
     pub(super) async fn run(
         mut self,
         signals: &mut Signals,
-        mut sources: Option<&mut SourceWatcher>,
+        changes: &mut LocalBoxStream<'_, PathBuf>,
     ) -> Result<PoolEnd, Failure> {
         let mut timer = std::pin::pin!(sleep_until(self.pool.wake_at()));
         let mut events = Vec::new();
@@ -133,7 +139,7 @@ impl<'a> Supervisor<'a> {
                 biased;
                 _ = signals.next() => self.pool.on_signal(Instant::now()),
                 () = &mut timer => self.tick(),
-                Some(path) = OptionFuture::from(sources.as_mut().map(|it| it.next())) => {
+                Some(path) = changes.next() => {
                     tracing::info!(?path, "a source file has changed; restarting all processes");
                     self.pool.stop(PoolEnd::Changed, Instant::now());
                 }
@@ -174,8 +180,15 @@ impl<'a> Supervisor<'a> {
         match (self.failure, self.pool.into_end()) {
             (Some(failure), _) => Err(failure),
             (None, Err(reason)) => {
-                let application = &self.arguments.application;
-                Err(Failure::System(format!("cannot load {application}: {reason}")))
+                let hint = if self.arguments.exec.is_some() && !self.has_heard_child {
+                    EXEC_HINT
+                } else {
+                    ""
+                };
+                Err(Failure::System(format!(
+                    "cannot load {}: {reason}{hint}",
+                    self.arguments.name()
+                )))
             }
             (None, Ok(PoolEnd::Stopped)) if unrecorded > 0 => Err(Failure::Lost(
                 "stopped before the servers confirmed every outcome; those tasks count as \
@@ -190,7 +203,7 @@ impl<'a> Supervisor<'a> {
         self.connecting = None;
         match opened {
             Ok(connection) => {
-                let (application, settings) = (&self.arguments.application, self.pool.settings());
+                let (application, settings) = (self.arguments.name(), self.pool.settings());
                 tracing::info!(
                     application,
                     hosts = connection.hosts(),
@@ -242,7 +255,10 @@ impl<'a> Supervisor<'a> {
             ProcessEvent::Spawned { child, guard } => {
                 self.children.entry(id).and_modify(|it| it.ids = Some(ProcessIds { child, guard }));
             }
-            ProcessEvent::Message(message) => self.on_message(id, message),
+            ProcessEvent::Message(message) => {
+                self.has_heard_child = true;
+                self.on_message(id, message);
+            }
             ProcessEvent::Exited(exit) => {
                 if self.children.remove(&id).is_some_and(|it| it.handle.is_past_deadline()) {
                     self.pool.on_fenced(id);
@@ -386,7 +402,7 @@ impl<'a> Supervisor<'a> {
         if !self.unseen.is_empty()
             && let Some(child) = self.pool.least_busy_child().and_then(|id| self.children.get(&id))
         {
-            self.unseen.drain(..).for_each(|it| child.handle.send(&SupervisorMessage::Dead(&it)));
+            self.unseen.drain(..).for_each(|it| child.handle.send(&SupervisorMessage::Dead(it)));
         }
     }
 
@@ -399,7 +415,8 @@ impl<'a> Supervisor<'a> {
             }
             PoolCommand::Start(child, run) => self.start(child, &run),
             PoolCommand::Cancel { child, run, reason, kill_in, timed_out } => {
-                let (reason, kill_in_ms) = (reason.as_str(), kill_in.as_millis());
+                let (reason, kill_in_ms) =
+                    (reason.into(), kill_in.as_millis().try_into().unwrap_or(u64::MAX));
                 let message = SupervisorMessage::Cancel { run, reason, kill_in_ms, timed_out };
                 handle(child).inspect(|it| it.send(&message));
             }

@@ -4,31 +4,31 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, FutureExt};
-use pinfold_client::{Client, Error};
+use pinfold_client::{Client, Error, ErrorCode, ErrorKind};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use crate::tasks::app::App;
+use crate::tasks::app::AppHost;
 use crate::tasks::handles::schedules::Schedules;
 use crate::tasks::master::master::{Master, MasterBuilder, MasterOptions};
 use crate::tasks::worker::assignment::WorkerOptions;
 use crate::tasks::worker::worker::Worker;
 
 const DEFAULT_CAPACITY: u32 = 8;
-/// How long running handlers may continue after the master has failed.
-const GRACE_PERIOD: Duration = Duration::from_secs(8);
+/// How long running handlers may continue after a request to stop or the failure of the master.
+pub(crate) const GRACE_PERIOD: Duration = Duration::from_secs(8);
 /// How long handlers have for their clean-up after a grace period.
 const CLEANUP_TIME: Duration = Duration::from_secs(1);
 /// How long to try to unregister. After that, the end of the session has the same effect.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Configures and starts an [`AppWorker`]. [`App::worker`] returns one.
+/// Configures and starts an [`AppWorker`]. [`AppHost::worker`] returns one.
 #[derive(Clone, Debug)]
 #[doc(hidden)]
 #[must_use]
 pub struct AppWorkerBuilder<'a> {
-    app: &'a App,
+    app: &'a AppHost,
     id: String,
     capacity: u32,
     only: Option<Vec<String>>,
@@ -36,7 +36,7 @@ pub struct AppWorkerBuilder<'a> {
 }
 
 impl<'a> AppWorkerBuilder<'a> {
-    pub(super) fn new(app: &'a App) -> Self {
+    pub(super) fn new(app: &'a AppHost) -> Self {
         let (id, capacity) = (String::new(), DEFAULT_CAPACITY);
         AppWorkerBuilder { app, id, capacity, only: None, is_supervised: false }
     }
@@ -107,7 +107,7 @@ impl<'a> AppWorkerBuilder<'a> {
     }
 }
 
-/// A running worker of an [`App`], and its master candidate. Both continue across sessions.
+/// A running worker of an [`AppHost`], and its master candidate. Both continue across sessions.
 ///
 /// If the worker ends, the master resigns. If the master fails, the worker drains for up to 8 s and
 /// stops, and [`AppWorker::stop`] returns the error. Dropping the handle stops both in the
@@ -124,6 +124,13 @@ pub struct AppWorker {
 }
 
 impl AppWorker {
+    /// Returns `true` if a worker that has failed to start with `error` should try again.
+    pub fn is_transient(error: &Error) -> bool {
+        error.kind() == ErrorKind::NotConnected
+            || error.is(ErrorCode::SessionExpired)
+            || error.is(ErrorCode::ConnectionLoss)
+    }
+
     /// Returns the worker, from which the caller receives the jobs.
     pub fn worker(&self) -> &Worker {
         &self.worker

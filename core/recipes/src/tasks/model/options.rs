@@ -83,7 +83,7 @@ pub struct TaskOptions {
     after: Vec<String>,
     /// The JSON pointer of each placeholder in the payload, and the task whose result replaces it.
     #[serde(skip)]
-    inputs: Vec<(String, TaskId)>,
+    pub(crate) inputs: Vec<(String, TaskId)>,
     /// Like `inputs`, for the tasks whose failure also replaces the placeholder.
     #[serde(skip)]
     outcomes: Vec<(String, TaskId)>,

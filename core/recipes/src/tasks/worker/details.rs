@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::tasks::record::{DEFAULT_MAX_ATTEMPTS, TaskHead, is_default};
 
 /// The details of a running task. [`crate::Worker::details`] and [`crate::Claim::details`] return
 /// them.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 #[non_exhaustive]
 pub struct AttemptDetails {
     /// The strings that were set with [`crate::TaskOptions::metadata`].

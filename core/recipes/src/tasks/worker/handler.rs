@@ -119,7 +119,7 @@ impl Worker {
 }
 
 /// Returns the failure for a handler that panicked or was aborted.
-fn join_failure(error: JoinError) -> Failure {
+pub(crate) fn join_failure(error: JoinError) -> Failure {
     let Ok(panic) = error.try_into_panic() else {
         return Failure::from("the handler was aborted");
     };

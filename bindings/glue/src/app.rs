@@ -1,0 +1,82 @@
+//! The Rust App for a binding whose calls and handlers block.
+//!
+//! Unlike a client, the App has no inbox. Its handlers run on the runtime's pool of blocking
+//! threads, and each call blocks its own thread while the runtime does the work.
+
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+pub use pinfold_client::Error;
+pub use pinfold_recipes::TaskOptions;
+pub use pinfold_recipes::app::{App, Attempt, AttemptError, Handlers, Job, Output};
+use pinfold_system::StopSignals;
+pub use pinfold_system::flush_c_output;
+
+use crate::slot::Slot;
+use crate::{Argument, RecipeCall, recipe, runtime};
+
+/// How often a worker checks whether it should stop. A signal handler can only set a flag.
+const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Runs `work` on the runtime, and blocks until it has finished.
+///
+/// # Errors
+///
+/// Returns the error of `work`, or `TIMEOUT` if `timeout` elapses first, which drops `work`.
+pub fn block_on<T: Send + 'static>(
+    timeout: Option<Duration>,
+    work: impl Future<Output = Result<T, Error>> + Send + 'static,
+) -> Result<T, crate::Error> {
+    let slot = Arc::new(Slot::default());
+    let filled = slot.clone();
+    runtime::handle()?.spawn(async move {
+        let limited = tokio::time::timeout(timeout.unwrap_or(Duration::MAX), work);
+        filled.fill(match AssertUnwindSafe(limited).catch_unwind().await {
+            Ok(Ok(result)) => result.map_err(crate::Error::from),
+            Ok(Err(_)) => Err(crate::Error::timeout()),
+            Err(_) => {
+                Err(crate::Error::panic("the App panicked; the outcome of the call is unknown"))
+            }
+        });
+    });
+    slot.wait(None).unwrap_or_else(|| Err(crate::Error::timeout()))
+}
+
+/// Runs jobs until `should_stop` returns `true`. If `catches_signals` is set, it treats SIGTERM and
+/// SIGINT as [`App::work`] does, but restores their actions afterwards.
+///
+/// # Errors
+///
+/// Returns the errors of [`App::work_until`].
+pub fn work(
+    app: App,
+    handlers: Handlers,
+    concurrency: u32,
+    catches_signals: bool,
+    should_stop: impl Fn() -> bool + Send + Sync + 'static,
+) -> Result<(), crate::Error> {
+    let (signals, obeys_signals) =
+        (catches_signals.then(StopSignals::catch), !App::is_supervised());
+    block_on(None, async move {
+        let has_signal = || obeys_signals && signals.iter().any(StopSignals::has_arrived);
+        let stop = async {
+            while !should_stop() && !has_signal() {
+                tokio::time::sleep(STOP_CHECK_INTERVAL).await;
+            }
+        };
+        app.work_until(handlers, concurrency, stop).await
+    })
+}
+
+/// Converts the values of the API table's `submit_options`.
+///
+/// # Errors
+///
+/// Returns `INVALID_ARGUMENT` with the name of an invalid option.
+pub fn task_options(values: Vec<Argument>) -> Result<TaskOptions, crate::Error> {
+    let target = ["/".into(), bytes::Bytes::new().into()];
+    let arguments = target.into_iter().chain(values).collect();
+    recipe::task_queue::task_options(&mut RecipeCall::new("task_queue_submit", arguments)?)
+}

@@ -1,0 +1,171 @@
+//! Runs an application's jobs in a child of `pinfold work --exec`.
+//!
+//! A thread reads the supervisor's messages, so that a cancellation arrives even if a handler
+//! blocks the runtime. Messages to the supervisor are written at once, because the next instruction
+//! of a handler may crash the process.
+
+use std::io::{self, BufRead, BufReader, Write};
+use std::net::Shutdown;
+use std::os::unix::net::UnixStream;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{LazyLock, Mutex, PoisonError};
+
+use futures::future::BoxFuture;
+use pinfold_client::{Error, ErrorCode};
+use tokio::runtime::Handle;
+use tokio::sync::oneshot;
+
+use super::App;
+use super::attempt::{Attempts, Notice, Run};
+use super::handlers::Functions;
+use super::protocol::{
+    AppDefinition, ChildMessage, SOCKET_DESCRIPTOR, SOCKET_VARIABLE, SupervisorMessage,
+    TaskDefinition,
+};
+use crate::base::session::invalid_argument;
+use crate::tasks::worker::assignment::Assignment;
+use crate::tasks::worker::details::AttemptDetails;
+
+/// The socket to the supervisor, if this process has one.
+static CHANNEL: LazyLock<Option<Channel>> = LazyLock::new(|| {
+    let inode = std::env::var(SOCKET_VARIABLE).ok()?.parse().ok()?;
+    let socket = pinfold_system::duplicate_inherited_socket(SOCKET_DESCRIPTOR, inode)?;
+    Some(Channel { socket, writing: Mutex::new(()), is_taken: AtomicBool::new(false) })
+});
+
+pub(super) struct Channel {
+    socket: UnixStream,
+    /// Keeps the lines of different threads apart.
+    writing: Mutex<()>,
+    is_taken: AtomicBool,
+}
+
+impl Channel {
+    pub(super) fn exists() -> bool {
+        CHANNEL.is_some()
+    }
+
+    /// Returns the channel to the supervisor, or `None` if there is no supervisor.
+    pub(super) fn take() -> Result<Option<&'static Channel>, Error> {
+        match &*CHANNEL {
+            Some(channel) if channel.is_taken.swap(true, Ordering::Relaxed) => Err(
+                invalid_argument("under pinfold work --exec, a process can only run one worker"),
+            ),
+            channel => Ok(channel.as_ref()),
+        }
+    }
+
+    fn send(&self, message: &ChildMessage) {
+        let line = message.to_line();
+        let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        // The write only fails if the supervisor has gone, in which case this process is killed.
+        drop((&self.socket).write_all(&line));
+    }
+}
+
+struct Child {
+    channel: &'static Channel,
+    app: App,
+    functions: Functions,
+    /// The attempts by the number of their run.
+    attempts: Attempts,
+}
+
+/// Ends the thread that reads the socket when it is dropped.
+struct StopReading(&'static Channel);
+
+impl Drop for StopReading {
+    fn drop(&mut self) {
+        // This fails if the supervisor has already closed the socket.
+        drop(self.0.socket.shutdown(Shutdown::Read));
+    }
+}
+
+pub(super) async fn work(
+    channel: &'static Channel,
+    app: &App,
+    functions: Result<Functions, Error>,
+    concurrency: u32,
+    stop: BoxFuture<'_, ()>,
+) -> Result<(), Error> {
+    let functions = functions.inspect_err(|error| {
+        channel.send(&ChildMessage::LoadError { message: error.message().to_owned(), trace: None });
+    })?;
+    let is_async = concurrency > 1;
+    let define = |name: &String| TaskDefinition { name: name.clone(), is_async, alias_of: None };
+    let tasks = functions.names().map(define).collect();
+    let definition = AppDefinition { confirms_starts: true, tasks, ..app.0.definition.clone() };
+
+    let attempts = Attempts::default();
+    let child = Child { channel, app: app.clone(), functions, attempts: attempts.clone() };
+    let (runtime, (sender, mut ended)) = (Handle::current(), oneshot::channel());
+    let read = move || {
+        let _runtime = runtime.enter();
+        child.channel.send(&ChildMessage::Ready(Box::new(definition)));
+        let outcome = child.read();
+        drop(child);
+        drop(sender.send(outcome));
+    };
+    let failed = |error: io::Error| {
+        Error::new(ErrorCode::SystemError, format!("cannot read from pinfold work: {error}"))
+    };
+    std::thread::Builder::new().name("pinfold-child".to_owned()).spawn(read).map_err(failed)?;
+    let reading = StopReading(channel);
+    let outcome = tokio::select! {
+        outcome = &mut ended => outcome,
+        () = stop => {
+            channel.send(&ChildMessage::Retire { fault: None });
+            drop(reading);
+            ended.await
+        }
+    };
+    attempts.wait_until_empty().await;
+    outcome.unwrap_or(Ok(())).map_err(failed)
+}
+
+impl Child {
+    /// Handles the supervisor's messages until it closes the socket.
+    fn read(&self) -> io::Result<()> {
+        for line in BufReader::new(&self.channel.socket).lines() {
+            match serde_json::from_str(&line?) {
+                Ok(SupervisorMessage::Start {
+                    run,
+                    id,
+                    name,
+                    payload,
+                    attempt,
+                    token,
+                    details,
+                    ..
+                }) => {
+                    let (name, payload) = (name.into_owned(), payload.into_owned().into());
+                    self.start(
+                        run,
+                        Assignment { task: id, payload, attempt, token, name },
+                        details,
+                    );
+                }
+                Ok(SupervisorMessage::Cancel { run, .. }) => _ = self.attempts.cancel(run),
+                Ok(_) => {}
+                // The socket was closed in the middle of a message.
+                Err(error) if error.is_eof() => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(())
+    }
+
+    fn start(&self, run: u64, assignment: Assignment, details: AttemptDetails) {
+        let (channel, attempts, app) = (self.channel, self.attempts.clone(), self.app.clone());
+        let notify = Box::new(move |notice| match notice {
+            Notice::Started => channel.send(&ChildMessage::Started { run }),
+            Notice::Progress(progress) => channel.send(&ChildMessage::Progress { run, progress }),
+        });
+        let cancellation = attempts.insert(run);
+        let ended = self.functions.start(Run { app, assignment, details, cancellation, notify });
+        tokio::spawn(async move {
+            channel.send(&ChildMessage::answer(run, ended.await));
+            attempts.remove(run);
+        });
+    }
+}

@@ -1,0 +1,162 @@
+//! Runs an application's jobs on a worker in this process.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use pinfold_client::{Client, Error};
+use tokio::sync::watch;
+
+use super::attempt::{Attempts, Cancellation, Notice, Run};
+use super::handlers::Functions;
+use super::{App, close};
+use crate::tasks::app::worker::{AppWorker, GRACE_PERIOD};
+use crate::tasks::worker::assignment::{Assignment, WorkerEvent};
+use crate::tasks::worker::host::HostHandle;
+
+/// The pause before another try if the session was lost during the start.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+/// How long to wait for the servers before the warning.
+const WARNING_DELAY: Duration = Duration::from_secs(2);
+
+/// The parts of a worker that each of its attempts needs.
+struct Runner {
+    app: App,
+    host: Arc<HostHandle>,
+    functions: Functions,
+    /// The attempts by fencing token.
+    attempts: Attempts,
+}
+
+/// Cancels the remaining handlers when the worker ends or its future is dropped.
+struct CancelOnDrop<'a>(&'a Attempts);
+
+impl Drop for CancelOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.cancel_all();
+    }
+}
+
+pub(super) async fn work(
+    app: &App,
+    functions: Functions,
+    concurrency: u32,
+    mut stop: BoxFuture<'_, ()>,
+) -> Result<(), Error> {
+    let client = app.0.client_builder.clone().start(None)?;
+    let joined = tokio::select! {
+        biased;
+        () = &mut stop => Ok(None),
+        joined = join(&client, app, &functions, concurrency) => joined.map(Some),
+    };
+    let outcome = match joined {
+        Ok(Some(worker)) => serve(worker, app, functions, stop).await,
+        other => other.map(drop),
+    };
+    close(&client).await;
+    outcome
+}
+
+/// Starts the worker, and waits for as long as the servers are unreachable.
+async fn join(
+    client: &Client,
+    app: &App,
+    functions: &Functions,
+    concurrency: u32,
+) -> Result<AppWorker, Error> {
+    let host = app.0.definition.host().tasks(functions.names());
+    if tokio::time::timeout(WARNING_DELAY, client.connected()).await.is_err() {
+        tracing::warn!(hosts = client.options().hosts, "the worker is waiting for a server");
+    }
+    loop {
+        match host.worker().capacity(concurrency).start(&client.living()).await {
+            Err(error) if AppWorker::is_transient(&error) => tokio::time::sleep(RETRY_DELAY).await,
+            started => return started,
+        }
+    }
+}
+
+async fn serve(
+    worker: AppWorker,
+    app: &App,
+    functions: Functions,
+    stop: BoxFuture<'_, ()>,
+) -> Result<(), Error> {
+    let (host, attempts) = (worker.worker().host().clone(), Attempts::default());
+    let runner = Arc::new(Runner { app: app.clone(), host, functions, attempts });
+    let remaining = CancelOnDrop(&runner.attempts);
+    let drain = async {
+        stop.await;
+        worker.drain_within(GRACE_PERIOD).await
+    };
+    tokio::select! {
+        () = runner.dispatch() => {}
+        _ = drain => {}
+    }
+    drop(remaining);
+    worker.stop().await
+}
+
+impl Runner {
+    /// Starts and cancels attempts until the worker has ended.
+    async fn dispatch(self: &Arc<Self>) {
+        while let Some(event) = self.host.next_offer().await {
+            match event {
+                WorkerEvent::Assigned(offer) => {
+                    let (runner, key) = (self.clone(), offer.token.cast_unsigned());
+                    let (started, cancellation) =
+                        (self.host.begin(&offer), self.attempts.insert(key));
+                    tokio::spawn(async move {
+                        if started.await.is_ok() {
+                            runner.run(&offer, cancellation).await;
+                        }
+                        runner.attempts.remove(key);
+                    });
+                }
+                WorkerEvent::Revoked { task, token, .. } => {
+                    if !self.attempts.cancel(token.cast_unsigned()) {
+                        self.host.free_slot(&(task, token));
+                    }
+                }
+                WorkerEvent::SessionLost | WorkerEvent::SessionRenewed => {}
+            }
+        }
+    }
+
+    /// Runs an attempt whose start has been recorded, and settles it. A settlement only fails if
+    /// the worker has lost the job or has itself failed the attempt, so its error is ignored.
+    async fn run(&self, offer: &Assignment, cancellation: Arc<Cancellation>) {
+        let host = &self.host;
+        let may_run = |_: &_| host.holds(offer) && !host.must_wait(&offer.task);
+        let held = host.resolved(offer).zip(host.details(offer)).filter(may_run);
+        let Some((assignment, details)) = held else { return drop(host.release(offer).await) };
+
+        let (latest, mut reports) = watch::channel(String::new());
+        let notify = Box::new(move |notice| match notice {
+            Notice::Progress(json) => drop(latest.send_replace(json)),
+            Notice::Started => {}
+        });
+        let store_reports = async {
+            while reports.changed().await.is_ok() {
+                let json = reports.borrow_and_update().clone();
+                if let Err(error) = host.progress(offer, json.as_bytes()).await
+                    && host.holds(offer)
+                {
+                    tracing::warn!(task = %offer.task, %error, "cannot store a handler's progress");
+                }
+            }
+            std::future::pending().await
+        };
+        let app = self.app.clone();
+        let run = Run { app, assignment, details, cancellation: cancellation.clone(), notify };
+        let outcome = tokio::select! {
+            biased;
+            outcome = self.functions.start(run) => outcome,
+            never = store_reports => never,
+        };
+        match cancellation.is_set() {
+            true => host.free_slot(offer),
+            false => drop(host.finish(offer, outcome).await),
+        }
+    }
+}

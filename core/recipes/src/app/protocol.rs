@@ -1,0 +1,310 @@
+//! The messages between the supervisor of `pinfold work` and a child. Each message is one line of
+//! JSON. This module is shared by Pinfold's own crates, and is not part of the stable API.
+//!
+//! Payloads, results and progress reports are strings that contain JSON text, so the supervisor
+//! never parses them and their numbers pass unchanged. Unknown fields are ignored.
+
+#![allow(missing_docs, reason = "only the fields that need an explanation have one")]
+
+use std::borrow::Cow;
+use std::os::fd::RawFd;
+use std::time::Duration;
+
+use pinfold_client::settings::Settings;
+use serde::{Deserialize, Serialize};
+
+use crate::tasks::model::options::millis;
+use crate::{
+    AppHost, Assignment, AttemptDetails, AttemptTerms, HandlerOutcome, ScheduleDefinition, TaskId,
+};
+
+/// The descriptor on which a child finds its socket.
+pub const SOCKET_DESCRIPTOR: RawFd = 3;
+
+/// The variable that holds the inode of that socket. A program that a handler starts inherits the
+/// variable but not the socket, so it does not mistake itself for a child.
+pub const SOCKET_VARIABLE: &str = "PINFOLD_WORK_SOCKET";
+
+/// The version of the protocol, which changes if an older peer would misread a message.
+const PROTOCOL_VERSION: u64 = 1;
+
+/// The description of an application, which a child sends once it has imported the application.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct AppDefinition {
+    /// Whether the child sends [`ChildMessage::Started`] if a start asks for it.
+    #[serde(default)]
+    pub confirms_starts: bool,
+    pub root: String,
+    pub hosts: Option<String>,
+    #[serde(default)]
+    pub client: Settings,
+    /// How long results are kept, in milliseconds. `None` and 0 keep them forever.
+    pub keep_results_ms: Option<u64>,
+    /// How long failed jobs are kept, in milliseconds. `None` and 0 keep them forever.
+    pub keep_failed_ms: Option<u64>,
+    /// The maximum number of kept results. `None` and 0 set no limit.
+    pub max_results: Option<u64>,
+    #[serde(default)]
+    pub abilities: Vec<String>,
+    pub tasks: Vec<TaskDefinition>,
+    /// The schedules, which only an App in Python or Node declares.
+    #[serde(default, skip_serializing)]
+    pub schedules: Vec<ScheduleDefinition>,
+}
+
+impl AppDefinition {
+    /// Returns the host that runs this application's schedules, master and worker.
+    pub fn host(&self) -> AppHost {
+        let period = |ms: Option<u64>| ms.filter(|ms| *ms > 0).map(Duration::from_millis);
+        AppHost::new(&self.root)
+            .tasks(self.tasks.iter().map(|task| &task.name))
+            .schedules(self.schedules.iter().cloned())
+            .abilities(&self.abilities)
+            .keep_results(period(self.keep_results_ms))
+            .keep_failed(period(self.keep_failed_ms))
+            .max_results(self.max_results.unwrap_or(0))
+    }
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct TaskDefinition {
+    pub name: String,
+    /// Whether the task can share its process with other tasks.
+    #[serde(default)]
+    pub is_async: bool,
+    /// The current name of the task, if `name` is a former one.
+    pub alias_of: Option<String>,
+}
+
+impl TaskDefinition {
+    pub fn current_name(&self) -> &str {
+        self.alias_of.as_deref().unwrap_or(&self.name)
+    }
+}
+
+/// A message from a child. The child answers each start with `Done`, `Forward`, `Failed` or
+/// `GiveBack`.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub enum ChildMessage {
+    Ready(Box<AppDefinition>),
+    LoadError {
+        message: String,
+        trace: Option<String>,
+    },
+    /// The child is about to call the handler.
+    Started {
+        run: u64,
+    },
+    Progress {
+        run: u64,
+        progress: String,
+    },
+    /// Where a handler was when it exceeded a limit. A child only sends this if the supervisor has
+    /// told it of the limit, because supervisors of earlier releases reject it.
+    Stack {
+        run: u64,
+        trace: String,
+    },
+    Done {
+        run: u64,
+        result: String,
+    },
+    /// The handler has returned the output of another job, whose outcome becomes its own.
+    Forward {
+        run: u64,
+        #[serde(with = "task_id")]
+        task: TaskId,
+    },
+    Failed {
+        run: u64,
+        reason: String,
+        trace: Option<String>,
+        /// The name of the exception's class, or an empty string if there was no exception.
+        /// Children of earlier releases omit it.
+        error_type: Option<String>,
+        retryable: bool,
+        delay_ms: Option<u64>,
+        /// Whether the handler is still running. If so, `GiveBack` follows when it has returned.
+        #[serde(default)]
+        is_running: bool,
+        /// Whether the arguments do not fit the function, so that another worker should try.
+        #[serde(default)]
+        declined: bool,
+        /// The payload with which a declined task continues if no worker accepts its own.
+        fallback: Option<String>,
+    },
+    GiveBack {
+        run: u64,
+    },
+    /// The child is in a doubtful state, and asks to be replaced after its running tasks.
+    Retire {
+        /// An error that may have left a running task waiting for ever. It completes the sentence
+        /// "the process ...".
+        fault: Option<String>,
+    },
+}
+
+mod task_id {
+    use serde::de::Error as _;
+    use serde::{Deserialize, Deserializer, Serializer};
+
+    use crate::TaskId;
+
+    pub(super) fn serialize<S: Serializer>(id: &TaskId, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(id.as_str())
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(source: D) -> Result<TaskId, D::Error> {
+        let name = String::deserialize(source)?;
+        TaskId::parse(&name).ok_or_else(|| D::Error::custom(format!("invalid task ID {name:?}")))
+    }
+}
+
+fn to_line(message: &impl Serialize) -> Vec<u8> {
+    let mut line = serde_json::to_vec(message).expect("strings and integers always serialize");
+    line.push(b'\n');
+    line
+}
+
+impl ChildMessage {
+    /// Returns the message that reports how the handler of `run` has ended.
+    pub(super) fn answer(run: u64, outcome: HandlerOutcome) -> ChildMessage {
+        let text = |json: bytes::Bytes| String::from_utf8_lossy(&json).into_owned();
+        match outcome {
+            HandlerOutcome::Done(result) => ChildMessage::Done { run, result: text(result) },
+            HandlerOutcome::Forwarded(task) => ChildMessage::Forward { run, task },
+            HandlerOutcome::GivenBack => ChildMessage::GiveBack { run },
+            HandlerOutcome::Failed { failure, trace, error_type, delay } => ChildMessage::Failed {
+                run,
+                reason: failure.reason,
+                trace: Some(trace),
+                error_type,
+                retryable: failure.retryable,
+                delay_ms: delay.map(millis),
+                is_running: false,
+                declined: false,
+                fallback: None,
+            },
+            HandlerOutcome::Declined { reason, fallback } => ChildMessage::Failed {
+                run,
+                reason,
+                trace: None,
+                error_type: None,
+                retryable: false,
+                delay_ms: None,
+                is_running: false,
+                declined: true,
+                fallback: fallback.map(text),
+            },
+        }
+    }
+
+    pub(super) fn to_line(&self) -> Vec<u8> {
+        match self {
+            ChildMessage::Ready(_) | ChildMessage::LoadError { .. } => {
+                let mut first = serde_json::json!(self);
+                first["protocol"] = PROTOCOL_VERSION.into();
+                to_line(&first)
+            }
+            _ => to_line(self),
+        }
+    }
+
+    /// Parses one line. The error completes the sentence "the process ...".
+    pub fn parse(line: &[u8], is_first: bool) -> Result<ChildMessage, String> {
+        #[derive(Deserialize)]
+        struct Versioned {
+            protocol: u64,
+        }
+        if is_first
+            && let Ok(Versioned { protocol }) = serde_json::from_slice(line)
+            && protocol != PROTOCOL_VERSION
+        {
+            return Err(format!(
+                "uses protocol {protocol}, but this program uses protocol {PROTOCOL_VERSION}; run \
+                 the pinfold program that came with the application's pinfold package"
+            ));
+        }
+        serde_json::from_slice(line).map_err(|error| format!("sent an invalid message: {error}"))
+    }
+}
+
+/// A message to a child.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub enum SupervisorMessage<'a> {
+    Start {
+        run: u64,
+        #[serde(with = "task_id")]
+        id: TaskId,
+        name: Cow<'a, str>,
+        payload: Cow<'a, str>,
+        attempt: u32,
+        token: i64,
+        /// Asks for [`ChildMessage::Started`], which supervisors of earlier releases reject.
+        confirm: bool,
+        /// The supervisor enforces these limits. They let a blocked child send its stack.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        time_limit_ms: Option<u64>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        heartbeat_ms: Option<u64>,
+        #[serde(flatten)]
+        details: AttemptDetails,
+    },
+    Cancel {
+        run: u64,
+        reason: Cow<'a, str>,
+        /// The time after which the child is killed unless the handler has returned.
+        kill_in_ms: u64,
+        /// Whether the attempt has exceeded a limit, which asks for [`ChildMessage::Stack`].
+        timed_out: bool,
+    },
+    /// Lets the application log a failure that none of its processes has seen.
+    Dead(FinalFailure),
+    /// A message of a later release, which a child ignores.
+    #[serde(other)]
+    Unknown,
+}
+
+/// A job whose last attempt has failed.
+#[derive(Serialize, Deserialize)]
+pub struct FinalFailure {
+    pub id: String,
+    pub name: String,
+    pub attempt: u32,
+    pub reason: String,
+}
+
+impl SupervisorMessage<'_> {
+    pub fn start(
+        run: u64,
+        task: &Assignment,
+        details: AttemptDetails,
+        terms: AttemptTerms,
+    ) -> SupervisorMessage<'_> {
+        let Assignment { task, payload, attempt, token, name } = task;
+        // A payload that is not UTF-8 is not JSON. The child rejects the replacement as such.
+        let payload = std::str::from_utf8(payload).unwrap_or("\u{fffd}");
+        let (id, attempt, token) = (task.clone(), *attempt, *token);
+        let (name, payload) = (name.into(), payload.into());
+        let [time_limit_ms, heartbeat_ms] =
+            [terms.time_limit, terms.heartbeat].map(|limit| limit.map(millis));
+        SupervisorMessage::Start {
+            run,
+            id,
+            name,
+            payload,
+            attempt,
+            token,
+            confirm: true,
+            time_limit_ms,
+            heartbeat_ms,
+            details,
+        }
+    }
+
+    pub fn to_line(&self) -> Vec<u8> {
+        to_line(self)
+    }
+}

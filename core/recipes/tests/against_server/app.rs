@@ -1,0 +1,256 @@
+//! The typed App, with a worker in the test's process. The tests of the C library cover a child of
+//! `pinfold work`.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use pinfold_client::{Error, ErrorCode, ErrorKind, Options};
+use pinfold_recipes::app::{App, Attempt, AttemptError, Handlers, Job, JobState, Output, Task};
+use pinfold_recipes::{Cause, TaskOptions, TaskQueue};
+use serde::{Deserialize, Serialize};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinHandle;
+
+use crate::fixture::{Fixture, SESSION_TIMEOUT};
+
+const ADD: Task<(i64, i64), i64> = Task::new("add");
+const RUN: Task<(), ()> = Task::new("run");
+
+/// A running worker, which stops when this value is dropped.
+struct Working {
+    stop: oneshot::Sender<()>,
+    task: JoinHandle<Result<(), Error>>,
+}
+
+impl Working {
+    fn start<S: Send + Sync + 'static>(app: &App, handlers: Handlers<S>, slots: u32) -> Working {
+        let (app, (stop, stopped)) = (app.clone(), oneshot::channel());
+        let stopped = async { stopped.await.unwrap_or(()) };
+        let task = tokio::spawn(async move { app.work_until(handlers, slots, stopped).await });
+        Working { stop, task }
+    }
+
+    async fn stop(self) {
+        drop(self.stop);
+        self.task.await.unwrap().unwrap();
+    }
+}
+
+fn app(fixture: &Fixture, root: &str) -> App {
+    App::builder(root).hosts(&fixture.hosts).build().unwrap()
+}
+
+fn start() -> (Fixture, App) {
+    let fixture = Fixture::start();
+    let app = app(&fixture, &fixture.root("app"));
+    (fixture, app)
+}
+
+fn adder() -> Handlers {
+    Handlers::new().task(ADD, async |_, (x, y)| Ok(x + y))
+}
+
+async fn expect_failure<R>(job: Job<R>, attempts: u32, fragment: &str)
+where
+    R: for<'de> Deserialize<'de> + std::fmt::Debug,
+{
+    let error = job.result().await.unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::TaskFailed);
+    assert!(error.message().contains(fragment), "{error}");
+    let info = job.info().await.unwrap();
+    assert_eq!((info.state, info.cause), (JobState::Failed, Some(Cause::Failed)));
+    assert_eq!(info.attempts, attempts, "{error}");
+}
+
+#[tokio::test]
+async fn handlers_receive_serde_types_state_and_details() {
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Order {
+        item: String,
+        price: f64,
+    }
+    const LABEL: Task<(Order, Option<String>), Order> = Task::new("label");
+    const WITHOUT_SUFFIX: Task<(Order,), Order> = Task::new("label");
+
+    let (_fixture, app) = start();
+    let handlers = Handlers::with_state("shop").blocking_task(LABEL, |attempt, (order, suffix)| {
+        assert!(attempt.token() > 0 && attempt.number() == 1);
+        let (shop, request) = (attempt.state(), &attempt.details().metadata["request"]);
+        let item = format!("{shop} {request} {}{}", order.item, suffix.unwrap_or_default());
+        Ok(Order { item, ..order })
+    });
+    let _working = Working::start(&app, handlers, 1);
+    // By default, serde_json would change the last bit of this price.
+    let order = |item: &str| Order { item: item.to_owned(), price: 51.248178375505404 };
+    let options = TaskOptions::new().metadata([("request", "r-17")]);
+    let job = app.submit_with(LABEL, (order("tea"), Some("!".into())), options.clone());
+    assert_eq!(job.await.unwrap().result().await.unwrap(), order("shop r-17 tea!"));
+    let job = app.submit_with(WITHOUT_SUFFIX, (order("tea"),), options).await.unwrap();
+    let found = app.job(LABEL, job.id().as_str()).await.unwrap();
+    assert_eq!(found.result().await.unwrap(), order("shop r-17 tea"));
+    assert!(app.job(ADD, job.id().as_str()).await.unwrap_err().is(ErrorCode::NoNode));
+}
+
+#[tokio::test]
+async fn outputs_link_jobs_and_a_handler_can_return_one() {
+    const SUM: Task<(Vec<i64>,), i64> = Task::new("sum");
+    async fn sum(attempt: Attempt, (numbers,): (Vec<i64>,)) -> Result<Output<i64>, AttemptError> {
+        match numbers[..] {
+            [x, y] => Ok(attempt.app().submit(ADD, (x, y)).await?.output()),
+            _ => Ok(numbers.iter().sum::<i64>().into()),
+        }
+    }
+    let (fixture, app) = start();
+    let first = app.submit(SUM, (vec![1, 2],)).await.unwrap();
+    let parts = vec![first.output(), 10.into(), first.output()];
+    let second = app.submit(SUM, (parts,)).await.unwrap();
+    assert_eq!(second.info().await.unwrap().state, JobState::Blocked);
+    let _working = Working::start(&app, adder().task(SUM, sum), 1);
+    assert_eq!(second.result().await.unwrap(), 16);
+
+    let other = self::app(&fixture, &fixture.root("other"));
+    let error = other.submit(ADD, (first.output(), 1)).await.unwrap_err();
+    assert!(error.message().contains("another App's queue"), "{error}");
+}
+
+#[tokio::test]
+async fn errors_and_panics_fail_the_attempt() {
+    const FAIL: Task<(String,), f64> = Task::new("fail");
+    let (_fixture, app) = start();
+    let handlers = Handlers::new().task(FAIL, async |attempt, (how,)| match how.as_str() {
+        "fatal" => Err(AttemptError::fatal("for good")),
+        "panic" => panic!("on purpose"),
+        "nan" => Ok(f64::NAN),
+        "later" if attempt.number() == 1 => Err(AttemptError::retry_after(Duration::ZERO, "busy")),
+        "later" => Ok(1.0),
+        other => Ok(other.parse()?),
+    });
+    let _working = Working::start(&app, handlers, 4);
+    let submit = async |how: &str, backoff| {
+        let options = TaskOptions::new().initial_backoff(Duration::from_secs(backoff));
+        app.submit_with(FAIL, (how,), options).await.unwrap()
+    };
+    expect_failure(submit("fatal", 0).await, 1, "for good").await;
+    expect_failure(submit("panic", 0).await, 3, "the handler panicked: on purpose").await;
+    expect_failure(submit("nan", 0).await, 1, "invalid result").await;
+    expect_failure(submit("x", 0).await, 3, "invalid float literal").await;
+    assert_eq!(submit("later", 3_600).await.result().await.unwrap(), 1.0);
+}
+
+#[tokio::test]
+async fn a_job_that_does_not_fit_fails_unless_another_worker_accepts_it() {
+    const JOIN: Task<(String, String), String> = Task::new("add");
+    let fixture = Fixture::start();
+    let root = fixture.root("app");
+    let (app, queue) = (app(&fixture, &root), TaskQueue::new(fixture.client().await, &root));
+    let _working = Working::start(&app, adder(), 1);
+    for (payload, fragment) in [
+        (r#"{"args": [1, "2"]}"#, "task add: argument 2: invalid type"),
+        (r#"{"args": [1]}"#, "argument 2 is missing"),
+        (r#"{"args": [1, 2, 3]}"#, "the job has 3, but the handler takes 2"),
+        (r#"{"args": [1], "kwargs": {"y": 2}}"#, r#"pass the argument "y" by position"#),
+        ("[[1, 2]]", "the payload must have the form"),
+    ] {
+        let id = queue.submit_with(payload.into(), TaskOptions::new().name("add")).await.unwrap();
+        expect_failure(app.job(ADD, id.as_str()).await.unwrap(), 1, fragment).await;
+    }
+
+    let joiner =
+        Handlers::new().task(JOIN, async |_, (x, y)| Ok(x + &y)).task(RUN, async |_, ()| Ok(()));
+    let _other = Working::start(&app, joiner, 1);
+    app.submit(RUN, ()).await.unwrap().result().await.unwrap();
+    let once = || TaskOptions::new().max_attempts(1);
+    for _ in 0..2 {
+        let joined = app.submit_with(JOIN, ("a", "b"), once()).await.unwrap();
+        assert_eq!(joined.result().await.unwrap(), "ab");
+        assert_eq!(app.submit_with(ADD, (1, 2), once()).await.unwrap().result().await.unwrap(), 3);
+    }
+}
+
+#[tokio::test]
+async fn a_cancelled_handler_is_notified_and_then_dropped() {
+    let (_fixture, app) = start();
+    let (notify, mut notified) = mpsc::unbounded_channel();
+    let handlers = Handlers::with_state(notify).task(ADD, async |_, (x, y)| Ok(x + y));
+    let handlers = handlers.task(RUN, async |attempt, ()| {
+        attempt.report(&[1, 2])?;
+        attempt.cancelled().await;
+        attempt.state().send(attempt.report(&3).unwrap_err().kind())?;
+        std::future::pending::<Result<(), AttemptError>>().await
+    });
+    let _working = Working::start(&app, handlers, 1);
+    let job = app.submit(RUN, ()).await.unwrap();
+    while job.info().await.unwrap().progress != Some(serde_json::json!([1, 2])) {}
+    assert!(job.cancel().await.unwrap());
+    assert_eq!(notified.recv().await, Some(ErrorKind::ClaimLost));
+    assert!(job.result().await.unwrap_err().message().ends_with("was cancelled"));
+    // The only slot is free again.
+    assert_eq!(app.submit(ADD, (1, 2)).await.unwrap().result().await.unwrap(), 3);
+}
+
+#[tokio::test]
+async fn a_stopping_worker_finishes_its_job_and_takes_no_other() {
+    let (_fixture, app) = start();
+    let (notify, mut notified) = mpsc::unbounded_channel();
+    let handlers = Handlers::with_state(notify).task(RUN, async |attempt, ()| {
+        let (finish, finished) = oneshot::channel();
+        attempt.state().send(finish)?;
+        Ok(finished.await?)
+    });
+    let working = Working::start(&app, handlers, 1);
+    let first = app.submit(RUN, ()).await.unwrap();
+    let finish = notified.recv().await.unwrap();
+    let stopped = tokio::spawn(working.stop());
+    let second = app.submit(RUN, ()).await.unwrap();
+    finish.send(()).unwrap();
+    stopped.await.unwrap();
+    first.result().await.unwrap();
+    let error = second.result_within(Duration::ZERO).await.unwrap_err();
+    assert_eq!((error.kind(), second.info().await.unwrap().attempts), (ErrorKind::Timeout, 0));
+}
+
+#[tokio::test]
+async fn a_worker_cancels_its_handler_in_an_outage_and_continues_afterwards() {
+    let fixture = Fixture::start();
+    let (root, proxy) = (fixture.root("app"), fixture.proxy());
+    let mut options = Options::new(proxy.address());
+    options.session_timeout = SESSION_TIMEOUT;
+    let cut_off = App::builder(&root).client_options(options).build().unwrap();
+    let (runs, (notify, mut notified)) = (Arc::new(AtomicU32::new(0)), mpsc::unbounded_channel());
+    let handlers = Handlers::with_state(runs.clone()).blocking_task(RUN, move |attempt, ()| {
+        if attempt.state().fetch_add(1, Ordering::SeqCst) == 0 {
+            notify.send(false)?;
+            notify.send(attempt.wait_cancelled(Duration::MAX))?;
+        }
+        Ok(())
+    });
+    let _working = Working::start(&cut_off, handlers, 1);
+    let job = app(&fixture, &root).submit(RUN, ()).await.unwrap();
+    assert_eq!(notified.recv().await, Some(false));
+    proxy.silence();
+    assert_eq!(notified.recv().await, Some(true));
+    proxy.open();
+    job.result().await.unwrap();
+    assert!(runs.load(Ordering::SeqCst) >= 2);
+}
+
+#[tokio::test]
+async fn invalid_calls_are_rejected_before_anything_is_sent() {
+    const SCALE: Task<(f64,), f64> = Task::new("scale");
+    let app = App::builder("/app").hosts("127.0.0.1:1").build().unwrap();
+    let work = async |handlers, slots| app.work_until(handlers, slots, async {}).await.unwrap_err();
+    let named = TaskOptions::new().name("other");
+    for (error, fragment) in [
+        (App::new("app").unwrap_err(), "invalid root"),
+        (app.submit(SCALE, (f64::NAN,)).await.unwrap_err(), "task scale: argument 1"),
+        (app.submit_with(SCALE, (1.0,), named).await.unwrap_err(), "leave it unset"),
+        (app.job(SCALE, "17").await.unwrap_err(), "invalid job ID"),
+        (work(Handlers::new(), 1).await, "no handlers"),
+        (work(adder(), 0).await, "concurrency is 0"),
+        (work(adder().task(ADD, async |_, _| Ok(0)), 1).await, "two handlers"),
+    ] {
+        assert_eq!(error.kind(), ErrorKind::InvalidArgument);
+        assert!(error.message().contains(fragment), "{error}");
+    }
+}
