@@ -5,6 +5,9 @@
  *
  * Most programs need only these functions:
  *
+ * - Running jobs: pinfold_app_new, pinfold_app_task, pinfold_app_work, pinfold_app_free.
+ * - In a handler: pinfold_attempt_args, pinfold_attempt_result, pinfold_attempt_fail.
+ * - Submitting jobs: pinfold_app_submit, pinfold_job_result, pinfold_job_free.
  * - Sessions: pinfold_client_options_init, pinfold_client_connect, pinfold_client_free.
  * - Znodes: pinfold_client_create, pinfold_client_get, pinfold_client_set, pinfold_client_delete.
  * - Results: pinfold_reply_data, pinfold_reply_free, pinfold_last_message.
@@ -17,43 +20,44 @@
  *  [2] Enumerations.
  *  [3] Types: handles, callbacks, options, events.
  *  [4] The library version, and details of the last error.
- *  [5] The client: connecting, cancelling and closing.
- *  [6] Operations on znodes.
- *  [7] Session operations: credentials, identities and ephemeral znodes.
- *  [8] Persistent watches, and checking and removing watches.
- *  [9] Multi: building atomic transactions and batched reads.
- * [10] Replies: reading the results of operations.
- * [11] Named accessors.
- * [12] The embedded server.
- * [13] Fault injection for tests.
- * [14] JSON functions for payloads and results.
- * [15] Logging.
- * [16] Task options.
- * [17] Leader election among the clients that campaign at the same path.
- * [18] Locks, read-write locks and semaphores, granted in request order.
- * [19] Barriers that block clients until they are removed or until enough clients arrive.
- * [20] Shared counters that apply each update exactly once.
- * [21] Groups that track their live members, each with its own data and capacity.
- * [22] Caches that keep a local copy of a znode or subtree and report changes.
- * [23] Recursive operations that create a path, or delete or copy a subtree.
- * [24] Persistent nodes, which recreate a znode whenever it disappears.
- * [25] Partitioners, which assign each item to one live member of a group at a time.
- * [26] FIFO and priority queues that deliver each item to one consumer.
- * [27] Locking queues, which keep each item until a consumer completes it.
- * [28] Task queues, in which every task ends with one result or one dead letter.
- * [29] Retention of the results and dead letters of a task queue.
- * [30] Schedules that submit tasks to a task queue at recurring times.
- * [31] Claims, which let clients take tasks from a task queue without a master.
- * [32] Masters, which assign the tasks of a task queue to workers.
- * [33] Workers, which process the tasks that a master assigns to them.
+ *  [5] The App: running and submitting jobs.
+ *  [6] The client: connecting, cancelling and closing.
+ *  [7] Operations on znodes.
+ *  [8] Session operations: credentials, identities and ephemeral znodes.
+ *  [9] Persistent watches, and checking and removing watches.
+ * [10] Multi: building atomic transactions and batched reads.
+ * [11] Replies: reading the results of operations.
+ * [12] Named accessors.
+ * [13] The embedded server.
+ * [14] Fault injection for tests.
+ * [15] JSON functions for payloads and results.
+ * [16] Logging.
+ * [17] Task options.
+ * [18] Leader election among the clients that campaign at the same path.
+ * [19] Locks, read-write locks and semaphores, granted in request order.
+ * [20] Barriers that block clients until they are removed or until enough clients arrive.
+ * [21] Shared counters that apply each update exactly once.
+ * [22] Groups that track their live members, each with its own data and capacity.
+ * [23] Caches that keep a local copy of a znode or subtree and report changes.
+ * [24] Recursive operations that create a path, or delete or copy a subtree.
+ * [25] Persistent nodes, which recreate a znode whenever it disappears.
+ * [26] Partitioners, which assign each item to one live member of a group at a time.
+ * [27] FIFO and priority queues that deliver each item to one consumer.
+ * [28] Locking queues, which keep each item until a consumer completes it.
+ * [29] Task queues, in which every task ends with one result or one dead letter.
+ * [30] Retention of the results and dead letters of a task queue.
+ * [31] Schedules that submit tasks to a task queue at recurring times.
+ * [32] Claims, which let clients take tasks from a task queue without a master.
+ * [33] Masters, which assign the tasks of a task queue to workers.
+ * [34] Workers, which process the tasks that a master assigns to them.
  *
  * The following rules apply to every function unless its documentation states otherwise.
  *
- * Calling styles. Each operation has a blocking form, which takes a timeout and returns a reply,
- * and an _async form, which takes a callback. In thread mode, the library runs callbacks on a
- * dedicated thread for each client. In poll mode, the application runs them by calling
- * pinfold_client_poll when the descriptor from pinfold_client_fd is readable. The session executes
- * operations in the order in which they were called.
+ * Calling styles. The functions of an App block. Each operation of a client has a blocking form,
+ * which takes a timeout and returns a reply, and an _async form, which takes a callback. In thread
+ * mode, the library runs callbacks on a dedicated thread for each client. In poll mode, the
+ * application runs them by calling pinfold_client_poll when the descriptor from pinfold_client_fd
+ * is readable. The session executes operations in the order in which they were called.
  *
  * Ordering. The callbacks of a client never run concurrently, and they run in the order in which
  * the session observed the events. A watch event arrives before any reply that shows the new data.
@@ -115,10 +119,10 @@
  * rejected without being read. A multi or a JSON document has no client, and accepts up to 2 GiB.
  *
  * Threads. Every function may be called from any thread, including in exit handlers and static
- * destructors. Callbacks have the default stack size of a pthread, and at least 2 MiB. The
- * library's threads block signals, so signal handlers run on the application's threads. A process
- * spawned from a callback inherits the blocked signals. Unblock them with sigprocmask between fork
- * and exec.
+ * destructors. Callbacks and handlers have the default stack size of a pthread, and at least 2 MiB.
+ * The library's threads block signals, so signal handlers run on the application's threads. A
+ * process spawned from a callback or a handler inherits the blocked signals. Unblock them with
+ * sigprocmask between fork and exec.
  */
 
 #ifndef PINFOLD_H
@@ -522,6 +526,17 @@ enum {
     PINFOLD_CALLBACKS_POLL = 1
 };
 
+/** What follows a failed attempt, for pinfold_attempt_fail. Values are int64_t. */
+enum {
+    /** The next attempt starts after the job's backoff. */
+    PINFOLD_RETRY_BACKOFF = -1,
+    /** The job fails without another attempt. */
+    PINFOLD_RETRY_NEVER = -2,
+    /** The handler has done nothing, because the arguments do not fit it. Other workers try the
+     * job, which uses no attempt, and the job fails if none of them accepts it. */
+    PINFOLD_RETRY_ELSEWHERE = -3
+};
+
 /** The permission bits of an ACL entry. Values are int32_t. */
 enum {
     /** Allows reading the data and listing the children. */
@@ -561,8 +576,17 @@ enum {
  * [3] Types: handles, callbacks, options, events.
  * =============================================================================================== */
 
+/** A handle to an application, which submits and runs the jobs of one queue. */
+typedef struct pinfold_app_t pinfold_app_t;
+
+/** A handle to one attempt of a job. It is valid on any thread, until its handler returns. */
+typedef struct pinfold_attempt_t pinfold_attempt_t;
+
 /** A handle to a client, which owns one session and its callbacks. */
 typedef struct pinfold_client_t pinfold_client_t;
+
+/** A handle to a submitted job. */
+typedef struct pinfold_job_t pinfold_job_t;
 
 /**
  * A handle to a JSON document, for exchanging tasks and results with programs in other languages.
@@ -584,6 +608,15 @@ typedef struct pinfold_reply_t pinfold_reply_t;
 
 /** A handle to an embedded server. */
 typedef struct pinfold_server_t pinfold_server_t;
+
+/**
+ * Runs one attempt of a job. The handlers of an App run on several threads at once.
+ *
+ * If the handler returns `PINFOLD_OK`, the document from `pinfold_attempt_result` becomes the
+ * job's result. Any other status fails the attempt, which is retried after the job's backoff. To
+ * choose the reason and the retry, return `pinfold_attempt_fail(...)`.
+ */
+typedef pinfold_status_t (*pinfold_handler_fn)(void *user_data, pinfold_attempt_t *attempt);
 
 /**
  * Receives the reply to an asynchronous operation. The library owns the reply, which is valid only
@@ -1095,6 +1128,41 @@ typedef struct pinfold_bytes_t {
     size_t length;
 } pinfold_bytes_t;
 
+/**
+ * Options for creating an App. Initialize the struct with `pinfold_app_options_init`, then
+ * override the fields that you need. Pointers must stay valid until `pinfold_app_new` returns.
+ * Future versions only add fields at the end.
+ */
+typedef struct pinfold_app_options_t {
+    /** The size of this struct in the caller's header, in bytes. The init function sets it. */
+    size_t size;
+    /**
+     * The options of the App's sessions, or NULL for the defaults. The `PINFOLD_*` variables
+     * supply the hosts, credentials, TLS files and default ACL that are NULL. An App has no
+     * callbacks, so `callbacks`, `on_state` and `host_silence_ms` must have their defaults.
+     */
+    const pinfold_client_options_t *client;
+    /**
+     * How long results are kept, in milliseconds. 0 means one day, and a negative value forever.
+     */
+    int64_t keep_results_ms;
+    /**
+     * How long failed and cancelled jobs are kept, in milliseconds. 0 or a negative value means
+     * forever.
+     */
+    int64_t keep_failed_ms;
+    /** The number of results above which the oldest are deleted. 0 means no limit. */
+    uint64_t max_results;
+    /** The abilities of the App's workers, which are matched against each job's `needs`. */
+    const char *const *abilities;
+    /** The number of strings in `abilities`. */
+    size_t ability_count;
+    /** Nonzero if the program handles SIGTERM and SIGINT itself, and calls `pinfold_app_stop`. */
+    int32_t own_signals;
+    /** Reserved. The library ignores this field. */
+    int32_t reserved;
+} pinfold_app_options_t;
+
 #ifdef __cplusplus
 extern "C" {
 #endif // __cplusplus
@@ -1143,7 +1211,245 @@ int32_t pinfold_last_outcome(void);
 const char *pinfold_status_name(pinfold_status_t status);
 
 /* ===============================================================================================
- * [5] The client: connecting, cancelling and closing.
+ * [5] The App: running and submitting jobs.
+ * =============================================================================================== */
+
+/**
+ * Creates an App for the queue under `root`, and stores its handle in `*app`. The caller must free
+ * it with `pinfold_app_free`. On failure, `*app` is set to NULL.
+ *
+ * If `options` is NULL, the servers are those in `PINFOLD_HOSTS`, or `127.0.0.1:2181`, and the
+ * credentials come from `PINFOLD_AUTH`, `PINFOLD_TLS_*` and `PINFOLD_SASL_*`. The App connects on
+ * first use, and continues in a new session if its session expires.
+ *
+ * Errors: `PINFOLD_ERR_INVALID_ARGUMENT` if `root`, an option or a variable is invalid.
+ */
+pinfold_status_t pinfold_app_new(const char *root,
+                                 const pinfold_app_options_t *options,
+                                 pinfold_app_t **app);
+
+/**
+ * Initializes `options` with the default values. Pass `sizeof(pinfold_app_options_t)` as `size`,
+ * so that the library knows which fields the caller's header has.
+ *
+ * Errors: `PINFOLD_ERR_INVALID_ARGUMENT` if `options` is NULL.
+ */
+pinfold_status_t pinfold_app_options_init(pinfold_app_options_t *options, size_t size);
+
+/**
+ * Defines the task `name`, whose jobs `handler` runs. `user_data` is the handler's first argument,
+ * and must stay valid until `pinfold_app_free` has returned.
+ *
+ * Errors: `PINFOLD_ERR_INVALID_ARGUMENT` if `handler` is NULL, or if `name` is taken or does not
+ * have 1 to 255 bytes. `PINFOLD_ERR_INVALID_STATE` while `pinfold_app_work` is running.
+ */
+pinfold_status_t pinfold_app_task(pinfold_app_t *app,
+                                  const char *name,
+                                  pinfold_handler_fn handler,
+                                  void *user_data);
+
+/**
+ * Runs the App's jobs on up to `threads` threads, and blocks until the process receives SIGTERM or
+ * SIGINT, or until `pinfold_app_stop` is called. The signals get their previous actions back.
+ *
+ * The worker has a session and a master candidate of its own, and waits for as long as no server
+ * responds. When it stops, running handlers have 8 seconds to finish. They are then cancelled, and
+ * their jobs return to the queue without using an attempt. A handler that ignores its cancellation
+ * can outlast this call.
+ *
+ * If `pinfold work --exec` has started the program, the jobs come from that supervisor instead,
+ * and the call returns when the supervisor stops the process. The supervisor then handles the
+ * signals, and its `--concurrency` replaces `threads`, unless `threads` is 1.
+ *
+ * Errors: `PINFOLD_ERR_INVALID_ARGUMENT` if the App has no task or `threads` is not between 1 and
+ * 10,000. `PINFOLD_ERR_INVALID_STATE` if the App's worker is already running. Any error with which
+ * the servers reject the worker, such as `PINFOLD_ERR_NO_AUTH`.
+ */
+pinfold_status_t pinfold_app_work(pinfold_app_t *app, uint32_t threads);
+
+/**
+ * Asks `pinfold_app_work` to stop, and returns immediately. If it is not running, its next call
+ * returns at once. Any thread or handler may call this function, but a signal handler must not.
+ */
+pinfold_status_t pinfold_app_stop(pinfold_app_t *app);
+
+/**
+ * Submits a job of the task `name`, and blocks until the servers have stored it. A lost reply
+ * never causes a duplicate. The task may be defined in any language.
+ *
+ * - `args`: A JSON array of arguments, or NULL for none. If it contains outputs, the job waits for
+ *   their jobs. See `pinfold_json_set_output`.
+ * - `options`: The job's options, or NULL for the defaults. `key` only applies among the jobs of
+ *   this task, and `name` must be NULL.
+ * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
+ * - `job`: Receives the job, which the caller must free with `pinfold_job_free`, or NULL after a
+ *   failure. May be NULL.
+ *
+ * Errors: `PINFOLD_ERR_INVALID_ARGUMENT` if `args` is not an array or is too large, if an output
+ * belongs to another queue, or if an option is invalid. `PINFOLD_ERR_QUEUE_FULL`. After
+ * `PINFOLD_ERR_TIMEOUT` or a lost connection, `pinfold_last_outcome` shows whether the job may
+ * exist.
+ */
+pinfold_status_t pinfold_app_submit(pinfold_app_t *app,
+                                    const char *name,
+                                    const pinfold_json_t *args,
+                                    const pinfold_submit_options_t *options,
+                                    int64_t timeout_ms,
+                                    pinfold_job_t **job);
+
+/**
+ * Stores a handle to the job with this ID in `*job`, without checking that the job exists. The
+ * caller must free it with `pinfold_job_free`. On failure, `*job` is set to NULL.
+ *
+ * IDs can be guessed, so check who owns a job before you show or cancel it for a user.
+ *
+ * Errors: `PINFOLD_ERR_INVALID_ARGUMENT` if `id` is malformed.
+ */
+pinfold_status_t pinfold_app_job(pinfold_app_t *app,
+                                 const char *id,
+                                 pinfold_job_t **job);
+
+/**
+ * Stops the App's worker, blocks until every handler has returned, and closes the App's session.
+ * The handle then becomes invalid. Does nothing if `app` is NULL.
+ *
+ * The App's jobs must still be freed, but calls that need a server then fail with
+ * `PINFOLD_ERR_CLOSED`.
+ *
+ * Errors: `PINFOLD_ERR_WOULD_DEADLOCK` if a handler of the App calls this function. The App is
+ * then unchanged.
+ */
+pinfold_status_t pinfold_app_free(pinfold_app_t *app);
+
+/**
+ * Returns the arguments of the job as a JSON array, in which `/0` is the first. Returns NULL if
+ * the handle is invalid. The attempt owns the document.
+ *
+ * If a function fails to read a value from the document, the job fails without a retry, whatever
+ * the handler returns. A later successful read of that value corrects the failure. To accept
+ * missing arguments, test them with `pinfold_json_kind`, or call `pinfold_attempt_check_args`.
+ */
+const pinfold_json_t *pinfold_attempt_args(const pinfold_attempt_t *attempt);
+
+/**
+ * Checks the number and the types of the arguments. Call it first in a handler, and return its
+ * status if it fails: the job is then left to other workers, and fails if none of them accepts it.
+ * After a successful check, a failed read of an argument no longer fails the job.
+ *
+ * `types` has one letter for each argument: `i` for an integer, `n` for any number, `s` for a
+ * string, `b` for a boolean, `a` for an array, `o` for an object and `*` for any value. The
+ * arguments after a `|` may be missing or null, as the third is in `"si|b"`.
+ *
+ * Errors: `PINFOLD_ERR_TASK_FAILED` if the arguments do not fit, and
+ * `PINFOLD_ERR_INVALID_ARGUMENT` if `types` is malformed.
+ */
+pinfold_status_t pinfold_attempt_check_args(pinfold_attempt_t *attempt, const char *types);
+
+/**
+ * Returns the document that becomes the job's result. It is null at first. Returns NULL if the
+ * handle is invalid. The attempt owns the document.
+ *
+ * If a function fails to store a value in the document, the job fails without a retry, unless a
+ * later call stores a value at the same pointer.
+ */
+pinfold_json_t *pinfold_attempt_result(pinfold_attempt_t *attempt);
+
+/**
+ * Returns a description of the attempt as a JSON object, or NULL if the handle is invalid. The
+ * attempt owns the document. Future versions may add fields.
+ *
+ * - `/id`, `/name`: The ID of the job and the name of its task.
+ * - `/attempt`, `/max_attempts`: The attempt number, starting at 1, and its limit.
+ * - `/token`: The fencing token, which increases each time the job is assigned to a worker.
+ * - `/metadata/NAME`: The string that the submit option `metadata` has set under that name.
+ * - `/submitted_at_ms`: The time of submission, in milliseconds since the Unix epoch.
+ */
+const pinfold_json_t *pinfold_attempt_info(const pinfold_attempt_t *attempt);
+
+/**
+ * Reports progress as JSON text, such as `42` or `{"page": 3}`. The report counts as a heartbeat.
+ * This function does not wait for the servers, and frequent reports are coalesced.
+ *
+ * Errors: `PINFOLD_ERR_CLAIM_LOST` if the attempt is cancelled, and `PINFOLD_ERR_INVALID_ARGUMENT`
+ * if `progress` is not JSON or exceeds 16 KiB.
+ */
+pinfold_status_t pinfold_attempt_report(pinfold_attempt_t *attempt, const char *progress);
+
+/**
+ * Returns 1 if the job was cancelled, if the attempt has timed out or lost its worker, or if the
+ * handle is invalid. The handler should then return, and its outcome is discarded.
+ *
+ * The function waits up to `timeout_ms` for that, and then returns 0. With 0, it only checks. A
+ * negative value means no limit.
+ */
+int32_t pinfold_attempt_cancelled(const pinfold_attempt_t *attempt, int64_t timeout_ms);
+
+/**
+ * Makes the attempt fail with `reason` when its handler returns, and returns
+ * `PINFOLD_ERR_TASK_FAILED` for the handler to return.
+ *
+ * `retry_ms` is the delay before the next attempt in milliseconds, or a `PINFOLD_RETRY_*` value.
+ * If this was the last attempt, the job fails despite a delay.
+ *
+ * Errors: `PINFOLD_ERR_INVALID_ARGUMENT` if `reason` is NULL or `retry_ms` is invalid.
+ */
+pinfold_status_t pinfold_attempt_fail(pinfold_attempt_t *attempt,
+                                      const char *reason,
+                                      int64_t retry_ms);
+
+/**
+ * Returns the ID of the job, or an empty string if the handle is invalid. The string is valid
+ * until the job is freed.
+ */
+const char *pinfold_job_id(const pinfold_job_t *job);
+
+/**
+ * Blocks until the job has finished. Unless `result` is NULL, `*result` receives the job's result,
+ * which the caller must free with `pinfold_json_free`, or NULL after a failure.
+ *
+ * Errors: `PINFOLD_ERR_TASK_FAILED` if the job has failed permanently or was cancelled, and
+ * `PINFOLD_ERR_TIMEOUT` if it is still unfinished after `timeout_ms`. In both cases
+ * `pinfold_last_message` says why, and after a timeout, finding that out takes up to 500 ms more.
+ * `PINFOLD_ERR_NO_NODE` if the job does not exist or has expired.
+ */
+pinfold_status_t pinfold_job_result(const pinfold_job_t *job,
+                                    int64_t timeout_ms,
+                                    pinfold_json_t **result);
+
+/**
+ * Stores a description of the job in `*info`, as a JSON object that the caller must free with
+ * `pinfold_json_free`. On failure, `*info` is set to NULL. Future versions may add fields.
+ *
+ * - `/name`: The name of the task.
+ * - `/state`: `waiting`, `delayed`, `blocked`, `running`, `done`, `failed` or `cancelled`.
+ * - `/attempts`: The number of attempts that have started.
+ * - `/worker`: The ID of the worker that has the job or has finished it, or an empty string.
+ * - `/cause`, `/reason`: The last failure, or null and an empty string. The cause is `failed`,
+ *   `vanished`, `deadline`, `cancelled` or `unreadable`.
+ * - `/waits_for`: Why the job has not started. Empty if it only waits for a free worker.
+ * - `/progress`: The latest progress report of a running job, or null.
+ *
+ * Errors: `PINFOLD_ERR_NO_NODE` if the job does not exist or has expired.
+ */
+pinfold_status_t pinfold_job_info(const pinfold_job_t *job,
+                                  int64_t timeout_ms,
+                                  pinfold_json_t **info);
+
+/**
+ * Cancels the job and notifies its handler. Unless `cancelled` is NULL, `*cancelled` receives 1 if
+ * this call has cancelled the job, and 0 if the job had already finished or the call has failed.
+ *
+ * Errors: `PINFOLD_ERR_NO_NODE` if the job does not exist or has expired.
+ */
+pinfold_status_t pinfold_job_cancel(const pinfold_job_t *job,
+                                    int64_t timeout_ms,
+                                    int32_t *cancelled);
+
+/** Frees the handle. The job itself is not affected. Does nothing if `job` is NULL. */
+pinfold_status_t pinfold_job_free(pinfold_job_t *job);
+
+/* ===============================================================================================
+ * [6] The client: connecting, cancelling and closing.
  * =============================================================================================== */
 
 /**
@@ -1346,7 +1652,7 @@ pinfold_status_t pinfold_client_fd(pinfold_client_t *client, int *fd);
 pinfold_status_t pinfold_client_poll(pinfold_client_t *client, size_t max, size_t *count);
 
 /* ===============================================================================================
- * [6] Operations on znodes.
+ * [7] Operations on znodes.
  * =============================================================================================== */
 
 /**
@@ -1780,7 +2086,7 @@ pinfold_status_t pinfold_client_get_all_children_number_async(pinfold_client_t *
                                                               pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [7] Session operations: credentials, identities and ephemeral znodes.
+ * [8] Session operations: credentials, identities and ephemeral znodes.
  * =============================================================================================== */
 
 /**
@@ -1865,7 +2171,7 @@ pinfold_status_t pinfold_client_add_auth_async(pinfold_client_t *client,
                                                pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [8] Persistent watches, and checking and removing watches.
+ * [9] Persistent watches, and checking and removing watches.
  * =============================================================================================== */
 
 /**
@@ -1992,7 +2298,7 @@ pinfold_status_t pinfold_client_check_watches_async(pinfold_client_t *client,
                                                     pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [9] Multi: building atomic transactions and batched reads.
+ * [10] Multi: building atomic transactions and batched reads.
  * =============================================================================================== */
 
 /**
@@ -2072,7 +2378,7 @@ pinfold_status_t pinfold_multi_read_get_children(pinfold_multi_read_t *reads,
                                                  const char *path);
 
 /* ===============================================================================================
- * [10] Replies: reading the results of operations.
+ * [11] Replies: reading the results of operations.
  * =============================================================================================== */
 
 /**
@@ -2342,7 +2648,7 @@ const char *pinfold_reply_result_child(const pinfold_reply_t *reply,
                                        size_t child);
 
 /* ===============================================================================================
- * [11] Named accessors.
+ * [12] Named accessors.
  * =============================================================================================== */
 
 /**
@@ -2400,7 +2706,7 @@ int64_t pinfold_recipe_event_error_code(const pinfold_recipe_event_t *event);
 const char *pinfold_recipe_event_error_name(const pinfold_recipe_event_t *event);
 
 /* ===============================================================================================
- * [12] The embedded server.
+ * [13] The embedded server.
  * =============================================================================================== */
 
 /**
@@ -2445,7 +2751,7 @@ pinfold_status_t pinfold_server_stop(pinfold_server_t *server);
 pinfold_status_t pinfold_server_free(pinfold_server_t *server);
 
 /* ===============================================================================================
- * [13] Fault injection for tests.
+ * [14] Fault injection for tests.
  * =============================================================================================== */
 
 /**
@@ -2535,7 +2841,7 @@ pinfold_status_t pinfold_server_crash(pinfold_server_t *server);
 pinfold_status_t pinfold_server_restart(pinfold_server_t *server);
 
 /* ===============================================================================================
- * [14] JSON functions for payloads and results.
+ * [15] JSON functions for payloads and results.
  * =============================================================================================== */
 
 /**
@@ -2658,6 +2964,29 @@ pinfold_status_t pinfold_json_set_truth(pinfold_json_t *json,
                                         int32_t truth);
 
 /**
+ * Stores a copy of the value at `source_pointer` in `source`, including its outputs, at `pointer`.
+ * See `pinfold_json_set` for how `pointer` is resolved. `source` may be `json` itself.
+ *
+ * Errors: `PINFOLD_ERR_INVALID_ARGUMENT` if `source` has no such value, or if the copy would be
+ * nested more than 128 levels deep.
+ */
+pinfold_status_t pinfold_json_set_copy(pinfold_json_t *json,
+                                       const char *pointer,
+                                       const pinfold_json_t *source,
+                                       const char *source_pointer);
+
+/**
+ * Stores the output of `job` at `pointer`, which is a placeholder for its result. The document
+ * shows it as null. See `pinfold_json_set` for how `pointer` is resolved.
+ *
+ * A job whose arguments contain an output waits for that result. If the whole result of an attempt
+ * is an output, its job ends as the other job ends. `job` may be freed after this call.
+ */
+pinfold_status_t pinfold_json_set_output(pinfold_json_t *json,
+                                         const char *pointer,
+                                         const pinfold_job_t *job);
+
+/**
  * Encodes the document as NUL-terminated UTF-8 text, for example to use it as the result of a
  * task. Stores the length in `*length` unless `length` is NULL. Returns NULL if the handle is
  * invalid.
@@ -2667,7 +2996,7 @@ pinfold_status_t pinfold_json_set_truth(pinfold_json_t *json,
 const char *pinfold_json_encode(const pinfold_json_t *json, size_t *length);
 
 /* ===============================================================================================
- * [15] Logging.
+ * [16] Logging.
  * =============================================================================================== */
 
 /**
@@ -2693,7 +3022,7 @@ pinfold_status_t pinfold_log_listen(int32_t level,
                                     pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [16] Task options.
+ * [17] Task options.
  * =============================================================================================== */
 
 /**
@@ -2704,7 +3033,7 @@ pinfold_status_t pinfold_log_listen(int32_t level,
 pinfold_status_t pinfold_submit_options_init(pinfold_submit_options_t *options, size_t size);
 
 /* ===============================================================================================
- * [17] Leader election among the clients that campaign at the same path.
+ * [18] Leader election among the clients that campaign at the same path.
  * =============================================================================================== */
 
 /**
@@ -3006,7 +3335,7 @@ pinfold_status_t pinfold_election_ignore_async(pinfold_client_t *client,
                                                pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [18] Locks, read-write locks and semaphores, granted in request order.
+ * [19] Locks, read-write locks and semaphores, granted in request order.
  * =============================================================================================== */
 
 /**
@@ -3459,7 +3788,7 @@ pinfold_status_t pinfold_hold_release_async(pinfold_client_t *client,
                                             pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [19] Barriers that block clients until they are removed or until enough clients arrive.
+ * [20] Barriers that block clients until they are removed or until enough clients arrive.
  * =============================================================================================== */
 
 /**
@@ -3630,7 +3959,7 @@ pinfold_status_t pinfold_double_barrier_leave_async(pinfold_client_t *client,
                                                     pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [20] Shared counters that apply each update exactly once.
+ * [21] Shared counters that apply each update exactly once.
  * =============================================================================================== */
 
 /**
@@ -3752,7 +4081,7 @@ pinfold_status_t pinfold_counter_compare_and_set_async(pinfold_client_t *client,
                                                        pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [21] Groups that track their live members, each with its own data and capacity.
+ * [22] Groups that track their live members, each with its own data and capacity.
  * =============================================================================================== */
 
 /**
@@ -3942,7 +4271,7 @@ pinfold_status_t pinfold_group_ignore_async(pinfold_client_t *client,
                                             pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [22] Caches that keep a local copy of a znode or subtree and report changes.
+ * [23] Caches that keep a local copy of a znode or subtree and report changes.
  * =============================================================================================== */
 
 /**
@@ -4147,7 +4476,7 @@ pinfold_status_t pinfold_cache_stop_async(pinfold_client_t *client,
                                           pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [23] Recursive operations that create a path, or delete or copy a subtree.
+ * [24] Recursive operations that create a path, or delete or copy a subtree.
  * =============================================================================================== */
 
 /**
@@ -4242,7 +4571,7 @@ pinfold_status_t pinfold_tree_copy_async(pinfold_client_t *client,
                                          pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [24] Persistent nodes, which recreate a znode whenever it disappears.
+ * [25] Persistent nodes, which recreate a znode whenever it disappears.
  * =============================================================================================== */
 
 /**
@@ -4403,7 +4732,7 @@ pinfold_status_t pinfold_persistent_node_close_async(pinfold_client_t *client,
                                                      pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [25] Partitioners, which assign each item to one live member of a group at a time.
+ * [26] Partitioners, which assign each item to one live member of a group at a time.
  * =============================================================================================== */
 
 /**
@@ -4574,7 +4903,7 @@ pinfold_status_t pinfold_partitioner_close_async(pinfold_client_t *client,
                                                  pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [26] FIFO and priority queues that deliver each item to one consumer.
+ * [27] FIFO and priority queues that deliver each item to one consumer.
  * =============================================================================================== */
 
 /**
@@ -4773,7 +5102,7 @@ pinfold_status_t pinfold_queue_length_async(pinfold_client_t *client,
                                             pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [27] Locking queues, which keep each item until a consumer completes it.
+ * [28] Locking queues, which keep each item until a consumer completes it.
  * =============================================================================================== */
 
 /**
@@ -4973,7 +5302,7 @@ pinfold_status_t pinfold_locking_queue_length_async(pinfold_client_t *client,
                                                     pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [28] Task queues, in which every task ends with one result or one dead letter.
+ * [29] Task queues, in which every task ends with one result or one dead letter.
  * =============================================================================================== */
 
 /**
@@ -5604,7 +5933,7 @@ pinfold_status_t pinfold_task_queue_metrics_async(pinfold_client_t *client,
                                                   pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [29] Retention of the results and dead letters of a task queue.
+ * [30] Retention of the results and dead letters of a task queue.
  * =============================================================================================== */
 
 /**
@@ -5836,7 +6165,7 @@ pinfold_status_t pinfold_task_queue_forget_dead_async(pinfold_client_t *client,
                                                       pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [30] Schedules that submit tasks to a task queue at recurring times.
+ * [31] Schedules that submit tasks to a task queue at recurring times.
  * =============================================================================================== */
 
 /**
@@ -6144,7 +6473,7 @@ pinfold_status_t pinfold_schedule_run_async(pinfold_client_t *client,
                                             pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [31] Claims, which let clients take tasks from a task queue without a master.
+ * [32] Claims, which let clients take tasks from a task queue without a master.
  * =============================================================================================== */
 
 /**
@@ -6359,7 +6688,7 @@ pinfold_status_t pinfold_claim_progress_async(pinfold_client_t *client,
                                               pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [32] Masters, which assign the tasks of a task queue to workers.
+ * [33] Masters, which assign the tasks of a task queue to workers.
  * =============================================================================================== */
 
 /**
@@ -6477,7 +6806,7 @@ pinfold_status_t pinfold_master_stop_async(pinfold_client_t *client,
                                            pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [33] Workers, which process the tasks that a master assigns to them.
+ * [34] Workers, which process the tasks that a master assigns to them.
  * =============================================================================================== */
 
 /**

@@ -10,7 +10,9 @@
 use crate::exceptions::{self, Word};
 use crate::failure::{BAD_ARGUMENTS, Failure, INVALID_ARGUMENT};
 use crate::generated::options::{pinfold_client_options_t, pinfold_submit_options_t};
-use crate::kinds::{pinfold_acl_t, pinfold_bytes_t, pinfold_destroy_fn, pinfold_status_t};
+use crate::kinds::{
+    pinfold_acl_t, pinfold_app_options_t, pinfold_bytes_t, pinfold_destroy_fn, pinfold_status_t,
+};
 use bytes::Bytes;
 use pinfold_glue::{Acl, Argument};
 use std::ffi::{CStr, c_char, c_void};
@@ -239,6 +241,9 @@ unsafe impl Extensible for crate::kinds::pinfold_server_options_t {}
 // Safety: the struct is `repr(C)`, starts with its size, and contains only numbers and pointers.
 unsafe impl Extensible for pinfold_submit_options_t {}
 
+// Safety: the struct is `repr(C)`, starts with its size, and contains only numbers and pointers.
+unsafe impl Extensible for pinfold_app_options_t {}
+
 /// Copies the caller's options struct. Returns `None` if the pointer is NULL.
 ///
 /// The size of the struct can differ from ours, because the caller may have been compiled against
@@ -370,6 +375,34 @@ impl CSubmitOptions {
     }
 }
 
+/// A `pinfold_app_options_t *` argument that the library initializes.
+#[repr(transparent)]
+#[derive(Clone, Copy)]
+pub struct CAppOptionsOut(*mut pinfold_app_options_t);
+
+impl CAppOptionsOut {
+    /// Writes the default App options into the first `size` bytes of the struct.
+    pub(crate) fn fill(self, size: usize) -> Result<(), Failure> {
+        init_options(self.0, size)
+    }
+}
+
+/// A `const pinfold_app_options_t *` argument that is borrowed for the duration of the call.
+#[repr(transparent)]
+#[derive(Clone, Copy)]
+pub struct CAppOptions(*const pinfold_app_options_t);
+
+impl CAppOptions {
+    /// Copies the options and the client options that they point to, if any. Returns the default
+    /// options if the pointer is NULL.
+    pub(crate) fn read(
+        self,
+    ) -> Result<(pinfold_app_options_t, Option<pinfold_client_options_t>), Failure> {
+        let options = read_options(self.0)?.unwrap_or_default();
+        Ok((options, read_options(options.client)?))
+    }
+}
+
 /// Wraps a string field of an options struct. The struct must have come from C in the current call.
 pub(crate) fn text(pointer: *const c_char) -> CText {
     CText(pointer)
@@ -425,12 +458,16 @@ pub(crate) struct UserData {
 unsafe impl Send for UserData {}
 
 // Safety: a shared reference only exposes the pointer, which the library never dereferences. The
-// callbacks of a client never run concurrently.
+// header documents which callbacks run concurrently.
 unsafe impl Sync for UserData {}
 
 impl UserData {
     pub(crate) fn new(pointer: *mut c_void, destroy: pinfold_destroy_fn) -> UserData {
         UserData { pointer, destroy }
+    }
+
+    pub(crate) fn pointer(&self) -> *mut c_void {
+        self.pointer
     }
 
     /// Invokes `callback` with the `user_data` pointer, followed by the given arguments.

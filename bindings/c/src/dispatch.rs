@@ -11,7 +11,7 @@ use crate::argconv::{CText, SizeLimit};
 use crate::callbacks::{Armed, Completion, Removed, StateListener, Tables};
 use crate::exceptions;
 use crate::failure::{
-    CLOSED, Failure, INVALID_ARGUMENT, INVALID_STATE, WOULD_DEADLOCK, catch_panic, guard,
+    CLOSED, Failure, INVALID_ARGUMENT, INVALID_STATE, WOULD_DEADLOCK, catch_panic, guard, guard_or,
     set_last_error,
 };
 use crate::kinds::{pinfold_client_t, pinfold_reply_t, pinfold_status_t};
@@ -96,7 +96,7 @@ fn is_in_any_callback() -> bool {
 
 /// Locks `mutex` and ignores poisoning. This is safe because a panic in this crate never leaves the
 /// guarded data partially updated.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -298,7 +298,7 @@ impl Client {
         event: &RecipeEvent,
         failure: &Failure,
     ) -> Result<(), Failure> {
-        let reason = failure.message.to_string_lossy().into_owned();
+        let reason = failure.text();
         let (task, token) = (event.task.clone(), event.token);
         let arguments = vec![worker.into(), task.into(), reason.into(), token.into()];
         self.glue.submit(Op::recipe("worker_fail", arguments)?)?;
@@ -402,6 +402,11 @@ pub(crate) fn submit<T: Into<Op>>(
     })
 }
 
+/// Converts a `timeout_ms` argument, in which a negative value means no limit.
+pub(crate) fn timeout(timeout_ms: i64) -> Option<Duration> {
+    u64::try_from(timeout_ms).ok().map(Duration::from_millis)
+}
+
 /// Implements the blocking form of an operation. A negative `timeout_ms` means no limit.
 pub(crate) fn call<T: Into<Op>>(
     client: *mut pinfold_client_t,
@@ -416,7 +421,7 @@ pub(crate) fn call<T: Into<Op>>(
         let op = op(client.glue.max_request_bytes())?.into().with_late_as_error();
         let removal = armed.removed().map(|removed| (removed, Instant::now()));
         ticket = client.register(None, armed)?;
-        let timeout = u64::try_from(timeout_ms).ok().map(Duration::from_millis);
+        let timeout = timeout(timeout_ms);
         let is_recipe = matches!(op, Op::Recipe(_));
         flush_batches();
         let result = client.glue.call_as(ticket, op, timeout).map_err(Failure::from);
@@ -454,7 +459,7 @@ pub(crate) fn check_result(
     let client = registry::get::<Client>(client)?;
     let limit = SizeLimit::recipe(client.glue.max_request_bytes());
     let Err(failure) = limit.check(length, "result") else { return Ok(()) };
-    client.glue.submit(fail(failure.message.to_string_lossy().into_owned())?)?;
+    client.glue.submit(fail(failure.text())?)?;
     Err(failure)
 }
 
@@ -575,11 +580,5 @@ pub extern "C" fn pinfold_client_holds_task(
 
 /// Evaluates `predicate` on a client and returns 1 or 0. Returns 0 if the handle is invalid.
 fn query_client(client: *const pinfold_client_t, predicate: impl FnOnce(&Client) -> bool) -> i32 {
-    match catch_panic(|| Ok(predicate(&*registry::get::<Client>(client)?))) {
-        Ok(is_true) => is_true.into(),
-        Err(failure) => {
-            set_last_error(&failure);
-            0
-        }
-    }
+    guard_or(0, || Ok(predicate(&*registry::get::<Client>(client)?).into()))
 }

@@ -53,6 +53,14 @@ pub(crate) fn call(callback: Word, arguments: [Word; 4]) -> Result<(), Failure> 
     })
 }
 
+/// Runs `body`, which calls the application through a `C-unwind` function pointer, like [`call`].
+pub(crate) fn call_closure(mut body: &mut dyn FnMut()) -> Result<(), Failure> {
+    extern "C-unwind" fn run(body: &mut &mut dyn FnMut()) {
+        body();
+    }
+    call(run as Word, [(&raw mut body).cast_const().cast(), ptr::null(), ptr::null(), ptr::null()])
+}
+
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 mod guarded {
     use super::Word;

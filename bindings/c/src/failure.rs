@@ -24,6 +24,7 @@ pub(crate) const INVALID_ARGUMENT: pinfold_status_t = -1003;
 pub(crate) const TIMEOUT: pinfold_status_t = -1004;
 pub(crate) const INVALID_HANDLE: pinfold_status_t = -1006;
 pub(crate) const PANIC: pinfold_status_t = -1008;
+pub(crate) const TASK_FAILED: pinfold_status_t = -1010;
 pub(crate) const WOULD_DEADLOCK: pinfold_status_t = -1011;
 
 static HAS_LOG_LISTENER: AtomicBool = AtomicBool::new(false);
@@ -65,6 +66,10 @@ impl Failure {
         }
     }
 
+    pub(crate) fn text(&self) -> String {
+        self.message.to_string_lossy().into_owned()
+    }
+
     pub(crate) fn print(&self) {
         // If standard error is not writable, there is nowhere left to report the error.
         let _ = writeln!(std::io::stderr(), "pinfold: {}", self.message.to_string_lossy());
@@ -89,6 +94,12 @@ impl From<Error> for Failure {
     }
 }
 
+impl From<pinfold_glue::app::Error> for Failure {
+    fn from(error: pinfold_glue::app::Error) -> Failure {
+        Error::from(error).into()
+    }
+}
+
 /// Converts `text` into a C string. Interior NUL bytes would truncate the string, so they are
 /// replaced with U+FFFD.
 pub(crate) fn c_string(text: &str) -> CString {
@@ -107,6 +118,11 @@ pub(crate) fn set_last_error(failure: &Failure) {
     LAST_ERROR.with_borrow_mut(|last| *last = Some(failure.clone()));
 }
 
+/// Removes this thread's last error, and returns it.
+pub(crate) fn take_last_error() -> Option<Failure> {
+    LAST_ERROR.with_borrow_mut(Option::take)
+}
+
 /// Applies `read` to this thread's last error, or returns `fallback` if there is none.
 fn read_last_error<T>(fallback: T, read: impl FnOnce(&Failure) -> T) -> T {
     LAST_ERROR.with_borrow(|last| last.as_ref().map_or(fallback, read))
@@ -121,6 +137,12 @@ pub(crate) fn guard(body: impl FnOnce() -> Result<(), Failure>) -> pinfold_statu
             failure.code
         }
     }
+}
+
+/// Runs the body of an entry point that returns a value. If it fails, records the error and returns
+/// `fallback`.
+pub(crate) fn guard_or<T>(fallback: T, body: impl FnOnce() -> Result<T, Failure>) -> T {
+    catch_panic(body).inspect_err(set_last_error).unwrap_or(fallback)
 }
 
 /// Runs `body`, and converts a panic into a `PANIC` error.

@@ -4,11 +4,14 @@
 //! Locations in a document are addressed with JSON pointers (RFC 6901).
 
 use crate::argconv::{CBytes, CText, SizeLimit};
-use crate::failure::{Failure, catch_panic, guard, set_last_error};
-use crate::kinds::{pinfold_json_t, pinfold_status_t};
+use crate::failure::{Failure, catch_panic, guard, guard_or};
+use crate::job::Job;
+use crate::kinds::{pinfold_job_t, pinfold_json_t, pinfold_status_t};
 use crate::registry::{self, HandleType};
+use pinfold_glue::app::{self, Output};
 use rustc_hash::FxHashMap;
 use serde_json::{Map, Number, Value};
+use std::collections::BTreeMap;
 use std::ffi::c_char;
 use std::mem::MaybeUninit;
 use std::ptr;
@@ -34,12 +37,92 @@ struct State {
     /// The cached encoding of the document, as NUL-terminated text. The buffer is empty until the
     /// document is encoded, and every change to the document clears it.
     encoded: Vec<u8>,
+    /// The jobs whose results replace a `null` in the document, by JSON pointer.
+    outputs: BTreeMap<String, app::Job<Value>>,
+    /// The kind of access whose failures are recorded, if the document belongs to an attempt.
+    audited: Option<Access>,
+    /// The pointer and the message of the first audited failure that has not been corrected.
+    failure: Option<(String, String)>,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Access {
+    Read,
+    Write,
+}
+
+impl State {
+    /// Records the outcome of an access. A success corrects an earlier failure at the same pointer.
+    fn audit<T>(
+        &mut self,
+        access: Access,
+        pointer: &str,
+        outcome: Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        match &outcome {
+            _ if self.audited != Some(access) => {}
+            Ok(_) => drop(self.failure.take_if(|(failed, _)| failed == pointer)),
+            Err(error) => {
+                _ = self.failure.get_or_insert_with(|| (pointer.to_owned(), error.text()))
+            }
+        }
+        outcome
+    }
+
+    /// Returns the outputs at and below `pointer`, with the rest of their own pointers.
+    fn outputs_below(&self, pointer: &str) -> Vec<(String, app::Job<Value>)> {
+        let exact = self.outputs.get_key_value(pointer);
+        // '0' is the character after '/'.
+        let below = self.outputs.range(format!("{pointer}/")..format!("{pointer}0"));
+        let relative =
+            |(at, job): (&String, &app::Job<_>)| (at[pointer.len()..].into(), job.clone());
+        exact.into_iter().chain(below).map(relative).collect()
+    }
+
+    fn insert(&mut self, pointer: &str, (value, outputs): Fragment) -> Result<(), Failure> {
+        let (target, pointer) = resolve_mut(&mut self.value, pointer)?;
+        *target = value;
+        if !self.outputs.is_empty() {
+            let below =
+                self.outputs_below(&pointer).into_iter().map(|(at, _)| pointer.clone() + &at);
+            let above = pointer.match_indices('/').map(|(end, _)| pointer[..end].to_owned());
+            below.chain(above).for_each(|replaced| drop(self.outputs.remove(&replaced)));
+        }
+        self.outputs.extend(outputs.into_iter().map(|(at, job)| (pointer.clone() + &at, job)));
+        self.texts.clear();
+        self.encoded.clear();
+        Ok(())
+    }
+}
+
+/// A value, and the outputs in it.
+type Fragment = (Value, Vec<(String, app::Job<Value>)>);
+
 impl Json {
-    fn new_handle(value: Value) -> *mut pinfold_json_t {
-        let state = State { value, texts: FxHashMap::default(), encoded: Vec::new() };
-        registry::insert(Arc::new(Json(Mutex::new(state))))
+    pub(crate) fn new(value: Value, audited: Option<Access>) -> Arc<Json> {
+        let (texts, encoded, outputs) = Default::default();
+        Arc::new(Json(Mutex::new(State { value, texts, encoded, outputs, audited, failure: None })))
+    }
+
+    pub(crate) fn new_handle(value: Value) -> *mut pinfold_json_t {
+        registry::insert(Json::new(value, None))
+    }
+
+    pub(crate) fn inspect<T>(&self, inspect: impl FnOnce(&Value) -> T) -> T {
+        inspect(&self.state().value)
+    }
+
+    /// Returns the document with its outputs, as the arguments or the result of a job.
+    pub(crate) fn to_output(&self) -> Output<Value> {
+        let state = self.state();
+        Output::with_inputs(&state.value, state.outputs_below(""))
+    }
+
+    /// Stops recording failures, and returns the first one that has not been corrected.
+    pub(crate) fn end_audit(&self) -> Option<String> {
+        let mut state = self.state();
+        state.audited = None;
+        state.failure.take().map(|(_, message)| message)
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -49,7 +132,7 @@ impl Json {
 
 /// Returns the type of `value`, both as a description for error messages and as a `PINFOLD_JSON_*`
 /// constant.
-fn kind(value: &Value) -> (&'static str, i32) {
+pub(crate) fn kind(value: &Value) -> (&'static str, i32) {
     match value {
         Value::Null => ("null", 1),
         Value::Bool(_) => ("a boolean", 2),
@@ -57,6 +140,15 @@ fn kind(value: &Value) -> (&'static str, i32) {
         Value::String(_) => ("a string", 4),
         Value::Array(_) => ("an array", 5),
         Value::Object(_) => ("an object", 6),
+    }
+}
+
+/// Returns the number of arrays and objects around the innermost value.
+fn depth(value: &Value) -> usize {
+    match value {
+        Value::Array(items) => 1 + items.iter().map(depth).max().unwrap_or(0),
+        Value::Object(fields) => 1 + fields.values().map(depth).max().unwrap_or(0),
+        _ => 0,
     }
 }
 
@@ -99,7 +191,9 @@ fn read<T>(
     catch_panic(|| {
         let json = registry::get::<Json>(json)?;
         let pointer = pointer.required("pointer")?;
-        find(&json.state().value, &pointer, expected, convert)
+        let mut state = json.state();
+        let found = find(&state.value, &pointer, expected, convert);
+        state.audit(Access::Read, &pointer, found)
     })
 }
 
@@ -120,10 +214,7 @@ fn return_string(
     text: impl FnOnce() -> Result<(*const u8, usize), Failure>,
     length: Option<&mut MaybeUninit<usize>>,
 ) -> *const c_char {
-    let (text, count) = catch_panic(text).unwrap_or_else(|failure| {
-        set_last_error(&failure);
-        (ptr::null(), 0)
-    });
+    let (text, count) = guard_or((ptr::null(), 0), text);
     if let Some(length) = length {
         length.write(count);
     }
@@ -131,8 +222,8 @@ fn return_string(
 }
 
 /// Returns the location that `pointer` addresses, creating it if necessary. Missing or null parents
-/// are replaced with objects.
-fn resolve_mut<'a>(root: &'a mut Value, pointer: &str) -> Result<&'a mut Value, Failure> {
+/// are replaced with objects. Also returns the location's pointer with an index for each `-`.
+fn resolve_mut<'a>(root: &'a mut Value, pointer: &str) -> Result<(&'a mut Value, String), Failure> {
     if !pointer.is_empty() && !pointer.starts_with('/') {
         let text = format!("invalid JSON pointer {pointer:?}: it must start with '/'");
         return Err(Failure::argument(text));
@@ -140,13 +231,18 @@ fn resolve_mut<'a>(root: &'a mut Value, pointer: &str) -> Result<&'a mut Value, 
     if pointer.matches('/').count() > MAX_DEPTH {
         return Err(Failure::argument(format!("JSON pointer is deeper than {MAX_DEPTH} levels")));
     }
-    let mut value = root;
+    let (mut value, mut resolved) = (root, String::new());
     for part in pointer.split('/').skip(1) {
         let name = part.replace("~1", "/").replace("~0", "~");
         if value.is_null() {
             *value = Value::Object(Map::new());
         }
         let found = kind(value).0;
+        resolved.push('/');
+        resolved.push_str(&match value {
+            Value::Array(items) if name == "-" => items.len().to_string(),
+            _ => name.replace('~', "~0").replace('/', "~1"),
+        });
         let child = match value {
             Value::Object(fields) => Some(fields.entry(name).or_insert(Value::Null)),
             Value::Array(items) => {
@@ -164,7 +260,7 @@ fn resolve_mut<'a>(root: &'a mut Value, pointer: &str) -> Result<&'a mut Value, 
             Failure::argument(format!("cannot set {pointer:?}: {found} has no element {part:?}"))
         })?;
     }
-    Ok(value)
+    Ok((value, resolved))
 }
 
 fn set(
@@ -172,14 +268,20 @@ fn set(
     pointer: CText,
     value: impl FnOnce() -> Result<Value, Failure>,
 ) -> pinfold_status_t {
+    set_fragment(json, pointer, || Ok((value()?, Vec::new())))
+}
+
+fn set_fragment(
+    json: *mut pinfold_json_t,
+    pointer: CText,
+    fragment: impl FnOnce() -> Result<Fragment, Failure>,
+) -> pinfold_status_t {
     guard(|| {
         let json = registry::get::<Json>(json)?;
-        let (pointer, value) = (pointer.required("pointer")?, value()?);
+        let (pointer, fragment) = (pointer.required("pointer")?, fragment());
         let mut state = json.state();
-        *resolve_mut(&mut state.value, &pointer)? = value;
-        state.texts.clear();
-        state.encoded.clear();
-        Ok(())
+        let inserted = fragment.and_then(|fragment| state.insert(&pointer, fragment));
+        state.audit(Access::Write, &pointer, inserted)
     })
 }
 
@@ -187,10 +289,7 @@ fn set(
 /// `pinfold_json_free`. Returns NULL only after an internal error.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_json_new() -> *mut pinfold_json_t {
-    catch_panic(|| Ok(Json::new_handle(Value::Object(Map::new())))).unwrap_or_else(|failure| {
-        set_last_error(&failure);
-        ptr::null_mut()
-    })
+    guard_or(ptr::null_mut(), || Ok(Json::new_handle(Value::Object(Map::new()))))
 }
 
 /// Parses JSON text, such as the payload of a task, and stores the new document in `*json`. The
@@ -224,7 +323,11 @@ pub extern "C" fn pinfold_json_free(json: *mut pinfold_json_t) -> pinfold_status
 /// `PINFOLD_JSON_NOTHING` if there is no such value or an argument is invalid.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_json_kind(json: *const pinfold_json_t, pointer: CText) -> i32 {
-    read(json, pointer, "a value", |value| Some(kind(value).1)).unwrap_or(0)
+    let kind = || {
+        let (json, pointer) = (registry::get::<Json>(json)?, pointer.required("pointer")?);
+        Ok(json.inspect(|root| root.pointer(&pointer).map_or(0, |value| kind(value).1)))
+    };
+    catch_panic(kind).unwrap_or(0)
 }
 
 /// Returns the size of the array or object at `pointer`. The size is the number of elements or
@@ -254,10 +357,13 @@ pub extern "C" fn pinfold_json_text(
     let text = || {
         let json = registry::get::<Json>(json)?;
         let pointer = pointer.required("pointer")?;
-        let State { value, texts, .. } = &mut *json.state();
-        let text = find(value, &pointer, "a string", Value::as_str)?;
-        let terminated = || [text.as_bytes(), b"\0"].concat().into_boxed_slice();
-        Ok((texts.entry(pointer).or_insert_with(terminated).as_ptr(), text.len()))
+        let mut state = json.state();
+        let State { value, texts, .. } = &mut *state;
+        let found = find(value, &pointer, "a string", Value::as_str).map(|text| {
+            let terminated = || [text.as_bytes(), b"\0"].concat().into_boxed_slice();
+            (texts.entry(pointer.clone()).or_insert_with(terminated).as_ptr(), text.len())
+        });
+        state.audit(Access::Read, &pointer, found)
     };
     return_string(text, length)
 }
@@ -363,6 +469,46 @@ pub extern "C" fn pinfold_json_set_truth(
     truth: i32,
 ) -> pinfold_status_t {
     set(json, pointer, || Ok((truth != 0).into()))
+}
+
+/// Stores a copy of the value at `source_pointer` in `source`, including its outputs, at `pointer`.
+/// See `pinfold_json_set` for how `pointer` is resolved. `source` may be `json` itself.
+///
+/// Errors: `PINFOLD_ERR_INVALID_ARGUMENT` if `source` has no such value, or if the copy would be
+/// nested more than 128 levels deep.
+#[unsafe(no_mangle)]
+pub extern "C" fn pinfold_json_set_copy(
+    json: *mut pinfold_json_t,
+    pointer: CText,
+    source: *const pinfold_json_t,
+    source_pointer: CText,
+) -> pinfold_status_t {
+    set_fragment(json, pointer, || {
+        let (source, from) = (registry::get::<Json>(source)?, source_pointer.required("pointer")?);
+        let mut state = source.state();
+        let found = find(&state.value, &from, "a value", |value| Some(value.clone()));
+        let value = state.audit(Access::Read, &from, found)?;
+        if pointer.required("pointer")?.matches('/').count() + depth(&value) > MAX_DEPTH {
+            return Err(Failure::argument(format!("the copy is deeper than {MAX_DEPTH} levels")));
+        }
+        Ok((value, state.outputs_below(&from)))
+    })
+}
+
+/// Stores the output of `job` at `pointer`, which is a placeholder for its result. The document
+/// shows it as null. See `pinfold_json_set` for how `pointer` is resolved.
+///
+/// A job whose arguments contain an output waits for that result. If the whole result of an attempt
+/// is an output, its job ends as the other job ends. `job` may be freed after this call.
+#[unsafe(no_mangle)]
+pub extern "C" fn pinfold_json_set_output(
+    json: *mut pinfold_json_t,
+    pointer: CText,
+    job: *const pinfold_job_t,
+) -> pinfold_status_t {
+    set_fragment(json, pointer, || {
+        Ok((Value::Null, vec![(String::new(), registry::get::<Job>(job)?.job.clone())]))
+    })
 }
 
 /// Encodes the document as NUL-terminated UTF-8 text, for example to use it as the result of a

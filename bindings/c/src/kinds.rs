@@ -1,5 +1,6 @@
 //! The handle, callback, event and option types that are exported to C.
 
+use crate::generated::options::pinfold_client_options_t;
 use pinfold_glue::Stat;
 use std::ffi::{c_char, c_void};
 use std::ptr;
@@ -37,6 +38,33 @@ pub struct pinfold_multi_read_t {
 pub struct pinfold_json_t {
     _opaque: (),
 }
+
+/// A handle to an application, which submits and runs the jobs of one queue.
+pub struct pinfold_app_t {
+    _opaque: (),
+}
+
+/// A handle to one attempt of a job. It is valid on any thread, until its handler returns.
+pub struct pinfold_attempt_t {
+    _opaque: (),
+}
+
+/// A handle to a submitted job.
+pub struct pinfold_job_t {
+    _opaque: (),
+}
+
+/// Runs one attempt of a job. The handlers of an App run on several threads at once.
+///
+/// If the handler returns `PINFOLD_OK`, the document from `pinfold_attempt_result` becomes the
+/// job's result. Any other status fails the attempt, which is retried after the job's backoff. To
+/// choose the reason and the retry, return `pinfold_attempt_fail(...)`.
+pub type pinfold_handler_fn = Option<
+    extern "C-unwind" fn(
+        user_data: *mut c_void,
+        attempt: *mut pinfold_attempt_t,
+    ) -> pinfold_status_t,
+>;
 
 /// A handle to an embedded server.
 pub struct pinfold_server_t {
@@ -301,10 +329,54 @@ impl Default for pinfold_server_options_t {
     }
 }
 
+/// Options for creating an App. Initialize the struct with `pinfold_app_options_init`, then
+/// override the fields that you need. Pointers must stay valid until `pinfold_app_new` returns.
+/// Future versions only add fields at the end.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct pinfold_app_options_t {
+    /// The size of this struct in the caller's header, in bytes. The init function sets it.
+    pub size: usize,
+    /// The options of the App's sessions, or NULL for the defaults. The `PINFOLD_*` variables
+    /// supply the hosts, credentials, TLS files and default ACL that are NULL. An App has no
+    /// callbacks, so `callbacks`, `on_state` and `host_silence_ms` must have their defaults.
+    pub client: *const pinfold_client_options_t,
+    /// How long results are kept, in milliseconds. 0 means one day, and a negative value forever.
+    pub keep_results_ms: i64,
+    /// How long failed and cancelled jobs are kept, in milliseconds. 0 or a negative value means
+    /// forever.
+    pub keep_failed_ms: i64,
+    /// The number of results above which the oldest are deleted. 0 means no limit.
+    pub max_results: u64,
+    /// The abilities of the App's workers, which are matched against each job's `needs`.
+    pub abilities: *const *const c_char,
+    /// The number of strings in `abilities`.
+    pub ability_count: usize,
+    /// Nonzero if the program handles SIGTERM and SIGINT itself, and calls `pinfold_app_stop`.
+    pub own_signals: i32,
+    /// Reserved. The library ignores this field.
+    pub reserved: i32,
+}
+
+impl Default for pinfold_app_options_t {
+    fn default() -> Self {
+        pinfold_app_options_t {
+            size: size_of::<Self>(),
+            client: ptr::null(),
+            keep_results_ms: 0,
+            keep_failed_ms: 0,
+            max_results: 0,
+            abilities: ptr::null(),
+            ability_count: 0,
+            own_signals: 0,
+            reserved: 0,
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::generated::options::pinfold_client_options_t;
 
     #[test]
     fn struct_layouts_are_stable() {

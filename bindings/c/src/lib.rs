@@ -21,13 +21,16 @@
 )]
 #![allow(clippy::too_many_arguments, reason = "C has no default arguments")]
 
+pub mod app;
 pub mod argconv;
+pub mod attempt;
 mod callbacks;
 pub mod client;
 pub mod dispatch;
 mod exceptions;
 pub mod failure;
 pub mod generated;
+pub mod job;
 pub mod json;
 pub mod kinds;
 mod latch;

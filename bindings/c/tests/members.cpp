@@ -23,6 +23,16 @@ void call_member_templates(const Client& client) {
     (void)client.task_queue("/a").submit_many(texts);
 }
 
+void call_app() {
+    using Values = std::vector<std::optional<float>>;
+    pinfold::App app("/a");
+    app.task("a", [](bool, unsigned, const Values& values, std::string&&) { return values; });
+    app.task("b", [](pinfold::Attempt& attempt, pinfold::Json json) { attempt.report(json); });
+    app.task("c", [&](const pinfold::Attempt&) { return app.submit("b", "text").output(); });
+    app.submit("a", true, std::size_t{1}, Values(), std::string()).result<Values>();
+    app.submit("c").result<void>();
+}
+
 void call_all() {
     call_member_templates(pinfold::Client(pinfold::Server().address()));
     call_member_templates(pinfold::Client(pinfold::ClientOptions()));

@@ -173,6 +173,17 @@ enum {
     PINFOLD_CALLBACKS_POLL = 1
 };
 
+/** What follows a failed attempt, for pinfold_attempt_fail. Values are int64_t. */
+enum {
+    /** The next attempt starts after the job's backoff. */
+    PINFOLD_RETRY_BACKOFF = -1,
+    /** The job fails without another attempt. */
+    PINFOLD_RETRY_NEVER = -2,
+    /** The handler has done nothing, because the arguments do not fit it. Other workers try the
+     * job, which uses no attempt, and the job fails if none of them accepts it. */
+    PINFOLD_RETRY_ELSEWHERE = -3
+};
+
 /** The permission bits of an ACL entry. Values are int32_t. */
 enum {
     /** Allows reading the data and listing the children. */
@@ -216,6 +227,9 @@ const PREAMBLE: &str = "\
  *
  * Most programs need only these functions:
  *
+ * - Running jobs: pinfold_app_new, pinfold_app_task, pinfold_app_work, pinfold_app_free.
+ * - In a handler: pinfold_attempt_args, pinfold_attempt_result, pinfold_attempt_fail.
+ * - Submitting jobs: pinfold_app_submit, pinfold_job_result, pinfold_job_free.
  * - Sessions: pinfold_client_options_init, pinfold_client_connect, pinfold_client_free.
  * - Znodes: pinfold_client_create, pinfold_client_get, pinfold_client_set, pinfold_client_delete.
  * - Results: pinfold_reply_data, pinfold_reply_free, pinfold_last_message.
@@ -225,11 +239,11 @@ const PREAMBLE: &str = "\
 @CONTENTS@
  * The following rules apply to every function unless its documentation states otherwise.
  *
- * Calling styles. Each operation has a blocking form, which takes a timeout and returns a reply,
- * and an _async form, which takes a callback. In thread mode, the library runs callbacks on a
- * dedicated thread for each client. In poll mode, the application runs them by calling
- * pinfold_client_poll when the descriptor from pinfold_client_fd is readable. The session executes
- * operations in the order in which they were called.
+ * Calling styles. The functions of an App block. Each operation of a client has a blocking form,
+ * which takes a timeout and returns a reply, and an _async form, which takes a callback. In thread
+ * mode, the library runs callbacks on a dedicated thread for each client. In poll mode, the
+ * application runs them by calling pinfold_client_poll when the descriptor from pinfold_client_fd
+ * is readable. The session executes operations in the order in which they were called.
  *
  * Ordering. The callbacks of a client never run concurrently, and they run in the order in which
  * the session observed the events. A watch event arrives before any reply that shows the new data.
@@ -291,9 +305,9 @@ const PREAMBLE: &str = "\
  * rejected without being read. A multi or a JSON document has no client, and accepts up to 2 GiB.
  *
  * Threads. Every function may be called from any thread, including in exit handlers and static
- * destructors. Callbacks have the default stack size of a pthread, and at least 2 MiB. The
- * library's threads block signals, so signal handlers run on the application's threads. A process
- * spawned from a callback inherits the blocked signals. Unblock them with sigprocmask between fork
- * and exec.
+ * destructors. Callbacks and handlers have the default stack size of a pthread, and at least 2 MiB.
+ * The library's threads block signals, so signal handlers run on the application's threads. A
+ * process spawned from a callback or a handler inherits the blocked signals. Unblock them with
+ * sigprocmask between fork and exec.
  */
 ";

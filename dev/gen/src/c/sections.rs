@@ -49,6 +49,7 @@ fn sections() -> Vec<Section> {
             "The library version, and details of the last error.",
             &["version", "failure"],
         ),
+        Section::handwritten("The App: running and submitting jobs.", &["app", "attempt", "job"]),
         Section::handwritten(
             "The client: connecting, cancelling and closing.",
             &["dispatch", "client"],

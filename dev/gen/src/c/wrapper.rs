@@ -15,6 +15,7 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 
 const BASE: &str = include_str!("wrapper/base.hpp");
+const APP: &str = include_str!("wrapper/app.hpp");
 const CALLS: &str = include_str!("wrapper/calls.hpp");
 const CLIENT: &str = include_str!("wrapper/client.hpp");
 
@@ -32,6 +33,7 @@ pub(super) fn outputs() -> Outputs {
         CLIENT
             .replace("@CONTROLS@\n", &calls::controls())
             .replace("@ALIASES@\n", &calls::aliases()),
+        APP.to_owned(),
     ];
     vec![(PathBuf::from("include/pinfold.hpp"), parts.concat())]
 }

@@ -36,7 +36,7 @@
 // limit. Any other handle, except a client or a server, releases its resource in the background.
 //
 // Contents: enumerations, errors and results, arguments, records, options, calls, recipes, the
-// client, the server and the log.
+// client, the server and the log, and the App, which runs and submits background jobs.
 
 #ifndef PINFOLD_HPP
 #define PINFOLD_HPP
@@ -61,6 +61,7 @@
 #include <stdexcept>
 #include <string>
 #include <string_view>
+#include <tuple>
 #include <type_traits>
 #include <utility>
 #include <variant>

@@ -60,6 +60,14 @@ private:
     Function function_;
 };
 
+/// Converts the client options that the API table does not describe, except `on_state`.
+inline void add_connection_options(pinfold_client_options_t& to, const ClientOptions& from) {
+    to.auth_scheme = from.auth_scheme.empty() ? nullptr : from.auth_scheme.c_str();
+    to.auth = from.auth.data();
+    to.auth_length = from.auth.size();
+    to.callbacks = from.polled ? PINFOLD_CALLBACKS_POLL : PINFOLD_CALLBACKS_THREAD;
+}
+
 /// A client, which owns a session and provides all operations and recipes.
 template <class Mode>
 class BasicClient : public ClientCalls<Mode> {
@@ -164,11 +172,7 @@ private:
     }
     static Answer<BasicClient> make(decltype(pinfold_client_open) open, const ClientOptions& options) {
         COptions<ClientOptions> converted(options);
-        converted.to.auth_scheme =
-            options.auth_scheme.empty() ? nullptr : options.auth_scheme.c_str();
-        converted.to.auth = options.auth.data();
-        converted.to.auth_length = options.auth.size();
-        converted.to.callbacks = options.polled ? PINFOLD_CALLBACKS_POLL : PINFOLD_CALLBACKS_THREAD;
+        add_connection_options(converted.to, options);
         using OnState = std::function<void(SessionState)>;
         if (options.on_state) {
             converted.to.on_state_user_data = new OnState(options.on_state);
@@ -265,6 +269,3 @@ Result<void> listen_to_log(LogLevel level, Function function) {
 inline void ignore_log() { pinfold_log_listen(0, nullptr, nullptr, nullptr); }
 
 @ALIASES@
-}  // namespace pinfold
-
-#endif  // PINFOLD_HPP

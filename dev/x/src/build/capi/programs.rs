@@ -7,8 +7,10 @@ use fs_err as fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Compiler flags for every C and C++ source in this repository.
-const FLAGS: &[&str] = &["-D_GNU_SOURCE", "-g1", "-Wall", "-Wextra", "-Werror"];
+/// Compiler flags for every C and C++ source in this repository. Many callbacks have no use for
+/// their `user_data`.
+const FLAGS: &[&str] =
+    &["-D_GNU_SOURCE", "-g1", "-Wall", "-Wextra", "-Wno-unused-parameter", "-Werror"];
 
 /// Compiler flags that detect use after free, buffer overruns, leaks and undefined behaviour.
 const SANITIZERS: &[&str] = &["-fsanitize=address,undefined", "-fno-omit-frame-pointer"];
@@ -47,7 +49,7 @@ impl Test {
         if self.source.starts_with(workspace::root().join("examples")) {
             return step::expect_output(&mut program, &self.source.with_file_name("expected.txt"));
         }
-        step::output(&mut program).map(drop)
+        step::output(program.env("PINFOLD_PROGRAM", workspace::server_binary()?)).map(drop)
     }
 }
 
@@ -62,7 +64,7 @@ pub(super) fn tests() -> Result<Vec<Test>> {
         let test = |source| Test { source, linkage: Linkage::Shared, flags };
         files::list(&dir, suffix).map(|sources| tests.extend(sources.into_iter().map(test)))
     };
-    for name in ["callbacks", "recipes", "session"] {
+    for name in ["app", "callbacks", "recipes", "session"] {
         add(dir.join(name), ".c", sanitizers)?;
     }
     // These tests run without sanitizers. The sanitizers' own threads, locks and memory would
@@ -72,7 +74,8 @@ pub(super) fn tests() -> Result<Vec<Test>> {
         // Each C++ program takes a minute to compile, so we build them as C++17 only. The header
         // check covers C++20.
         add(dir.join("cpp"), ".cpp", sanitizers)?;
-        for example in files::list(&examples, "")?.into_iter().filter(|path| path.is_dir()) {
+        let is_example = |dir: &PathBuf| dir.join("expected.txt").is_file();
+        for example in files::list(&examples, "")?.into_iter().filter(is_example) {
             add(example, ".cpp", &[])?;
         }
     }
