@@ -25,7 +25,7 @@ const DRAMATIQ_TASKS: u64 = 10_000;
 const QUICK_TASKS: u64 = 50;
 const QUICK_SINGLES: u64 = 2;
 
-/// The line of JSON that `backlog.mjs` and `backlog.py` print.
+/// The line of JSON that `backlog.mjs`, `backlog.py` and `tasks_pinfold.c` print.
 #[derive(serde::Deserialize)]
 struct BacklogReport {
     /// The names and versions of the third-party programs. It is absent for Pinfold.

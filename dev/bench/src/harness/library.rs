@@ -40,6 +40,7 @@ pub(super) enum Library {
     CeleryWork,
     NodeTasks,
     NodeWork,
+    CTasks,
     BullMq,
     DurableBullMq,
     PythonLock,
@@ -86,6 +87,7 @@ impl Library {
             Library::Dramatiq => "Dramatiq, Redis in memory",
             Library::NodeTasks => "Pinfold, Node, App",
             Library::NodeWork => "Pinfold, Node, pinfold work",
+            Library::CTasks => "Pinfold, C, App",
             Library::BullMq => "BullMQ, Redis in memory",
             Library::DurableBullMq => "BullMQ, Redis with fsync",
             Library::PythonLock => "Pinfold, Python, lock",
@@ -135,6 +137,10 @@ impl Library {
             if *quick { node::prepare() } else { node::prepare_optimised() }
                 .map(|_| node::modules())
         };
+        let our_c = |name| {
+            let compile = if *quick { capi::compile } else { capi::compile_optimised };
+            compile(&source(name)).map(Command::new)
+        };
         let kazoo = || cache::venv("kazoo", &[third_party::KAZOO]);
         let celery = || cache::venv("bench-celery", &[CELERY, HIREDIS]);
         let bullmq = || third_party::node_modules("bench-bullmq", BULLMQ);
@@ -178,8 +184,8 @@ impl Library {
                 };
                 with_program(with_shape(command, shape))
             }
-            Library::C if *quick => Command::new(capi::compile(&source("pinfold.c"))?),
-            Library::C => Command::new(capi::compile_optimised(&source("pinfold.c"))?),
+            Library::C => our_c("pinfold.c")?,
+            Library::CTasks => our_c("tasks_pinfold.c")?,
             Library::ZookeeperMt => {
                 Command::new(third_party::zookeeper_mt_program(&source("zookeeper_mt.c"))?)
             }

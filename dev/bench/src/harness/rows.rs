@@ -421,6 +421,16 @@ pub(super) const ROWS: &[Row] = &[
         ..BACKLOG
     },
     Row {
+        name: "tasks-c",
+        description: "C, a backlog of 50,000 tasks, `pinfold_app_work` with 100 threads",
+        method: Method::Backlog(Library::CTasks),
+        targets: &[
+            (Client(Library::NodeTasks), Throughput, AtLeast(1.0)),
+            (Client(Library::NodeTasks), Median, Any),
+        ],
+        ..BACKLOG
+    },
+    Row {
         name: "tasks-python",
         description: "Python, a backlog of 50,000 tasks, `pinfold work` with a process per core",
         method: Method::Backlog(Library::PythonTasks),
