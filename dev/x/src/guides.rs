@@ -6,9 +6,9 @@ pub(crate) mod observability;
 mod operations;
 mod programs;
 
-use crate::build::{capi, kotlin, node, python, workspace};
+use crate::build::{capi, kotlin, languages, node, python, workspace};
 use crate::step;
-use anyhow::Result;
+use anyhow::{Result, bail};
 use pinfold_process::ServerProcess;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -46,6 +46,9 @@ fn command(source: &Path) -> Result<Command> {
         Some("py") => python::interpreter()?,
         Some("mjs") => node::prepare().map(|()| PathBuf::from("node"))?,
         Some("kt") => return Ok(kotlin::program(source)?.to_command()),
+        Some("rs") => {
+            return Ok(Command::new(workspace::binary(&languages::binary_name(source)?)?));
+        }
         _ => return Ok(Command::new(capi::compile(source)?)),
     };
     // We stop some programs with SIGINT. If this process runs as a background job of a shell, the
@@ -54,6 +57,22 @@ fn command(source: &Path) -> Result<Command> {
     let mut command = Command::new("env");
     command.arg("--default-signal=INT").arg(interpreter).arg(source);
     Ok(command)
+}
+
+/// Returns a command that runs `pinfold work` with one process on the tasks in `source`.
+fn work(source: &Path) -> Result<Command> {
+    let (Some(dir), Some(name)) = (source.parent(), source.file_name()) else {
+        bail!("{} is not a file", source.display());
+    };
+    let mut work = Command::new(python::interpreter()?);
+    work.args(["-m", "pinfold", "work", "--processes", "1"]).current_dir(dir);
+    // This also builds the package for the language.
+    let program = command(source)?;
+    match source.extension().and_then(|extension| extension.to_str()) {
+        Some("py" | "mjs") => work.arg(name),
+        _ => work.arg("--exec").arg(program.get_program()),
+    };
+    Ok(work)
 }
 
 /// Starts a Pinfold server on a free port, and returns it with its temporary data directory.

@@ -69,7 +69,7 @@ fn prepare(
 }
 
 /// Returns the name of the cargo target whose main file is `source`.
-fn binary_name(source: &Path) -> Result<String> {
+pub(crate) fn binary_name(source: &Path) -> Result<String> {
     let packages = workspace::packages()?;
     let mut targets = packages.into_iter().flat_map(|package| package.targets);
     let target = targets.find(|target| target.src_path.as_std_path() == source);

@@ -1,7 +1,7 @@
-//! Runs the task in `examples/app` on `pinfold work`, with a caller in the other language.
+//! Runs the task in `examples/app` on `pinfold work`, with a caller in another language.
 
 use super::{Args, start_server};
-use crate::build::{node, python, workspace};
+use crate::build::workspace;
 use crate::processes::Process;
 use crate::step;
 use anyhow::{Result, ensure};
@@ -13,7 +13,16 @@ use std::time::Duration;
 const EXIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The file that defines the task, and the program that submits it.
-const PAIRS: &[(&str, &str)] = &[("tasks.mjs", "remote.py"), ("tasks.py", "remote.mjs")];
+const PAIRS: &[(&str, &str)] = &[
+    ("tasks.mjs", "remote.py"),
+    ("tasks.py", "remote.mjs"),
+    ("tasks.py", "remote.c"),
+    ("tasks.mjs", "remote.rs"),
+    ("tasks.rs", "remote.mjs"),
+];
+
+/// The extensions of the files that define the task. `chain.py` uses each as an ability.
+const LANGUAGES: &[&str] = &["c", "cpp", "rs", "py", "mjs"];
 
 pub(super) fn run(args: &Args, failures: &mut Vec<String>) {
     for (tasks, caller) in PAIRS {
@@ -22,16 +31,31 @@ pub(super) fn run(args: &Args, failures: &mut Vec<String>) {
             step::record_result(&name, run_pair(tasks, caller), failures);
         }
     }
+    let name = "app/chain.py with workers in every language";
+    if args.selects(name) {
+        step::record_result(name, run_chain(), failures);
+    }
 }
 
 fn run_pair(tasks: &str, caller: &str) -> Result<()> {
     let (_data, server) = start_server()?;
     let dir = workspace::root().join("examples/app");
-    node::prepare()?;
-    let mut work = Command::new(python::interpreter()?);
-    work.args(["-m", "pinfold", "work", tasks, "--processes", "1"]).current_dir(&dir);
     let mut caller = super::command(&dir.join(caller))?;
-    check_sum(work, &mut caller, server.address())
+    check_sum(super::work(&dir.join(tasks))?, &mut caller, server.address())
+}
+
+fn run_chain() -> Result<()> {
+    let (_data, server) = start_server()?;
+    let dir = workspace::root().join("examples/app");
+    let variables = [("PINFOLD_HOSTS", server.address()), ("PYTHONDONTWRITEBYTECODE", "1")];
+    let start = |language: &&str| {
+        let mut work = super::work(&dir.join("tasks").with_extension(language))?;
+        Process::spawn("pinfold work", work.args(["--able", language]).envs(variables), drop)
+    };
+    let _workers = LANGUAGES.iter().map(start).collect::<Result<Vec<_>>>()?;
+    let output = step::output(super::command(&dir.join("chain.py"))?.envs(variables))?;
+    ensure!(output == "5\n", "the workflow printed {output:?}, expected \"5\\n\"");
+    Ok(())
 }
 
 /// Starts the workers of `examples/app`, and checks that `caller` prints the result of `add(1, 2)`.

@@ -63,8 +63,11 @@ const SCENARIOS: &[Scenario] = &[
 const LEADERS: &[&str] = &["leader.py", "leader.mjs", "leader.c"];
 
 /// The tutorials' files with a task, each with the program that submits it.
-const TUTORIALS: &[(&str, &str)] =
-    &[("exports.py", "jobs/request_export.py"), ("exports.mjs", "jobs/request-export.mjs")];
+const TUTORIALS: &[(&str, &str)] = &[
+    ("exports.py", "jobs/request_export.py"),
+    ("exports.mjs", "jobs/request-export.mjs"),
+    ("exports.c", "jobs/request_export.c"),
+];
 
 pub(super) fn run(args: &Args, failures: &mut Vec<String>) {
     let is_selected =
@@ -138,8 +141,7 @@ fn check_leadership(name: &'static str) -> Result<()> {
 fn check_tutorial(tasks: &str, caller: &str) -> Result<()> {
     let (_data, server) = start_server()?;
     let mut caller = command(caller, &server)?;
-    let mut work = Command::new(python::interpreter()?);
-    work.args(["-m", "pinfold", "work", tasks, "--processes", "1"]).current_dir(path("jobs"));
+    let mut work = super::work(&path("jobs").join(tasks))?;
     let workers =
         Process::spawn("pinfold work", work.env("PINFOLD_HOSTS", server.address()), drop)?;
     step::expect_output(&mut caller, &path("jobs/exports.txt"))?;
