@@ -2,7 +2,7 @@
 import { App } from "pinfold";
 
 export const app = new App("/crawler");
-const SITE = {
+export const SITE = {
   "a.example/": "one",
   "a.example/about": "two words",
   "b.example/": "three more words",
@@ -22,7 +22,8 @@ export async function startReport(urls) {
 }
 
 async function crawlSite(site) {
-  const parts = await countWords.submitMany(pages(site).map((url) => [url]));
+  const urls = pages(site).sort();
+  const parts = await countWords.submitMany(urls.map((url) => [url]));
   return (await total.submit(parts.map((part) => part.output))).output;
 }
 export const crawl = app.task("crawl", crawlSite, { submitOnce: true });

@@ -35,6 +35,6 @@ def start_report(urls: list[str]) -> pinfold.Job[int]:
 
 @app.task(submit_once=True)  # another attempt finds the same parts
 def crawl(site: str) -> int:  # fan-out that is known only at run time
-    parts = count_words.submit_many([(url,) for url in pages(site)])
+    parts = count_words.submit_many([(url,) for url in sorted(pages(site))])
     return total.submit([part.output for part in parts]).output  # frees the slot
     # readme]

@@ -42,13 +42,28 @@ export function storeOnce<Result>(
   const scope = task && scopes.get(task);
   if (!scope?.connection.hasSameQueue(connection)) return store([]);
   const { receipts, pending } = scope;
-  const names = calls.map(({ payload, inputs, options: { name = "", key = "", after = [] } }) =>
-    receipts.take(name, key, payload, encodeInputs(inputs), [...after]),
-  );
+  const names = calls.map(({ payload, inputs, options: { name = "", key = "", after = [] } }) => {
+    const places = [...inputs].sort((a, b) => compare(a.pointer, b.pointer));
+    return receipts.take(name, key, sortKeys(payload), encodeInputs(places), [...after]);
+  });
   const stored = store(names).catch((error: unknown) => {
     receipts.giveBack(names);
     throw error;
   });
   pending.add(stored);
   return stored.finally(() => pending.delete(stored));
+}
+
+/** Sorts the keys of JSON text, because their order can differ between attempts. */
+function sortKeys(text: string): string {
+  return JSON.stringify(JSON.parse(text), (_key, value: unknown) =>
+    typeof value === "object" && value !== null && !Array.isArray(value)
+      ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => compare(a, b)))
+      : value,
+  );
+}
+
+/** Orders distinct strings. Unlike `localeCompare`, it gives the same order on every worker. */
+function compare(a: string, b: string): number {
+  return a < b ? -1 : 1;
 }

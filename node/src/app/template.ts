@@ -17,19 +17,51 @@ export interface Template {
 /** The template of each task, by its `submit` method, which every copy of the task shares. */
 export const templates = new WeakMap<object, Template>();
 
-/** Returns the task of `onFailure` if it is known. Throws if its options cannot be stored. */
-export function failureHandler({ name, options, lookUp }: Template): Template | undefined {
-  const { onFailure } = options;
+/** The options that the job of `onFailure` cannot have, with those that depend on each. */
+const UNUSABLE = {
+  key: { loss: "its key", dependents: ["keyUntil", "replace"], remedy: '"..."' },
+  limitKey: {
+    loss: "its limits",
+    dependents: ["maxRunning", "maxStarts", "periodMs"],
+    remedy: '"..."',
+  },
+  after: { loss: "its option after", dependents: [], remedy: "[]" },
+} as const;
+
+type Unusable = keyof typeof UNUSABLE;
+
+/** The warnings that each App has emitted. */
+const warnings = new WeakMap<Connection, Set<string>>();
+
+function findUnusable({ options }: Template): Unusable[] {
+  const functions = (["key", "limitKey"] as const).filter(
+    (it) => typeof options[it] === "function",
+  );
+  return options.after?.length ? [...functions, "after"] : functions;
+}
+
+/** Warns once. An error would break the programs of releases that ignored these options. */
+function warnOfOmission({ name, connection }: Template, handler: Template): void {
+  const unusable = findUnusable(handler);
+  if (unusable.length === 0) return;
+  const lost = unusable.map((it) => UNUSABLE[it].loss).join(" and ");
+  const remedy = unusable.map((it) => `${it}: ${UNUSABLE[it].remedy}`).join(", ");
+  const message =
+    `task ${JSON.stringify(name)}: the onFailure task ${JSON.stringify(handler.name)} is ` +
+    `submitted without ${lost}, because a failure can neither call a function nor wait for ` +
+    `jobs; pass ${handler.name}.options({ ${remedy} }) as onFailure`;
+  const emitted = warnings.get(connection) ?? new Set();
+  if (!emitted.has(message)) process.emitWarning(message, "PinfoldWarning");
+  warnings.set(connection, emitted.add(message));
+}
+
+/** Returns the task of `onFailure` if it is known. Warns if some of its options cannot apply. */
+export function failureHandler(template: Template): Template | undefined {
+  const { onFailure } = template.options;
   if (onFailure === undefined) return undefined;
   const handler =
-    typeof onFailure === "string" ? lookUp(onFailure) : templates.get(onFailure.submit);
-  for (const option of ["key", "limitKey"] as const) {
-    if (typeof handler?.options[option] !== "function") continue;
-    throw argument.invalid(
-      `task ${JSON.stringify(name)}: onFailure has a ${option} function, which cannot be called ` +
-        `when the job fails; pass ${handler.name}.options({ ${option}: "..." }) instead`,
-    );
-  }
+    typeof onFailure === "string" ? template.lookUp(onFailure) : templates.get(onFailure.submit);
+  if (handler) warnOfOmission(template, handler);
   return handler;
 }
 
@@ -46,7 +78,9 @@ export function appOptions(template: Template, callers: Template[] = []): object
       `task ${JSON.stringify(template.name)}: onFailure is a task of another App`,
     );
   }
-  const { signal: _forCaller, ...stored } = handler.options as CallOptions<[]>;
+  const omitted = findUnusable(handler).flatMap((it) => [it, ...UNUSABLE[it].dependents]);
+  const stored = { ...handler.options } as CallOptions<[]> & Record<string, unknown>;
+  for (const option of ["signal", ...omitted] as string[]) delete stored[option];
   const own = toTableNames(toSubmitOptions(handler.name, stored, []));
   const nested = appOptions(handler, [...callers, handler]);
   return { submit_once: submitsOnce, on_failure_options: { ...own, ...nested } };

@@ -271,6 +271,40 @@ inBothModes("a later attempt finds the jobs that an earlier one has submitted", 
   };
 });
 
+inBothModes("submitOnce ignores the order of keys, but not that of items", (app, echo) => {
+  const seen = [];
+  const handler = async () => {
+    const isFirst = currentTask().attempt === 1;
+    const [a, b] = (await echo.submitMany([[1], [2]])).map((job) => job.output);
+    const keyed = isFirst ? { a, b, c: [{ x: 1, y: 2 }] } : { c: [{ y: 2, x: 1 }], b, a };
+    seen.push(ids(await echo.submitMany([[keyed], [isFirst ? [a, b] : [b, a]]])));
+    if (isFirst) throw new Error("interrupted");
+  };
+  const fanOut = app.task("fan out", handler, { submitOnce: true, initialBackoffMs: 0 });
+  return async () => {
+    await (await fanOut.submit()).result();
+    assert.equal(seen[0][0], seen[1][0]);
+    assert.notEqual(seen[0][1], seen[1][1]);
+  };
+});
+
+test("the workflow example combines once if its pages change order", async (t) => {
+  t.mock.method(console, "error", () => {});
+  const handler = async () => {
+    const output = await crawler.crawl("a.example");
+    const text = crawler.SITE["a.example/"];
+    delete crawler.SITE["a.example/"];
+    crawler.SITE["a.example/"] = text;
+    if (currentTask().attempt === 1) throw new Error("interrupted");
+    return output;
+  };
+  const interrupted = crawler.app.task("interrupted", handler, { submitOnce: true });
+  await withEager(crawler.app, async () => {
+    assert.equal(await (await interrupted.submit()).result(), 3);
+    assert.equal((await crawler.app.jobs({ task: "total" })).length, 1);
+  })();
+});
+
 inBothModes("submitOnce waits for a submit that its handler has not awaited", (app, echo) => {
   let submitted;
   const handler = () => {
@@ -327,10 +361,35 @@ inBothModes("onFailure uses its task's options, and passes the error's type", (a
       await fail({ onFailure });
     }
     assert.deepEqual(seen.flat(), [7, "TypeError", 9, "TypeError", 3, "paged"]);
-    const onFailure = alert.options({ key: ({ id }) => id });
-    assert.throws(() => charge.options({ onFailure }), invalid(/has a key function/));
   };
 });
+
+for (const [loss, options] of [
+  ["its key", { key: ({ id }) => id, replace: true }],
+  ["its limits", { limitKey: ({ name }) => name, maxStarts: 1, periodMs: HOUR_MS }],
+  ["its option after", { after: ["t-0000009999"] }],
+]) {
+  inBothModes(`an onFailure task runs without ${loss}, after one warning`, (app, _echo, t) => {
+    const { mock } = t.mock.method(process, "emitWarning", () => {});
+    const seen = [];
+    const note = () => void seen.push(currentTask().maxAttempts);
+    const charge = app.task("charge", () => null.length, { maxAttempts: 1, onFailure: "alert" });
+    const alert = app.task("alert", note, { maxAttempts: 7, ...options });
+    return async () => {
+      for (const task of [charge, charge.options({ onFailure: alert })]) {
+        await assert.rejects((await task.submit()).result(), JobFailedError);
+      }
+      await eventually(() => seen.length === 2);
+      assert.deepEqual(seen, [7, 7]);
+      const own = new RegExp(`"alert" is submitted without ${loss}.*pass alert.options`);
+      const warnings = mock.calls.filter((call) => own.test(call.arguments[0]));
+      assert.deepEqual(
+        warnings.map((call) => call.arguments[1]),
+        ["PinfoldWarning"],
+      );
+    };
+  });
+}
 
 test("a scheduled job has submitOnce and the options of its onFailure task", async (t) => {
   const [app, echo] = newApp(t);

@@ -2,17 +2,18 @@
 
 import asyncio
 import dataclasses
+import runpy
 from collections import Counter
 from fractions import Fraction
 from typing import Any
 
 import pytest
 from test_app import eventually
-from test_workflows import Mode, app, echo, failure, running
+from test_workflows import EXAMPLES, Mode, app, echo, failure, running
 from typing_extensions import TypedDict
 
 import pinfold
-from pinfold.testing import recording
+from pinfold.testing import eager, recording
 
 __all__ = ["app", "running"]
 
@@ -195,12 +196,51 @@ def test_on_failure_options_reach_a_schedule_and_may_form_a_cycle(app: pinfold.A
         assert eventually(lambda: seen)[0] == 7
 
 
+@pytest.mark.parametrize("is_named", [False, True])
 @pytest.mark.parametrize(
-    ("options", "problem"),
-    [({"key": str}, "has a function as key"), ({"after": ["t-1"]}, "cannot wait for other jobs")],
+    ("options", "loss"),
+    [
+        ({"key": str, "replace": True}, "its key"),
+        ({"limit_key": str, "max_starts": 1, "period": 3600}, "its limits"),
+        ({"after": ["t-0000009999"]}, "its option after"),
+    ],
 )
-def test_option_that_on_failure_cannot_honour_is_rejected(
-    app: pinfold.App, options: Any, problem: str
+def test_on_failure_task_runs_without_an_option_that_cannot_apply(
+    app: pinfold.App, running: Mode, options: Any, loss: str, is_named: bool
 ) -> None:
-    with pytest.raises(ValueError, match=f"task echo: the on_failure task alert {problem}"):
-        app.task(echo, on_failure=app.remote("alert", **options))
+    seen = []
+
+    @app.task(max_attempts=7, **options)
+    def alert() -> None:
+        seen.append(pinfold.current_task().max_attempts)
+
+    def fail_twice() -> None:
+        handler = "alert" if is_named else alert
+        charge = app.task(lambda: 1 / 0, name="charge", max_attempts=1, on_failure=handler)
+        with running(app):
+            for _ in range(2):
+                failure(charge.submit())
+            eventually(lambda: seen == [7, 7])
+
+    message = f"task charge: the on_failure task alert is submitted without {loss}.*alert.options"
+    with pytest.warns(RuntimeWarning, match=message) as warnings:
+        fail_twice()
+    assert [it.filename for it in warnings] == [__file__]
+
+
+def test_example_combines_once_if_its_pages_change_order() -> None:
+    example = runpy.run_path(str(EXAMPLES / "workflow.py"))
+    crawl, site = example["crawl"], example["SITE"]
+    app = example["app"]
+
+    @app.task(submit_once=True, initial_backoff=0.001)
+    def interrupted() -> Any:
+        output = crawl("a.example")
+        site["a.example/"] = site.pop("a.example/")
+        if pinfold.current_task().attempt == 1:
+            raise ConnectionError
+        return output
+
+    with eager(app):
+        assert interrupted.submit().result() == 3
+        assert len(app.jobs(task="total")) == 1

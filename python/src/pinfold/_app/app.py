@@ -113,6 +113,7 @@ class App(Management):
         expectation = self._retention.expectation(root, keep_results is not DEFAULT_KEEP_RESULTS)
         self._connection = Connection(root, hosts, client_options, expectation)
         self._tasks: dict[str, DefinedTask[..., Any]] = {}
+        self._warnings: set[str] = set()
         self._schedules: dict[str, tuple[DefinedTask[..., Any], dict[str, Any]]] = {}
         self._hooks = Hooks()
         # Functions that define further tasks. Only a process that runs a worker calls them.

@@ -32,6 +32,7 @@ from .._recipes.tasks.signals import SIGNALS, on_signal
 from . import attempt
 from .app import App
 from .attempt import RunningTask
+from .attribution import this_process
 from .debugging import connect_debugger
 from .event_loop import loop_of_thread, run_in_this_thread, run_loop_until
 from .exiting import prepare_exit
@@ -182,6 +183,8 @@ class _Child:
         if app._needs_event_loop or are_threads():
             self._loop = self._shared_loop
         self._app, self._context = app, copy_context()
+        this_process.attempts = self._running.values()
+        this_process.startup_threads = threading.enumerate()
         self._channel.send(ready)
         while (start := self._next_start()) is not None:
             self._context.copy().run(self._run, app, start)
@@ -244,10 +247,10 @@ class _Child:
                 raise LookupError(f"this worker has no task named {name}")
             task, running = app._tasks[name], self._running[run]
             try:
-                self._interrupter.run = run
+                self._interrupter.run, this_process.sole_attempt = run, running
                 outcome = _done(attempt.run(task, running, start["payload"], self.run_coroutine))
             finally:
-                self._interrupter.run = None
+                self._interrupter.run = this_process.sole_attempt = None
         except BaseException as error:
             outcome = _failed(self._running[run], error)
         self._finish(run, outcome)

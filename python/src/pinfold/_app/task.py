@@ -14,14 +14,13 @@ from .._client.duration import Duration, to_milliseconds
 from .._native import Op, check_metadata, job_key
 from .._recipes.tasks.queue import submit_options
 from .._vocabulary import MissedTimes
-from .attempt import current_task_or_none
+from .attribution import find_record
 from .connection import Call, complete, within
 from .job import Job
 from .json_form.output import Output
 from .json_form.signature import Signature
-from .json_form.values import dump
+from .json_form.values import dump, warn_of_change
 from .options import TaskOptions, check_definition, queue_options, timeout_seconds, zone_name
-from .submit_once import SubmitOnce
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -33,6 +32,12 @@ R = TypeVar("R")
 
 _NOT_PLAIN = ("inputs", "after", "on_failure")
 """The options that only ``task_queue_submit_each`` takes, or that need to be linked."""
+
+_DEPENDENT_OPTIONS = {
+    "key": ("key_until", "replace"),
+    "limit_key": ("max_running", "max_starts", "period_ms"),
+}
+_LOSSES = {"key": "its key", "limit_key": "its limits", "after": "its option after"}
 
 _linking: WeakValueDictionary[tuple[object, str], asyncio.Lock] = WeakValueDictionary()
 
@@ -86,18 +91,28 @@ class RemoteTask(Generic[P, R]):
     def _options_on_failure_of(self, failed: str) -> dict[str, Any]:
         """Returns the options with which the core submits this task when a job fails."""
         options = {name: it for name, it in self._queue_options.items() if name != "name"}
-        subject = f"task {failed}: the on_failure task {self.name}"
-        for name in ("key", "limit_key"):
-            if callable(options.get(name)):
-                raise ValueError(
-                    f"{subject} has a function as {name}, which cannot be called when a job "
-                    f"fails; pass {self.name}.options({name}=...) with a str or None"
-                )
-        if options.pop("after", None):
-            raise ValueError(f"{subject} cannot wait for other jobs; remove its option after")
+        unusable = [name for name in ("key", "limit_key") if callable(options.get(name))]
+        unusable += ["after"] if options.pop("after", None) else []
+        omitted = [it for name in unusable for it in (name, *_DEPENDENT_OPTIONS.get(name, ()))]
+        options = {name: it for name, it in options.items() if name not in omitted}
+        if unusable:
+            self._warn_of_omission(failed, unusable)
         if options.get("key"):
             options["key"] = job_key(self.name, options["key"])
         return options
+
+    def _warn_of_omission(self, failed: str, unusable: Sequence[str]) -> None:
+        """Warns once. An error would break the programs of releases that ignored these options."""
+        lost = " and ".join(_LOSSES[name] for name in unusable)
+        remedy = ", ".join(f"{it}=None" if it == "after" else f'{it}="..."' for it in unusable)
+        message = (
+            f"task {failed}: the on_failure task {self.name} is submitted without {lost}, because "
+            f"a failure can neither call a function nor wait for jobs; pass "
+            f"{self.name}.options({remedy}) as on_failure"
+        )
+        if message not in self._app._warnings:
+            warn_of_change(message)
+            self._app._warnings.add(message)
 
     def _app_options(self, enclosing: tuple[RemoteTask[..., Any], ...] = ()) -> dict[str, Any]:
         """Returns the options that only an App has. ``enclosing`` has failed before this task."""
@@ -229,14 +244,6 @@ class RemoteTask(Generic[P, R]):
         for options in each:
             options["after"] = ids
 
-    def _submit_once(self) -> SubmitOnce | None:
-        """Returns the record of the calling attempt's submissions, if it covers this task."""
-        running = current_task_or_none()
-        if running is None or (record := running._submit_once) is None:
-            return None
-        is_same_queue = record.app is self._app or record.app._origin == self._app._origin
-        return record if is_same_queue else None
-
     async def _submit(self, call: Call, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Job[R]:
         with ExitStack() as submission:
             return await self._send(call, *self._prepare_job(args, kwargs, submission), submission)
@@ -246,7 +253,7 @@ class RemoteTask(Generic[P, R]):
     ) -> Job[R]:
         """Stores a job that :meth:`_prepare_job` has prepared."""
         is_plain = options.keys().isdisjoint(_NOT_PLAIN) and "submit_once" not in self._options
-        if not is_plain or self._app._test_queue is not None or self._submit_once() is not None:
+        if not is_plain or self._app._test_queue is not None or find_record(self._app):
             return (await self._send_many(call, [payload], [dict(options)], submission))[0]
         if "key" in options:
             await self._link_in_order(call, [options])
@@ -270,7 +277,7 @@ class RemoteTask(Generic[P, R]):
     async def _send_many(
         self, call: Call, payloads: list[bytes], each: list[dict[str, Any]], submission: ExitStack
     ) -> list[Job[R]]:
-        record = self._submit_once()
+        record = find_record(self._app)
         await self._link_in_order(call, each)
         has_inputs = any("inputs" in options for options in each)
         outputs = [options.pop("inputs", {}) for options in each]
