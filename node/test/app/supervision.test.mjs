@@ -33,6 +33,7 @@ const dir = project({
       log("hanging");
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
     }, 50));
+    app.task("crash", () => process.kill(process.pid, "SIGKILL"));
     app.task("parent", async () => (await attempt.options({ maxAttempts: 1 }).submit()).result());
     app.task("stray", async () => {
       log("enter");
@@ -115,6 +116,16 @@ describe("pinfold work", { concurrency: true }, () => {
     assert.equal((await alone.at(-1).status()).state, "waiting");
     writeFileSync(join(dir, "shared"), "");
     for (const job of [...alone, ...sharing]) assert.equal(await job.result(), 1);
+  });
+
+  test("jobs that end their processes do not hold up those that share", async (t) => {
+    const { app } = work(t, ["-p1", "-c8"]);
+    const alone = await app.remote("crash", { maxAttempts: 1 }).submitMany(Array(40).fill([]));
+    for (const job of alone.slice(0, 3)) {
+      await assert.rejects(job.result(), /SIGKILL/);
+      assert.equal(await (await app.remote("attempt").submit()).result(), 1);
+    }
+    assert.equal((await alone.at(-1).status()).state, "waiting");
   });
 
   test("a retry waits for the handler that a stray rejection has failed", async (t) => {

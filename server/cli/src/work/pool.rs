@@ -186,6 +186,8 @@ pub(super) struct Pool {
     respawn: Respawn,
     /// Whether a child could have been started at the time of the last plan.
     may_spawn: bool,
+    /// The last time at which a task cost the pool a child, if that was recently.
+    lost_child_at: Option<Instant>,
     /// The last number that was given to a child or a run.
     last_id: u64,
     wake_at: Instant,
@@ -203,6 +205,7 @@ impl Pool {
             offers: VecDeque::new(),
             respawn,
             may_spawn: false,
+            lost_child_at: None,
             last_id: 0,
             wake_at: now + BUSY_TICK,
             commands: Vec::new(),

@@ -93,6 +93,9 @@ impl Pool {
                 Verdict::Innocent(reason)
             }
         };
+        if is_busy {
+            self.lost_child_at = Some(now);
+        }
         self.end_runs(child.slots, &verdict, now);
     }
 

@@ -69,7 +69,7 @@ impl Pool {
             let can_share =
                 |child: &PoolChild| child.is_shared() && child.slots.len() < concurrency;
             let may_take_idle = match slot.is_exclusive {
-                true => concurrency == 1 || self.exclusive_room() > 0,
+                true => concurrency == 1 || self.may_isolate_another(),
                 false => self.may_share_another(),
             };
             let has_room = |child: &PoolChild| {

@@ -69,6 +69,9 @@ impl Pool {
         child.responded_at = now;
         child.is_retiring |=
             resident.zip(self.settings.max_memory).is_some_and(|(it, max)| it > max);
+        if slot.is_exclusive && child.is_retiring {
+            self.lost_child_at = Some(now);
+        }
         if slot.is_exclusive
             && matches!(outcome, HandlerOutcome::Done(_) | HandlerOutcome::Forwarded(_))
         {

@@ -4,6 +4,9 @@
 //! for. At most `--processes` children run shared tasks, so a task that needs a child to itself
 //! gets an extra one, up to twice `--processes` in all. If such tasks occupy every child, the pool
 //! starts one more for shared tasks.
+//!
+//! Tasks that end their children never occupy all of them, and would take each new child, including
+//! that spare one. After the pool has lost a child, it therefore reserves the spare child.
 
 use std::time::Duration;
 
@@ -12,7 +15,7 @@ use tokio::time::Instant;
 use super::child::PoolChild;
 use super::{Pool, PoolCommand, PoolPhase, after};
 
-/// How long an extra child stays without a task.
+/// How long an extra child stays without a task, and how long the pool remembers a lost child.
 pub(super) const EXTRA_IDLE_TIME: Duration = Duration::from_secs(30);
 /// The maximum number of children that load at once. Hundreds would exceed `--import-timeout`
 /// together, and each needs more descriptors while it starts.
@@ -49,7 +52,7 @@ impl Pool {
     ///
     /// Blocking tasks get `--processes` children. An async task that runs alone mostly waits, maybe
     /// for another such task, so it makes room for one more.
-    pub(super) fn exclusive_room(&self) -> usize {
+    fn exclusive_room(&self) -> usize {
         let processes = self.settings.processes;
         let limit = processes + self.count(|child| self.isolates(child)).min(processes);
         limit.saturating_sub(self.count(|child| child.exclusive_task().is_some()))
@@ -58,20 +61,27 @@ impl Pool {
     /// Returns the number of extra children that could be started for such tasks now.
     fn growth(&self) -> usize {
         let may_grow = self.may_spawn && self.can_share() && self.phase == PoolPhase::Working;
-        if may_grow { (2 * self.settings.processes).saturating_sub(self.size()) } else { 0 }
+        let limit = 2 * self.settings.processes + self.reserved();
+        if may_grow { limit.saturating_sub(self.size()) } else { 0 }
     }
 
     /// Returns how many of the worker's tasks may need a child to themselves, or `None` if all do.
     ///
-    /// A loading child does not count, so an offer that has caused its start returns to the queue
-    /// at most once.
+    /// While a child is loading, only ready children count. An offer would otherwise wait for that
+    /// child and return to the queue again and again, instead of at most once.
     pub(in crate::work) fn exclusive_capacity(&self) -> Option<u32> {
         self.can_share().then(|| {
             let held = self.count(|it| it.exclusive_task().is_some_and(|slot| !slot.is_revoked()));
-            let free =
-                self.exclusive_room().min(self.count(PoolChild::is_available) + self.growth());
+            let growth = if self.count(PoolChild::is_loading) == 0 { self.growth() } else { 0 };
+            let children = self.count(PoolChild::is_available) + growth;
+            let free = self.exclusive_room().min(children.saturating_sub(self.reserved()));
             u32::try_from(held + free + self.pace.waiting_room()).unwrap_or(u32::MAX)
         })
+    }
+
+    /// Returns `true` if another task may have an idle child to itself.
+    pub(super) fn may_isolate_another(&self) -> bool {
+        self.exclusive_room() > 0 && self.count(PoolChild::is_available) > self.reserved()
     }
 
     /// Returns `true` if another child may begin to run shared tasks.
@@ -111,16 +121,23 @@ impl Pool {
             |it: &PoolChild| it.is_shared() && it.slots.len() < self.settings.concurrency;
         self.can_share()
             && self.phase == PoolPhase::Working
-            && self.count(|child| child.exclusive_task().is_some()) > 0
+            && (self.lost_child_at.is_some() || self.count(|it| it.exclusive_task().is_some()) > 0)
             && self.count(has_room) == 0
             && self.vacancies() > 0
+    }
+
+    /// Returns the number of idle children that only shared tasks may take. It is 0 while children
+    /// fail to start, because the other tasks could then get none.
+    fn reserved(&self) -> usize {
+        usize::from(self.lost_child_at.is_some() && self.may_spawn && self.needs_spare_child())
     }
 
     /// Returns the number of children to start beyond `--processes`.
     fn missing_extra_children(&self) -> usize {
         let unused = self.count(|child| child.is_available() || child.is_loading());
         let waiting = self.offers.iter().filter(|offer| offer.slot.is_exclusive).count();
-        let for_offers = waiting.min(self.exclusive_room()).saturating_sub(unused);
+        let for_offers =
+            (waiting.min(self.exclusive_room()) + self.reserved()).saturating_sub(unused);
         let has_spare = unused > 0 || self.size() > 2 * self.settings.processes;
         for_offers.min(self.growth()).max((!has_spare && self.needs_spare_child()).into())
     }
@@ -142,8 +159,10 @@ impl Pool {
         }
     }
 
-    /// Retires the extra children that have not been needed for a while.
+    /// Gives up the reservation and the extra children that have not been needed for a while.
     pub(super) fn shrink(&mut self, now: Instant) {
+        let is_loading = self.count(PoolChild::is_loading) > 0;
+        self.lost_child_at.take_if(|at| !is_loading && *at + EXTRA_IDLE_TIME <= now);
         let extra = self.count(PoolChild::is_ready).saturating_sub(self.settings.processes);
         let spare = usize::from(self.needs_spare_child());
         let extra = extra.min(self.count(PoolChild::is_available).saturating_sub(spare));

@@ -7,7 +7,7 @@ use super::{NOTHING, Scene, settings, terms};
 use crate::work::pool::offers::OFFER_PATIENCE;
 use crate::work::pool::pace::PERIOD;
 use crate::work::pool::sizing::{EXTRA_IDLE_TIME, MAX_LOADING};
-use crate::work::pool::{Pool, Respawn};
+use crate::work::pool::{Pool, PoolSettings, Respawn};
 
 fn alone() -> AttemptTerms {
     terms(|it| it.needs_own_process = true)
@@ -72,6 +72,74 @@ fn exclusive_task_is_not_offered_again_until_a_child_can_take_it() {
     scene.start(2, "sync", AttemptTerms::default());
     scene.revoke(2, Cause::Cancelled);
     assert_eq!(scene.pool.exclusive_capacity(), Some(0));
+}
+
+/// Returns a pool whose only child is ready, and replaces one that a task has crashed.
+fn after_crash() -> Scene {
+    let mut scene = Scene::new(settings(1, 4));
+    scene.start(1, "async", alone());
+    scene.crash(1);
+    scene.ready(scene.last_child);
+    scene
+}
+
+#[test]
+fn tasks_that_end_their_children_leave_one_for_shared_tasks() {
+    let mut scene = after_crash();
+    for task in 2..5 {
+        assert_eq!(scene.pool.exclusive_capacity(), Some(1));
+        assert_eq!(scene.offer(task, "async", alone()), ["Spawn"]);
+        assert_eq!(scene.wait(OFFER_PATIENCE), [format!("FreeSlot t-{task}")]);
+        assert_eq!(scene.pool.exclusive_capacity(), Some(0));
+        scene.ready(scene.last_child);
+        scene.start(task, "async", alone());
+        scene.start(9, "async", AttemptTerms::default());
+        scene.answer(9);
+        scene.crash(scene.child_of(scene.run_of(task)).unwrap());
+    }
+    scene.wait(EXTRA_IDLE_TIME);
+    scene.start(5, "async", alone());
+}
+
+#[test]
+fn tasks_that_retire_their_children_leave_one_for_shared_tasks() {
+    let mut scene = Scene::new(PoolSettings { max_tasks: Some(1), ..settings(1, 4) });
+    scene.start(1, "sync", AttemptTerms::default());
+    scene.answer(1);
+    scene.ready(scene.last_child);
+    assert_eq!(scene.offer(2, "sync", AttemptTerms::default()), ["Spawn"]);
+    scene.start(3, "async", AttemptTerms::default());
+}
+
+#[test]
+fn reserved_child_does_not_lower_the_number_of_tasks_that_run_alone() {
+    let mut scene = after_crash();
+    for task in 2..4 {
+        assert_eq!(scene.offer(task, "async", alone()), ["Spawn"]);
+        scene.ready(scene.last_child);
+        assert_eq!(scene.confirm(task), [format!("Start t-{task}")]);
+    }
+    assert_eq!(scene.pool.exclusive_capacity(), Some(2));
+    scene.start(4, "async", AttemptTerms::default());
+}
+
+#[test]
+fn no_child_is_reserved_while_others_fail_to_start() {
+    let mut scene = after_crash();
+    let spare = scene.last_child;
+    assert_eq!(scene.offer(2, "async", alone()), ["Spawn"]);
+    let commands = scene.crash(scene.last_child);
+    assert_eq!(commands.last(), Some(&format!("RecordStart t-2 in {spare}")));
+}
+
+#[test]
+fn exclusive_task_is_not_offered_while_the_spare_child_loads() {
+    let mut scene = Scene::new(settings(2, 4));
+    scene.start(1, "async", alone());
+    scene.start(2, "async", alone());
+    assert_eq!(scene.pool.exclusive_capacity(), Some(2));
+    scene.ready(scene.last_child);
+    assert_eq!(scene.pool.exclusive_capacity(), Some(4));
 }
 
 #[test]
