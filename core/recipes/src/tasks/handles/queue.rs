@@ -188,8 +188,8 @@ impl TaskQueue {
         let records = batch
             .into_iter()
             .map(|(payload, options)| Ok((options.head(&payload, now_ms, max_bytes)?, payload)));
-        let records = records.collect::<Result<Vec<_>, Error>>()?;
-        check_inputs(client, layout, &records).await?;
+        let mut records = records.collect::<Result<Vec<_>, Error>>()?;
+        check_inputs(client, layout, &mut records).await?;
         let submission = Submission::new((client, layout), sequencer, records)?;
         if let Some(task) = place.wait().await {
             return Ok(vec![task]);

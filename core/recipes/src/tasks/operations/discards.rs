@@ -5,7 +5,8 @@
 //! that has no result, it adds the task's number to a list of ranges in the `dead` znode. A task
 //! that was issued, is absent and is not in that list has succeeded.
 //!
-//! The list may include too much, in which case a dependent is refused or fails.
+//! The list may include too much, in which case a dependent is refused or fails, but no work is
+//! repeated.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -20,7 +21,7 @@ use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
 use crate::tasks::operations::submission::is_issued;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::{TaskId, is_default};
 
 /// The number of ranges beyond which the oldest ones are joined.
 const MAX_RANGES: usize = 128;
@@ -30,6 +31,19 @@ const MAX_RANGES: usize = 128;
 struct Discards {
     /// The first and the last task number of each range, in ascending order.
     discarded: Vec<[u64; 2]>,
+    /// The number up to which ranges have been joined, so that they include tasks that succeeded.
+    #[serde(default, skip_serializing_if = "is_default")]
+    joined_until: u64,
+}
+
+/// What the list says about an absent task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Ending {
+    Succeeded,
+    /// The task was deleted without a result, or never existed.
+    Discarded,
+    /// The list has lost the distinction for a task of this age.
+    Unknown,
 }
 
 impl Discards {
@@ -54,24 +68,39 @@ impl Discards {
             }
             touches
         });
-        if let Some(excess) = ranges.len().checked_sub(MAX_RANGES) {
+        let mut joined_until = self.joined_until;
+        if let Some(excess @ 1..) = ranges.len().checked_sub(MAX_RANGES) {
+            joined_until = joined_until.max(ranges[excess][0]);
             ranges[excess][0] = ranges[0][0];
             ranges.drain(..excess);
         }
-        Discards { discarded: ranges }
+        Discards { discarded: ranges, joined_until }
     }
 }
 
-/// Returns `true` if `task`, which the caller has found to be absent, had succeeded.
+/// Returns how `task` has ended, which the caller has found to be absent.
+pub(crate) async fn ending(
+    client: &Client,
+    layout: &Layout,
+    task: &TaskId,
+) -> Result<Ending, Error> {
+    let (found, number) = (Discards::read(client, layout).await?, task.sequence());
+    Ok(match found.filter(|_| !is_planted(client, Failpoint::AfterNeedsResult)) {
+        Some((list, _)) if list.contains(number) && number < list.joined_until => Ending::Unknown,
+        Some((list, _)) if !list.contains(number) && is_issued(client, layout, task).await? => {
+            Ending::Succeeded
+        }
+        _ => Ending::Discarded,
+    })
+}
+
+/// Returns `true` if `task`, which the caller has found to be absent, is known to have succeeded.
 pub(crate) async fn has_succeeded(
     client: &Client,
     layout: &Layout,
     task: &TaskId,
 ) -> Result<bool, Error> {
-    let found = Discards::read(client, layout).await?;
-    Ok(found.is_some_and(|(discards, _)| !discards.contains(task.sequence()))
-        && !is_planted(client, Failpoint::AfterNeedsResult)
-        && is_issued(client, layout, task).await?)
+    Ok(ending(client, layout, task).await? == Ending::Succeeded)
 }
 
 /// Adds tasks to the list of one queue. Concurrent calls share a write.
@@ -160,5 +189,6 @@ mod tests {
         assert_eq!(discards.discarded.len(), MAX_RANGES);
         assert!(even.iter().all(|number| discards.contains(*number)));
         assert!(discards.contains(1) && !discards.contains(1_997));
+        assert_eq!(discards.joined_until, discards.discarded[0][1]);
     }
 }

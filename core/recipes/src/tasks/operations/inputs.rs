@@ -74,19 +74,23 @@ pub(crate) async fn exists(client: &Client, layout: &Layout, task: &TaskId) -> R
 }
 
 /// Returns `INVALID_ARGUMENT` if an input of the new tasks is found to be missing.
+///
+/// An `after` input that has succeeded and been deleted is removed from the tasks, because the queue
+/// may not remember its success for as long as they wait.
 pub(crate) async fn check_inputs(
     client: &Client,
     layout: &Layout,
-    tasks: &[(TaskHead, Bytes)],
+    tasks: &mut [(TaskHead, Bytes)],
 ) -> Result<(), Error> {
     if !tasks.iter().any(|(head, _)| head.options.links.has_dependencies()) {
         return Ok(());
     }
     let (mut client, mut backoff) = (client.clone(), Backoff::new());
     loop {
+        let mut expired = Vec::new();
         let check = async {
             let marker = client.exists(&layout.keep_ids());
-            let missing = find_missing(&client, layout, tasks).await?;
+            let missing = find_missing(&client, layout, tasks, &mut expired).await?;
             if missing.is_none() && marker.await?.is_none() {
                 keep_ids(&client, layout).await?;
             }
@@ -96,7 +100,12 @@ pub(crate) async fn check_inputs(
             Ok(Some(input)) => {
                 return Err(invalid_argument(missing_input(input)).with_path(layout.root()));
             }
-            Ok(None) => return Ok(()),
+            Ok(None) => {
+                for (head, _) in tasks.iter_mut().filter(|_| !expired.is_empty()) {
+                    head.options.links = head.options.links.without_after(&expired);
+                }
+                return Ok(());
+            }
             // A client may have permission to submit tasks without permission to read the queue.
             Err(error) if classify(&error) == ErrorClass::Rejected => return Ok(()),
             Err(error) => backoff.retry_in_any_session(&mut client, error).await?,
@@ -104,10 +113,13 @@ pub(crate) async fn check_inputs(
     }
 }
 
+/// Returns a missing input. Adds the `after` inputs that have succeeded and been deleted to
+/// `expired`, in ascending order.
 async fn find_missing(
     client: &Client,
     layout: &Layout,
     tasks: &[(TaskHead, Bytes)],
+    expired: &mut Vec<CompactId>,
 ) -> Result<Option<CompactId>, Error> {
     let mut inputs: Vec<_> =
         tasks.iter().flat_map(|(head, _)| head.options.links.inputs()).collect();
@@ -121,16 +133,20 @@ async fn find_missing(
     let check = |input: &CompactId| {
         let (task, needs_result) = (input.expand(), outputs.contains(input));
         async move {
-            Ok::<_, Error>(
-                exists(client, layout, &task).await?
-                    || (!needs_result && has_succeeded(client, layout, &task).await?),
-            )
+            let exists = exists(client, layout, &task).await?;
+            let is_expired =
+                !exists && !needs_result && has_succeeded(client, layout, &task).await?;
+            Ok::<_, Error>((exists, is_expired))
         }
     };
     for inputs in inputs.chunks(window(client, MAX_IN_FLIGHT).div_ceil(4)) {
         let checks: Vec<_> = inputs.iter().map(check).collect();
-        for (input, exists) in inputs.iter().zip(try_join_all(checks).await?) {
-            if !exists && !is_only_needed_by_duplicates(client, layout, tasks, *input).await? {
+        for (input, (exists, is_expired)) in inputs.iter().zip(try_join_all(checks).await?) {
+            if is_expired {
+                expired.push(*input);
+            } else if !exists
+                && !is_only_needed_by_duplicates(client, layout, tasks, *input).await?
+            {
                 return Ok(Some(*input));
             }
         }

@@ -10,18 +10,19 @@
 use std::collections::HashSet;
 
 use bytes::Bytes;
-use futures::stream::{self, StreamExt};
+use futures::stream::{self, StreamExt, TryStreamExt};
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
 use pinfold_client::ErrorKind::Protocol;
-use pinfold_client::{Client, Error, MultiOp};
+use pinfold_client::{Client, Error, MultiOp, Stat};
 
 use crate::base::bulk::{read_each, split_into_batches, window};
 use crate::base::session::claim_lost;
 use crate::base::znode::{create_persistent_op, ensure_znodes, none_if_missing};
 use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::FULL_PAGE;
+use crate::tasks::operations::discards::{Ending, ending};
 use crate::tasks::operations::inputs::keep_ids;
-use crate::tasks::operations::locate::{Location, locate};
+use crate::tasks::operations::locate::{Location, is_gone, locate};
 use crate::tasks::operations::submission::find_by_receipt;
 use crate::tasks::record::TaskId;
 use crate::tasks::record::receipt::{parent_of, receipt_of};
@@ -56,8 +57,19 @@ impl ReceiptStore<'_> {
             None => self.open().await?,
         }
         let paths = names.iter().map(|name| layout.receipt(name)).collect();
-        let receipts = read_each(client, paths, Client::get).await?;
+        let mut receipts = read_each(client, paths, Client::get).await?;
         let parse = |data: &Bytes| str::from_utf8(data).ok().and_then(TaskId::parse);
+        // A receipt that was created complete names a task that was found by its key. Deleting that
+        // task does not delete the receipt.
+        let adopted = names.iter().zip(&mut receipts).filter_map(|(name, receipt)| {
+            let (data, _) = receipt.as_ref().filter(|(_, stat)| stat.version == 0)?;
+            Some((*name, parse(data)?, receipt))
+        });
+        let checks: Vec<_> =
+            adopted.map(|(name, task, it)| self.drop_if_discarded(name, task, it)).collect();
+        let checks =
+            stream::iter(checks).buffer_unordered(window(client, MAX_IN_FLIGHT).div_ceil(4));
+        checks.try_collect::<()>().await?;
         let (mut incomplete, mut since) = (HashSet::new(), i64::MAX);
         for (name, receipt) in names.iter().zip(&receipts) {
             if let Some((_, stat)) = receipt.as_ref().filter(|(data, _)| parse(data).is_none()) {
@@ -72,6 +84,25 @@ impl ReceiptStore<'_> {
             task.or_else(|| TaskId::parse(DELETED_TASK))
         };
         Ok(names.iter().zip(&receipts).map(task_of).collect())
+    }
+
+    /// Deletes the receipt `name` if `task` has been deleted without succeeding.
+    async fn drop_if_discarded(
+        &self,
+        name: &str,
+        task: TaskId,
+        receipt: &mut Option<(Bytes, Stat)>,
+    ) -> Result<(), Error> {
+        let &ReceiptStore { client, layout, .. } = self;
+        if is_gone(client, layout, &task).await?
+            && ending(client, layout, &task).await? == Ending::Discarded
+        {
+            match client.delete(&layout.receipt(name), 0).await {
+                Err(error) if !error.is(NoNode) && !error.is(BadVersion) => return Err(error),
+                _ => *receipt = None,
+            }
+        }
+        Ok(())
     }
 
     /// Creates the znode above the receipts while the parent is assigned to a worker.

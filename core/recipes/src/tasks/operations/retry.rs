@@ -26,7 +26,7 @@ use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::{FULL_PAGE, Listing};
 use crate::tasks::operations::clock::{ensure_server_time, now};
 use crate::tasks::operations::dead_letter::{DeadTask, read_dead};
-use crate::tasks::operations::discards::has_succeeded;
+use crate::tasks::operations::discards::{Ending, ending};
 use crate::tasks::operations::inputs::exists;
 use crate::tasks::operations::submission::GuardedKey;
 use crate::tasks::record::compact::CompactId;
@@ -205,8 +205,8 @@ impl<'a> Retry<'a> {
                 Fate::Dead(Box::new(letter))
             }
             None if exists(client, layout, &id).await? => Fate::Alive,
-            None if has_succeeded(client, layout, &id).await? => Fate::Expired,
-            None => Fate::Discarded,
+            None if ending(client, layout, &id).await? == Ending::Discarded => Fate::Discarded,
+            None => Fate::Expired,
         })
     }
 

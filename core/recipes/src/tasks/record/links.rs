@@ -167,6 +167,13 @@ impl Links {
         Stored { forward, ..self.to_stored() }.into()
     }
 
+    /// Returns the links of a task that need not wait for the sorted `done` tasks.
+    pub(crate) fn without_after(&self, done: &[CompactId]) -> Links {
+        let mut stored = self.to_stored();
+        stored.after.retain(|input| done.binary_search(input).is_err());
+        stored.into()
+    }
+
     /// Returns the links for a payload in which the placeholders have been replaced.
     pub(crate) fn without_placeholders(&self) -> Links {
         let mut after = self.inputs();

@@ -188,6 +188,7 @@ impl ScheduleRecord {
     /// its old definition, so they are kept only if its known options are unchanged.
     pub(crate) fn replacing(mut self, before: &ScheduleRecord) -> ScheduleRecord {
         let ScheduleHead { timing, task, since, last, offset, paused, unknown, .. } = &before.head;
+        self.head.retried = before.head.retried;
         self.head.unknown.clone_from(unknown);
         self.head.task.unknown.clone_from(&task.unknown);
         if self.head.task != *task {

@@ -13,7 +13,7 @@ pub(crate) enum Fate {
     Dead(Box<DeadTask>),
     /// The task is unfinished or has a result.
     Alive,
-    /// The task has succeeded, and its result has been deleted.
+    /// The task has been deleted, and has succeeded or may have.
     Expired,
     /// The task has been deleted without succeeding.
     Discarded,

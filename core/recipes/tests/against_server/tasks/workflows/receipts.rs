@@ -111,5 +111,7 @@ async fn receipt_is_independent_of_the_key() {
         let options = options.key_until(pinfold_recipes::KeyUntil::Finished);
         assert_ne!(flow.submit(options.clone()).await, holder);
         assert_eq!(flow.attempt(&parent, &[key], &options).await.unwrap()[0], holder);
+        assert!(flow.queue.forget(&holder).await.unwrap());
+        assert_ne!(flow.attempt(&parent, &[key], &options).await.unwrap()[0], holder);
     }
 }

@@ -149,6 +149,37 @@ async fn after_accepts_a_deleted_input_only_if_it_had_succeeded() {
     assert!(flow.reason(&dependent).await.contains("does not exist"));
 }
 
+/// The list of the tasks that were deleted without succeeding is bounded, and joins old ranges.
+#[tokio::test]
+async fn many_deletions_neither_fail_a_dependent_nor_repeat_a_handler() {
+    let mut flow = Flow::start(1).await;
+    flow.submit(stuck().name("unwanted")).await;
+    let (early, late) = (flow.submit(plain()).await, flow.submit(plain()).await);
+    flow.complete(&early, "0").await;
+    flow.complete(&late, "0").await;
+    flow.queue.forget(&early).await.unwrap();
+    let parent = flow.submit(plain()).await;
+    let running = flow.expect(&parent).await;
+    let part = flow.submit(plain()).await;
+    let total = flow.submit(plain().after([&late, &part])).await;
+    let dependent = flow.submit(plain().after([&early, &part])).await;
+    flow.forward(running, &total).await;
+    flow.fail(&part, "broken").await;
+    flow.reason(&parent).await;
+    flow.reason(&dependent).await;
+    flow.queue.forget(&late).await.unwrap();
+    let pair = || ["unwanted", "kept"].map(|name| ("0".into(), stuck().name(name)));
+    let batch = (0..140).flat_map(|_| pair()).collect();
+    flow.queue.submit_batch_with(batch).await.unwrap();
+    assert_eq!(flow.queue.purge(&PurgeOptions::new().names(["unwanted"])).await.unwrap(), 141);
+    flow.change_master(MasterOptions::new("next").into()).await;
+
+    assert!(flow.queue.retry(&parent).await.unwrap());
+    // Had the parent been revived without its output, it would be assigned first.
+    flow.complete(&part, "1").await;
+    flow.complete(&dependent, "2").await;
+}
+
 #[tokio::test]
 async fn retry_waits_its_turn_for_a_key_and_then_takes_it() {
     let flow = Flow::start(1).await;

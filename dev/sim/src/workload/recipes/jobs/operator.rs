@@ -78,6 +78,10 @@ pub(super) async fn repair(
     let mut renamed = Vec::new();
     if way == Repair::Retry {
         for task in &tasks {
+            // A distant client needs seconds for each large workflow, which could outlast the run.
+            if !user.phase.is_busy() {
+                return Ok(());
+            }
             queue.retry(task).await?;
         }
     } else {
