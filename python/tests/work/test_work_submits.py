@@ -23,7 +23,7 @@ import os, random, sys, pinfold
 from concurrent.futures import ThreadPoolExecutor
 app = pinfold.App("/submits")
 
-def run(order):
+async def run(order):
     os.write(1, f"ran {order} {pinfold.current_task().id}\\n".encode())
     if random.random() < 0.3:
         raise pinfold.GiveBack()
@@ -44,7 +44,7 @@ def submit(number):
     os.write(1, f"{order} {outcome}\\n".encode())
 
 if __name__ == "__main__":
-    with ThreadPoolExecutor(8) as pool:
+    with ThreadPoolExecutor(32) as pool:
         list(pool.map(submit, range(int(sys.argv[2]))))
     app.close()
 """

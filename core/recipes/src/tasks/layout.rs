@@ -18,7 +18,7 @@
 //!                                first one creates
 //! <root>/paused                  persistent: pauses the queue while it exists
 //! <root>/resting/<id>            persistent: pauses one worker while it exists
-//! <root>/keep-ids                persistent: makes replays keep IDs; created with the first workflow
+//! <root>/keep-ids                persistent: makes replays keep IDs once there is a workflow
 //! ```
 //! A task keeps its name as it moves. At any zxid, it is under exactly one of `tasks`, `assign`,
 //! `results` and `dead`. Claiming clients of release 55977a68 also create `scout` and `standby`,
