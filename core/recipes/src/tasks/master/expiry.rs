@@ -347,23 +347,19 @@ impl<'a> Progress<'a> {
     /// Removes the records that an unfinished or a failed task needs.
     ///
     /// A task has no pins from when it fails or is revived until its new record has been read. It
-    /// can do so at any time, so the pins are checked before and after each kind of read.
+    /// can do so at any time, so a record only remains if it had no pin throughout these reads.
     async fn defer_pinned(&self, records: &mut Vec<Record>) -> Result<(), Error> {
-        let defer = |records: &mut Vec<Record>| {
-            records.retain(|record| !self.pins.defer(self.kind, record.task, &record.stat));
-        };
-        defer(records);
+        records.iter().for_each(|record| self.pins.defer(self.kind, record.task, &record.stat));
         while !records.is_empty() {
             let missed = self.failed.missed();
             self.pins.catch_up().await;
-            defer(records);
             let has_workflows =
                 self.failed.catch_up(&self.sweep.client, &self.sweep.layout).await?;
-            defer(records);
             if !has_workflows || self.failed.missed() == missed {
                 break;
             }
         }
+        records.retain(|record| self.pins.take_if_free(self.kind, record.task, &record.stat));
         Ok(())
     }
 

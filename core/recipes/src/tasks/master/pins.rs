@@ -101,17 +101,20 @@ impl Pins {
         }
     }
 
-    /// Returns `true` if a record is pinned. [`Pins::take_released`] then returns it later.
-    pub(crate) fn defer(&self, kind: RecordKind, task: CompactId, stat: &Stat) -> bool {
+    /// Defers a record that is due for deletion. [`Pins::take_released`] returns it once it has lost
+    /// a pin, unless [`Pins::take_if_free`] has taken it back.
+    pub(crate) fn defer(&self, kind: RecordKind, task: CompactId, stat: &Stat) {
+        self.state().deferred[kind as usize].overdue.insert(task, stat.ctime);
+    }
+
+    /// Takes a deferred record back and returns `true` if it has had no pin since it was deferred.
+    pub(crate) fn take_if_free(&self, kind: RecordKind, task: CompactId, stat: &Stat) -> bool {
         let mut state = self.state();
         // Failed tasks can need each other. An older dead letter expires first, so it need not keep
         // a younger one, and the pins cannot form a cycle.
         let since = if kind == RecordKind::Dead { stat.czxid } else { i64::MIN };
         let is_pinned = state.pinned.contains(task) || state.is_needed_by_letter(task, since);
-        if is_pinned {
-            state.deferred[kind as usize].overdue.insert(task, stat.ctime);
-        }
-        is_pinned
+        !is_pinned && state.deferred[kind as usize].overdue.remove(task).is_some()
     }
 
     /// Hands results that were kept for another reason back to retention, each after its creation
