@@ -132,7 +132,10 @@ impl JobChecks {
             if let Some(task) = self.tasks.get(&name)
                 && found.insert(name, task).is_none()
             {
-                todo.extend(task.needs().into_iter().filter(|input| is_passable(task, input)));
+                // If a returned output was itself the fault, the handler needs its inputs again.
+                let runs_again = task.has_failed_by_itself() && forward_of(&task.head).is_some();
+                let inputs = if runs_again { task.call.inputs.clone() } else { task.needs() };
+                todo.extend(inputs.into_iter().filter(|input| is_passable(task, input)));
             }
         }
         found.into_iter().collect()
