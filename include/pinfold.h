@@ -529,12 +529,12 @@ enum {
 /** What follows a failed attempt, for pinfold_attempt_fail. Values are int64_t. */
 enum {
     /** The next attempt starts after the job's backoff. */
-    PINFOLD_RETRY_BACKOFF = -1,
+    PINFOLD_RETRY_BACKOFF = -2,
     /** The job fails without another attempt. */
-    PINFOLD_RETRY_NEVER = -2,
+    PINFOLD_RETRY_NEVER = -3,
     /** The handler has done nothing, because the arguments do not fit it. Other workers try the
      * job, which uses no attempt, and the job fails if none of them accepts it. */
-    PINFOLD_RETRY_ELSEWHERE = -3
+    PINFOLD_RETRY_DECLINE = -4
 };
 
 /** The permission bits of an ACL entry. Values are int32_t. */
@@ -1158,8 +1158,8 @@ typedef struct pinfold_app_options_t {
     /** The number of strings in `abilities`. */
     size_t ability_count;
     /** Nonzero if the program handles SIGTERM and SIGINT itself, and calls `pinfold_app_stop`. */
-    int32_t own_signals;
-    /** Reserved. The library ignores this field. */
+    int32_t leave_signals;
+    /** Reserved for a future option. Must be 0. */
     int32_t reserved;
 } pinfold_app_options_t;
 
@@ -1255,7 +1255,7 @@ pinfold_status_t pinfold_app_task(pinfold_app_t *app,
  * The worker has a session and a master candidate of its own, and waits for as long as no server
  * responds. When it stops, running handlers have 8 seconds to finish. They are then cancelled, and
  * their jobs return to the queue without using an attempt. A handler that ignores its cancellation
- * can outlast this call.
+ * can outlast this call. Handlers run with the signal mask of the calling thread.
  *
  * If `pinfold work --exec` has started the program, the jobs come from that supervisor instead,
  * and the call returns when the supervisor stops the process. The supervisor then handles the
@@ -1316,14 +1316,14 @@ pinfold_status_t pinfold_app_job(pinfold_app_t *app,
  * The App's jobs must still be freed, but calls that need a server then fail with
  * `PINFOLD_ERR_CLOSED`.
  *
- * Errors: `PINFOLD_ERR_WOULD_DEADLOCK` if a handler of the App calls this function. The App is
- * then unchanged.
+ * Errors: `PINFOLD_ERR_WOULD_DEADLOCK` if a handler of the App calls this function, or an exit
+ * handler on the thread that is inside `pinfold_app_work`. The App is then unchanged.
  */
 pinfold_status_t pinfold_app_free(pinfold_app_t *app);
 
 /**
  * Returns the arguments of the job as a JSON array, in which `/0` is the first. Returns NULL if
- * the handle is invalid. The attempt owns the document.
+ * the handle is invalid. The attempt owns the document, and the job fails if it is freed.
  *
  * If a function fails to read a value from the document, the job fails without a retry, whatever
  * the handler returns. A later successful read of that value corrects the failure. To accept
@@ -1347,7 +1347,7 @@ pinfold_status_t pinfold_attempt_check_args(pinfold_attempt_t *attempt, const ch
 
 /**
  * Returns the document that becomes the job's result. It is null at first. Returns NULL if the
- * handle is invalid. The attempt owns the document.
+ * handle is invalid. The attempt owns the document, and the job fails if it is freed.
  *
  * If a function fails to store a value in the document, the job fails without a retry, unless a
  * later call stores a value at the same pointer.
@@ -1382,7 +1382,7 @@ pinfold_status_t pinfold_attempt_report(pinfold_attempt_t *attempt, const char *
  * The function waits up to `timeout_ms` for that, and then returns 0. With 0, it only checks. A
  * negative value means no limit.
  */
-int32_t pinfold_attempt_cancelled(const pinfold_attempt_t *attempt, int64_t timeout_ms);
+int32_t pinfold_attempt_wait_cancelled(const pinfold_attempt_t *attempt, int64_t timeout_ms);
 
 /**
  * Makes the attempt fail with `reason` when its handler returns, and returns
@@ -1410,7 +1410,8 @@ const char *pinfold_job_id(const pinfold_job_t *job);
  * Errors: `PINFOLD_ERR_TASK_FAILED` if the job has failed permanently or was cancelled, and
  * `PINFOLD_ERR_TIMEOUT` if it is still unfinished after `timeout_ms`. In both cases
  * `pinfold_last_message` says why, and after a timeout, finding that out takes up to 500 ms more.
- * `PINFOLD_ERR_NO_NODE` if the job does not exist or has expired.
+ * `PINFOLD_ERR_NO_NODE` if the job does not exist or has expired. On a handler's thread,
+ * `PINFOLD_ERR_CLAIM_LOST` as soon as the handler's own attempt is cancelled.
  */
 pinfold_status_t pinfold_job_result(const pinfold_job_t *job,
                                     int64_t timeout_ms,

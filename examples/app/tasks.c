@@ -34,7 +34,7 @@ static pinfold_status_t first(void *user_data, pinfold_attempt_t *attempt)
 
 static pinfold_status_t nap(void *user_data, pinfold_attempt_t *attempt)
 {
-    for (int second = 0; second < 10 && !pinfold_attempt_cancelled(attempt, 1000); second++)
+    for (int second = 0; second < 10 && !pinfold_attempt_wait_cancelled(attempt, 1000); second++)
         pinfold_attempt_report(attempt, "\"still asleep\"");
     return PINFOLD_OK;
 }

@@ -15,15 +15,23 @@ use crate::kinds::{
 use crate::latch::{Latch, Opener};
 use crate::registry::{self, HandleType};
 use crate::signals::BlockedSignals;
+use nix::sys::signal::SigSet;
 use pinfold_glue::Options;
 use pinfold_glue::app::{self as glue, Handlers, Output, TaskOptions};
 use serde_json::Value;
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::ffi::c_void;
 use std::mem::MaybeUninit;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+
+thread_local! {
+    /// The App for which this thread is inside `pinfold_app_work`, or NULL. The thread can still
+    /// call the library from an exit handler, if a signal handler has called `exit`.
+    static WORKING_APP: Cell<*mut pinfold_app_t> = const { Cell::new(std::ptr::null_mut()) };
+}
 
 /// The state behind a `pinfold_app_t` handle.
 pub(crate) struct App {
@@ -98,6 +106,10 @@ pub extern "C" fn pinfold_app_new(
         let (raw, client) = options.read()?;
         let client = client.map(client_options).transpose()?.unwrap_or_default();
         let (target, mut builder) = (target?, glue::App::builder(root.required("root")?));
+        if raw.reserved != 0 {
+            let text = format!("options.reserved is {}, but must be 0", raw.reserved);
+            return Err(Failure::argument(text));
+        }
         if raw.keep_results_ms != 0 {
             builder = builder.keep_results(timeout(raw.keep_results_ms));
         }
@@ -114,7 +126,7 @@ pub extern "C" fn pinfold_app_new(
         let (idle, opener) = Latch::new();
         let in_use = Some(Arc::new(opener));
         let state = Mutex::new(State { handlers: BTreeMap::new(), is_working: false, in_use });
-        let (catches_signals, should_stop) = (raw.own_signals == 0, AtomicBool::new(false));
+        let (catches_signals, should_stop) = (raw.leave_signals == 0, AtomicBool::new(false));
         *target =
             registry::insert(Arc::new(App { glue, catches_signals, state, should_stop, idle }));
         Ok(())
@@ -169,7 +181,7 @@ pub extern "C" fn pinfold_app_task(
 /// The worker has a session and a master candidate of its own, and waits for as long as no server
 /// responds. When it stops, running handlers have 8 seconds to finish. They are then cancelled, and
 /// their jobs return to the queue without using an attempt. A handler that ignores its cancellation
-/// can outlast this call.
+/// can outlast this call. Handlers run with the signal mask of the calling thread.
 ///
 /// If `pinfold work --exec` has started the program, the jobs come from that supervisor instead,
 /// and the call returns when the supervisor stops the process. The supervisor then handles the
@@ -180,7 +192,9 @@ pub extern "C" fn pinfold_app_task(
 /// the servers reject the worker, such as `PINFOLD_ERR_NO_AUTH`.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_app_work(app: *mut pinfold_app_t, threads: u32) -> pinfold_status_t {
-    guard(|| {
+    let outer = WORKING_APP.replace(app);
+    let status = guard(|| {
+        let signal_mask = SigSet::thread_get_mask().unwrap_or_else(|_| SigSet::empty());
         let app = registry::get::<App>(app)?;
         let mut state = lock(&app.state);
         let Some(in_use) = state.in_use.clone().filter(|_| !state.is_working) else {
@@ -191,7 +205,7 @@ pub extern "C" fn pinfold_app_work(app: *mut pinfold_app_t, threads: u32) -> pin
             let (handler, in_use) = (handler.clone(), Arc::downgrade(&in_use));
             handlers.blocking_by_name(handler.name.clone(), move |attempt, arguments| {
                 let _in_use = in_use.upgrade().ok_or("the App has been freed")?;
-                handler.run(attempt, arguments)
+                handler.run(attempt, arguments, &signal_mask)
             })
         };
         let handlers = state.handlers.values().fold(Handlers::new(), add);
@@ -205,7 +219,9 @@ pub extern "C" fn pinfold_app_work(app: *mut pinfold_app_t, threads: u32) -> pin
         state.is_working = false;
         app.should_stop.store(false, Ordering::Relaxed);
         Ok(outcome?)
-    })
+    });
+    WORKING_APP.set(outer);
+    status
 }
 
 /// Asks `pinfold_app_work` to stop, and returns immediately. If it is not running, its next call
@@ -291,8 +307,8 @@ pub extern "C" fn pinfold_app_job(
 /// The App's jobs must still be freed, but calls that need a server then fail with
 /// `PINFOLD_ERR_CLOSED`.
 ///
-/// Errors: `PINFOLD_ERR_WOULD_DEADLOCK` if a handler of the App calls this function. The App is
-/// then unchanged.
+/// Errors: `PINFOLD_ERR_WOULD_DEADLOCK` if a handler of the App calls this function, or an exit
+/// handler on the thread that is inside `pinfold_app_work`. The App is then unchanged.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_app_free(app: *mut pinfold_app_t) -> pinfold_status_t {
     guard(|| {
@@ -300,6 +316,10 @@ pub extern "C" fn pinfold_app_free(app: *mut pinfold_app_t) -> pinfold_status_t 
             return Ok(());
         }
         let (handle, app) = (app, registry::get::<App>(app)?);
+        if WORKING_APP.get() == handle {
+            let text = "cannot free the App on the thread that is inside pinfold_app_work";
+            return Err(Failure::new(WOULD_DEADLOCK, text));
+        }
         let mut state = lock(&app.state);
         if state.handlers.values().any(|handler| attempt::is_running(handler)) {
             let text = "a handler cannot free its own App; call pinfold_app_stop instead";

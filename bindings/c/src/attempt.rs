@@ -7,6 +7,8 @@ use crate::failure::{Failure, OK, TASK_FAILED, guard, guard_or, take_last_error}
 use crate::json::{Access, Json, kind};
 use crate::kinds::{pinfold_attempt_t, pinfold_json_t, pinfold_status_t};
 use crate::registry::{self, HandleType};
+use crate::signals::BlockedSignals;
+use nix::sys::signal::SigSet;
 use pinfold_glue::app::{self as glue, AttemptError, Output};
 use serde_json::{Value, json};
 use std::cell::Cell;
@@ -16,18 +18,27 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 /// The values of `retry_ms` that are not delays. The header defines them as `PINFOLD_RETRY_*`.
-const RETRY_BACKOFF: i64 = -1;
-const RETRY_NEVER: i64 = -2;
-const RETRY_ELSEWHERE: i64 = -3;
+/// None of them is -1, which is `PINFOLD_FOREVER`.
+const RETRY_BACKOFF: i64 = -2;
+const RETRY_NEVER: i64 = -3;
+const RETRY_DECLINE: i64 = -4;
 
 thread_local! {
     /// The handler that this thread is running, or NULL.
     static RUNNING_HANDLER: Cell<*const Handler> = const { Cell::new(ptr::null()) };
+    /// The attempt that the handler has received, or NULL.
+    static RUNNING_ATTEMPT: Cell<*const pinfold_attempt_t> = const { Cell::new(ptr::null()) };
 }
 
 /// Returns `true` if this thread is running `handler`.
 pub(crate) fn is_running(handler: &Handler) -> bool {
     ptr::eq(RUNNING_HANDLER.get(), handler)
+}
+
+/// Returns the attempt whose handler this thread is running.
+pub(crate) fn current() -> Option<glue::Attempt> {
+    let handle = Some(RUNNING_ATTEMPT.get()).filter(|handle| !handle.is_null())?;
+    Some(registry::get::<Attempt>(handle).ok()?.glue.clone())
 }
 
 /// The application's function for one task.
@@ -69,6 +80,14 @@ impl Document {
     fn handle(&self) -> *mut pinfold_json_t {
         without_provenance_mut(self.handle)
     }
+
+    /// Describes a mistake that the handler has made with the document.
+    fn misuse(&self) -> Option<String> {
+        match registry::get::<Json>(self.handle()) {
+            Ok(json) => json.end_audit(),
+            Err(_) => Some("the handler has freed this document, which its attempt owns".into()),
+        }
+    }
 }
 
 impl Drop for Document {
@@ -79,11 +98,13 @@ impl Drop for Document {
 }
 
 impl Handler {
-    /// Calls the handler on this thread, and returns the outcome of its attempt.
+    /// Calls the handler on this thread with `signal_mask`, which the programs that it starts
+    /// inherit. Returns the outcome of its attempt.
     pub(crate) fn run(
         &self,
         glue: glue::Attempt,
         arguments: Vec<Value>,
+        signal_mask: &SigSet,
     ) -> Result<Output<Value>, AttemptError> {
         let attempt = Arc::new(Attempt {
             glue,
@@ -96,8 +117,12 @@ impl Handler {
         let (handle, mut status) = (registry::insert(attempt.clone()), OK);
         take_last_error();
         RUNNING_HANDLER.set(self);
+        RUNNING_ATTEMPT.set(handle);
+        let blocked = BlockedSignals::only(signal_mask);
         let mut call = || status = (self.function)(self.user_data.pointer(), handle);
         let called = exceptions::call_closure(&mut call);
+        drop(blocked);
+        RUNNING_ATTEMPT.set(ptr::null());
         RUNNING_HANDLER.set(ptr::null());
         // The handle was registered above, and no function of the API frees it.
         let _ = registry::remove::<Attempt>(handle);
@@ -130,7 +155,7 @@ impl Attempt {
         }
         // A handler that ignores these errors would otherwise produce a wrong result.
         for (document, part) in [(&self.args, "arguments"), (&self.result, "result")] {
-            if let Some(problem) = document.json.end_audit() {
+            if let Some(problem) = document.misuse() {
                 return Err(AttemptError::fatal(format!("task {name}: invalid {part}: {problem}")));
             }
         }
@@ -151,7 +176,7 @@ impl Attempt {
 }
 
 /// Returns the arguments of the job as a JSON array, in which `/0` is the first. Returns NULL if
-/// the handle is invalid. The attempt owns the document.
+/// the handle is invalid. The attempt owns the document, and the job fails if it is freed.
 ///
 /// If a function fails to read a value from the document, the job fails without a retry, whatever
 /// the handler returns. A later successful read of that value corrects the failure. To accept
@@ -231,7 +256,7 @@ fn mismatch(given: &[Value], expected: &[ArgumentType], required: usize) -> Opti
 }
 
 /// Returns the document that becomes the job's result. It is null at first. Returns NULL if the
-/// handle is invalid. The attempt owns the document.
+/// handle is invalid. The attempt owns the document, and the job fails if it is freed.
 ///
 /// If a function fails to store a value in the document, the job fails without a retry, unless a
 /// later call stores a value at the same pointer.
@@ -292,7 +317,7 @@ pub extern "C" fn pinfold_attempt_report(
 /// The function waits up to `timeout_ms` for that, and then returns 0. With 0, it only checks. A
 /// negative value means no limit.
 #[unsafe(no_mangle)]
-pub extern "C" fn pinfold_attempt_cancelled(
+pub extern "C" fn pinfold_attempt_wait_cancelled(
     attempt: *const pinfold_attempt_t,
     timeout_ms: i64,
 ) -> i32 {
@@ -321,7 +346,7 @@ pub extern "C" fn pinfold_attempt_fail(
             (_, Some(delay)) => AttemptError::retry_after(delay, &reason),
             (RETRY_BACKOFF, _) => reason.as_str().into(),
             (RETRY_NEVER, _) => AttemptError::fatal(&reason),
-            (RETRY_ELSEWHERE, _) => AttemptError::decline(reason.clone()),
+            (RETRY_DECLINE, _) => AttemptError::decline(reason.clone()),
             _ => {
                 let valid = "a delay or a PINFOLD_RETRY_* value";
                 return Err(Failure::argument(format!(

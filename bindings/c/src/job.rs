@@ -1,6 +1,7 @@
 //! Functions that wait for, describe and cancel a job of an App.
 
 use crate::app::{block_on, clear};
+use crate::attempt;
 use crate::dispatch::timeout;
 use crate::failure::{Failure, c_string, guard, guard_or};
 use crate::json::Json;
@@ -47,7 +48,8 @@ pub extern "C" fn pinfold_job_id(job: *const pinfold_job_t) -> *const c_char {
 /// Errors: `PINFOLD_ERR_TASK_FAILED` if the job has failed permanently or was cancelled, and
 /// `PINFOLD_ERR_TIMEOUT` if it is still unfinished after `timeout_ms`. In both cases
 /// `pinfold_last_message` says why, and after a timeout, finding that out takes up to 500 ms more.
-/// `PINFOLD_ERR_NO_NODE` if the job does not exist or has expired.
+/// `PINFOLD_ERR_NO_NODE` if the job does not exist or has expired. On a handler's thread,
+/// `PINFOLD_ERR_CLAIM_LOST` as soon as the handler's own attempt is cancelled.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_job_result(
     job: *const pinfold_job_t,
@@ -57,7 +59,7 @@ pub extern "C" fn pinfold_job_result(
     guard(|| {
         let target = result.map(|result| result.write(std::ptr::null_mut()));
         let (job, limit) = (find(job)?, timeout(timeout_ms).unwrap_or(Duration::MAX));
-        let value = block_on(None, async move { job.result_within(limit).await })?;
+        let value = block_on(None, glue::result(job, limit, attempt::current()))?;
         if let Some(target) = target {
             *target = Json::new_handle(value);
         }

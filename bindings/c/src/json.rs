@@ -41,8 +41,9 @@ struct State {
     outputs: BTreeMap<String, app::Job<Value>>,
     /// The kind of access whose failures are recorded, if the document belongs to an attempt.
     audited: Option<Access>,
-    /// The pointer and the message of the first audited failure that has not been corrected.
-    failure: Option<(String, String)>,
+    /// The messages of the audited failures that have not been corrected, by JSON pointer. The key
+    /// is `None` if the pointer was NULL or not UTF-8.
+    failures: BTreeMap<Option<String>, String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -52,23 +53,6 @@ pub(crate) enum Access {
 }
 
 impl State {
-    /// Records the outcome of an access. A success corrects an earlier failure at the same pointer.
-    fn audit<T>(
-        &mut self,
-        access: Access,
-        pointer: &str,
-        outcome: Result<T, Failure>,
-    ) -> Result<T, Failure> {
-        match &outcome {
-            _ if self.audited != Some(access) => {}
-            Ok(_) => drop(self.failure.take_if(|(failed, _)| failed == pointer)),
-            Err(error) => {
-                _ = self.failure.get_or_insert_with(|| (pointer.to_owned(), error.text()))
-            }
-        }
-        outcome
-    }
-
     /// Returns the outputs at and below `pointer`, with the rest of their own pointers.
     fn outputs_below(&self, pointer: &str) -> Vec<(String, app::Job<Value>)> {
         let exact = self.outputs.get_key_value(pointer);
@@ -100,8 +84,8 @@ type Fragment = (Value, Vec<(String, app::Job<Value>)>);
 
 impl Json {
     pub(crate) fn new(value: Value, audited: Option<Access>) -> Arc<Json> {
-        let (texts, encoded, outputs) = Default::default();
-        Arc::new(Json(Mutex::new(State { value, texts, encoded, outputs, audited, failure: None })))
+        let (texts, encoded, outputs, failures) = Default::default();
+        Arc::new(Json(Mutex::new(State { value, texts, encoded, outputs, audited, failures })))
     }
 
     pub(crate) fn new_handle(value: Value) -> *mut pinfold_json_t {
@@ -118,11 +102,29 @@ impl Json {
         Output::with_inputs(&state.value, state.outputs_below(""))
     }
 
-    /// Stops recording failures, and returns the first one that has not been corrected.
+    /// Stops recording failures, and returns one that has not been corrected.
     pub(crate) fn end_audit(&self) -> Option<String> {
         let mut state = self.state();
         state.audited = None;
-        state.failure.take().map(|(_, message)| message)
+        std::mem::take(&mut state.failures).into_values().next()
+    }
+
+    /// Reads or writes the value at `pointer` with `apply`, and audits the outcome. A success
+    /// corrects an earlier failure at the same pointer.
+    fn access<T>(
+        &self,
+        access: Access,
+        pointer: CText,
+        apply: impl FnOnce(&mut State, &str) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        let (pointer, mut state) = (pointer.required("pointer"), self.state());
+        let outcome = pointer.as_ref().map_err(Failure::clone).and_then(|at| apply(&mut state, at));
+        match &outcome {
+            _ if state.audited != Some(access) => {}
+            Ok(_) => drop(state.failures.remove(&pointer.ok())),
+            Err(error) => _ = state.failures.entry(pointer.ok()).or_insert_with(|| error.text()),
+        }
+        outcome
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -189,11 +191,9 @@ fn read<T>(
     convert: impl FnOnce(&Value) -> Option<T>,
 ) -> Result<T, Failure> {
     catch_panic(|| {
-        let json = registry::get::<Json>(json)?;
-        let pointer = pointer.required("pointer")?;
-        let mut state = json.state();
-        let found = find(&state.value, &pointer, expected, convert);
-        state.audit(Access::Read, &pointer, found)
+        registry::get::<Json>(json)?.access(Access::Read, pointer, |state, pointer| {
+            find(&state.value, pointer, expected, convert)
+        })
     })
 }
 
@@ -277,11 +277,8 @@ fn set_fragment(
     fragment: impl FnOnce() -> Result<Fragment, Failure>,
 ) -> pinfold_status_t {
     guard(|| {
-        let json = registry::get::<Json>(json)?;
-        let (pointer, fragment) = (pointer.required("pointer")?, fragment());
-        let mut state = json.state();
-        let inserted = fragment.and_then(|fragment| state.insert(&pointer, fragment));
-        state.audit(Access::Write, &pointer, inserted)
+        let (json, fragment) = (registry::get::<Json>(json)?, fragment());
+        json.access(Access::Write, pointer, |state, pointer| state.insert(pointer, fragment?))
     })
 }
 
@@ -355,15 +352,12 @@ pub extern "C" fn pinfold_json_text(
     length: Option<&mut MaybeUninit<usize>>,
 ) -> *const c_char {
     let text = || {
-        let json = registry::get::<Json>(json)?;
-        let pointer = pointer.required("pointer")?;
-        let mut state = json.state();
-        let State { value, texts, .. } = &mut *state;
-        let found = find(value, &pointer, "a string", Value::as_str).map(|text| {
+        registry::get::<Json>(json)?.access(Access::Read, pointer, |state, pointer| {
+            let State { value, texts, .. } = state;
+            let text = find(value, pointer, "a string", Value::as_str)?;
             let terminated = || [text.as_bytes(), b"\0"].concat().into_boxed_slice();
-            (texts.entry(pointer.clone()).or_insert_with(terminated).as_ptr(), text.len())
-        });
-        state.audit(Access::Read, &pointer, found)
+            Ok((texts.entry(pointer.to_owned()).or_insert_with(terminated).as_ptr(), text.len()))
+        })
     };
     return_string(text, length)
 }
@@ -484,14 +478,14 @@ pub extern "C" fn pinfold_json_set_copy(
     source_pointer: CText,
 ) -> pinfold_status_t {
     set_fragment(json, pointer, || {
-        let (source, from) = (registry::get::<Json>(source)?, source_pointer.required("pointer")?);
-        let mut state = source.state();
-        let found = find(&state.value, &from, "a value", |value| Some(value.clone()));
-        let value = state.audit(Access::Read, &from, found)?;
+        let source = registry::get::<Json>(source)?;
+        let (value, outputs) = source.access(Access::Read, source_pointer, |state, from| {
+            Ok((find(&state.value, from, "a value", Some)?.clone(), state.outputs_below(from)))
+        })?;
         if pointer.required("pointer")?.matches('/').count() + depth(&value) > MAX_DEPTH {
             return Err(Failure::argument(format!("the copy is deeper than {MAX_DEPTH} levels")));
         }
-        Ok((value, state.outputs_below(&from)))
+        Ok((value, outputs))
     })
 }
 

@@ -353,8 +353,8 @@ pub struct pinfold_app_options_t {
     /// The number of strings in `abilities`.
     pub ability_count: usize,
     /// Nonzero if the program handles SIGTERM and SIGINT itself, and calls `pinfold_app_stop`.
-    pub own_signals: i32,
-    /// Reserved. The library ignores this field.
+    pub leave_signals: i32,
+    /// Reserved for a future option. Must be 0.
     pub reserved: i32,
 }
 
@@ -368,7 +368,7 @@ impl Default for pinfold_app_options_t {
             max_results: 0,
             abilities: ptr::null(),
             ability_count: 0,
-            own_signals: 0,
+            leave_signals: 0,
             reserved: 0,
         }
     }

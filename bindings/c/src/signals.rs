@@ -18,15 +18,21 @@ const UNBLOCKED: [Signal; 7] = [
     Signal::SIGTRAP,
 ];
 
-/// A guard that blocks signals on the current thread. The signals in `UNBLOCKED` are exempt. If the
-/// thread spawns another thread while the guard is alive, the new thread inherits the signal mask.
+/// A guard that changes which signals the current thread blocks. A thread or process that it starts
+/// while the guard is alive inherits the signal mask.
 pub(crate) struct BlockedSignals(Option<SigSet>);
 
 impl BlockedSignals {
+    /// Blocks every signal except those in `UNBLOCKED`.
     pub(crate) fn block() -> BlockedSignals {
         let mut signals = SigSet::all();
         UNBLOCKED.into_iter().for_each(|signal| signals.remove(signal));
         BlockedSignals(signals.thread_swap_mask(SigmaskHow::SIG_BLOCK).ok())
+    }
+
+    /// Blocks `signals`, and unblocks all others.
+    pub(crate) fn only(signals: &SigSet) -> BlockedSignals {
+        BlockedSignals(signals.thread_swap_mask(SigmaskHow::SIG_SETMASK).ok())
     }
 }
 

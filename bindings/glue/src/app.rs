@@ -9,10 +9,12 @@ use std::time::Duration;
 
 use futures::FutureExt;
 pub use pinfold_client::Error;
+use pinfold_client::ErrorKind;
 pub use pinfold_recipes::TaskOptions;
 pub use pinfold_recipes::app::{App, Attempt, AttemptError, Handlers, Job, Output};
 use pinfold_system::StopSignals;
 pub use pinfold_system::flush_c_output;
+use serde_json::Value;
 
 use crate::slot::Slot;
 use crate::{Argument, RecipeCall, recipe, runtime};
@@ -68,6 +70,27 @@ pub fn work(
         };
         app.work_until(handlers, concurrency, stop).await
     })
+}
+
+/// Waits like [`Job::result_within`]. If a handler waits, `waiter` is its attempt, whose
+/// cancellation ends the wait. The handler could otherwise keep its worker from exiting.
+///
+/// # Errors
+///
+/// Returns `CLAIM_LOST` if `waiter` is cancelled, and the errors of [`Job::result_within`].
+pub async fn result(
+    job: Job<Value>,
+    limit: Duration,
+    waiter: Option<Attempt>,
+) -> Result<Value, Error> {
+    let Some(waiter) = waiter else { return job.result_within(limit).await };
+    tokio::select! {
+        result = job.result_within(limit) => result,
+        () = waiter.cancelled() => {
+            let message = format!("the attempt of job {} is cancelled", waiter.job_id());
+            Err(Error::new(ErrorKind::ClaimLost, message))
+        }
+    }
 }
 
 /// Converts the values of the API table's `submit_options`.

@@ -42,7 +42,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::future::FutureExt;
-use pinfold_client::{Client, ClientBuilder, Error, ErrorCode};
+use pinfold_client::{Client, ClientBuilder, Error, ErrorCode, ErrorKind};
 use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
@@ -82,7 +82,8 @@ struct Inner {
     /// The settings that a worker needs, without any tasks.
     definition: AppDefinition,
     client_builder: ClientBuilder,
-    connection: OnceLock<(Client, TaskQueue)>,
+    /// Holds `None` if the App was closed before its first use.
+    connection: OnceLock<Option<(Client, TaskQueue)>>,
 }
 
 impl App {
@@ -247,10 +248,10 @@ impl App {
         child::Channel::exists()
     }
 
-    /// Closes the session, if there is one.
+    /// Closes the session, and keeps the App from opening one.
     #[doc(hidden)]
     pub async fn close(&self) {
-        if let Some((client, _)) = self.0.connection.get() {
+        if let Some((client, _)) = self.0.connection.get_or_init(|| None) {
             close(client).await;
         }
     }
@@ -265,13 +266,16 @@ impl App {
     }
 
     fn queue(&self) -> Result<&TaskQueue, Error> {
-        if let Some((_, queue)) = self.0.connection.get() {
-            return Ok(queue);
+        if self.0.connection.get().is_none() {
+            let client = self.0.client_builder.clone().start(None)?;
+            let queue = TaskQueue::new(client.clone(), self.root());
+            // If two threads get here at once, one client is dropped, which closes it.
+            drop(self.0.connection.set(Some((client, queue))));
         }
-        // If two threads get here at once, one client is dropped, which closes it.
-        let client = self.0.client_builder.clone().start(None)?;
-        let queue = TaskQueue::new(client.clone(), self.root());
-        Ok(&self.0.connection.get_or_init(|| (client, queue)).1)
+        match self.0.connection.get() {
+            Some(Some((_, queue))) => Ok(queue),
+            _ => Err(Error::new(ErrorKind::Closed, "the App is closed")),
+        }
     }
 }
 

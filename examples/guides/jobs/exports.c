@@ -14,7 +14,7 @@ static pinfold_status_t export_pages(void *user_data, pinfold_attempt_t *attempt
 
     for (long long page = 1; page <= pages; page++) {
         fprintf(stderr, "process %d writes page %lld\n", (int)getpid(), page);
-        if (pinfold_attempt_cancelled(attempt, 1000)) /* waits for one second */
+        if (pinfold_attempt_wait_cancelled(attempt, 1000)) /* waits for one second */
             return PINFOLD_ERR_CANCELLED;
     }
     char text[80];

@@ -71,17 +71,38 @@ static pinfold_status_t misbehave(void *user_data, pinfold_attempt_t *attempt)
             pinfold_json_set_text(result, pointer, memset(text, 'x', sizeof text - 1));
         }
         return PINFOLD_OK;
+    case 3:
+        pinfold_json_free(result);
+        return PINFOLD_OK;
+    case 4:
+        pinfold_json_free((pinfold_json_t *)pinfold_attempt_args(attempt));
+        return PINFOLD_OK;
+    case 5:
+        pinfold_json_set_integer(result, NULL, 1);
+        return PINFOLD_OK;
     default:
-        EXPECT_OK(pinfold_json_free(result));
-        return pinfold_json_set_integer(result, "", 1);
+        pinfold_json_integer(pinfold_attempt_args(attempt), NULL, NULL);
+        return PINFOLD_OK;
     }
+}
+
+/* The worker's thread blocks only SIGUSR1. The shell needs SIGCHLD. */
+static pinfold_status_t run_shell(void *user_data, pinfold_attempt_t *attempt)
+{
+    sigset_t mask;
+    EXPECT(pthread_sigmask(SIG_BLOCK, NULL, &mask) == 0);
+    EXPECT(sigismember(&mask, SIGUSR1) && !sigismember(&mask, SIGTERM));
+    return system("sleep 0.01 & wait");
 }
 
 static pinfold_status_t wait_for_cancellation(void *user_data, pinfold_attempt_t *attempt)
 {
     EXPECT_STATUS(PINFOLD_ERR_INVALID_ARGUMENT, pinfold_attempt_report(attempt, "half"));
+    pinfold_job_t *endless = submit(app, "undefined", "[]");
     EXPECT_OK(pinfold_attempt_report(attempt, "{\"page\": 3}"));
-    EXPECT(pinfold_attempt_cancelled(attempt, PINFOLD_FOREVER));
+    EXPECT_STATUS(PINFOLD_ERR_CLAIM_LOST, pinfold_job_result(endless, PINFOLD_FOREVER, NULL));
+    EXPECT_OK(pinfold_job_free(endless));
+    EXPECT(pinfold_attempt_wait_cancelled(attempt, PINFOLD_FOREVER));
     EXPECT_STATUS(PINFOLD_ERR_CLAIM_LOST, pinfold_attempt_report(attempt, "4"));
     pinfold_submit_options_t options = submit_options();
     options.key = "cancelled";
@@ -115,16 +136,19 @@ static void test_arguments(void)
 
 static void test_failures(void)
 {
-    expect_failure(submit(app, "fail", "[-1]"), 3, "caf\xef\xbf\xbd");
-    expect_failure(submit(app, "fail", "[-2]"), 1, "caf");
-    expect_failure(submit(app, "fail", "[-9]"), 3, "retry_ms is -9");
+    expect_failure(submit(app, "fail", "[-2]"), 3, "caf\xef\xbf\xbd");
+    expect_failure(submit(app, "fail", "[-3]"), 1, "caf");
+    expect_failure(submit(app, "fail", "[-1]"), 3, "retry_ms is -1");
     pinfold_job_t *delayed = submit(app, "fail", "[3600000]");
     wait_for_info(delayed, "\"state\":\"delayed\"");
     EXPECT_OK(pinfold_job_free(delayed));
     expect_failure(submit(app, "misbehave", "[0]"), 3, "returned status 42");
     expect_failure(submit(app, "misbehave", "[1]"), 1, "invalid result: text is not valid UTF-8");
     expect_failure(submit(app, "misbehave", "[2]"), 1, "the limit is 1000000");
-    expect_failure(submit(app, "misbehave", "[3]"), 3, "handle is invalid or was freed");
+    expect_failure(submit(app, "misbehave", "[3]"), 1, "invalid result: the handler has freed");
+    expect_failure(submit(app, "misbehave", "[4]"), 1, "invalid arguments: the handler has freed");
+    expect_failure(submit(app, "misbehave", "[5]"), 1, "invalid result: pointer is NULL");
+    expect_failure(submit(app, "misbehave", "[6]"), 1, "invalid arguments: pointer is NULL");
 }
 
 static void test_cancellation(void)
@@ -139,9 +163,9 @@ static void test_cancellation(void)
     EXPECT_OK(pinfold_job_cancel(job, SOON, &is_cancelled));
     EXPECT(!is_cancelled);
 
-    /* The handler submits the next job once it has seen the cancellation. */
+    /* The handler submits its second job once it has seen the cancellation. */
     char id[32];
-    snprintf(id, sizeof id, "t-%010d", atoi(pinfold_job_id(job) + 2) + 1);
+    snprintf(id, sizeof id, "t-%010d", atoi(pinfold_job_id(job) + 2) + 2);
     EXPECT_OK(pinfold_job_free(job));
     EXPECT_OK(pinfold_app_job(app, id, &job));
     while (pinfold_job_result(job, SOON, NULL) == PINFOLD_ERR_NO_NODE)
@@ -174,6 +198,7 @@ static void test_all(void)
     test_failures();
     test_cancellation();
     test_outputs();
+    expect_result(submit(app, "shell", "[]"), "null");
 }
 
 static void create_app(const char *root)
@@ -185,13 +210,17 @@ static void create_app(const char *root)
     } tasks[] = {{"add", add},           {"checked", checked},
                  {"either", either},     {"describe", describe},
                  {"fail", fail},         {"misbehave", misbehave},
-                 {"delegate", delegate}, {"wait", wait_for_cancellation}};
+                 {"delegate", delegate}, {"wait", wait_for_cancellation},
+                 {"shell", run_shell}};
     for (size_t i = 0; i < sizeof tasks / sizeof *tasks; i++)
         EXPECT_OK(pinfold_app_task(app, tasks[i].name, tasks[i].handler, &app));
 }
 
 static void *work(void *unused)
 {
+    sigset_t mask;
+    EXPECT(sigemptyset(&mask) == 0 && sigaddset(&mask, SIGUSR1) == 0);
+    EXPECT(pthread_sigmask(SIG_BLOCK, &mask, NULL) == 0);
     EXPECT_OK(pinfold_app_work(app, 4));
     return NULL;
 }

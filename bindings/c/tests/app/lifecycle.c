@@ -57,6 +57,14 @@ static void test_signal_lets_the_handler_finish(const char *hosts)
     EXPECT_OK(pinfold_app_free(app));
 }
 
+static pinfold_app_t *_Atomic interrupted_app;
+static _Atomic pinfold_status_t interrupted_status;
+
+static void free_interrupted_app(int signal)
+{
+    interrupted_status = pinfold_app_free(interrupted_app);
+}
+
 static void test_free_waits_for_the_handler(const char *hosts)
 {
     pinfold_app_t *app = create_app(hosts, "/free");
@@ -65,10 +73,27 @@ static void test_free_waits_for_the_handler(const char *hosts)
     has_returned = false;
     EXPECT(pthread_create(&worker, NULL, work, app) == 0);
     tally_wait(&started);
+    /* An exit handler runs on the worker's thread in this way if a signal handler calls exit. */
+    interrupted_app = app;
+    signal(SIGUSR1, free_interrupted_app);
+    EXPECT(pthread_kill(worker, SIGUSR1) == 0);
+    while (interrupted_status == PINFOLD_OK)
+        usleep(1000);
+    EXPECT(interrupted_status == PINFOLD_ERR_WOULD_DEADLOCK);
     EXPECT_OK(pinfold_app_free(app));
     EXPECT(has_returned);
     EXPECT(pthread_join(worker, NULL) == 0);
     EXPECT_STATUS(PINFOLD_ERR_CLOSED, pinfold_job_result(job, SOON, NULL));
+    EXPECT_OK(pinfold_job_free(job));
+}
+
+static void test_job_cannot_connect_after_its_app_is_freed(const char *hosts)
+{
+    pinfold_app_t *app = create_app(hosts, "/unused");
+    pinfold_job_t *job;
+    EXPECT_OK(pinfold_app_job(app, "t-0000000001", &job));
+    EXPECT_OK(pinfold_app_free(app));
+    EXPECT_STATUS(PINFOLD_ERR_CLOSED, pinfold_job_cancel(job, SOON, NULL));
     EXPECT_OK(pinfold_job_free(job));
 }
 
@@ -89,6 +114,9 @@ static void test_invalid_arguments(const char *hosts)
     EXPECT(other == NULL);
     EXPECT_STATUS(error, pinfold_app_new("", NULL, &other));
     EXPECT_STATUS(error, pinfold_app_new("/shop", NULL, NULL));
+    pinfold_app_options_t options = {.size = sizeof options, .reserved = 7};
+    EXPECT_STATUS(error, pinfold_app_new("/shop", &options, &other));
+    EXPECT_MESSAGE("options.reserved is 7");
     EXPECT_STATUS(error, pinfold_app_task(app, "linger", linger, NULL));
     EXPECT_STATUS(error, pinfold_app_task(app, "", linger, NULL));
     EXPECT_STATUS(error, pinfold_app_task(app, "none", NULL, NULL));
@@ -125,7 +153,7 @@ static void test_invalid_handle(void *handle)
     EXPECT_STATUS(error, pinfold_app_job(handle, "t-1", &job));
     EXPECT_STATUS(handle == NULL ? PINFOLD_OK : error, pinfold_app_free(handle));
     EXPECT(pinfold_attempt_args(handle) == NULL && pinfold_attempt_result(handle) == NULL);
-    EXPECT(pinfold_attempt_info(handle) == NULL && pinfold_attempt_cancelled(handle, SOON));
+    EXPECT(pinfold_attempt_info(handle) == NULL && pinfold_attempt_wait_cancelled(handle, SOON));
     EXPECT_STATUS(error, pinfold_attempt_check_args(handle, ""));
     EXPECT_STATUS(error, pinfold_attempt_report(handle, "1"));
     EXPECT_STATUS(error, pinfold_attempt_fail(handle, "a", 0));
@@ -141,6 +169,7 @@ int main(int argc, char **argv)
     const char *hosts = start_server(argc, argv);
     test_signal_lets_the_handler_finish(hosts);
     test_free_waits_for_the_handler(hosts);
+    test_job_cannot_connect_after_its_app_is_freed(hosts);
     test_without_a_server();
     test_invalid_arguments(hosts);
     test_invalid_handle(NULL);

@@ -45,17 +45,28 @@ static pinfold_status_t print(void *user_data, pinfold_attempt_t *attempt)
     /* A child ignores the signals that stop its supervisor. */
     kill(getpid(), SIGTERM);
     printf("printed before a crash\n");
-    return pinfold_attempt_cancelled(attempt, 200);
+    return pinfold_attempt_wait_cancelled(attempt, 200);
 }
 
 static pinfold_status_t retire(void *app, pinfold_attempt_t *attempt)
 {
     pinfold_app_stop(app);
-    return pinfold_attempt_cancelled(attempt, 200);
+    return pinfold_attempt_wait_cancelled(attempt, 200);
+}
+
+/* Reports progress once the worker has noticed the stop, and records its cancellation. */
+static pinfold_status_t outstay(void *app, pinfold_attempt_t *attempt)
+{
+    retire(app, attempt);
+    pinfold_attempt_report(attempt, "1");
+    pinfold_attempt_wait_cancelled(attempt, PINFOLD_FOREVER);
+    return write(ledger, "!", 1) != 1;
 }
 
 static int run_child(const char *path)
 {
+    if (strcmp(path, "close") == 0)
+        close(3);
     setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0});
     ledger = open(path, O_WRONLY | O_APPEND);
     pinfold_app_t *app;
@@ -67,8 +78,11 @@ static int run_child(const char *path)
         EXPECT_OK(pinfold_app_task(app, "hoard", hoard, NULL));
         EXPECT_OK(pinfold_app_task(app, "print", print, NULL));
         EXPECT_OK(pinfold_app_task(app, "retire", retire, app));
+        EXPECT_OK(pinfold_app_task(app, "outstay", outstay, app));
     }
     pinfold_status_t status = pinfold_app_work(app, 4);
+    if (status != PINFOLD_OK)
+        fprintf(stderr, "%s\n", pinfold_last_message());
     pinfold_app_free(app);
     return status != PINFOLD_OK;
 }
@@ -110,6 +124,17 @@ static void test_healthy_jobs_run_once(pinfold_app_t *app)
         EXPECT(runs[i] == (i % HAZARD_EVERY != 0));
 }
 
+static void test_stopping_child_receives_cancellations(pinfold_app_t *app)
+{
+    off_t length = lseek(ledger, 0, SEEK_END);
+    pinfold_job_t *job = submit(app, "outstay", "[]");
+    wait_for_info(job, "\"progress\":1");
+    EXPECT_OK(pinfold_job_cancel(job, SOON, NULL));
+    EXPECT_OK(pinfold_job_free(job));
+    while (lseek(ledger, 0, SEEK_END) == length)
+        usleep(10000);
+}
+
 /* The program is a script, which passes the supervisor's socket on to the worker. */
 static void test_reload(pinfold_app_t *app, const char *program, const char *ledger_path)
 {
@@ -134,6 +159,7 @@ static void test_programs_that_are_not_workers(const char *program)
     expect_exit(supervise("sleep", "-p 1 --import-timeout 200ms -- 60"), 125, "pinfold_app_work");
     expect_exit(supervise("./missing", ""), 127, "cannot find ./missing");
     expect_exit(supervise(program, "-p 1 -- /missing"), 125, "the App has no handlers");
+    expect_exit(supervise(program, "-p 1 -- close"), 125, "keep descriptor 3 open");
 }
 
 int main(int argc, char **argv)
@@ -155,6 +181,7 @@ int main(int argc, char **argv)
     snprintf(options, sizeof options, "-p 1 -- %s", path);
     supervisor = supervise(argv[0], options);
     expect_result(submit(app, "retire", "[]"), "null");
+    test_stopping_child_receives_cancellations(app);
     expect_result(submit(app, "print", "[]"), "null");
     expect_failure(submit(app, "crash", "[]"), 3, "killed by SIGSEGV");
     EXPECT(kill(supervisor.pid, SIGTERM) == 0);

@@ -15,7 +15,8 @@ static void define_tasks(pinfold::App& app) {
     });
     app.task("describe", [](pinfold::Attempt& attempt) {
         attempt.report(0.5);
-        EXPECT(attempt.token() > 0 && !attempt.cancelled() && !attempt.metadata("none"));
+        EXPECT(attempt.token() > 0 && !attempt.metadata("none"));
+        EXPECT(!attempt.is_cancelled() && !attempt.wait_cancelled(1ms));
         if (attempt.number() < attempt.max_attempts()) throw pinfold::Retry(0ms);
         return attempt.job_id() + *attempt.metadata("a/b");
     });
@@ -79,7 +80,7 @@ int main() {
     pinfold::Server server;
     pinfold::AppOptions options;
     options.client.hosts = server.address();
-    options.own_signals = true;
+    options.leave_signals = true;
     pinfold::App app("/app", options);
     define_tasks(app);
     std::thread worker([&app] { app.work(4); });

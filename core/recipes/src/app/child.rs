@@ -8,7 +8,7 @@ use std::io::{self, BufRead, BufReader, Write};
 use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{LazyLock, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
 use futures::future::BoxFuture;
 use pinfold_client::{Error, ErrorCode};
@@ -19,8 +19,8 @@ use super::App;
 use super::attempt::{Attempts, Notice, Run};
 use super::handlers::Functions;
 use super::protocol::{
-    AppDefinition, ChildMessage, SOCKET_DESCRIPTOR, SOCKET_VARIABLE, SupervisorMessage,
-    TaskDefinition,
+    AppDefinition, CHILD_VARIABLE, ChildMessage, SOCKET_DESCRIPTOR, SOCKET_VARIABLE,
+    SupervisorMessage, TaskDefinition,
 };
 use crate::base::session::invalid_argument;
 use crate::tasks::worker::assignment::Assignment;
@@ -51,6 +51,15 @@ impl Channel {
             Some(channel) if channel.is_taken.swap(true, Ordering::Relaxed) => Err(
                 invalid_argument("under pinfold work --exec, a process can only run one worker"),
             ),
+            None if std::env::var(CHILD_VARIABLE) == Ok(std::process::id().to_string()) => {
+                let message = format!(
+                    "pinfold work --exec has started this process, but its socket is gone; keep \
+                     descriptor {SOCKET_DESCRIPTOR} open and {SOCKET_VARIABLE} set"
+                );
+                // The supervisor cannot be told, and the program may not print the error.
+                tracing::error!("{message}");
+                Err(invalid_argument(message))
+            }
             channel => Ok(channel.as_ref()),
         }
     }
@@ -69,6 +78,8 @@ struct Child {
     functions: Functions,
     /// The attempts by the number of their run.
     attempts: Attempts,
+    /// Whether the program has asked to stop, after which new runs are given back.
+    is_stopping: Arc<AtomicBool>,
 }
 
 /// Ends the thread that reads the socket when it is dropped.
@@ -96,8 +107,14 @@ pub(super) async fn work(
     let tasks = functions.names().map(define).collect();
     let definition = AppDefinition { confirms_starts: true, tasks, ..app.0.definition.clone() };
 
-    let attempts = Attempts::default();
-    let child = Child { channel, app: app.clone(), functions, attempts: attempts.clone() };
+    let (attempts, is_stopping) = (Attempts::default(), Arc::<AtomicBool>::default());
+    let child = Child {
+        channel,
+        app: app.clone(),
+        functions,
+        attempts: attempts.clone(),
+        is_stopping: is_stopping.clone(),
+    };
     let (runtime, (sender, mut ended)) = (Handle::current(), oneshot::channel());
     let read = move || {
         let _runtime = runtime.enter();
@@ -115,6 +132,9 @@ pub(super) async fn work(
         outcome = &mut ended => outcome,
         () = stop => {
             channel.send(&ChildMessage::Retire { fault: None });
+            is_stopping.store(true, Ordering::SeqCst);
+            // The running handlers must still receive their cancellations.
+            attempts.wait_until_empty().await;
             drop(reading);
             ended.await
         }
@@ -162,6 +182,9 @@ impl Child {
             Notice::Progress(progress) => channel.send(&ChildMessage::Progress { run, progress }),
         });
         let cancellation = attempts.insert(run);
+        if self.is_stopping.load(Ordering::SeqCst) {
+            attempts.cancel(run);
+        }
         let ended = self.functions.start(Run { app, assignment, details, cancellation, notify });
         tokio::spawn(async move {
             channel.send(&ChildMessage::answer(run, ended.await));

@@ -25,6 +25,9 @@ pub const SOCKET_DESCRIPTOR: RawFd = 3;
 /// variable but not the socket, so it does not mistake itself for a child.
 pub const SOCKET_VARIABLE: &str = "PINFOLD_WORK_SOCKET";
 
+/// The variable that holds the process ID of the child, which must therefore have the socket.
+pub const CHILD_VARIABLE: &str = "PINFOLD_WORK_CHILD";
+
 /// The version of the protocol, which changes if an older peer would misread a message.
 const PROTOCOL_VERSION: u64 = 1;
 

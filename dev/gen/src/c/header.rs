@@ -176,12 +176,12 @@ enum {
 /** What follows a failed attempt, for pinfold_attempt_fail. Values are int64_t. */
 enum {
     /** The next attempt starts after the job's backoff. */
-    PINFOLD_RETRY_BACKOFF = -1,
+    PINFOLD_RETRY_BACKOFF = -2,
     /** The job fails without another attempt. */
-    PINFOLD_RETRY_NEVER = -2,
+    PINFOLD_RETRY_NEVER = -3,
     /** The handler has done nothing, because the arguments do not fit it. Other workers try the
      * job, which uses no attempt, and the job fails if none of them accepts it. */
-    PINFOLD_RETRY_ELSEWHERE = -3
+    PINFOLD_RETRY_DECLINE = -4
 };
 
 /** The permission bits of an ACL entry. Values are int32_t. */

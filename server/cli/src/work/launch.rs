@@ -12,7 +12,7 @@ use std::process::{Command, ExitCode, Stdio};
 use clap::Args;
 use rustix::io::{FdFlags, fcntl_dupfd_cloexec, fcntl_setfd};
 
-use super::protocol::{SOCKET_DESCRIPTOR, SOCKET_VARIABLE};
+use super::protocol::{CHILD_VARIABLE, SOCKET_DESCRIPTOR, SOCKET_VARIABLE};
 
 /// Arguments of the hidden `work-child` command.
 #[derive(Debug, Args)]
@@ -40,5 +40,6 @@ fn execute(launch: &Launch) -> io::Result<std::convert::Infallible> {
     fcntl_setfd(&socket, FdFlags::empty())?;
     let mut command = Command::new(&launch.program);
     command.env(SOCKET_VARIABLE, rustix::fs::fstat(&socket)?.st_ino.to_string());
+    command.env(CHILD_VARIABLE, std::process::id().to_string());
     Err(command.args(&launch.arguments).stdin(Stdio::null()).exec())
 }

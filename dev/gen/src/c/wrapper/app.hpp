@@ -257,9 +257,10 @@ public:
         detail::require(pinfold_attempt_report(attempt_, Json().set("", progress).dump().c_str()));
     }
     /// Returns true if the job was cancelled, or if the attempt has timed out or lost its worker.
-    /// Waits up to `timeout` for that.
-    bool cancelled(milliseconds timeout = {}) const {
-        return pinfold_attempt_cancelled(attempt_, detail::limit(timeout)) != 0;
+    bool is_cancelled() const { return pinfold_attempt_wait_cancelled(attempt_, 0) != 0; }
+    /// Blocks for up to `timeout`, and returns true as soon as the attempt is cancelled.
+    bool wait_cancelled(milliseconds timeout) const {
+        return pinfold_attempt_wait_cancelled(attempt_, detail::limit(timeout)) != 0;
     }
 
     /// Returns the underlying handle, for use with the functions in pinfold.h.
@@ -291,7 +292,7 @@ struct AppOptions {
     /// The abilities of the App's workers, which are matched against each job's `needs`.
     std::vector<std::string> abilities{};
     /// If true, the program handles SIGTERM and SIGINT itself, and calls App::stop.
-    bool own_signals = false;
+    bool leave_signals = false;
 };
 
 /// An application, which runs and submits the jobs of one queue. Any thread may use it, once its
@@ -313,7 +314,7 @@ public:
         converted.max_results = options.max_results;
         converted.abilities = abilities.data();
         converted.ability_count = abilities.size();
-        converted.own_signals = options.own_signals;
+        converted.leave_signals = options.leave_signals;
         detail::require(pinfold_app_new(root.c_str(), &converted, &app_));
     }
     App(App&& other) noexcept
@@ -416,7 +417,7 @@ private:
                 args = read_args<std::decay_t<Args>...>(handle, std::index_sequence_for<Args...>());
             } catch (const Error& error) {
                 const std::string reason = "task " + name + ": " + error.what();
-                return pinfold_attempt_fail(handle, reason.c_str(), PINFOLD_RETRY_ELSEWHERE);
+                return pinfold_attempt_fail(handle, reason.c_str(), PINFOLD_RETRY_DECLINE);
             }
             const auto call = [&](auto&... each) {
                 return inner(attempt, std::forward<Args>(each)...);
