@@ -18,6 +18,7 @@ __all__ = [
     "RECIPE",
     "REPLY",
     "ReadOp",
+    "Receipts",
     "STATE",
     "Server",
     "VERSION",
