@@ -59,7 +59,7 @@ def test_each_submit_has_one_job_while_connections_are_cut(tmp_path: Path) -> No
         submitters = []
         for name, round_trip in enumerate(ROUND_TRIPS):
             hosts, _ = stack.enter_context(relay(server.address, round_trip / 2, lifetime=1))
-            output = stack.enter_context(open(tmp_path / f"outcomes-{name}", "w"))
+            output = stack.enter_context((tmp_path / f"outcomes-{name}").open("w"))
             command = [sys.executable, "tasks.py", str(name), str(count)]
             environment = os.environ | {"PINFOLD_HOSTS": hosts}
             submitters.append(

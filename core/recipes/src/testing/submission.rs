@@ -40,7 +40,7 @@ impl MemoryQueue {
         let (count, mut unstored) = (tasks.len(), VecDeque::new());
         for (index, (payload, options)) in tasks.into_iter().enumerate() {
             let policy = options.key_policy()?;
-            let head = options.head(&payload, self.now_ms, MAX_PAYLOAD)?;
+            let mut head = options.head(&payload, self.now_ms, MAX_PAYLOAD)?;
             let is_repeated = self.receipts.contains_key(&head.id)
                 || options.key.as_ref().is_some_and(|key| self.holder(key).is_some());
             let mut inputs = head.awaited().into_iter().filter(|_| !is_repeated);
@@ -52,6 +52,9 @@ impl MemoryQueue {
             if let Some(input) = inputs.find(is_missing) {
                 return Err(invalid_argument(missing_input(input)).with_path(self.layout.root()));
             }
+            let mut expired = head.options.links.inputs();
+            expired.retain(|input| self.expired.contains(&input.expand()));
+            head.options.links = head.options.links.without_after(&expired);
             check_payload_of_batch(&self.layout, (index, count), &payload, MAX_PAYLOAD)?;
             unstored.push_back(NewTask { head, payload, policy });
         }

@@ -101,8 +101,8 @@ impl Pins {
         }
     }
 
-    /// Defers a record that is due for deletion. [`Pins::take_released`] returns it once it has lost
-    /// a pin, unless [`Pins::take_if_free`] has taken it back.
+    /// Defers a record that is due for deletion. [`Pins::take_released`] returns it once it has
+    /// lost a pin, unless [`Pins::take_if_free`] has taken it back.
     pub(crate) fn defer(&self, kind: RecordKind, task: CompactId, stat: &Stat) {
         self.state().deferred[kind as usize].overdue.insert(task, stat.ctime);
     }

@@ -75,8 +75,8 @@ pub(crate) async fn exists(client: &Client, layout: &Layout, task: &TaskId) -> R
 
 /// Returns `INVALID_ARGUMENT` if an input of the new tasks is found to be missing.
 ///
-/// An `after` input that has succeeded and been deleted is removed from the tasks, because the queue
-/// may not remember its success for as long as they wait.
+/// An `after` input that has succeeded and been deleted is removed from the tasks, because the
+/// queue may not remember its success for as long as they wait.
 pub(crate) async fn check_inputs(
     client: &Client,
     layout: &Layout,
