@@ -67,7 +67,7 @@ impl JobChecks {
             };
             let upstream = self.upstream(name, is_passable);
             // A deleted cause makes a handler run again instead.
-            if upstream.iter().all(|(_, task)| task.stage != Stage::Deleted) {
+            if !self.needs_deleted(name) {
                 let own =
                     upstream.iter().filter(|it| it.1.has_failed_by_itself() && it.1.is_free());
                 causes.extend(own.map(|(cause, _)| (cause.clone(), name.clone())));
@@ -99,15 +99,12 @@ impl JobChecks {
         if !(is_calm && call.is_alone && call.number == self.repairs.calls) {
             return Ok(());
         }
-        let has_deleted = |name: &str| {
-            self.upstream(name, |task, _| task.result.is_none())
-                .iter()
-                .any(|it| it.1.stage == Stage::Deleted)
-        };
         for (cause, name) in &call.causes {
             let task = &self.tasks[cause];
             verify!(
-                task.stage != Stage::Dead || task.revived_at > call.zxid || has_deleted(name),
+                task.stage != Stage::Dead
+                    || task.revived_at > call.zxid
+                    || self.needs_deleted(name),
                 "{name} was retried, but its cause {cause} was not"
             )?;
         }
@@ -119,6 +116,12 @@ impl JobChecks {
             }
         }
         Ok(())
+    }
+
+    /// Returns `true` if `name` cannot succeed without a task that has been deleted.
+    fn needs_deleted(&self, name: &str) -> bool {
+        let upstream = self.upstream(name, |task, _| task.result.is_none());
+        upstream.iter().any(|(_, task)| task.stage == Stage::Deleted)
     }
 
     /// Returns `name` and the tasks that it needs, through the links that are passable.
@@ -150,9 +153,8 @@ impl JobChecks {
             && forward_of(head).is_none()
         {
             // The failed tasks in between may have been revived since the retry read them.
-            let upstream = self.upstream(&output, |task, _| task.result.is_none());
             verify!(
-                upstream.iter().any(|(_, task)| task.stage == Stage::Deleted),
+                self.needs_deleted(&output),
                 "a retry runs {name} again, which had returned the output of {output}"
             )?;
         }
