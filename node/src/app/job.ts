@@ -207,8 +207,9 @@ export class Job<Result = unknown> {
    * Cancels the job. If it is running, its `signal` aborts and its result is discarded. Resolves to
    * `false` if there was nothing to cancel, and rejects with NO_NODE if the job does not exist.
    */
-  cancel(reason?: string, options?: CancelOptions): Promise<boolean>;
   cancel(options: CancelOptions): Promise<boolean>;
+  /** Cancels the job like `cancel(options)`, and stores `reason` with it. */
+  cancel(reason?: string, options?: CancelOptions): Promise<boolean>;
   async cancel(first: string | CancelOptions = "", second?: CancelOptions): Promise<boolean> {
     const hasReason = typeof first !== "object" || first === null || second !== undefined;
     const reason = hasReason ? argument.text("reason", first) : "";

@@ -67,6 +67,13 @@ const ACCEPTED: &[(&str, &str)] = &[
     ("55977a68", "pub fn pinfold_server::embedded::Server::set_link(&self, Option<i64>, Link)"),
     ("4478510d", "pub use pinfold_server::embedded::Link"),
     ("4478510d", "pub fn pinfold_server::embedded::Server::set_link(&self, Option<i64>, Link)"),
+    // The default is still one day. It is a constant, so that an explicit value can be recognized.
+    ("55977a68", "pinfold._app.app.App.__init__: Parameter default was changed (keep_results)"),
+    ("4478510d", "pinfold._app.app.App.__init__: Parameter default was changed (keep_results)"),
+    // pytest supplies the parameters of a fixture.
+    ("4478510d", "pinfold.pytest_plugin.pinfold_eager: Parameter was added as required (request)"),
+    // The argument is now optional, because `--exec` can replace it.
+    ("55977a68", "pinfold work: usage ARG"),
 ];
 
 /// Check that programs written for a release still work and that its stored data still opens
