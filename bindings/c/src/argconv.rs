@@ -61,6 +61,12 @@ impl SizeLimit {
 pub struct CText(*const c_char);
 
 impl CText {
+    /// Makes this string the path of `failure`.
+    pub(crate) fn locate(self, failure: Failure) -> Failure {
+        let path = self.required("path").ok().and_then(|path| std::ffi::CString::new(path).ok());
+        Failure { path, ..failure }
+    }
+
     /// Copies the string. Returns an error that mentions `name` if the pointer is NULL or the
     /// string is not valid UTF-8.
     pub(crate) fn required(self, name: &str) -> Result<String, Failure> {

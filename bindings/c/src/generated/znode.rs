@@ -47,7 +47,9 @@ pub extern "C" fn pinfold_client_create(
     call(client, timeout_ms, reply, armed, |max_bytes| {
         Ok(Request::Create {
             path: path.required("path")?,
-            data: data.nullable(data_length, "data", SizeLimit::request(max_bytes))?,
+            data: data
+                .nullable(data_length, "data", SizeLimit::request(max_bytes))
+                .map_err(|it| path.locate(it))?,
             mode: enumeration::create_mode(mode)?,
             acl: acl.copied(acl_count)?,
             ttl_ms: 0,
@@ -77,7 +79,9 @@ pub extern "C" fn pinfold_client_create_async(
     submit(client, completion, armed, |max_bytes| {
         Ok(Request::Create {
             path: path.required("path")?,
-            data: data.nullable(data_length, "data", SizeLimit::request(max_bytes))?,
+            data: data
+                .nullable(data_length, "data", SizeLimit::request(max_bytes))
+                .map_err(|it| path.locate(it))?,
             mode: enumeration::create_mode(mode)?,
             acl: acl.copied(acl_count)?,
             ttl_ms: 0,
@@ -121,7 +125,9 @@ pub extern "C" fn pinfold_client_create_ttl(
     call(client, timeout_ms, reply, armed, |max_bytes| {
         Ok(Request::Create {
             path: path.required("path")?,
-            data: data.nullable(data_length, "data", SizeLimit::request(max_bytes))?,
+            data: data
+                .nullable(data_length, "data", SizeLimit::request(max_bytes))
+                .map_err(|it| path.locate(it))?,
             mode: enumeration::create_mode(mode)?,
             acl: acl.copied(acl_count)?,
             ttl_ms,
@@ -152,7 +158,9 @@ pub extern "C" fn pinfold_client_create_ttl_async(
     submit(client, completion, armed, |max_bytes| {
         Ok(Request::Create {
             path: path.required("path")?,
-            data: data.nullable(data_length, "data", SizeLimit::request(max_bytes))?,
+            data: data
+                .nullable(data_length, "data", SizeLimit::request(max_bytes))
+                .map_err(|it| path.locate(it))?,
             mode: enumeration::create_mode(mode)?,
             acl: acl.copied(acl_count)?,
             ttl_ms,
@@ -319,7 +327,9 @@ pub extern "C" fn pinfold_client_set(
     call(client, timeout_ms, reply, armed, |max_bytes| {
         Ok(Request::SetData {
             path: path.required("path")?,
-            data: data.nullable(data_length, "data", SizeLimit::request(max_bytes))?,
+            data: data
+                .nullable(data_length, "data", SizeLimit::request(max_bytes))
+                .map_err(|it| path.locate(it))?,
             version,
         })
     })
@@ -344,7 +354,9 @@ pub extern "C" fn pinfold_client_set_async(
     submit(client, completion, armed, |max_bytes| {
         Ok(Request::SetData {
             path: path.required("path")?,
-            data: data.nullable(data_length, "data", SizeLimit::request(max_bytes))?,
+            data: data
+                .nullable(data_length, "data", SizeLimit::request(max_bytes))
+                .map_err(|it| path.locate(it))?,
             version,
         })
     })

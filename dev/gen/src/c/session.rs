@@ -161,7 +161,10 @@ fn value(arg: &Arg) -> String {
     match arg.kind {
         Kind::Path | Kind::Text => format!("{name}.required(\"{name}\")?"),
         Kind::Bytes => format!("{name}.copied({name}_length, \"{name}\", {LIMIT})?"),
-        Kind::NullableBytes => format!("{name}.nullable({name}_length, \"{name}\", {LIMIT})?"),
+        // Only the data of a znode can be null, so the operation has a path.
+        Kind::NullableBytes => format!(
+            "{name}.nullable({name}_length, \"{name}\", {LIMIT}).map_err(|it| path.locate(it))?"
+        ),
         Kind::AclList => format!("{name}.copied({name}_count)?"),
         Kind::MultiOps => format!("Multi::copies({name})?"),
         Kind::ReadOps => format!("MultiRead::copies({name})?"),
