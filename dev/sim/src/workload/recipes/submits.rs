@@ -27,6 +27,9 @@ use crate::world::phase::{CurrentPhase, Phase};
 use crate::{Bug, Random};
 
 const KEYS: u64 = 6;
+/// The key for which nearby and distant clients compete in some runs. It lasts until its
+/// task has finished.
+const HOT_KEY: u64 = 1;
 /// The number of concurrent callers that share one queue handle.
 const CALLERS: u64 = 3;
 const RETENTION: Duration = Duration::from_secs(3);
@@ -41,9 +44,15 @@ pub(crate) async fn run(
 ) {
     let mut random = Random::new(seed);
     let world = ClientWorld::new(host.clone(), seed, bug);
-    let world = if number == 0 { world } else { world.at(Distance::random(&mut random)) };
+    let is_private = run_seed % 5 == 1;
+    let has_hot_key = run_seed % 4 == 2 && !is_private;
+    let world = match (number, has_hot_key) {
+        (0, _) | (1, true) => world,
+        (_, true) => world.at(Distance::FAR),
+        (_, false) => world.at(Distance::random(&mut random)),
+    };
     let mut options = options(servers, world, &mut random);
-    if number == 0 && run_seed % 5 == 1 {
+    if number == 0 && is_private {
         let auth = vec![("digest".to_owned(), "worker:secret".into())];
         options = Options { auth, default_acl: Acl::creator_all(), ..options };
     }
@@ -52,7 +61,7 @@ pub(crate) async fn run(
         let queue = TaskQueue::new(user.client.clone(), SUBMITS);
         for caller in 1..=CALLERS {
             let user = User { serial: user.serial + (caller << 24), ..user.clone() };
-            tokio::spawn(submit(user, queue.clone(), Random::new(random.next_u64())));
+            tokio::spawn(submit(user, queue.clone(), has_hot_key, Random::new(random.next_u64())));
         }
         return user.write_heartbeats().await;
     }
@@ -71,11 +80,18 @@ pub(crate) async fn run(
     std::future::pending().await
 }
 
-async fn submit(mut user: User, queue: TaskQueue, mut random: Random) {
+async fn submit(mut user: User, queue: TaskQueue, has_hot_key: bool, mut random: Random) {
     // The run must not end while a submission is in flight.
     let _submitting = Waiting::begin(&user.recorder, "the last submission");
     while user.phase.is_busy() {
-        let outcome = match user.submit_batch(&queue, &mut random).await {
+        let outcome = match user.submit_batch(&queue, has_hot_key, &mut random).await {
+            // This creates the key again while a distant client is about to take it over.
+            Ok(task) if has_hot_key && user.number == 1 => {
+                drop(queue.result(&task).await);
+                sleep(Duration::from_millis(200 + random.below(500))).await;
+                drop(queue.forget(&task).await);
+                continue;
+            }
             Ok(task) => user.use_task(&queue, &task, &mut random).await,
             Err(error) => Err(error),
         };
@@ -91,16 +107,18 @@ impl User {
     async fn submit_batch(
         &mut self,
         queue: &TaskQueue,
+        has_hot_key: bool,
         random: &mut Random,
     ) -> Result<TaskId, Error> {
         let (mut calls, mut batch, first_key) = (Vec::new(), Vec::new(), random.below(KEYS));
-        for index in 0..*random.pick(&[1, 1, 1, 2, 4]) {
+        for index in 0..if has_hot_key { 1 } else { *random.pick(&[1, 1, 1, 2, 4]) } {
             self.serial += 1;
             let key = if random.one_in(2) { NO_KEY } else { 1 + (first_key + index) % KEYS };
+            let key = if has_hot_key { HOT_KEY } else { key };
             let padding = vec![0; *random.pick(&[0, 0, 0, 2_000])];
             let payload = [&padding[..], &key.to_be_bytes(), &self.serial.to_be_bytes()].concat();
             calls.push(Call { serial: self.serial, key, began_ms: self.now_ms() });
-            batch.push((Bytes::from(payload), task_options(key, random)));
+            batch.push((Bytes::from(payload), task_options(key, has_hot_key, random)));
         }
         let outcome = queue.submit_batch_with(batch).await;
         for (index, call) in calls.into_iter().enumerate() {
@@ -129,9 +147,10 @@ impl User {
     }
 }
 
-fn task_options(key: u64, random: &mut Random) -> TaskOptions {
+fn task_options(key: u64, has_hot_key: bool, random: &mut Random) -> TaskOptions {
     let options = TaskOptions::new();
-    let options = if random.one_in(4) { options } else { options.keep_result(Duration::ZERO) };
+    let is_kept = has_hot_key || random.one_in(4);
+    let options = if is_kept { options } else { options.keep_result(Duration::ZERO) };
     let options = options.max_attempts(1000);
     match (key, lifetime(key)) {
         (NO_KEY, _) => options,
