@@ -526,7 +526,7 @@ enum {
     PINFOLD_CALLBACKS_POLL = 1
 };
 
-/** What follows a failed attempt, for pinfold_attempt_fail. Values are int64_t. */
+/** The special retry delays of pinfold_attempt_fail. Values are int64_t. */
 enum {
     /** The next attempt starts after the job's backoff. */
     PINFOLD_RETRY_BACKOFF = -2,

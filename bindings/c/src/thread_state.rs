@@ -52,7 +52,7 @@ impl<T> ThreadState<T> {
     }
 
     pub(crate) fn with_borrow_mut<R>(&self, change: impl FnOnce(&mut T) -> R) -> R {
-        // The first access registers the destructor. What is stored after it has run is not freed.
+        // The first access registers the destructor. A value that is stored after it runs leaks.
         let _ = self.on_exit.try_with(|_| ());
         self.value.with(|value| change(&mut value.borrow_mut()))
     }

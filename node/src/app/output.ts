@@ -4,7 +4,7 @@
 import { inspect } from "node:util";
 import type { Job } from "./job";
 
-/** What a placeholder stands for. */
+/** The source of the value that replaces a placeholder. */
 export interface Source {
   readonly job: Job;
   /** An outcome is the job's result or its failure. */

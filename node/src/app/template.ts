@@ -1,4 +1,4 @@
-// What a task contributes to each of its jobs, including the jobs that `onFailure` submits.
+// The settings that a task gives to each of its jobs, including the jobs that `onFailure` submits.
 
 import * as argument from "../argument";
 import type { Connection } from "./connection";

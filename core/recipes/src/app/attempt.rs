@@ -158,7 +158,7 @@ impl<E: Into<Box<dyn StdError>>> From<E> for AttemptError {
     }
 }
 
-/// What a running handler tells its worker.
+/// A message from a running handler to its worker.
 pub(super) enum Notice {
     /// The handler is about to be called.
     Started,

@@ -56,7 +56,7 @@ impl Channel {
                     "pinfold work --exec has started this process, but its socket is gone; keep \
                      descriptor {SOCKET_DESCRIPTOR} open and {SOCKET_VARIABLE} set"
                 );
-                // The supervisor cannot be told, and the program may not print the error.
+                // Log the error, because the supervisor is unreachable and the caller may drop it.
                 tracing::error!("{message}");
                 Err(invalid_argument(message))
             }

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 @dataclass
 class WorkerProcess:
-    """What a child of ``pinfold work`` is doing. In any other process, the fields stay empty."""
+    """The state of a child of ``pinfold work``. In any other process, the fields stay empty."""
 
     attempts: Collection[RunningTask] = ()
     sole_attempt: RunningTask | None = None

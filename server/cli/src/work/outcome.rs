@@ -13,7 +13,7 @@ use super::protocol::FinalFailure;
 /// that always gives its task back would run in a tight loop.
 const GIVE_BACK_DELAY: Duration = Duration::from_millis(100);
 
-/// What the supervisor has learned about an attempt, apart from its ending.
+/// The supervisor's observations of an attempt, apart from its ending.
 #[derive(Default)]
 pub(super) struct AttemptNotes {
     pub(super) trace_id: Option<String>,

@@ -35,7 +35,7 @@ struct State {
     is_listed: bool,
     /// The dead letters that were deleted during the listing, which may still include them.
     deleted_while_listing: Option<BTreeSet<CompactId>>,
-    /// The unread dead letters, each with a number that tells it from a later one of its task.
+    /// The unread dead letters, each with a serial number, because a task can fail again.
     unread: PackedMap<CompactId, u64>,
     last_number: u64,
     /// The number of dead letters that were deleted before they were read.

@@ -36,7 +36,7 @@ struct Discards {
     joined_until: u64,
 }
 
-/// What the list says about an absent task.
+/// The outcome of an absent task, according to the list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ending {
     Succeeded,

@@ -151,8 +151,8 @@ impl Links {
         tasks
     }
 
-    /// Returns the dependencies for the header of a result with `result_len` bytes. They are left
-    /// out if there are so many ranges that the record could become too large.
+    /// Returns the dependencies for the header of a result with `result_len` bytes. Returns none
+    /// if their ranges could make the record exceed the size limit.
     pub(crate) fn to_ranges(&self, result_len: usize) -> Vec<[CompactId; 2]> {
         let ranges = CompactId::to_ranges(&self.dependencies());
         let fits = ranges.len() <= MAX_RANGES_OF_LARGE_RESULT || result_len <= MAX_PAYLOAD / 4;

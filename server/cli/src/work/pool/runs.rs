@@ -189,7 +189,7 @@ impl Pool {
         let reason = format!("the process was killed to stop {}", culprit.run.task.task);
         let is_timeout =
             matches!(stop.ending, Ending::TimedOut(_) | Ending::Revoked(Cause::Deadline, _));
-        // The other handlers get their time for clean-up first. Those that stop are no suspects.
+        // The other handlers may clean up first. A handler that stops in time is not a suspect.
         let is_unwarned = |slot: &Slot| match slot.stop() {
             Some(stop) => stop.kill_at > now + CLEANUP_TIME,
             None => slot.is_accountable(),

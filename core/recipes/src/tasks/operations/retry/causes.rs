@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::tasks::operations::dead_letter::DeadTask;
 use crate::tasks::record::compact::CompactId;
 
-/// What has become of a task.
+/// The state of a task when a retry reads it.
 pub(crate) enum Fate {
     Dead(Box<DeadTask>),
     /// The task is unfinished or has a result.

@@ -13,7 +13,7 @@ use crate::tasks::layout::Layout;
 use crate::tasks::model::options::key_policy::KeyPolicy;
 use crate::tasks::record::TaskHead;
 
-/// What remains to be done for such a task once the multi has been applied.
+/// The key of an enclosed task, which needs a further step once the multi has been applied.
 #[derive(Default)]
 pub(crate) enum Enclosed {
     #[default]

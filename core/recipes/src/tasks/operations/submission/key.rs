@@ -284,8 +284,8 @@ fn record(id: &str, task: &str) -> Bytes {
     encode(&KeyHead { id: id.to_owned(), task: task.to_owned() }, b"")
 }
 
-/// Writes the submission ID and the task ID to each key. The request is sent at once, and nobody
-/// waits for its reply. If it fails, the next submission with the same key repairs the key.
+/// Writes the submission ID and the task ID to each key. The request is sent at once, and a
+/// background task handles the reply. If it fails, the next submission with the key repairs it.
 pub(crate) fn complete_keys(client: &Client, keys: Vec<(GuardedKey, String, TaskId)>) {
     if keys.is_empty() {
         return;

@@ -75,7 +75,7 @@ pub(super) struct Marker {
     is_retired: AtomicBool,
     /// Whether the client's own default ACL does not let it write the marker.
     is_denied: AtomicBool,
-    /// What the lost requests have found out so far. They take turns, and share their reads.
+    /// The marker's last known state. The lock lets one read serve all lost requests.
     findings: tokio::sync::Mutex<Findings>,
 }
 
@@ -89,7 +89,7 @@ struct Findings {
     rest: Option<Verdict>,
 }
 
-/// What a marker proves about a request.
+/// The outcome of a request, according to its marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     Applied,

@@ -1,4 +1,4 @@
-//! Finds out what became of the requests whose replies were lost.
+//! Determines the outcomes of the requests whose replies were lost.
 //!
 //! A request is only sent again on proof that it created nothing. The marker gives that proof, and
 //! so does a search that has read another task under every number that the request could have used.
@@ -20,7 +20,7 @@ use crate::tasks::layout::Layout;
 use crate::tasks::operations::locate::locate;
 use crate::tasks::record::{IdHead, TaskHead, TaskId};
 
-/// What became of a request.
+/// The outcome of a request whose reply was lost.
 #[derive(Clone, Debug)]
 pub(super) enum Fate {
     /// The request was applied, and this is its last task.
