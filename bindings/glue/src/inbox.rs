@@ -24,13 +24,6 @@ use crate::{Error, Item, RecipeEvent, RecipeEventKind, Value, runtime};
 /// How often to check whether a blocking call has resumed its wait.
 const CALLER_CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The number of tasks that a binding must start in a row to show that they do not block it.
-const TASKS_PER_RESPONSE: u32 = 32;
-
-/// The time for which a task's result shows that the host is responsive. It covers the writes
-/// between two steps of a chain.
-const RESULT_LIFETIME: Duration = Duration::from_millis(5);
-
 /// A queue of items that the session task pushes and the binding drains.
 #[derive(Default)]
 pub struct Inbox {
@@ -72,10 +65,6 @@ struct Queue {
     probed: bool,
     /// See [`Inbox::responses`].
     responses: u64,
-    /// The number of tasks that the binding has started since its last response.
-    tasks_since_response: u32,
-    /// The time of the binding's latest result, unless it has called a handler since.
-    finished_at: Option<Instant>,
     /// The number of threads that are blocked on the `filled` condition variable. We skip the
     /// notification if this count is 0, because a notification always costs a system call.
     sleepers: usize,
@@ -87,10 +76,6 @@ impl Queue {
     /// Returns `true` if the queue is not empty and the binding has not been woken yet.
     fn needs_wakeup(&self) -> bool {
         !self.woken && !self.items.is_empty()
-    }
-
-    fn count_response(&mut self) {
-        (self.responses, self.tasks_since_response) = (self.responses + 1, 0);
     }
 
     /// Moves new losses to the front, after the losses that are already there.
@@ -283,8 +268,7 @@ impl Inbox {
     /// Returns the number of times that the host has shown that it is responsive.
     ///
     /// A drain that receives a task does not show that, because the task's handler may be about to
-    /// block the host. A long series of them does, so a worker with a large capacity can record the
-    /// next starts while the host is still running the previous tasks.
+    /// block the host.
     pub(crate) fn responses(&self) -> u64 {
         lock(&self.queue).responses
     }
@@ -322,29 +306,6 @@ impl Inbox {
         }
     }
 
-    /// Notes that the binding is about to call the handler of a task.
-    pub(crate) fn record_task(&self) {
-        self.liveness.record_activity();
-        let mut queue = lock(&self.queue);
-        queue.finished_at = None;
-        queue.tasks_since_response += 1;
-        if queue.tasks_since_response == TASKS_PER_RESPONSE {
-            queue.count_response();
-            drop(queue);
-            self.drained.notify_waiters();
-        }
-    }
-
-    /// Notes that the binding has reported the result of a task.
-    pub(crate) fn record_result(&self, now: Instant) {
-        lock(&self.queue).finished_at = Some(now);
-    }
-
-    /// Returns `true` if the binding has just reported a result, and has called no handler since.
-    pub(crate) fn has_just_finished_task(&self) -> bool {
-        lock(&self.queue).finished_at.is_some_and(|at| at.elapsed() < RESULT_LIFETIME)
-    }
-
     /// Removes up to `max` items and returns them in order.
     ///
     /// A task assignment is always returned alone, because any callback might block the draining
@@ -365,7 +326,7 @@ impl Inbox {
             let tasks = leading(max.min(max_tasks), true);
             let count = if tasks > 0 { tasks } else { leading(max, false) };
             if tasks == 0 {
-                queue.count_response();
+                queue.responses += 1;
             }
             count
         })

@@ -1,7 +1,5 @@
 //! The calls that a binding makes for each task. They take effect at once, and have no ticket.
 
-use std::time::Instant;
-
 use bytes::Bytes;
 
 use super::Client;
@@ -17,7 +15,7 @@ impl Client {
     /// Returns the details of a task if its handler may be called now.
     pub fn admit_task(&self, worker: u64, token: i64) -> Option<AttemptDetails> {
         self.check_open().ok()?;
-        self.0.inbox.record_task();
+        self.0.inbox.liveness().record_activity();
         self.0.recipes.admit_task(worker, token)
     }
 
@@ -38,7 +36,6 @@ impl Client {
     /// Commits the result of a task, like `worker_complete` but without a reply.
     pub fn complete_task(&self, worker: u64, task: &str, token: i64, result: Bytes) {
         if self.check_open().is_ok() {
-            self.0.inbox.record_result(Instant::now());
             self.0.recipes.complete_task(worker, task, token, result);
         }
     }

@@ -98,27 +98,6 @@ fn loss_joins_a_batch_that_has_been_drained() {
 }
 
 #[test]
-fn long_series_of_tasks_counts_as_a_response() {
-    let inbox = Inbox::default();
-    for started in 1..=2 * TASKS_PER_RESPONSE {
-        inbox.record_task();
-        assert_eq!(inbox.responses(), u64::from(started / TASKS_PER_RESPONSE));
-    }
-}
-
-#[test]
-fn result_shows_a_responsive_host_briefly_and_only_until_the_next_handler() {
-    let inbox = Inbox::default();
-    inbox.record_result(Instant::now() - RESULT_LIFETIME);
-    assert!(!inbox.has_just_finished_task());
-    // A time in the future cannot become too old during the test.
-    inbox.record_result(Instant::now() + Duration::from_secs(3_600));
-    assert!(inbox.has_just_finished_task());
-    inbox.record_task();
-    assert!(!inbox.has_just_finished_task());
-}
-
-#[test]
 fn recipe_waits_for_room_until_its_events_are_drained() {
     use futures::FutureExt;
     let inbox = Inbox::default();

@@ -3,8 +3,7 @@
 //! A task passes through three steps, so that a hung host is left with no started tasks:
 //!
 //! 1. When the worker receives an offer, we wake the host and wait for it to drain the inbox. If it
-//!    does not, the worker returns the offer by itself. A result that the host has just reported
-//!    counts as its response if the task's terms allow an early start.
+//!    does not, the worker returns the offer by itself. An ordinary assignment skips this step.
 //! 2. Once the host has responded, we record the start and put an `Assigned` event into the inbox.
 //! 3. Just before the host calls the handler, [`HostedWorker::admit`] checks that the task is still
 //!    held. If the host takes too long to get there, we release the task and never admit it.
@@ -155,9 +154,7 @@ impl HostedWorker {
         match event {
             WorkerEvent::Assigned(offer) => {
                 if pipeline.offers.is_empty() {
-                    if self.inbox.has_just_finished_task()
-                        && self.host.terms(&offer).is_some_and(|terms| terms.may_start_early)
-                    {
+                    if self.host.may_run_first(&offer) {
                         self.begin(offer, pipeline);
                         return None;
                     }

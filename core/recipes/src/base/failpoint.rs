@@ -34,6 +34,12 @@ pub(crate) enum Failpoint {
     RetryTogether,
     /// Reclaims a started task as if it were an offer, without counting the attempt.
     IgnoreStartRecord,
+    /// Makes the next assignment of a task ordinary again after its worker has vanished.
+    RepeatOrdinary,
+    /// Makes the assignment of a task with one attempt ordinary.
+    OrdinaryOnlyAttempt,
+    /// Starts an ordinary assignment although its session may have expired.
+    StartAfterLapse,
     /// Frees the slot of a revoked task while its handler is still running.
     FreeRevokedSlot,
     /// Lets a new master ignore the running tasks of a limit key.
@@ -107,6 +113,9 @@ pub(crate) fn is_planted(client: &Client, failpoint: Failpoint) -> bool {
         Failpoint::ScheduleWithoutLead => "schedule-without-lead",
         Failpoint::RetryTogether => "retry-together",
         Failpoint::IgnoreStartRecord => "ignore-start-record",
+        Failpoint::RepeatOrdinary => "repeat-ordinary",
+        Failpoint::OrdinaryOnlyAttempt => "ordinary-only-attempt",
+        Failpoint::StartAfterLapse => "start-after-lapse",
         Failpoint::FreeRevokedSlot => "free-revoked-slot",
         Failpoint::ForgetRunningTasks => "forget-running-tasks",
         Failpoint::ForgetRecentStarts => "forget-recent-starts",

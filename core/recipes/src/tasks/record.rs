@@ -157,10 +157,13 @@ pub(crate) struct Scheduling {
     /// unless the task is a suspect, which is a task that may have crashed a worker.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) apart: u64,
-    /// Whether this assignment only counts as an attempt once the worker's start record covers it.
-    /// Any other assignment counts from its creation.
+    /// Whether the handler must wait until the worker's start record covers this assignment.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) offer: bool,
+    /// Whether the handler may run before the start record covers this assignment.
+    /// [`TaskHead::is_ordinary`] reads it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) ordinary: bool,
     /// Whether the handler of this assignment has returned, and its outcome waits to be stored.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) ended: bool,
@@ -240,6 +243,19 @@ impl TaskHead {
         let fraction = self.options.jitter.clamp(0.0, 1.0) * (hash as f64 / u64::MAX as f64);
         let delay = self.options.backoff.after(self.attempt);
         delay.saturating_sub((delay as f64 * fraction) as u64)
+    }
+
+    /// Returns `true` if the handler of this assignment may run at once, so that no master may
+    /// withdraw it. Earlier releases copy the flag into later assignments, where it means nothing.
+    pub(crate) fn is_ordinary(&self) -> bool {
+        let Scheduling { ordinary, offer, turn, .. } = self.scheduling;
+        ordinary && !offer && turn <= 1
+    }
+
+    /// Returns `true` if this assignment only counts as an attempt once the worker's start record
+    /// covers it. Any other assignment counts from its creation.
+    pub(crate) fn counts_from_start(&self) -> bool {
+        self.scheduling.offer || self.is_ordinary()
     }
 
     /// Returns `true` if the outcome of this assignment waits to be stored. A master of an earlier
@@ -517,9 +533,12 @@ pub(crate) struct WorkerHead {
     pub(crate) prefetch: u32,
     #[serde(default)]
     pub(crate) abilities: Vec<String>,
-    /// Whether the worker writes a start record before it runs a task.
+    /// Whether the worker writes a start record before it runs an offer.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) records_starts: bool,
+    /// Whether the worker knows ordinary assignments, and returns those that it does not run.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) runs_ordinary: bool,
     /// Whether the worker can run tasks that have links to other tasks.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) links: bool,

@@ -27,7 +27,7 @@ enum Planted {
 
 impl Bug {
     /// All available bugs, each with its command-line name and a description.
-    pub const ALL: [(&'static str, Bug, &'static str); 67] = [
+    pub const ALL: [(&'static str, Bug, &'static str); 70] = [
         (
             "ack-before-fsync",
             server(Fault::AckBeforeFsync),
@@ -227,6 +227,21 @@ impl Bug {
             "ignore-start-record",
             workers("ignore-start-record"),
             "a master reclaims a started task without counting the attempt",
+        ),
+        (
+            "repeat-ordinary",
+            workers("repeat-ordinary"),
+            "a task runs before its start is recorded again after its worker has vanished",
+        ),
+        (
+            "ordinary-only-attempt",
+            workers("ordinary-only-attempt"),
+            "a task with one attempt runs before its start is recorded",
+        ),
+        (
+            "start-after-lapse",
+            workers("start-after-lapse"),
+            "a worker that resumes from a pause starts a task without asking the servers",
         ),
         (
             "free-revoked-slot",

@@ -4,7 +4,7 @@
 //! commands that `plan` returns.
 //!
 //! ```text
-//! offer --a child has room--> Starting --start is durable--> Sent --handler is called--> Running
+//! offer --a child has room--> Starting --the task may run--> Sent --handler is called--> Running
 //!                                                             '--> Receiving (large payload) --^
 //! ```
 //!
@@ -12,13 +12,11 @@
 //! the child is asked to stop it.
 //!
 //! `children` handles the life of the processes, `sizing` their number, `offers` the tasks that
-//! wait for a child, and `runs` the tasks in a child. While tasks are short, an offer's start can
-//! be recorded before a child has room. See `pace`.
+//! wait for a child, and `runs` the tasks in a child.
 
 mod child;
 mod children;
 mod offers;
-mod pace;
 mod respawn;
 mod runs;
 mod sizing;
@@ -36,7 +34,6 @@ use tokio::time::Instant;
 pub(super) use self::child::ChildExit;
 use self::child::{ChildPhase, PoolChild, Verdict};
 use self::offers::Offer;
-use self::pace::Pace;
 pub(super) use self::respawn::Respawn;
 use self::runs::CLEANUP_TIME;
 pub(super) use self::usage::PoolUsage;
@@ -182,7 +179,8 @@ pub(super) struct Pool {
     children: BTreeMap<ChildId, PoolChild>,
     /// The offers that wait for a child, oldest first.
     offers: VecDeque<Offer>,
-    pace: Pace,
+    /// The number of consecutive short tasks among those that had a child to themselves.
+    short_streak: usize,
     respawn: Respawn,
     /// Whether a child could have been started at the time of the last plan.
     may_spawn: bool,
@@ -197,12 +195,12 @@ pub(super) struct Pool {
 impl Pool {
     pub(super) fn new(settings: PoolSettings, respawn: Respawn, now: Instant) -> Pool {
         Pool {
-            pace: Pace::new(&settings, now),
             settings,
             phase: PoolPhase::Loading,
             catalog: None,
             children: BTreeMap::new(),
             offers: VecDeque::new(),
+            short_streak: 0,
             respawn,
             may_spawn: false,
             lost_child_at: None,
@@ -249,8 +247,7 @@ impl Pool {
             self.refuse_offers();
         } else {
             self.replenish(now);
-            self.place_offers(now);
-            self.start_early();
+            self.place_offers();
         }
         if !self.commands.is_empty() || !self.offers.is_empty() {
             self.wake_at = self.wake_at.min(now + BUSY_TICK);
@@ -263,8 +260,7 @@ impl Pool {
         self.expire_offers(now);
         let is_idle = self.offers.is_empty() && self.children.values().all(PoolChild::is_available);
         let is_complete = self.children.len() >= self.settings.processes;
-        let is_resting = is_idle && is_complete && self.pace.early_starts() == 0;
-        self.wake_at = now + if is_resting { IDLE_TICK } else { BUSY_TICK };
+        self.wake_at = now + if is_idle && is_complete { IDLE_TICK } else { BUSY_TICK };
         for id in self.children.keys().copied().collect::<Vec<_>>() {
             self.expire_runs(id, now);
             self.expire_child(id, now);

@@ -182,6 +182,10 @@ impl<'a> Requests<'a> {
     fn assign(&self, worker: String, ready: Ready, window: Option<WindowWrite>) -> Request {
         let mut head = assigned_head(&ready.head, now(self.client));
         head.scheduling.offer = ready.head.scheduling.offer;
+        head.scheduling.ordinary = ready.head.scheduling.ordinary;
+        if is_planted(self.client, Failpoint::OrdinaryOnlyAttempt) && head.options.max == Some(1) {
+            (head.scheduling.offer, head.scheduling.ordinary) = (head.scheduling.turn > 1, true);
+        }
         let assignment = self.layout.assignment(&worker, &ready.task);
         let removal = [
             self.check.clone(),

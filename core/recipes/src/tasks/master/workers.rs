@@ -26,6 +26,7 @@ pub(crate) struct AssignmentTerms {
     /// The number that distinguishes this assignment from the task's others.
     pub(crate) turn: u32,
     pub(crate) is_offer: bool,
+    pub(crate) is_ordinary: bool,
     pub(crate) suspicion: Option<Suspicion>,
     pub(crate) function: String,
     pub(crate) needs_own_process: bool,
@@ -40,6 +41,7 @@ impl From<&TaskHead> for AssignmentTerms {
             limits: head.options.limits,
             turn: head.scheduling.turn,
             is_offer: head.scheduling.offer,
+            is_ordinary: head.is_ordinary(),
             suspicion: Suspicion::of(head),
             function: head.options.needs.function().to_owned(),
             needs_own_process: head.needs_own_process(),

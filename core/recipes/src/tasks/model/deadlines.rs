@@ -1,8 +1,8 @@
 //! The deadlines of assignments. This module reads no clock, so the caller passes in the time.
 //!
-//! Each assignment has one timer. While the assignment is an offer, the timer makes the master read
-//! the worker's start record, and withdraw the offer if it is overdue. From the start of the
-//! attempt, the timer enforces the task's own limits.
+//! Each assignment has at most one timer. Until its start is known, the timer makes the master read
+//! the worker's start record, and withdraw the assignment if it is an overdue offer. From the start
+//! of the attempt, the timer enforces the task's own limits.
 //!
 //! Most tasks finish before the master needs to know whether they have started. The master only
 //! reads a start record for an offer that is large, has a short deadline, counts against a rate
@@ -104,7 +104,8 @@ enum Stage {
     Offered {
         /// The time at which the start record is read next.
         check_at: Instant,
-        withdraw_at: Instant,
+        /// `None` for an ordinary assignment, whose handler may be running.
+        withdraw_at: Option<Instant>,
         /// How long the task has been running if it was started before this master took over.
         age: Duration,
     },
@@ -164,8 +165,25 @@ impl Deadlines {
         now: Instant,
     ) {
         let check_at = now + wait.check_delay.unwrap_or(WITHDRAWAL_DELAY).min(WITHDRAWAL_DELAY);
-        let withdraw_at = now + WITHDRAWAL_DELAY + wait.transfer_time;
-        let stage = Stage::Offered { check_at, withdraw_at, age };
+        let withdraw_at = Some(now + WITHDRAWAL_DELAY + wait.transfer_time);
+        self.track_unstarted(task, worker, limits, Stage::Offered { check_at, withdraw_at, age });
+    }
+
+    /// Starts tracking an ordinary assignment that was made `age` ago, if it has a limit.
+    pub(crate) fn await_start(
+        &mut self,
+        (task, worker): (&TaskId, &str),
+        limits: TimeLimits,
+        age: Duration,
+        now: Instant,
+    ) {
+        if limits.limits.close > 0 || limits.limits.beat > 0 {
+            let stage = Stage::Offered { check_at: now + WITHDRAWAL_DELAY, withdraw_at: None, age };
+            self.track_unstarted(task, worker, limits, stage);
+        }
+    }
+
+    fn track_unstarted(&mut self, task: &TaskId, worker: &str, limits: TimeLimits, stage: Stage) {
         self.insert(task, Tracked { worker: worker.to_owned(), limits, reported: None, stage });
         let Limits { close, beat, .. } = limits.limits;
         if [close, beat].iter().any(|ms| (1..LONG_LIMIT_MS).contains(ms)) {
@@ -225,7 +243,7 @@ impl Deadlines {
                 self.insert(task, Tracked { worker, limits, reported, stage });
             }
             (Stage::Offered { check_at, withdraw_at, age }, Stage::Offered { .. }) => {
-                let withdraw_at = withdraw_at + gap;
+                let withdraw_at = withdraw_at.map(|at| at + gap);
                 self.set_stage(task, Stage::Offered { check_at, withdraw_at, age });
             }
             (Stage::Offered { .. }, Stage::Running { .. }) => {}
@@ -297,10 +315,10 @@ impl Deadlines {
                 Stage::Offered { check_at, withdraw_at, .. } => {
                     let watched = self.watched.entry(worker.clone()).or_default();
                     let offer = watched.entry(task.clone()).or_default();
-                    if *withdraw_at <= now {
-                        (*withdraw_at, offer.is_overdue) = (now + WITHDRAWAL_DELAY, true);
+                    if withdraw_at.is_some_and(|at| at <= now) {
+                        (*withdraw_at, offer.is_overdue) = (Some(now + WITHDRAWAL_DELAY), true);
                     }
-                    *check_at = *withdraw_at;
+                    *check_at = withdraw_at.unwrap_or(now + WITHDRAWAL_DELAY);
                     self.outdated.insert(worker.clone());
                 }
                 Stage::Running { close, beat, missed_heartbeat } => {
@@ -452,6 +470,19 @@ mod tests {
         deadlines.finish_read("w", None, start);
         deadlines.tick(start + WITHDRAWAL_DELAY);
         assert_eq!(deadlines.next_reads(), [("w".to_owned(), vec![task(1), task(2)])]);
+    }
+
+    #[test]
+    fn ordinary_assignment_is_never_overdue_before_its_start_is_recorded() {
+        let (mut deadlines, mut now) = (Deadlines::default(), Instant::now());
+        deadlines.await_start((&task(1), "w"), Limits::default().into(), Duration::ZERO, now);
+        for (through, started) in [(0, vec![]), (0, vec![]), (7, vec![task(1)])] {
+            now += WITHDRAWAL_DELAY;
+            assert_eq!((deadlines.tick(now), deadlines.next_reads().len()), (vec![], 1));
+            let record = StartRecord { through, ..StartRecord::default() };
+            let found = FoundStarts { record, czxids: vec![(task(1), 7)] };
+            assert_eq!(deadlines.finish_read("w", Some(found), now), (started, vec![]));
+        }
     }
 
     #[test]

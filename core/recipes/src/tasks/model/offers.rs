@@ -1,16 +1,23 @@
-//! The limits on offers, on which masters and workers must agree.
+//! The two kinds of assignments, and their limits, on which masters and workers must agree.
+//!
+//! An *offer* runs once the worker's start record covers it, and the master withdraws it if that
+//! takes too long. An *ordinary* assignment runs at once and is never withdrawn from a live worker.
+//! If that worker vanishes before it has recorded the start, the run does not count as an attempt.
 
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 
-use crate::tasks::record::{Limits, TaskId};
+use crate::tasks::record::{Limits, TaskHead, TaskId};
 
 /// The time within which the application must start a task that was assigned to its worker.
 ///
 /// After this time, the worker returns the task to the queue without using an attempt, and accepts
 /// no tasks until the application responds.
 pub const OFFER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long the handler of an ordinary assignment runs before the worker records its start.
+pub(crate) const RECORD_DELAY: Duration = Duration::from_millis(10);
 
 /// The size of the largest payload that is prefetched, in bytes. This bounds the memory of a worker
 /// whose small tasks are followed by large ones.
@@ -20,6 +27,22 @@ pub(crate) const MAX_PREFETCHED_PAYLOAD: usize = 16 << 10;
 const MAX_DOWNLOAD_BYTES: usize = 1 << 20;
 /// The lowest rate at which a worker is expected to download its offers, in bytes per second.
 const MIN_DOWNLOAD_RATE: usize = 128 << 10;
+
+impl TaskHead {
+    /// Returns `true` if the next assignment of this waiting task may be an ordinary one.
+    ///
+    /// Only the first assignment may, so a task has at most one run that does not count. Keys,
+    /// limits, short deadlines and [`Downloads`] all depend on the exact time of the start.
+    pub(crate) fn may_be_ordinary(&self, payload_bytes: usize) -> bool {
+        self.scheduling.turn == 0
+            && !self.is_last_attempt()
+            && !self.is_suspect()
+            && self.options.key.is_empty()
+            && self.options.limit.is_none()
+            && delivery_timeout(self.options.limits) == OFFER_TIMEOUT
+            && payload_bytes <= MAX_PREFETCHED_PAYLOAD
+    }
+}
 
 /// The large offers that one worker is not known to have started.
 ///

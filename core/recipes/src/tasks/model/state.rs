@@ -124,7 +124,7 @@ pub(crate) enum Standing {
     Due {
         since_ms: i64,
     },
-    /// A live worker holds the task, but has not started it.
+    /// A live worker holds the task, but has not recorded its start.
     Offered,
     /// The task is still assigned to a worker that has vanished.
     Orphaned {
@@ -150,7 +150,7 @@ pub(crate) fn classify(task: &FoundTask, facts: &Facts<'_>) -> Standing {
         },
         TaskState::Assigned => {
             let (id, czxid) = (&task.id, task.stat.czxid);
-            let was_started = !head.scheduling.offer
+            let was_started = !head.counts_from_start()
                 || facts.holder.is_some_and(|it| it.starts.covers(id, czxid));
             // A worker that returns under the same ID does not resume its earlier assignments.
             match facts.holder.and_then(|it| it.registered).is_some_and(|since| since < czxid) {

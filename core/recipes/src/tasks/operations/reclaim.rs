@@ -1,6 +1,6 @@
 //! Reclaims a task from a worker that has vanished, missed a deadline or left an offer unstarted.
 //!
-//! Only an assignment that was started uses up an attempt.
+//! Only an assignment whose start was recorded uses up an attempt.
 
 use bytes::Bytes;
 use pinfold_client::{Client, Error, MultiOp, Stat};
@@ -130,7 +130,7 @@ impl Reclaim<'_> {
     /// fails a multi if the worker records a start in the meantime.
     async fn check_unstarted(&self, data: &Bytes, stat: &Stat) -> Result<Option<MultiOp>, Error> {
         let &Reclaim { client, layout, worker, task, .. } = self;
-        if !decode::<TaskHead>(data).is_ok_and(|(head, _)| head.scheduling.offer) {
+        if !decode::<TaskHead>(data).is_ok_and(|(head, _)| head.counts_from_start()) {
             return Ok(None);
         }
         let (starts, version) = StartRecord::read(client, layout, worker).await?;
@@ -147,7 +147,10 @@ impl Reclaim<'_> {
         let mut ops = vec![MultiOp::Delete { path, version: stat.version }];
         match decode::<TaskHead>(data) {
             Ok((mut head, payload)) => {
-                (head.scheduling.offer, head.scheduling.ended) = (false, false);
+                head.scheduling.ended = false;
+                if !is_started && is_planted(client, Failpoint::RepeatOrdinary) {
+                    head.scheduling.turn = 0;
+                }
                 let settlement = if is_started {
                     let mut failure = self.failure.clone();
                     failure.reason.push_str(&format!(" during attempt {}", head.attempt));

@@ -300,7 +300,8 @@ impl HeldTask {
     ) -> Vec<MultiOp> {
         let head = || {
             let mut head = self.head.clone();
-            (head.scheduling.progress, head.scheduling.offer) = (progress, false);
+            let Scheduling { progress: has_progress, offer, ordinary, .. } = &mut head.scheduling;
+            (*has_progress, *offer, *ordinary) = (progress, false, false);
             head
         };
         match settlement {

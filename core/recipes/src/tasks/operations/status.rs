@@ -6,17 +6,21 @@ mod limit;
 mod workflow;
 
 use std::collections::{BTreeSet, HashMap, HashSet};
+use std::sync::OnceLock;
+use std::time::Duration;
 
 use futures::future::{FutureExt, join_all, try_join_all};
 use pinfold_client::ErrorCode::NoAuth;
 use pinfold_client::{Client, Error, Stat};
 use tokio::sync::OnceCell;
+use tokio::time::{Instant, sleep};
 
 pub(crate) use self::counts::{Place, StateCounts};
 use crate::base::bulk::{read_all, window};
 use crate::base::retry::retry_on_disconnect;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::layout::{Layout, RecordKind};
+use crate::tasks::model::offers::RECORD_DELAY;
 use crate::tasks::model::state::{Facts, Holder, Inputs, Standing, classify};
 use crate::tasks::model::task::{FoundTask, TaskState};
 use crate::tasks::model::waiting::{
@@ -30,6 +34,8 @@ use crate::tasks::record::{Cause, TaskId, worker_head};
 
 /// The maximum number of records that are read concurrently.
 pub(crate) const MAX_IN_FLIGHT: usize = 64;
+/// The longest time for which one reader waits for the start records of ordinary assignments.
+const START_PATIENCE: Duration = Duration::from_millis(100);
 
 /// The state of a task and its most recent failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -76,11 +82,17 @@ impl TaskStatus {
 pub(crate) struct StateReader {
     pub(crate) client: Client,
     pub(crate) layout: Layout,
+    /// The time until which the reader waits for start records, once it has had to wait.
+    patience_ends: OnceLock<Instant>,
 }
 
 impl StateReader {
     pub(crate) fn new(client: &Client, layout: &Layout) -> StateReader {
-        StateReader { client: client.clone(), layout: layout.clone() }
+        StateReader {
+            client: client.clone(),
+            layout: layout.clone(),
+            patience_ends: OnceLock::new(),
+        }
     }
 
     /// Finds a task, or returns `None` if it does not exist.
@@ -96,7 +108,8 @@ impl StateReader {
     ) -> Result<Vec<(FoundTask, Standing)>, Error> {
         let assigned = tasks.iter().filter(|task| task.place == TaskState::Assigned);
         let workers: BTreeSet<_> = assigned.map(|task| task.worker.clone()).collect();
-        let holders = try_join_all(workers.iter().map(|worker| self.read_holder(worker))).await?;
+        let holders =
+            try_join_all(workers.iter().map(|worker| self.read_holder(worker, &tasks))).await?;
         let holders: HashMap<_, _> = workers.iter().zip(holders).collect();
         let assigned = OnceCell::new();
         let inputs = tasks.iter().map(|task| self.read_inputs(task, 1, &assigned));
@@ -113,7 +126,9 @@ impl StateReader {
     /// Returns the state of one task, after reading all of its inputs.
     pub(crate) async fn standing(&self, task: &FoundTask) -> Result<Standing, Error> {
         let holder = match task.place {
-            TaskState::Assigned => Some(self.read_holder(&task.worker).await?),
+            TaskState::Assigned => {
+                Some(self.read_holder(&task.worker, std::slice::from_ref(task)).await?)
+            }
             _ => None,
         };
         let inputs = self.read_inputs(task, usize::MAX, &OnceCell::new()).await?;
@@ -177,7 +192,7 @@ impl StateReader {
         tasks: &[CompactId],
         kind: RecordKind,
     ) -> Result<Vec<Option<Stat>>, Error> {
-        let StateReader { client, layout } = self;
+        let StateReader { client, layout, .. } = self;
         let paths = || tasks.iter().map(|task| kind.path(layout, &task.expand())).collect();
         retry_on_disconnect(client, || read_all(client, paths(), |it| stat_of(client, &it))).await
     }
@@ -189,7 +204,7 @@ impl StateReader {
         tasks: &[CompactId],
         assigned: &OnceCell<HashSet<String>>,
     ) -> Result<Vec<bool>, Error> {
-        let StateReader { client, layout } = self;
+        let StateReader { client, layout, .. } = self;
         let tasks: Vec<_> = tasks.iter().map(|task| task.expand()).collect();
         let paths = tasks.iter().flat_map(|task| [layout.task(task), layout.dead_letter(task)]);
         let stats = read_all(client, paths.collect(), |path| stat_of(client, &path)).await?;
@@ -207,7 +222,7 @@ impl StateReader {
     }
 
     async fn list_assigned(&self) -> Result<HashSet<String>, Error> {
-        let StateReader { client, layout } = self;
+        let StateReader { client, layout, .. } = self;
         let list = |path: String| client.get_children(&path).map(none_if_unreadable);
         let (workers, _) = list(layout.assign()).await?.unwrap_or_default();
         let paths = workers.iter().map(|worker| layout.assignments(worker)).collect();
@@ -215,19 +230,38 @@ impl StateReader {
         Ok(lists.into_iter().flatten().flat_map(|(tasks, _)| tasks).collect())
     }
 
-    async fn read_holder(&self, worker: &str) -> Result<Holder, Error> {
-        let StateReader { client, layout } = self;
+    /// Reads the facts about a worker.
+    ///
+    /// The handler of an ordinary assignment runs for a moment before its start is recorded. A
+    /// caller that has heard from the handler expects the task to be running, so this method gives
+    /// the record a little time to cover the worker's `tasks`.
+    async fn read_holder(&self, worker: &str, tasks: &[FoundTask]) -> Result<Holder, Error> {
+        let StateReader { client, layout, patience_ends } = self;
         let read = || async {
             let registration = stat_of(client, &layout.worker(worker));
             let starts = none_if_unreadable(StartRecord::read(client, layout, worker).await)?;
             let registered = registration.await?.map(|stat| stat.czxid);
             Ok(Holder { registered, starts: starts.unwrap_or_default().0 })
         };
-        retry_on_disconnect(client, read).await
+        loop {
+            let holder = retry_on_disconnect(client, read).await?;
+            let may_be_running = |task: &FoundTask| {
+                let is_held = task.place == TaskState::Assigned && task.worker == worker;
+                is_held
+                    && task.head.is_ordinary()
+                    && !holder.starts.covers(&task.id, task.stat.czxid)
+            };
+            if !tasks.iter().any(may_be_running)
+                || *patience_ends.get_or_init(|| Instant::now() + START_PATIENCE) <= Instant::now()
+            {
+                return Ok(holder);
+            }
+            sleep(RECORD_DELAY).await;
+        }
     }
 
     async fn read_workforce(&self, task: &FoundTask) -> Result<(Workforce, LimitUsage), Error> {
-        let StateReader { client, layout } = self;
+        let StateReader { client, layout, .. } = self;
         let paused = client.exists(&layout.paused());
         let masters = client.get_children(&layout.master());
         let ids = client.get_children(&layout.workers());

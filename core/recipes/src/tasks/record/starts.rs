@@ -1,12 +1,15 @@
-//! The start record, which tells a worker's started assignments from its offers.
+//! The start record, which says which of a worker's assignments count as attempts.
 //!
 //! The record is the data of the worker's `assign/<id>` znode. It therefore costs one small write
 //! for any number of starts, and leaves nothing behind when a client that does not know about it
 //! deletes an assignment.
 //!
-//! A worker writes the record in a multi that checks the assignments that it starts. A client that
+//! A worker writes the record in a multi that checks the offers that it starts. A client that
 //! withdraws an offer checks the record's version in the multi that deletes the assignment. An
 //! offer is therefore either started or withdrawn, but never both.
+//!
+//! An ordinary assignment needs no such check, because it is never withdrawn from a live worker.
+//! The worker adds it to the record while its handler is already running.
 
 use std::collections::BTreeSet;
 

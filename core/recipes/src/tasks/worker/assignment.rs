@@ -45,7 +45,14 @@ impl WorkerOptions {
     /// Returns the worker's registration for the capacity that it advertises at the moment.
     pub(crate) fn head(&self, capacity: u32) -> WorkerHead {
         let abilities = self.abilities.clone();
-        WorkerHead { capacity, abilities, records_starts: true, ..WorkerHead::with_links() }
+        let (records_starts, runs_ordinary) = (true, true);
+        WorkerHead {
+            capacity,
+            abilities,
+            records_starts,
+            runs_ordinary,
+            ..WorkerHead::with_links()
+        }
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::base::events::EventQueue;
 use crate::tasks::operations::settlement::{HeldTask, Settlement};
@@ -25,8 +25,10 @@ const MAX_LINGERING_TASKS: usize = 8_192;
 pub(crate) struct HeldTasks {
     table: Mutex<TaskTable>,
     changed: Notify,
-    /// Signals that a start is waiting to be recorded.
+    /// Signals that a start must be recorded, or that inputs must be read.
     pub(crate) starting: Notify,
+    /// Signals that the table has begun to need [`TaskTable::check_handlers`].
+    watched: Notify,
     /// Signals that tasks have been interrupted.
     pub(crate) interrupted: Notify,
     /// The table's usable capacity. This also signals when the table has surplus tasks, and when
@@ -48,6 +50,7 @@ impl HeldTasks {
             table: Mutex::new(TaskTable::new(capacity, prefetch)),
             changed: Notify::new(),
             starting: Notify::new(),
+            watched: Notify::new(),
             interrupted: Notify::new(),
             usable: watch::Sender::new(capacity),
             isolates: AtomicBool::new(false),
@@ -92,18 +95,21 @@ impl HeldTasks {
     }
 
     /// Changes the table, and signals the worker loop if the change gives it work.
-    fn apply<T>(&self, update: impl FnOnce(&mut TaskTable) -> T) -> T {
+    pub(crate) fn apply<T>(&self, update: impl FnOnce(&mut TaskTable) -> T) -> T {
         let mut table = self.lock();
         let advertised = |table: &TaskTable| {
             (table.usable_capacity(), table.prefetch_depth(), table.lingering_tasks().count())
         };
-        let before = advertised(&table);
+        let (before, was_watched) = (advertised(&table), table.is_watched());
         let outcome = update(&mut table);
         if advertised(&table) != before {
             self.usable.send_replace(table.usable_capacity());
         }
-        if table.is_starting() {
+        if table.take_new_work() {
             self.starting.notify_one();
+        }
+        if table.is_watched() && !was_watched {
+            self.watched.notify_one();
         }
         outcome
     }
@@ -138,6 +144,16 @@ impl HeldTasks {
 
     pub(crate) async fn wait_until(&self, is_done: impl Fn(&TaskTable) -> bool) {
         self.wait_for(|table| is_done(table).then_some(())).await;
+    }
+
+    /// Calls [`TaskTable::check_handlers`] when it is due, for as long as the future is polled.
+    pub(crate) async fn watch_handlers(&self) -> Infallible {
+        loop {
+            self.watched.notified().await;
+            while let Some(next) = self.apply(|table| table.check_handlers(Instant::now())) {
+                sleep_until(next).await;
+            }
+        }
     }
 
     /// Applies the table's time limits for as long as the future is polled.

@@ -72,8 +72,9 @@ impl HostHandle {
         }
     }
 
-    /// Starts the attempt of a task from [`HostHandle::next_offer`], and waits until the start is
-    /// durable. Only then may the handler run, with the payload from [`HostHandle::resolved`].
+    /// Starts the attempt of a task from [`HostHandle::next_offer`], and waits until its handler
+    /// may run, with the payload from [`HostHandle::resolved`]. Unless the assignment is ordinary,
+    /// that is when the start is durable.
     ///
     /// The start is queued before this method returns its future. Starts that are queued together
     /// share one write.
@@ -89,6 +90,11 @@ impl HostHandle {
         self.held_tasks.update(|table| table.begin(held.task(), held.token(), started));
         let (layout, id, task) = (self.layout.clone(), self.id.clone(), held.task().clone());
         async move { durable.await.map_err(|_| not_held_error(&layout, &id, &task)) }
+    }
+
+    /// Returns `true` if [`HostHandle::begin`] would not wait for the start record now.
+    pub fn may_run_first(&self, held: &impl TaskRef) -> bool {
+        self.held_tasks.read(|table| table.may_run_first(held.task()))
     }
 
     /// Returns an offer with the payload that its handler must receive. Call it after

@@ -138,7 +138,7 @@ impl HostHandle {
         let (task, token) = (held.task(), held.token());
         let begun = self.held_tasks.update(|table| {
             table.free_slot(task, token);
-            table.begin_settlement(task, token).inspect(|_| table.record_outcome(&settlement))
+            table.begin_settlement(task, token).inspect(|_| table.record_outcome(task, &settlement))
         });
         let Some((held_task, client)) = begun else { return false };
         self.held_tasks.announce_failure(&held_task, &settlement);
@@ -182,7 +182,7 @@ impl Settler {
             && let Some(failure) = rejection.as_ref().map(failure_for)
             && !*self.stopped.borrow()
         {
-            self.held_tasks.update(|table| table.record_outcome(&failure));
+            self.held_tasks.update(|table| table.record_outcome(&held_task.task, &failure));
             self.held_tasks.announce_failure(&held_task, &failure);
             let failing = Box::pin(self.settle(&held_task, &client, &failure));
             rejection = failing.await.err().filter(is_rejection).inspect(|error| {
@@ -241,7 +241,7 @@ impl Settler {
 }
 
 /// Returns `true` if the worker still holds a task whose settlement has failed with `error`.
-fn is_rejection(error: &Error) -> bool {
+pub(super) fn is_rejection(error: &Error) -> bool {
     classify(error) == ErrorClass::Rejected && error.kind() != ClaimLost
 }
 

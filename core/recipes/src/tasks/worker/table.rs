@@ -2,15 +2,17 @@
 //! performs no I/O.
 //!
 //! ```text
-//! Waiting --next_offer--> Offered --begin--> Starting --------------------> Running
-//!    '-----------------next----------------> Starting --> Recorded --next--> Running
+//! Waiting --next_offer--> Offered --begin--> Starting -----------------> Running
+//!    '-----------------next----------------> Starting --> Ready --next--> Running
 //! ```
 //!
-//! The results that a task receives from other tasks are read while it is `Starting`. If that takes
-//! longer than the start, the task is `Resolving` before the next stage. A running task can also be
-//! interrupted, after which it waits for its handler to return.
+//! An ordinary assignment skips `Starting`. The results that a task receives from other tasks are
+//! read at the same time as its start is recorded, and the task is `Resolving` while only they are
+//! missing. A running task can also be interrupted, after which it waits for its handler to return.
 
 mod interruption;
+mod replies;
+mod starts;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,12 +24,13 @@ use rustc_hash::FxHashMap;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use self::replies::Replies;
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::tasks::model::offers::OFFER_TIMEOUT;
 use crate::tasks::operations::settlement::{HeldTask, Settlement};
 use crate::tasks::record::TaskId;
 use crate::tasks::worker::assignment::Assignment;
-use crate::tasks::worker::prefetch::{Prefetch, TICK};
+use crate::tasks::worker::prefetch::{HORIZON, Prefetch, TICK};
 use crate::tasks::worker::slots::{AssignmentKey, Slots};
 
 #[derive(Debug)]
@@ -38,24 +41,16 @@ enum Stage {
     /// The start is being recorded. The sender, if any, tells `HostHandle::begin` when it is
     /// durable.
     Starting(Option<oneshot::Sender<()>>),
-    /// The start is durable, and the results of the task's inputs are being read.
+    /// The task may run once the results of its inputs have been read.
     Resolving(Option<oneshot::Sender<()>>),
-    /// The start is durable, and the next call to `Worker::next` returns the task.
-    Recorded,
+    /// The task may run, and the next call to `Worker::next` returns it.
+    Ready,
     Running,
     /// The application will not run the task, so the worker must return it to the queue.
     Refused,
     /// The application has been told that the task is revoked, but the assignment still exists. It
     /// is settled in this way once the handler has returned.
     Interrupted(Box<Settlement>),
-}
-
-impl Stage {
-    /// Returns the stage of a task that is ready to run. `waiter` is set if `HostHandle::begin`
-    /// waits.
-    fn after_start(waiter: &Option<oneshot::Sender<()>>) -> Stage {
-        if waiter.is_some() { Stage::Running } else { Stage::Recorded }
-    }
 }
 
 /// How far the results that a task receives from other tasks have been read.
@@ -75,6 +70,10 @@ struct Entry {
     stage: Stage,
     /// The time at which the entry reached its stage.
     since: Instant,
+    /// The time at which the entry left `Waiting`.
+    slot_since: Instant,
+    /// Whether the worker's start record is known to cover the assignment.
+    is_recorded: bool,
     /// Whether a call such as `complete` or `fail` is settling the task. If so, the worker emits
     /// no revocation event for the task, because the call itself reports the outcome.
     settling: bool,
@@ -90,10 +89,11 @@ impl Entry {
         is_held && token.is_none_or(|token| token == self.held_task.czxid)
     }
 
+    /// Returns `true` if the task no longer waits for the start record.
     fn is_started(&self) -> bool {
         matches!(
             self.stage,
-            Stage::Resolving(_) | Stage::Recorded | Stage::Running | Stage::Interrupted(_)
+            Stage::Resolving(_) | Stage::Ready | Stage::Running | Stage::Interrupted(_)
         )
     }
 
@@ -112,9 +112,18 @@ pub(crate) struct TaskTable {
     // The entries in three of the stages, in order of assignment.
     waiting: BTreeSet<AssignmentKey>,
     starting: BTreeSet<AssignmentKey>,
-    recorded: BTreeSet<AssignmentKey>,
+    ready: BTreeSet<AssignmentKey>,
     /// The interrupted assignments whose handlers have not been seen to return.
     interrupted: BTreeSet<AssignmentKey>,
+    /// The tasks whose inputs the worker loop must begin to read.
+    unread: Vec<Arc<HeldTask>>,
+    /// Whether a handler has run for so long that its start must be recorded.
+    is_record_due: bool,
+    /// Whether [`TaskTable::check_handlers`] must be called.
+    is_watched: bool,
+    /// Whether the worker loop has new starts to record or new inputs to read.
+    has_new_work: bool,
+    replies: Replies,
     slots: Slots,
     prefetch: Prefetch,
     /// Whether the application has taken too long to ask for a task or to answer an offer.
@@ -127,8 +136,13 @@ impl TaskTable {
             entries: FxHashMap::default(),
             waiting: BTreeSet::new(),
             starting: BTreeSet::new(),
-            recorded: BTreeSet::new(),
+            ready: BTreeSet::new(),
             interrupted: BTreeSet::new(),
+            unread: Vec::new(),
+            is_record_due: false,
+            is_watched: false,
+            has_new_work: false,
+            replies: Replies::default(),
             slots: Slots::new(capacity),
             prefetch,
             is_stalled: false,
@@ -143,9 +157,16 @@ impl TaskTable {
     }
 
     /// Adapts prefetching to the way in which an attempt has ended.
-    pub(crate) fn record_outcome(&mut self, settlement: &Settlement) {
+    pub(crate) fn record_outcome(&mut self, task: &TaskId, settlement: &Settlement) {
         match settlement {
-            Settlement::Done(_) | Settlement::Forwarded(_) => self.prefetch.record_finished(),
+            Settlement::Done(_) | Settlement::Forwarded(_) => {
+                let entry = self.entries.get(task);
+                let took = entry.map_or(Duration::ZERO, |entry| entry.slot_since.elapsed());
+                self.prefetch.record_finished(took, self.entries.len(), self.slots.usable());
+                if self.prefetch.depth() > 0 {
+                    self.slots.expect_excess();
+                }
+            }
             Settlement::Failed(_) if self.prefetch.record_failure() => self.stop_prefetching(),
             _ => {}
         }
@@ -169,18 +190,8 @@ impl TaskTable {
         self.entries.is_empty() && self.slots.is_empty() && self.prefetch.depth() == 0
     }
 
-    pub(crate) fn is_starting(&self) -> bool {
-        !self.starting.is_empty()
-    }
-
     pub(crate) fn is_settling(&self) -> bool {
         self.entries.values().any(|entry| entry.settling)
-    }
-
-    /// Returns `true` if the start of this assignment is known to be durable.
-    pub(crate) fn is_started(&self, task: &TaskId, token: i64) -> bool {
-        let entry = self.entries.get(task);
-        entry.is_some_and(|entry| entry.held_task.czxid == token && entry.is_started())
     }
 
     /// Returns `true` if the application does not respond to the tasks that it is offered.
@@ -257,24 +268,20 @@ impl TaskTable {
     fn advance(&mut self, task: &TaskId, stage: Stage) -> Option<&mut Entry> {
         let entry = self.entries.get_mut(task)?;
         let key = entry.key();
+        entry.since = Instant::now();
         match std::mem::replace(&mut entry.stage, stage) {
-            Stage::Waiting => _ = self.waiting.remove(&key),
-            Stage::Recorded => _ = self.recorded.remove(&key),
-            Stage::Starting(waiter) | Stage::Resolving(waiter) => {
-                self.starting.remove(&key);
-                // In any other case, dropping the sender makes `begin` fail.
-                if let (Some(waiter), Stage::Running) = (waiter, &entry.stage) {
-                    let _ = waiter.send(());
-                }
+            Stage::Waiting => {
+                self.waiting.remove(&key);
+                entry.slot_since = entry.since;
             }
-            Stage::Offered | Stage::Running | Stage::Refused | Stage::Interrupted(_) => {}
+            Stage::Ready => _ = self.ready.remove(&key),
+            // If the stage still has a sender, dropping it makes `begin` fail.
+            Stage::Starting(_) => _ = self.starting.remove(&key),
+            _ => {}
         }
         match entry.stage {
             Stage::Starting(_) => _ = self.starting.insert(key),
-            Stage::Recorded => {
-                entry.since = Instant::now();
-                self.recorded.insert(key);
-            }
+            Stage::Ready => _ = self.ready.insert(key),
             _ => {}
         }
         Some(entry)
@@ -287,7 +294,7 @@ impl TaskTable {
         let Some(entry) = self.entries.get(task) else { return };
         match entry.stage {
             Stage::Running | Stage::Interrupted(_) => return,
-            Stage::Starting(_) | Stage::Resolving(_) | Stage::Recorded => {
+            Stage::Starting(_) | Stage::Resolving(_) | Stage::Ready => {
                 self.slots.free(&entry.key())
             }
             Stage::Waiting | Stage::Offered | Stage::Refused => {}
@@ -306,7 +313,16 @@ impl TaskTable {
         let inputs =
             if held_task.has_placeholders() { Inputs::Unread } else { Inputs::Ready(None) };
         let (held_task, stage, since) = (Arc::new(held_task), Stage::Waiting, Instant::now());
-        let entry = Entry { held_task, client, inputs, stage, since, settling: false };
+        let entry = Entry {
+            held_task,
+            client,
+            inputs,
+            stage,
+            since,
+            slot_since: since,
+            is_recorded: false,
+            settling: false,
+        };
         self.waiting.insert(entry.key());
         self.entries.insert(task, entry);
         revoked
@@ -343,88 +359,6 @@ impl TaskTable {
         Some(assignment)
     }
 
-    /// Returns the next task whose start is durable. If there is none, starts waiting tasks.
-    ///
-    /// If the application runs one task at a time, this starts exactly one task. If it asks while
-    /// `n` tasks are still running, this starts up to `n` more, which share one write.
-    pub(crate) fn next_started(&mut self) -> Option<Assignment> {
-        self.on_asked();
-        if let Some((_, task)) = self.recorded.first().cloned() {
-            return Some(self.advance(&task, Stage::Running)?.assignment());
-        }
-        if self.starting.is_empty() {
-            let started = self.entries.values().filter(|entry| entry.is_started());
-            for _ in 0..started.take(self.waiting.len()).count().max(1) {
-                let key = self.waiting.first().filter(|_| self.slots.has_room())?.clone();
-                self.advance(&key.1, Stage::Starting(None));
-                self.slots.start(key);
-            }
-        }
-        None
-    }
-
-    /// Queues the start of an offer. `started` is notified when the start is durable, and dropped
-    /// if the offer cannot be started.
-    pub(crate) fn begin(
-        &mut self,
-        task: &TaskId,
-        token: Option<i64>,
-        started: oneshot::Sender<()>,
-    ) {
-        let Some(key) = self.slot_key(task, token) else { return };
-        let entry = self.entries.get(task).filter(|entry| entry.is_open(token));
-        if entry.is_some_and(|entry| matches!(entry.stage, Stage::Offered)) {
-            self.advance(task, Stage::Starting(Some(started)));
-            self.slots.start(key);
-        } else {
-            self.slots.free_offer(&key);
-        }
-    }
-
-    /// Returns the tasks whose starts must be recorded, in order of assignment.
-    pub(crate) fn starting(&self) -> impl Iterator<Item = &HeldTask> {
-        self.starting.iter().filter_map(|(_, task)| Some(&*self.entries.get(task)?.held_task))
-    }
-
-    /// Returns the starting tasks whose inputs must be read. [`TaskTable::on_resolved`] must follow
-    /// for each, unless the task is settled.
-    pub(crate) fn begin_reading_inputs(&mut self) -> Vec<Arc<HeldTask>> {
-        let begin = |(_, task): &AssignmentKey| {
-            let entry = self.entries.get_mut(task)?;
-            matches!(entry.inputs, Inputs::Unread).then(|| {
-                entry.inputs = Inputs::Reading;
-                Arc::clone(&entry.held_task)
-            })
-        };
-        self.starting.iter().filter_map(begin).collect()
-    }
-
-    /// Lets the application run a task whose start has become durable, once its inputs are read.
-    pub(crate) fn confirm_start(&mut self, key: &AssignmentKey) {
-        let entry = self.entries.get_mut(&key.1).filter(|entry| entry.held_task.czxid == key.0);
-        if let Some(Entry { stage: Stage::Starting(waiter), inputs, .. }) = entry {
-            let stage = match inputs {
-                Inputs::Ready(_) => Stage::after_start(waiter),
-                _ => Stage::Resolving(waiter.take()),
-            };
-            self.advance(&key.1, stage);
-        }
-    }
-
-    /// Stores the payload with the results of a task's inputs, and lets the application run the
-    /// task if its start is durable. Does nothing if the worker has lost the task.
-    pub(crate) fn on_resolved(&mut self, held_task: &HeldTask, payload: Bytes) {
-        let entry = self.entries.get_mut(&held_task.task);
-        let Some(entry) = entry.filter(|entry| entry.is_open(Some(held_task.czxid))) else {
-            return;
-        };
-        entry.inputs = Inputs::Ready(Some(payload));
-        if let Stage::Resolving(waiter) = &entry.stage {
-            let stage = Stage::after_start(waiter);
-            self.advance(&held_task.task, stage);
-        }
-    }
-
     /// Returns an assignment if it is held and is not being settled.
     pub(crate) fn assignment(&self, task: &TaskId, token: i64) -> Option<Assignment> {
         self.entries.get(task).filter(|entry| entry.is_open(Some(token))).map(Entry::assignment)
@@ -458,6 +392,7 @@ impl TaskTable {
         self.refuse(task);
         let entry = self.entries.get_mut(task)?;
         entry.settling = true;
+        self.replies.on_sent(Instant::now());
         let is_running = matches!(entry.stage, Stage::Running);
         Arc::make_mut(&mut entry.held_task).head.scheduling.unstarted = !is_running;
         Some((entry.held_task.clone(), entry.client.clone()))
@@ -466,6 +401,7 @@ impl TaskTable {
     /// Ends a settlement and removes the task. If `kept` is `true`, the task stays in the table and
     /// can be settled again.
     pub(crate) fn finish_settlement(&mut self, held_task: &HeldTask, kept: bool) {
+        self.replies.on_answered(Instant::now());
         // The entry may have been replaced by a later assignment of the same task.
         match self.entries.get_mut(&held_task.task) {
             Some(entry) if entry.held_task.czxid != held_task.czxid => {}
@@ -478,7 +414,7 @@ impl TaskTable {
     pub(crate) fn tick(&mut self, now: Instant) -> Vec<TaskId> {
         self.tick_prefetch(now);
         let startable = self.slots.has_room() && self.starting.is_empty();
-        let available = self.recorded.first().or(self.waiting.first().filter(|_| startable));
+        let available = self.ready.first().or(self.waiting.first().filter(|_| startable));
         let entry = available.and_then(|(_, task)| self.entries.get(task));
         let oldest = self.slots.unanswered_offers().chain(entry.map(|entry| entry.since)).min();
         self.is_stalled |= oldest.is_some_and(|since| now.duration_since(since) >= OFFER_TIMEOUT);
@@ -490,7 +426,12 @@ impl TaskTable {
         if oldest.is_some_and(|entry| now.duration_since(entry.since) >= TICK) {
             self.stop_prefetching();
         }
-        self.prefetch.tick(self.slots.usable());
+        let is_long = |entry: &&Entry| {
+            let is_running = matches!(entry.stage, Stage::Running) && !entry.settling;
+            is_running && now.duration_since(entry.since) >= HORIZON
+        };
+        let long_tasks = self.entries.values().filter(is_long).count() as u32;
+        self.prefetch.tick(self.slots.usable(), long_tasks, self.replies.are_awaited());
         if self.prefetch.depth() > 0 {
             self.slots.expect_excess();
         }
@@ -501,7 +442,7 @@ impl TaskTable {
         let is_blocked = self.slots.is_blocked() && self.prefetch.depth() == 0;
         self.select(|entry| match entry.stage {
             Stage::Waiting => self.is_stalled() || is_blocked,
-            Stage::Offered | Stage::Recorded => self.is_stalled(),
+            Stage::Offered | Stage::Ready => self.is_stalled(),
             Stage::Refused => true,
             Stage::Starting(_) | Stage::Resolving(_) | Stage::Running | Stage::Interrupted(_) => {
                 false

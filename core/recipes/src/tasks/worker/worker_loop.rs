@@ -143,6 +143,7 @@ impl WorkerLoop {
             biased;
             outcome = self.run_sessions(registration, stopped) => outcome,
             never = held_tasks.enforce_time_limits(&id) => match never {},
+            never = held_tasks.watch_handlers() => match never {},
         };
         if *self.owns_pause_marker.get_mut() {
             let path = self.layout.paused_worker(&id);

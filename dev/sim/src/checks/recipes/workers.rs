@@ -3,7 +3,9 @@
 //! - A healthy task does not become a dead letter. It has one attempt more than the misbehaving
 //!   workers of the run can cost it. A task is exempt if an injected fault cost it an attempt, or
 //!   if crashes left it only its last attempt and a misbehaving worker received that one.
-//! - No handler starts more often than its task's `max_attempts`.
+//! - Each attempt of a task runs once. Only the first may run a second time, because its worker has
+//!   vanished, and only if the task has further attempts.
+//! - No handler of a task without a time limit starts or holds the task after a later one began.
 //! - No worker runs more handlers at once than its capacity.
 
 use std::collections::BTreeMap;
@@ -33,7 +35,8 @@ pub(crate) enum Fate {
 struct SubmittedTask {
     is_healthy: bool,
     max_attempts: u32,
-    handler_starts: u32,
+    /// The attempt number of each handler that has started, keyed by fencing token.
+    runs: BTreeMap<i64, u32>,
     /// The number of assignments that a worker made to itself by claiming the task.
     claims: usize,
     /// The host and the fate of each attempt, keyed by fencing token.
@@ -53,9 +56,8 @@ pub(crate) struct WorkerChecks {
 
 impl WorkerChecks {
     pub(crate) fn on_submit(&mut self, serial: Serial, is_healthy: bool, max_attempts: u32) {
-        let attempts = BTreeMap::new();
-        let task =
-            SubmittedTask { is_healthy, max_attempts, handler_starts: 0, claims: 0, attempts };
+        let (runs, attempts) = Default::default();
+        let task = SubmittedTask { is_healthy, max_attempts, runs, claims: 0, attempts };
         self.tasks.insert(serial, task);
     }
 
@@ -86,23 +88,34 @@ impl WorkerChecks {
     /// Checks the limits when the worker on `host` starts a handler.
     pub(crate) fn on_handler_start(
         &mut self,
-        serial: Serial,
+        (serial, token): (Serial, i64),
+        attempt: u32,
         host: HostId,
         capacity: u32,
     ) -> Result<(), String> {
         let task = self.tasks.get_mut(&serial).ok_or("a task ran that was never submitted")?;
-        task.handler_starts += 1;
-        let SubmittedTask { handler_starts, max_attempts, .. } = *task;
+        task.runs.insert(token, attempt);
+        let (runs, max) =
+            (task.runs.values().filter(|it| **it == attempt).count(), task.max_attempts);
+        let allowed = if attempt == 1 && max > 1 && !self.are_claiming { 2 } else { 1 };
         verify!(
-            handler_starts <= max_attempts,
-            "the handler of task {serial:#x} started {handler_starts} times, but max_attempts is \
-             {max_attempts}"
+            attempt <= max && runs <= allowed,
+            "attempt {attempt} of task {serial:#x} started {runs} times, and max_attempts is {max}"
         )?;
         let running = self.running.entry(host).or_default();
         *running += 1;
         verify!(
             *running <= capacity,
             "the worker on host {host} runs {running} handlers, but its capacity is {capacity}"
+        )
+    }
+
+    /// Checks that no later handler of a task has started, while this one may work on it.
+    pub(crate) fn check_no_overlap(&self, (serial, token): (Serial, i64)) -> Result<(), String> {
+        let newest = self.tasks.get(&serial).and_then(|task| task.runs.keys().next_back());
+        verify!(
+            newest.is_none_or(|newest| *newest <= token),
+            "the handler of task {serial:#x} with token {token:#x} overlaps that of {newest:x?}"
         )
     }
 
@@ -143,7 +156,7 @@ impl SubmittedTask {
     /// Only the last attempt of a suspect is isolated, so the earlier ones can all meet a crash.
     fn was_left_to_misbehaving_worker(&self) -> bool {
         let fates: Vec<_> = self.attempts.values().map(|(_, fate)| *fate).collect();
-        fates == [Fate::Crashed, Fate::Crashed, Fate::Misbehaved]
+        fates.ends_with(&[Fate::Crashed, Fate::Crashed, Fate::Misbehaved])
     }
 
     /// Returns `true` if an injected fault has cost the task an attempt. An attempt stays open if

@@ -52,8 +52,10 @@ enum Misbehaviour {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum TaskKind {
     Healthy,
-    /// Crashes the worker's process.
+    /// Crashes the worker's process, in half of the runs before it can record the start.
     Poison,
+    /// Crashes the worker's process likewise, and has only one attempt.
+    PoisonOnce,
     /// Exceeds its time limit, and keeps running after it has been revoked.
     Overrunning,
 }
@@ -97,7 +99,7 @@ impl Script {
         let max_attempts = match kind {
             TaskKind::Healthy => 1 + u32::from(self.has_poison) + u32::from(costs_attempt),
             TaskKind::Poison => 3,
-            TaskKind::Overrunning => 1,
+            TaskKind::PoisonOnce | TaskKind::Overrunning => 1,
         };
         let has_limit = self.has_limits || kind == TaskKind::Overrunning;
         SubmitOptions {
@@ -134,7 +136,7 @@ pub(crate) async fn run(
     }
     let is_misbehaving = number == MISBEHAVING_CLIENT;
     let misbehaviour = if is_misbehaving { script.misbehaviour } else { Misbehaviour::None };
-    let mut process = WorkerProcess { user, misbehaviour, capacity: script.capacity };
+    let mut process = WorkerProcess { user, misbehaviour, script };
     while !process.user.phase.is_closing() {
         let ended = match script.are_claiming {
             true => process.claim_tasks(&mut random).await,
@@ -157,7 +159,9 @@ async fn submit(mut user: User, script: Script, mut random: Random) {
         let mut batch = Vec::new();
         for _ in 0..1 + random.below(2 * u64::from(script.capacity)) {
             let kind = match random.below(16) {
-                0 | 1 if script.has_poison => TaskKind::Poison,
+                0 | 1 if script.has_poison => {
+                    *random.pick(&[TaskKind::Poison, TaskKind::Poison, TaskKind::PoisonOnce])
+                }
                 2 => TaskKind::Overrunning,
                 _ => TaskKind::Healthy,
             };
@@ -180,7 +184,7 @@ async fn submit(mut user: User, script: Script, mut random: Random) {
 struct WorkerProcess {
     user: User,
     misbehaviour: Misbehaviour,
-    capacity: u32,
+    script: Script,
 }
 
 impl WorkerProcess {
@@ -190,7 +194,7 @@ impl WorkerProcess {
 
     /// Runs a worker in the way that the language bindings do, until `Phase::Closing`.
     async fn serve_offers(&self, random: &mut Random) -> Result<(), Error> {
-        let options = WorkerOptions::new(self.worker_id(), self.capacity);
+        let options = WorkerOptions::new(self.worker_id(), self.script.capacity);
         let worker = Arc::new(Worker::start(&self.user.client, UNRELIABLE, options).await?);
         let mut running = JoinSet::new();
         loop {
@@ -229,7 +233,17 @@ impl WorkerProcess {
             return self
                 .set_fate(attempt, (asked.elapsed() > PROMPT_REFUSAL).then_some(Fate::Lost));
         }
-        let settled = match self.handle(&offer.payload, offer.token, &mut random).await {
+        // The process may have been paused since the start was recorded.
+        if !asked.elapsed().is_zero() && !worker.holds(&offer) {
+            self.set_fate(attempt, Some(Fate::Lost));
+            return worker.host().free_slot(&offer);
+        }
+        self.check_no_overlap(&offer);
+        let outcome = self.handle(&offer.payload, (offer.token, offer.attempt), &mut random).await;
+        if worker.holds(&offer) {
+            self.check_no_overlap(&offer);
+        }
+        let settled = match outcome {
             Some(result) => worker.complete(&offer, result).await,
             None => worker.fail(&offer, "this worker fails everything").await,
         };
@@ -238,11 +252,19 @@ impl WorkerProcess {
         }
     }
 
+    /// A task with a time limit is exempt, because its worker learns of a revocation late.
+    fn check_no_overlap(&self, Assignment { payload, token, .. }: &Assignment) {
+        if !self.script.has_limits {
+            let run = (serial(payload), *token);
+            self.user.check(|checks| checks.recipes.workers.check_no_overlap(run));
+        }
+    }
+
     /// Runs one claim loop for each slot, until `Phase::Closing` or until a claim fails.
     async fn claim_tasks(&self, random: &mut Random) -> Result<(), Error> {
         let queue = TaskQueue::new(self.user.client.clone(), UNRELIABLE);
         let mut loops = JoinSet::new();
-        for _ in 0..self.capacity {
+        for _ in 0..self.script.capacity {
             let (process, queue) = (self.clone(), queue.clone());
             let mut random = Random::new(random.next_u64());
             loops.spawn(async move {
@@ -265,20 +287,28 @@ impl WorkerProcess {
     async fn run_claim(&self, claim: Claim, random: &mut Random) {
         let attempt = (serial(&claim.payload), claim.token());
         self.set_fate(attempt, Some(Fate::Open));
-        let settled = match self.handle(&claim.payload, claim.token(), random).await {
-            Some(result) => claim.complete(result).await,
-            None => claim.fail("this worker fails everything").await,
-        };
+        let settled =
+            match self.handle(&claim.payload, (claim.token(), claim.attempt), random).await {
+                Some(result) => claim.complete(result).await,
+                None => claim.fail("this worker fails everything").await,
+            };
         if settled.is_err() {
             self.set_fate(attempt, Some(Fate::Lost));
         }
     }
 
     /// Runs the handler of a task, and returns its result or `None` for a failure.
-    async fn handle(&self, payload: &[u8], token: i64, random: &mut Random) -> Option<Bytes> {
+    async fn handle(
+        &self,
+        payload: &[u8],
+        (token, attempt): (i64, u32),
+        random: &mut Random,
+    ) -> Option<Bytes> {
         let (serial, host) = (serial(payload), self.user.host.id);
-        self.user
-            .check(|checks| checks.recipes.workers.on_handler_start(serial, host, self.capacity))?;
+        self.user.check(|checks| {
+            let capacity = self.script.capacity;
+            checks.recipes.workers.on_handler_start((serial, token), attempt, host, capacity)
+        })?;
         let _running = RunningHandler(&self.user);
         if matches!(
             self.misbehaviour,
@@ -291,8 +321,8 @@ impl WorkerProcess {
             return None;
         }
         let is = |kind: TaskKind| payload.first() == Some(&(kind as u8));
-        if is(TaskKind::Poison) {
-            sleep(Duration::from_millis(random.below(100))).await;
+        if is(TaskKind::Poison) || is(TaskKind::PoisonOnce) {
+            sleep(Duration::from_millis(random.below(2) * random.below(100))).await;
             self.user.recorder.with(|checks| checks.recipes.workers.on_crash(host));
             std::future::pending::<()>().await;
         }

@@ -7,11 +7,9 @@ use pinfold_recipes::{Assignment, AttemptTerms};
 use tokio::time::Instant;
 
 use super::child::{ChildPhase, PoolChild, Slot, SlotStage};
-use super::pace::PERIOD;
 use super::{ChildId, Pool, PoolCommand, Run};
 
-/// How long an offer waits for a child before it returns to the queue, for other workers. With
-/// an early start, it waits for only one [`PERIOD`].
+/// How long an offer waits for a child before it returns to the queue, for other workers.
 pub(super) const OFFER_PATIENCE: Duration = Duration::from_millis(250);
 
 /// A task that the master has offered, and that no child has taken yet.
@@ -19,30 +17,6 @@ pub(super) const OFFER_PATIENCE: Duration = Duration::from_millis(250);
 pub(super) struct Offer {
     pub(super) slot: Slot,
     since: Instant,
-    start: EarlyStart,
-}
-
-/// The state of an offer's start before a child has room for it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum EarlyStart {
-    Forbidden,
-    Allowed,
-    Requested,
-    Durable,
-}
-
-impl Offer {
-    fn has_early_start(&self) -> bool {
-        matches!(self.start, EarlyStart::Requested | EarlyStart::Durable)
-    }
-
-    /// Returns the command that returns the task to the queue.
-    fn refuse(self) -> PoolCommand {
-        match self.has_early_start() {
-            true => PoolCommand::Release(self.slot.run.task),
-            false => PoolCommand::FreeSlot(self.slot.run.task),
-        }
-    }
 }
 
 impl Pool {
@@ -58,12 +32,11 @@ impl Pool {
         let run = Run { id: self.next_id(), task: Rc::new(task) };
         let (stage, since, reported_at, stopping) = (SlotStage::Starting, now, now, None);
         let slot = Slot { run, terms, is_async, is_exclusive, stage, since, reported_at, stopping };
-        let start = if terms.may_start_early { EarlyStart::Allowed } else { EarlyStart::Forbidden };
-        self.offers.push_back(Offer { slot, since: now, start });
+        self.offers.push_back(Offer { slot, since: now });
     }
 
     /// Gives the waiting offers to the least loaded children that have room.
-    pub(super) fn place_offers(&mut self, now: Instant) {
+    pub(super) fn place_offers(&mut self) {
         let (concurrency, mut index) = (self.settings.concurrency, 0);
         while let Some(Offer { slot, .. }) = self.offers.get(index) {
             let can_share =
@@ -77,7 +50,7 @@ impl Pool {
             };
             let candidates = self.children.iter().filter(|(_, child)| has_room(child));
             if let Some((&id, _)) = candidates.min_by_key(|(_, child)| child.slots.len()) {
-                self.place(index, id, now);
+                self.place(index, id);
                 continue;
             }
             if !self.children.values().any(|child| child.is_available() || can_share(child)) {
@@ -88,57 +61,31 @@ impl Pool {
     }
 
     /// Moves the offer at `index` into a child.
-    fn place(&mut self, index: usize, id: ChildId, now: Instant) {
+    fn place(&mut self, index: usize, id: ChildId) {
         let Some(child) = self.children.get_mut(&id) else { return };
-        let Some(Offer { slot, start, .. }) = self.offers.remove(index) else { return };
+        let Some(Offer { slot, .. }) = self.offers.remove(index) else { return };
         let run = slot.run.clone();
         child.slots.push(slot);
         child.tasks += 1;
         child.is_retiring = self.settings.max_tasks.is_some_and(|max| child.tasks >= max);
-        match start {
-            EarlyStart::Forbidden | EarlyStart::Allowed => {
-                self.commands.push(PoolCommand::RecordStart(run));
-            }
-            EarlyStart::Requested => {}
-            EarlyStart::Durable => self.on_start_recorded(run.id, true, now),
-        }
+        self.commands.push(PoolCommand::RecordStart(run));
     }
 
-    /// Records the starts of the offers that children are about to take.
-    pub(super) fn start_early(&mut self) {
-        for offer in self.offers.iter_mut().take(self.pace.early_starts()) {
-            if offer.start == EarlyStart::Allowed {
-                offer.start = EarlyStart::Requested;
-                self.commands.push(PoolCommand::RecordStart(offer.slot.run.clone()));
-            }
-        }
-    }
-
-    /// Returns the offers to the queue if they wait too long, or if tasks are no longer short.
+    /// Returns the offers to the queue if one of them has waited too long.
     pub(super) fn expire_offers(&mut self, now: Instant) {
-        let has_slowed = self.pace.tick(now);
-        let is_overdue = |offer: &Offer| {
-            offer.since + if offer.has_early_start() { PERIOD } else { OFFER_PATIENCE } <= now
-        };
-        if has_slowed || self.offers.iter().any(is_overdue) {
-            self.pace.reset(now);
+        if self.offers.front().is_some_and(|offer| offer.since + OFFER_PATIENCE <= now) {
+            self.short_streak = 0;
             self.refuse_offers();
         }
     }
 
     pub(super) fn refuse_offers(&mut self) {
-        self.commands.extend(self.offers.drain(..).map(Offer::refuse));
+        self.commands
+            .extend(self.offers.drain(..).map(|it| PoolCommand::FreeSlot(it.slot.run.task)));
     }
 
     /// Handles the outcome of recording a start.
     pub(in crate::work) fn on_start_recorded(&mut self, run: u64, may_run: bool, now: Instant) {
-        if let Some(index) = self.offers.iter().position(|offer| offer.slot.run.id == run) {
-            match may_run {
-                true => self.offers[index].start = EarlyStart::Durable,
-                false => self.commands.extend(self.offers.remove(index).map(Offer::refuse)),
-            }
-            return;
-        }
         let has_run = |child: &PoolChild| child.slots.iter().any(|slot| slot.run.id == run);
         let Some((&id, child)) = self.children.iter_mut().find(|(_, it)| has_run(it)) else {
             return;

@@ -11,6 +11,7 @@ use pinfold_recipes::{Assignment, Cause, HandlerOutcome, TaskId};
 use tokio::time::Instant;
 
 use super::child::{ChildPhase, Slot, SlotStage, Stop, Verdict};
+use super::sizing::SHORT_RUN;
 use super::{ChildId, Ending, Pool, PoolCommand, after};
 
 /// How long a handler has for its clean-up before its child is killed, unless `--cancel-grace`
@@ -72,10 +73,9 @@ impl Pool {
         if slot.is_exclusive && child.is_retiring {
             self.lost_child_at = Some(now);
         }
-        if slot.is_exclusive
-            && matches!(outcome, HandlerOutcome::Done(_) | HandlerOutcome::Forwarded(_))
-        {
-            self.pace.record_completed();
+        if slot.is_exclusive {
+            let is_short = now.saturating_duration_since(slot.since) <= SHORT_RUN;
+            self.short_streak = if is_short { self.short_streak + 1 } else { 0 };
         }
         self.commands.push(slot.end(Ending::Outcome(outcome), now));
     }

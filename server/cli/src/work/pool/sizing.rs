@@ -20,6 +20,12 @@ pub(super) const EXTRA_IDLE_TIME: Duration = Duration::from_secs(30);
 /// The maximum number of children that load at once. Hundreds would exceed `--import-timeout`
 /// together, and each needs more descriptors while it starts.
 pub(super) const MAX_LOADING: usize = 32;
+/// The longest run of a task that counts as short.
+pub(super) const SHORT_RUN: Duration = Duration::from_millis(10);
+/// The number of short tasks in a row after which more may wait for a child of their own.
+const MIN_SHORT_STREAK: usize = 16;
+/// The number of such tasks that may wait for each child.
+const WAITING_PER_CHILD: usize = 8;
 
 impl Pool {
     fn count(&self, is_counted: impl Fn(&PoolChild) -> bool) -> usize {
@@ -75,7 +81,9 @@ impl Pool {
             let growth = if self.count(PoolChild::is_loading) == 0 { self.growth() } else { 0 };
             let children = self.count(PoolChild::is_available) + growth;
             let free = self.exclusive_room().min(children.saturating_sub(self.reserved()));
-            u32::try_from(held + free + self.pace.waiting_room()).unwrap_or(u32::MAX)
+            let is_fast = self.short_streak >= MIN_SHORT_STREAK;
+            let waiting = if is_fast { WAITING_PER_CHILD * self.settings.processes } else { 0 };
+            u32::try_from(held + free + waiting).unwrap_or(u32::MAX)
         })
     }
 
@@ -102,7 +110,7 @@ impl Pool {
             true => concurrency,
             false => child.slots.len(),
         });
-        let slots = busy.sum::<usize>() + idle * idle_slots + self.pace.early_starts();
+        let slots = busy.sum::<usize>() + idle * idle_slots;
         u32::try_from(slots).unwrap_or(u32::MAX)
     }
 

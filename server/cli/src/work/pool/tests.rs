@@ -10,7 +10,6 @@ use pinfold_recipes::{Assignment, AttemptTerms, Cause, HandlerOutcome, TaskId};
 use tokio::time::Instant;
 
 use super::offers::OFFER_PATIENCE;
-use super::pace::PERIOD;
 use super::respawn::FIRST_DELAY;
 use super::{ChildExit, ChildId, Ending, Pool, PoolCommand, PoolEnd, PoolSettings, Respawn};
 
@@ -73,10 +72,7 @@ impl Scene {
             }
             PoolCommand::RecordStart(run) => {
                 self.runs.push((run.id, run.task.task.clone()));
-                match self.child_of(run.id) {
-                    Some(child) => format!("RecordStart {} in {child}", run.task.task),
-                    None => format!("RecordStart {} early", run.task.task),
-                }
+                format!("RecordStart {} in {}", run.task.task, self.child_of(run.id).unwrap())
             }
             PoolCommand::Start(_, run) => format!("Start {}", run.task.task),
             PoolCommand::Cancel { run, kill_in, .. } => {
@@ -227,81 +223,4 @@ fn changed_tasks_end_the_pool_after_its_running_tasks() {
     scene.crash(1);
     assert!(scene.pool.has_ended());
     assert_eq!(scene.pool.into_end(), Ok(PoolEnd::Changed));
-}
-
-fn early() -> AttemptTerms {
-    terms(|it| it.may_start_early = true)
-}
-
-/// Returns a pool of one child that has just completed `count` tasks in a period, and runs task 1.
-fn after_short_tasks(count: u32) -> Scene {
-    let mut scene = Scene::new(settings(1, 1));
-    for task in 100..100 + count {
-        scene.start(task, "sync", early());
-        scene.answer(task);
-    }
-    scene.wait(PERIOD);
-    scene.start(1, "sync", early());
-    scene
-}
-
-#[test]
-fn starts_are_recorded_early_only_for_short_tasks_that_allow_it() {
-    let mut scene = after_short_tasks(15);
-    assert_eq!((scene.offer(2, "sync", early()), scene.pool.capacity()), (Vec::new(), 1));
-    let mut scene = after_short_tasks(16);
-    assert_eq!(scene.pool.capacity(), 3);
-    assert_eq!(scene.offer(2, "sync", early()), ["RecordStart t-2 early"]);
-    assert_eq!(scene.offer(3, "sync", AttemptTerms::default()), NOTHING);
-    assert_eq!(scene.confirm(2), NOTHING);
-    assert_eq!(scene.answer(1), ["Done t-1", "Start t-2"]);
-    assert_eq!(scene.answer(2), ["Done t-2", "RecordStart t-3 in 1"]);
-}
-
-#[test]
-fn early_starts_continue_at_a_rate_that_would_not_begin_them() {
-    for (count, capacity) in [(3, 1), (4, 3)] {
-        let mut scene = after_short_tasks(16);
-        for task in 1..=count {
-            scene.answer(task);
-            scene.start(task + 1, "sync", early());
-        }
-        scene.wait(PERIOD);
-        assert_eq!(scene.pool.capacity(), capacity);
-    }
-}
-
-#[test]
-fn early_start_reaches_a_child_only_once_it_is_durable() {
-    let mut scene = after_short_tasks(16);
-    scene.offer(2, "sync", early());
-    assert_eq!(scene.answer(1), ["Done t-1"]);
-    assert_eq!(scene.confirm(2), ["Start t-2"]);
-}
-
-#[test]
-fn early_starts_return_to_the_queue_after_a_slow_task_a_crash_or_a_signal() {
-    let with_early_start = || {
-        let mut scene = after_short_tasks(16);
-        scene.offer(2, "sync", early());
-        scene.confirm(2);
-        scene
-    };
-    let mut scene = with_early_start();
-    assert_eq!((scene.wait(PERIOD), scene.pool.capacity()), (vec!["Release t-2".to_owned()], 1));
-    let mut scene = with_early_start();
-    assert_eq!(scene.crash(1), ["Suspect t-1", "Failed t-1", "Spawn"]);
-    assert_eq!(scene.wait(PERIOD), ["Release t-2"]);
-    let mut scene = with_early_start();
-    scene.pool.on_signal(scene.now);
-    assert_eq!(scene.plan(), ["Resign", "Release t-2"]);
-}
-
-#[test]
-fn revoked_early_start_never_runs() {
-    let mut scene = after_short_tasks(16);
-    scene.offer(2, "sync", early());
-    scene.confirm(2);
-    assert_eq!(scene.revoke(2, Cause::Cancelled), NOTHING);
-    assert_eq!(scene.answer(1), ["Done t-1"]);
 }

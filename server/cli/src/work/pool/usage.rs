@@ -17,7 +17,7 @@ impl Pool {
     pub(in crate::work) fn usage(&self) -> PoolUsage {
         let busy = self.children.values().map(PoolChild::handlers).sum();
         PoolUsage {
-            slots: (self.capacity() as usize).saturating_sub(self.pace.early_starts()).max(busy),
+            slots: (self.capacity() as usize).max(busy),
             busy,
             has_loaded_child: self.children.values().any(PoolChild::is_ready),
             is_ending: self.is_ending(),

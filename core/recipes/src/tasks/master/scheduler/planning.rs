@@ -11,7 +11,7 @@ use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::strategy::Strategy;
 use crate::tasks::master::workers::{AssignmentTerms, Eligible, choose};
 use crate::tasks::model::placement::RECONSIDER_INTERVAL;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::{TaskId, WorkerHead};
 
 /// The longest time for which the scheduler assigns nothing because it is still reading the
 /// priorities of the waiting tasks.
@@ -180,7 +180,11 @@ impl Scheduler {
         self.workers.reservations.remove(lane);
         let Some(state) = self.workers.states.get_mut(&worker) else { return };
         let Some(mut ready) = self.backlog.take(lane, position) else { return };
-        ready.head.scheduling.offer = state.head.as_ref().is_some_and(|head| head.records_starts);
+        let supports = |flag: fn(&WorkerHead) -> bool| state.head.as_ref().is_some_and(flag);
+        let is_ordinary =
+            supports(|head| head.runs_ordinary) && ready.head.may_be_ordinary(ready.payload.len());
+        ready.head.scheduling.ordinary = is_ordinary;
+        ready.head.scheduling.offer = !is_ordinary && supports(|head| head.records_starts);
         let turn = ready.head.scheduling.next_turn();
         let terms = AssignmentTerms { turn, ..AssignmentTerms::from(&*ready.head) };
         if terms.is_offer {

@@ -96,15 +96,15 @@ impl HeldTask {
 
     /// Records in the assignment that its handler has returned. Returns `false` if the write fails.
     ///
-    /// The flag `ended` replaces `offer` and has the same length, so it needs no room.
+    /// The flag `ended` replaces `offer` or `ordinary` and is no longer, so it needs no room.
     async fn mark_ended(&self, client: &Client) -> bool {
         let mut state = self.shared.state.lock().await;
         if is_planted(client, Failpoint::HideEndedAttempt) {
             return true;
         }
         let mut head = self.head.clone();
-        let Scheduling { progress, offer, ended, .. } = &mut head.scheduling;
-        (*progress, *offer, *ended) = (state.progress, false, true);
+        let Scheduling { progress, offer, ordinary, ended, .. } = &mut head.scheduling;
+        (*progress, *offer, *ordinary, *ended) = (state.progress, false, false, true);
         let written = client.set(&self.path(), encode(&head, &self.payload), state.version).await;
         written.map(|stat| state.version = stat.version).is_ok()
     }

@@ -93,7 +93,7 @@ impl StateReader {
     }
 
     pub(crate) async fn assignments(&self) -> Result<Vec<(TaskId, Place)>, Error> {
-        let StateReader { client, layout } = self;
+        let StateReader { client, layout, .. } = self;
         let list = || async {
             let workers = none_if_missing(client.get_children(&layout.assign()).await)?;
             let workers = workers.unwrap_or_default().0;

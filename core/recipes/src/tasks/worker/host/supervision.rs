@@ -9,7 +9,6 @@ use tokio::time::Instant;
 use super::HostHandle;
 use crate::base::guard::{deadline, is_alive, safety_margin};
 use crate::base::session::has_ended;
-use crate::tasks::model::offers::{OFFER_TIMEOUT, delivery_timeout};
 use crate::tasks::operations::settlement::{AttemptFailure, Settlement};
 use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, ExclusiveSlots, TaskHead};
 use crate::tasks::worker::assignment::TaskRef;
@@ -37,9 +36,8 @@ pub struct AttemptTerms {
     /// Whether the task has a `max_running` limit. Settling such a task lets the next task of its
     /// key start, so its handler must have stopped by then.
     pub has_running_limit: bool,
-    /// Whether the start may be recorded a moment before a handler is free. This is `false` if a
-    /// delay or the loss of the attempt would matter: for a last attempt, a suspect, and a task
-    /// with a limit key or a short time limit.
+    /// Whether the assignment is ordinary, so that its handler may run before its start is
+    /// recorded. This is `false` if a delay or the loss of the attempt would matter.
     pub may_start_early: bool,
     /// How long the task was due before this assignment.
     pub waited: Duration,
@@ -49,7 +47,6 @@ impl AttemptTerms {
     fn of(head: &TaskHead) -> AttemptTerms {
         let (is_last, is_suspect) = (head.is_last_attempt(), head.is_suspect());
         let limit = head.options.limit.as_ref();
-        let has_slack = delivery_timeout(head.options.limits) == OFFER_TIMEOUT;
         let duration = |ms| (ms > 0).then(|| Duration::from_millis(ms));
         let waited_ms =
             head.history.started.saturating_sub(head.history.submitted.max(head.history.due));
@@ -62,7 +59,7 @@ impl AttemptTerms {
             is_suspect,
             needs_own_process: head.needs_own_process(),
             has_running_limit: limit.as_ref().is_some_and(|it| it.max_running > 0),
-            may_start_early: !is_last && !is_suspect && limit.is_none() && has_slack,
+            may_start_early: head.is_ordinary(),
             waited: Duration::from_millis(u64::try_from(waited_ms).unwrap_or(0)),
         }
     }

@@ -44,6 +44,7 @@ impl TaskTable {
                 && let Stage::Interrupted(settlement) = &entry.stage
             {
                 entry.settling = true;
+                self.replies.on_sent(Instant::now());
                 Arc::make_mut(&mut entry.held_task).head.scheduling.unstarted = false;
                 let settlement = Settlement::clone(settlement);
                 return Some((Arc::clone(&entry.held_task), entry.client.clone(), settlement));

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
-use futures::future::BoxFuture;
 use futures::stream::{FuturesOrdered, FuturesUnordered, StreamExt};
 use pinfold_client::{
     AddWatchMode, Client, Error, ErrorKind, EventKind, MultiOp, SessionState, Stat, WatchEvent,
@@ -99,7 +98,11 @@ impl WorkerLoop {
         loop {
             // A start record describes every older assignment, so they must all have been read.
             if writes.is_empty() && reads.answered >= last_listed {
-                writes.extend(reads.write_starts());
+                writes.extend(reads.starts.write(self));
+            }
+            for held_task in self.held_tasks.apply(TaskTable::take_unread) {
+                let (held_tasks, client) = (Arc::clone(&self.held_tasks), self.client.clone());
+                tokio::spawn(resolve_inputs(held_tasks, client, held_task));
             }
             let (mut fetched, mut written) = (Vec::new(), None);
             tokio::select! {
@@ -111,7 +114,7 @@ impl WorkerLoop {
                 },
                 Some(next) = writes.next() => written = Some(next?),
                 Some(next) = reads.fetches.next() => fetched.push(next),
-                () = self.held_tasks.starting.notified(), if writes.is_empty() => {}
+                () = self.held_tasks.starting.notified() => {}
             }
             fetched.extend(std::iter::from_fn(|| reads.fetches.next().now_or_never().flatten()));
             // All watch events that the server sent before the replies are queued by this point.
@@ -224,23 +227,11 @@ impl PendingReads<'_> {
         }
     }
 
-    /// Sends one write for the starts that are waiting, and reads their inputs at the same time.
-    fn write_starts(&self) -> Option<BoxFuture<'static, Result<StartOutcome, Error>>> {
-        let WorkerLoop { held_tasks, client, .. } = self.worker;
-        let write = self.starts.write(self.worker, self.batcher)?;
-        for held_task in held_tasks.update(TaskTable::begin_reading_inputs) {
-            tokio::spawn(resolve_inputs(Arc::clone(held_tasks), client.clone(), held_task));
-        }
-        Some(write)
-    }
-
     fn on_starts_written(&mut self, outcome: StartOutcome) {
         self.starts.finish(&outcome);
         match outcome {
             StartOutcome::Recorded(keys) => {
-                let confirm =
-                    |table: &mut TaskTable| keys.iter().for_each(|it| table.confirm_start(it));
-                self.worker.held_tasks.update(confirm);
+                self.worker.held_tasks.update(|table| table.confirm_starts(&keys));
             }
             // If the assignment still exists, the read offers it again at its new version.
             StartOutcome::Changed(task) => {
@@ -340,7 +331,7 @@ impl PendingReads<'_> {
         if stat.czxid <= self.registered {
             return self.starts.inherit(task, stat.czxid);
         }
-        if !self.worker.held_tasks.read(|table| table.is_started(&task, stat.czxid)) {
+        if !self.worker.held_tasks.read(|table| table.is_recorded(&task, stat.czxid)) {
             self.starts.insert(task.clone(), stat.czxid);
         }
         let (head, payload) = match decode::<TaskHead>(data) {

@@ -14,6 +14,7 @@ use crate::tasks::operations::identity::is_generated;
 use crate::tasks::operations::settlement::Settlement;
 use crate::tasks::record::{WorkerHead, worker_head};
 use crate::tasks::worker::pause_marker;
+use crate::tasks::worker::settler::is_rejection;
 use crate::tasks::worker::table::TaskTable;
 
 impl WorkerLoop {
@@ -105,11 +106,10 @@ impl WorkerLoop {
         for (held_task, client) in self.held_tasks.update(TaskTable::take_surplus) {
             let held_tasks = Arc::clone(&self.held_tasks);
             tokio::spawn(async move {
-                // If this fails, the master withdraws the offer.
-                if let Err(error) = held_task.settle(&client, &Settlement::Returned).await {
-                    tracing::debug!(%error, task = %held_task.task, "cannot return an offer");
-                }
-                held_tasks.update(|table| table.finish_settlement(&held_task, false));
+                // No master withdraws an ordinary assignment, so a rejected return is tried again.
+                let returned = held_task.settle(&client, &Settlement::Returned).await;
+                let is_kept = returned.is_err_and(|error| is_rejection(&error));
+                held_tasks.update(|table| table.finish_settlement(&held_task, is_kept));
             });
         }
     }

@@ -1,21 +1,22 @@
 //! Writes the worker's start record. See `record::starts` for its format.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use pinfold_client::ErrorCode::BadVersion;
 use pinfold_client::{Client, Error, MultiOp};
+use rustc_hash::FxHashMap;
 use tokio::time::sleep;
 
 use super::WorkerLoop;
 use crate::base::payload::encode;
 use crate::base::session::{ErrorClass, classify};
-use crate::tasks::operations::settlement::batcher::{Batcher, batch_limit};
+use crate::tasks::operations::settlement::batcher::batch_limit;
 use crate::tasks::operations::settlement::is_conflict_at;
 use crate::tasks::record::TaskId;
 use crate::tasks::record::starts::StartRecord;
 use crate::tasks::worker::slots::AssignmentKey;
+use crate::tasks::worker::table::TaskTable;
 
 /// The delay before a write is repeated that the server rejected, for example because of a quota.
 const REJECTION_DELAY: Duration = Duration::from_secs(1);
@@ -40,13 +41,18 @@ pub(super) struct StartWriter {
     inherited: StartRecord,
     through: i64,
     version: i32,
-    /// The czxid of every assignment that exists and has not been started.
-    unstarted: BTreeMap<TaskId, i64>,
+    /// The czxid of every assignment that exists and that the record does not cover.
+    unstarted: FxHashMap<TaskId, i64>,
 }
 
 impl StartWriter {
     pub(super) fn new((inherited, version): (StartRecord, i32)) -> StartWriter {
-        StartWriter { through: inherited.through, inherited, version, unstarted: BTreeMap::new() }
+        StartWriter {
+            through: inherited.through,
+            inherited,
+            version,
+            unstarted: FxHashMap::default(),
+        }
     }
 
     /// Records an assignment that belongs to a previous worker with the same ID.
@@ -65,34 +71,32 @@ impl StartWriter {
         self.unstarted.remove(task);
     }
 
-    /// Sends one write for the starts that are waiting. Returns `None` if there are none. The
-    /// outcome must be passed to `finish` before the next write.
+    /// Sends one write for the tasks that wait for it and for the handlers that have been called
+    /// without it. Returns `None` if no write is due. The outcome must be passed to `finish` before
+    /// the next write.
     pub(super) fn write(
         &self,
         worker: &WorkerLoop,
-        batcher: &Batcher,
     ) -> Option<BoxFuture<'static, Result<StartOutcome, Error>>> {
-        let (keys, mut ops): (Vec<AssignmentKey>, Vec<MultiOp>) = worker.held_tasks.read(|table| {
-            let mut bytes = 0;
-            let checks = table.starting().map(|it| ((it.czxid, it.task.clone()), it.check_op()));
-            let fitting = checks.take_while(|(_, check)| {
-                bytes += worker.client.multi_op_size(check);
-                bytes <= batch_limit(&worker.client)
-            });
-            fitting.unzip()
-        });
-        let through = self.through.max(keys.last()?.0);
+        let WorkerLoop { client, held_tasks, layout, options, .. } = worker;
+        let ((checked, mut ops), mut keys) = held_tasks.read(|table| {
+            let is_due = table.needs_start_record();
+            is_due.then(|| (check_starting(client, table), table.unrecorded().collect::<Vec<_>>()))
+        })?;
+        keys.extend_from_slice(&checked);
+        keys.sort_unstable();
+        let through = keys.last().map_or(self.through, |(czxid, _)| self.through.max(*czxid));
         let skipped = self.unstarted.iter().filter(|&(task, czxid)| {
             *czxid <= through && keys.binary_search(&(*czxid, task.clone())).is_err()
         });
         let except = skipped.map(|(task, _)| task.to_string()).collect();
-        let (path, version) = (worker.layout.assignments(&worker.options.id), self.version);
-        ops.push(MultiOp::set(&path, encode(&StartRecord { through, except }, b""), version));
-        let (batcher, client) = (batcher.clone(), worker.client.clone());
+        let path = layout.assignments(&options.id);
+        ops.push(MultiOp::set(&path, encode(&StartRecord { through, except }, b""), self.version));
+        let (written, client) = (client.multi(ops), client.clone());
         Some(Box::pin(async move {
-            match batcher.multi(ops.clone(), || ops).await {
-                Ok(()) => Ok(StartOutcome::Recorded(keys)),
-                Err(error) => recover(&client, &path, &keys, error).await,
+            match written.await {
+                Ok(_) => Ok(StartOutcome::Recorded(keys)),
+                Err(error) => recover(&client, &path, &checked, error).await,
             }
         }))
     }
@@ -112,6 +116,17 @@ impl StartWriter {
             StartOutcome::Changed(_) => {}
         }
     }
+}
+
+/// Returns as many of the tasks that wait for the record as fit into one write, and their checks.
+fn check_starting(client: &Client, table: &TaskTable) -> (Vec<AssignmentKey>, Vec<MultiOp>) {
+    let mut bytes = 0;
+    let checks = table.starting().map(|it| ((it.czxid, it.task.clone()), it.check_op()));
+    let fitting = checks.take_while(|(_, check)| {
+        bytes += client.multi_op_size(check);
+        bytes <= batch_limit(client)
+    });
+    fitting.unzip()
 }
 
 /// Interprets the error of a write to the start record at `path`.

@@ -5,7 +5,6 @@ use tokio::time::Instant;
 
 use super::{NOTHING, Scene, settings, terms};
 use crate::work::pool::offers::OFFER_PATIENCE;
-use crate::work::pool::pace::PERIOD;
 use crate::work::pool::sizing::{EXTRA_IDLE_TIME, MAX_LOADING};
 use crate::work::pool::{Pool, PoolSettings, Respawn};
 
@@ -150,7 +149,6 @@ fn short_exclusive_tasks_may_wait_for_a_child() {
             scene.start(task, name, AttemptTerms::default());
             scene.answer(task);
         }
-        scene.wait(PERIOD);
         assert_eq!(scene.pool.exclusive_capacity(), Some(capacity));
     }
 }

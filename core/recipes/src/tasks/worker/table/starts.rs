@@ -1,0 +1,188 @@
+//! Starts tasks, and decides when the start record is written: before the handler of an offer runs,
+//! and once the handler of an ordinary assignment has run for [`RECORD_DELAY`].
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::{Entry, Inputs, Stage, TaskTable};
+use crate::base::failpoint::{Failpoint, is_planted};
+use crate::base::guard::is_alive;
+use crate::tasks::model::offers::RECORD_DELAY;
+use crate::tasks::operations::settlement::HeldTask;
+use crate::tasks::record::TaskId;
+use crate::tasks::worker::assignment::Assignment;
+use crate::tasks::worker::slots::AssignmentKey;
+
+impl Entry {
+    /// Returns the stage of a task that no longer waits for the start record.
+    fn stage_after_start(&self, waiter: Option<oneshot::Sender<()>>) -> Stage {
+        match (&self.inputs, waiter) {
+            (Inputs::Ready(_), None) => Stage::Ready,
+            (Inputs::Ready(_), Some(waiter)) => {
+                // The caller may have stopped waiting.
+                let _ = waiter.send(());
+                Stage::Running
+            }
+            (_, waiter) => Stage::Resolving(waiter),
+        }
+    }
+
+    /// Returns `true` if the handler has been called, and the start record does not show that yet.
+    fn is_unrecorded(&self) -> bool {
+        !self.is_recorded && matches!(self.stage, Stage::Running | Stage::Interrupted(_))
+    }
+}
+
+impl TaskTable {
+    /// Returns the next task that may run. If there is none, starts waiting tasks.
+    ///
+    /// If the application runs one task at a time, this starts exactly one task. If it asks while
+    /// `n` tasks are still running, this starts up to `n` more offers, which share one write.
+    pub(crate) fn next_started(&mut self) -> Option<Assignment> {
+        self.on_asked();
+        if self.ready.is_empty() && self.starting.is_empty() {
+            let started = self.entries.values().filter(|entry| entry.is_started());
+            for _ in 0..started.take(self.waiting.len()).count().max(1) {
+                let key = self.waiting.first().filter(|_| self.slots.has_room())?.clone();
+                self.start(&key.1, None);
+                self.slots.start(key);
+                if !self.ready.is_empty() {
+                    break;
+                }
+            }
+        }
+        let (_, task) = self.ready.first()?.clone();
+        Some(self.advance(&task, Stage::Running)?.assignment())
+    }
+
+    /// Starts a task that has been offered to the application. `started` is notified when the
+    /// handler may run, and dropped if it must not.
+    pub(crate) fn begin(
+        &mut self,
+        task: &TaskId,
+        token: Option<i64>,
+        started: oneshot::Sender<()>,
+    ) {
+        let Some(key) = self.slot_key(task, token) else { return };
+        let entry = self.entries.get(task).filter(|entry| entry.is_open(token));
+        if entry.is_some_and(|entry| matches!(entry.stage, Stage::Offered)) {
+            self.start(task, Some(started));
+            self.slots.start(key);
+        } else {
+            self.slots.free_offer(&key);
+        }
+    }
+
+    /// Returns `true` if a task may run without waiting for the start record.
+    ///
+    /// While the servers are silent, an ordinary assignment is treated like an offer. Its start
+    /// then queues behind the unanswered writes, so a slow link only slows the worker down.
+    pub(crate) fn may_run_first(&self, task: &TaskId) -> bool {
+        self.entries.get(task).is_some_and(|Entry { held_task, client, .. }| {
+            held_task.head.is_ordinary()
+                && !self.replies.are_overdue(Instant::now())
+                && (is_alive(client) || is_planted(client, Failpoint::StartAfterLapse))
+        })
+    }
+
+    fn start(&mut self, task: &TaskId, waiter: Option<oneshot::Sender<()>>) {
+        let runs_first = self.may_run_first(task);
+        let Some(entry) = self.entries.get_mut(task) else { return };
+        if let Inputs::Unread = entry.inputs {
+            entry.inputs = Inputs::Reading;
+            self.unread.push(Arc::clone(&entry.held_task));
+        }
+        self.is_watched |= runs_first;
+        self.has_new_work |= !runs_first || !self.unread.is_empty();
+        let stage =
+            if runs_first { entry.stage_after_start(waiter) } else { Stage::Starting(waiter) };
+        self.advance(task, stage);
+    }
+
+    /// Returns `true` once after the table has found work for the worker loop.
+    pub(crate) fn take_new_work(&mut self) -> bool {
+        std::mem::take(&mut self.has_new_work)
+    }
+
+    pub(crate) fn is_watched(&self) -> bool {
+        self.is_watched
+    }
+
+    /// Asks for the start record to be written if a handler has run for [`RECORD_DELAY`] without
+    /// it. Returns the time of the next check, if one is needed.
+    pub(crate) fn check_handlers(&mut self, now: Instant) -> Option<Instant> {
+        let is_pending =
+            |entry: &&Entry| entry.is_started() && !entry.is_recorded && !entry.settling;
+        let pending = self.entries.values().filter(is_pending);
+        let oldest =
+            pending.map(|entry| if entry.is_unrecorded() { entry.since } else { now }).min();
+        self.is_watched = oldest.is_some();
+        let due_at = oldest? + RECORD_DELAY;
+        if due_at <= now && !std::mem::replace(&mut self.is_record_due, true) {
+            self.has_new_work = true;
+            self.replies.on_sent(now);
+        }
+        Some(due_at.max(now + RECORD_DELAY / 2))
+    }
+
+    /// Returns `true` if the start record must be written.
+    pub(crate) fn needs_start_record(&self) -> bool {
+        self.is_record_due || !self.starting.is_empty()
+    }
+
+    /// Returns the tasks that wait for the start record, in order of assignment.
+    pub(crate) fn starting(&self) -> impl Iterator<Item = &HeldTask> {
+        self.starting.iter().filter_map(|(_, task)| Some(&*self.entries.get(task)?.held_task))
+    }
+
+    /// Returns the tasks whose handlers have been called before their start was recorded.
+    pub(crate) fn unrecorded(&self) -> impl Iterator<Item = AssignmentKey> {
+        self.entries.values().filter(|entry| entry.is_unrecorded()).map(Entry::key)
+    }
+
+    /// Returns `true` if the start of this assignment is known to be durable.
+    pub(crate) fn is_recorded(&self, task: &TaskId, token: i64) -> bool {
+        self.entries.get(task).is_some_and(|it| it.held_task.czxid == token && it.is_recorded)
+    }
+
+    /// Notes that the start record covers `keys`, and lets those tasks run that have waited for it.
+    pub(crate) fn confirm_starts(&mut self, keys: &[AssignmentKey]) {
+        if std::mem::take(&mut self.is_record_due) {
+            self.replies.on_answered(Instant::now());
+        }
+        for (token, task) in keys {
+            let entry = self.entries.get_mut(task).filter(|it| it.held_task.czxid == *token);
+            let Some(entry) = entry else { continue };
+            entry.is_recorded = true;
+            if let Stage::Starting(waiter) = &mut entry.stage {
+                let waiter = waiter.take();
+                let stage = entry.stage_after_start(waiter);
+                self.advance(task, stage);
+            }
+        }
+    }
+
+    /// Returns the tasks whose inputs must be read. [`TaskTable::on_resolved`] must follow for
+    /// each, unless the task is settled.
+    pub(crate) fn take_unread(&mut self) -> Vec<Arc<HeldTask>> {
+        std::mem::take(&mut self.unread)
+    }
+
+    /// Stores the payload with the results of a task's inputs, and lets the task run unless it
+    /// waits for the start record. Does nothing if the worker has lost the task.
+    pub(crate) fn on_resolved(&mut self, held_task: &HeldTask, payload: Bytes) {
+        let entry = self.entries.get_mut(&held_task.task);
+        let Some(entry) = entry.filter(|entry| entry.is_open(Some(held_task.czxid))) else {
+            return;
+        };
+        entry.inputs = Inputs::Ready(Some(payload));
+        if let Stage::Resolving(waiter) = &mut entry.stage {
+            let waiter = waiter.take();
+            let stage = entry.stage_after_start(waiter);
+            self.advance(&held_task.task, stage);
+        }
+    }
+}
