@@ -215,6 +215,8 @@ interface NativeModule {
   api(): string;
   /** Returns a new unique ID for a worker or master. */
   defaultId(): string;
+  /** Returns the time on the clock of the deadlines that `pinfold work` sets. */
+  monotonicMs(): number;
 }
 
 /** @internal */

@@ -47,3 +47,9 @@ pub fn default_id() -> String {
 pub fn job_key(name: String, key: String) -> String {
     pinfold_glue::job_key(&name, &key)
 }
+
+/// Returns the time in milliseconds on the clock of the deadlines that `pinfold work` sets.
+#[napi]
+pub fn monotonic_ms() -> f64 {
+    pinfold_system::monotonic_time().as_secs_f64() * 1e3
+}

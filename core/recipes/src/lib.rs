@@ -114,7 +114,7 @@ pub use tasks::master::assignment_request::{FreeWorker, Question};
 pub use tasks::master::event::MasterEvent;
 pub use tasks::master::master::{Master, MasterBuilder, MasterOptions};
 pub use tasks::master::strategy::{LeastLoaded, RoundRobin, Strategy, WaitingTask, WorkerLoad};
-pub use tasks::model::offers::OFFER_TIMEOUT;
+pub use tasks::model::offers::{HANDOVER_TIMEOUT, OFFER_TIMEOUT};
 pub use tasks::model::options::TaskOptions;
 pub use tasks::model::options::key_policy::KeyUntil;
 pub use tasks::model::options::submit_options::SubmitOptions;
@@ -161,4 +161,5 @@ pub use tasks::worker::host::HostHandle;
 pub use tasks::worker::host::supervision::AttemptTerms;
 #[doc(hidden)]
 pub use tasks::worker::outcome::HandlerOutcome;
+pub use tasks::worker::table::Handover;
 pub use tasks::worker::worker::Worker;

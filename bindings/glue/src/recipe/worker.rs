@@ -129,7 +129,7 @@ impl Recipes {
 
     /// Returns the details of the task of an `Assigned` event, if the host may run it now.
     pub(crate) fn admit_task(&self, worker: u64, token: i64) -> Option<AttemptDetails> {
-        self.inspect_worker(worker, |hosted| hosted.admit(token))?
+        self.inspect_worker(worker, |hosted| hosted.host.admit(token))?
     }
 
     /// Starts to commit the result of a task, unless the worker has lost the task or has stopped.

@@ -160,7 +160,7 @@ impl<E: Into<Box<dyn StdError>>> From<E> for AttemptError {
 
 /// A message from a running handler to its worker.
 pub(super) enum Notice {
-    /// The handler is about to be called.
+    /// The handler is about to be called, unless its worker answers by cancelling the attempt.
     Started,
     Progress(String),
 }
@@ -183,7 +183,7 @@ pub(super) struct Cancellation {
 }
 
 impl Cancellation {
-    fn set(&self) {
+    pub(super) fn set(&self) {
         self.is_set.send_replace(true);
         // A thread that has just found the flag unset holds the lock until it waits.
         drop(self.lock.lock());

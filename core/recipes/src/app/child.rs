@@ -9,14 +9,16 @@ use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use pinfold_client::{Error, ErrorCode};
-use tokio::runtime::Handle;
-use tokio::sync::oneshot;
+use pinfold_system::monotonic_time;
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
 
 use super::App;
-use super::attempt::{Attempts, Notice, Run};
+use super::attempt::{Attempts, Cancellation, Notice, Run};
 use super::handlers::Functions;
 use super::protocol::{
     AppDefinition, CHILD_VARIABLE, ChildMessage, SOCKET_DESCRIPTOR, SOCKET_VARIABLE,
@@ -72,13 +74,29 @@ impl Channel {
     }
 }
 
-struct Child {
+/// A run that the supervisor has started, and that waits for its turn.
+struct Start {
+    run: u64,
+    assignment: Assignment,
+    details: AttemptDetails,
+    deadline: Option<Duration>,
+    concurrency: usize,
+    cancellation: Arc<Cancellation>,
+}
+
+struct Reader {
+    channel: &'static Channel,
+    /// The attempts by the number of their run.
+    attempts: Attempts,
+    starts: mpsc::UnboundedSender<Start>,
+}
+
+struct Runner {
     channel: &'static Channel,
     app: App,
     functions: Functions,
-    /// The attempts by the number of their run.
     attempts: Attempts,
-    /// Whether the program has asked to stop, after which new runs are given back.
+    /// Whether the program has asked to stop, after which waiting runs are given back.
     is_stopping: Arc<AtomicBool>,
 }
 
@@ -105,23 +123,27 @@ pub(super) async fn work(
     let is_async = concurrency > 1;
     let define = |name: &String| TaskDefinition { name: name.clone(), is_async, alias_of: None };
     let tasks = functions.names().map(define).collect();
-    let definition = AppDefinition { confirms_starts: true, tasks, ..app.0.definition.clone() };
+    let definition = AppDefinition {
+        confirms_starts: true,
+        queues_starts: true,
+        tasks,
+        ..app.0.definition.clone()
+    };
 
     let (attempts, is_stopping) = (Attempts::default(), Arc::<AtomicBool>::default());
-    let child = Child {
+    let (starts, waiting) = mpsc::unbounded_channel();
+    let reader = Reader { channel, attempts: attempts.clone(), starts };
+    let runner = Runner {
         channel,
         app: app.clone(),
         functions,
         attempts: attempts.clone(),
         is_stopping: is_stopping.clone(),
     };
-    let (runtime, (sender, mut ended)) = (Handle::current(), oneshot::channel());
+    let (runner, (sender, mut ended)) = (tokio::spawn(runner.run(waiting)), oneshot::channel());
     let read = move || {
-        let _runtime = runtime.enter();
-        child.channel.send(&ChildMessage::Ready(Box::new(definition)));
-        let outcome = child.read();
-        drop(child);
-        drop(sender.send(outcome));
+        reader.channel.send(&ChildMessage::Ready(Box::new(definition)));
+        drop(sender.send(reader.read()));
     };
     let failed = |error: io::Error| {
         Error::new(ErrorCode::SystemError, format!("cannot read from pinfold work: {error}"))
@@ -139,13 +161,14 @@ pub(super) async fn work(
             ended.await
         }
     };
-    attempts.wait_until_empty().await;
+    // The runner ends after the reader and the last handler.
+    drop(runner.await);
     outcome.unwrap_or(Ok(())).map_err(failed)
 }
 
-impl Child {
+impl Reader {
     /// Handles the supervisor's messages until it closes the socket.
-    fn read(&self) -> io::Result<()> {
+    fn read(self) -> io::Result<()> {
         for line in BufReader::new(&self.channel.socket).lines() {
             match serde_json::from_str(&line?) {
                 Ok(SupervisorMessage::Start {
@@ -155,15 +178,22 @@ impl Child {
                     payload,
                     attempt,
                     token,
+                    deadline_ms,
+                    concurrency,
                     details,
                     ..
                 }) => {
                     let (name, payload) = (name.into_owned(), payload.into_owned().into());
-                    self.start(
+                    let start = Start {
                         run,
-                        Assignment { task: id, payload, attempt, token, name },
+                        assignment: Assignment { task: id, payload, attempt, token, name },
                         details,
-                    );
+                        deadline: deadline_ms.map(Duration::from_millis),
+                        concurrency,
+                        cancellation: self.attempts.insert(run),
+                    };
+                    // This only fails if the runtime has ended.
+                    drop(self.starts.send(start));
                 }
                 Ok(SupervisorMessage::Cancel { run, .. }) => _ = self.attempts.cancel(run),
                 Ok(_) => {}
@@ -174,21 +204,46 @@ impl Child {
         }
         Ok(())
     }
+}
 
-    fn start(&self, run: u64, assignment: Assignment, details: AttemptDetails) {
+impl Runner {
+    /// Runs the starts in order, and returns once all have been answered.
+    async fn run(self, mut starts: mpsc::UnboundedReceiver<Start>) {
+        let mut running = JoinSet::new();
+        while let Some(start) = starts.recv().await {
+            while running.try_join_next().is_some() {}
+            while running.len() >= start.concurrency.max(1) {
+                running.join_next().await;
+            }
+            running.spawn(self.start(start));
+        }
+        while running.join_next().await.is_some() {}
+    }
+
+    /// Starts the handler of a run. The future completes once the run has been answered.
+    fn start(&self, start: Start) -> impl Future<Output = ()> + use<> {
+        let Start { run, assignment, details, deadline, cancellation, .. } = start;
         let (channel, attempts, app) = (self.channel, self.attempts.clone(), self.app.clone());
+        let is_expired = move || deadline.is_some_and(|deadline| monotonic_time() >= deadline);
+        if self.is_stopping.load(Ordering::SeqCst) {
+            cancellation.set();
+        }
+        let refusal = cancellation.clone();
         let notify = Box::new(move |notice| match notice {
-            Notice::Started => channel.send(&ChildMessage::Started { run }),
+            Notice::Started => {
+                if !is_expired() {
+                    channel.send(&ChildMessage::Started { run });
+                }
+                if is_expired() {
+                    refusal.set();
+                }
+            }
             Notice::Progress(progress) => channel.send(&ChildMessage::Progress { run, progress }),
         });
-        let cancellation = attempts.insert(run);
-        if self.is_stopping.load(Ordering::SeqCst) {
-            attempts.cancel(run);
-        }
         let ended = self.functions.start(Run { app, assignment, details, cancellation, notify });
-        tokio::spawn(async move {
+        async move {
             channel.send(&ChildMessage::answer(run, ended.await));
             attempts.remove(run);
-        });
+        }
     }
 }

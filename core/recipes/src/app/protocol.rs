@@ -3,6 +3,10 @@
 //!
 //! Payloads, results and progress reports are strings that contain JSON text, so the supervisor
 //! never parses them and their numbers pass unchanged. Unknown fields are ignored.
+//!
+//! A start with a deadline can be taken back. The child first writes `Started`, and then calls the
+//! handler only if the deadline has not passed. Once it has, the supervisor reads all that the child
+//! has written. If there is no `Started`, the handler has not been called and never will be.
 
 #![allow(missing_docs, reason = "only the fields that need an explanation have one")]
 
@@ -37,6 +41,9 @@ pub struct AppDefinition {
     /// Whether the child sends [`ChildMessage::Started`] if a start asks for it.
     #[serde(default)]
     pub confirms_starts: bool,
+    /// Whether the child honours the `deadline_ms` and the `concurrency` of a start.
+    #[serde(default)]
+    pub queues_starts: bool,
     pub root: String,
     pub hosts: Option<String>,
     #[serde(default)]
@@ -137,6 +144,7 @@ pub enum ChildMessage {
         /// The payload with which a declined task continues if no worker accepts its own.
         fallback: Option<String>,
     },
+    /// The handler has given the task back, or has not been called.
     GiveBack {
         run: u64,
     },
@@ -247,6 +255,12 @@ pub enum SupervisorMessage<'a> {
         token: i64,
         /// Asks for [`ChildMessage::Started`], which supervisors of earlier releases reject.
         confirm: bool,
+        /// The time until which the handler may be called, on [`pinfold_system::monotonic_time`].
+        #[serde(skip_serializing_if = "Option::is_none")]
+        deadline_ms: Option<u64>,
+        /// The start waits until fewer than this many handlers are running. Starts keep their order.
+        #[serde(default = "unlimited")]
+        concurrency: usize,
         /// The supervisor enforces these limits. They let a blocked child send its stack.
         #[serde(skip_serializing_if = "Option::is_none")]
         time_limit_ms: Option<u64>,
@@ -270,6 +284,10 @@ pub enum SupervisorMessage<'a> {
     Unknown,
 }
 
+fn unlimited() -> usize {
+    usize::MAX
+}
+
 /// A job whose last attempt has failed.
 #[derive(Serialize, Deserialize)]
 pub struct FinalFailure {
@@ -285,6 +303,7 @@ impl SupervisorMessage<'_> {
         task: &Assignment,
         details: AttemptDetails,
         terms: AttemptTerms,
+        (concurrency, deadline): (usize, Option<Duration>),
     ) -> SupervisorMessage<'_> {
         let Assignment { task, payload, attempt, token, name } = task;
         // A payload that is not UTF-8 is not JSON. The child rejects the replacement as such.
@@ -301,6 +320,8 @@ impl SupervisorMessage<'_> {
             attempt,
             token,
             confirm: true,
+            deadline_ms: deadline.map(millis),
+            concurrency,
             time_limit_ms,
             heartbeat_ms,
             details,

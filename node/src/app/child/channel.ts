@@ -18,6 +18,10 @@ export interface StartFrame extends Details {
   readonly heartbeat_ms?: number;
   /** Whether the supervisor expects a `started` frame before the handler is called. */
   readonly confirm?: boolean;
+  /** The time of `native.monotonicMs()` until which the handler may be called. */
+  readonly deadline_ms?: number;
+  /** The task waits while this many handlers are running. */
+  readonly concurrency?: number;
 }
 
 export interface CancelFrame {

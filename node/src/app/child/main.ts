@@ -117,6 +117,7 @@ function describeApp(app: App): Record<string, unknown> {
   const { root, retention, abilities, definitions } = app.manifest();
   return {
     confirms_starts: true,
+    queues_starts: true,
     root,
     ...app.connection.describe(),
     keep_results_ms: retention.keepResultsMs,

@@ -3,6 +3,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { lost, PinfoldError } from "../../error";
 import { setImmediate } from "../../host/timers";
+import { native } from "../../native";
 import { endingOf, failed } from "../../recipes/tasks/failure";
 import { ProgressReports } from "../../recipes/tasks/progress";
 import { type AttemptOutcome, describeThrown, runAttempt } from "../attempt";
@@ -36,7 +37,10 @@ export class Runner {
     () => this.#origin.getStore()?.start.run,
     (run, trace) => void this.#channel.send({ type: "stack", run, trace }),
   );
-  #hasTurn = false;
+  /** The number of turns that are scheduled. */
+  #turns = 0;
+  /** Whether this process has asked to be replaced, after which no task may wait in it. */
+  #isRetiring = false;
   /** Whether an error of unknown origin has occurred, after which no handler is called. */
   #isBroken = false;
 
@@ -56,7 +60,9 @@ export class Runner {
       };
       this.#open.set(frame.run, run);
       this.#waiting.push(run);
-      this.#scheduleTurn();
+      // Turns that are scheduled together skip the poll for I/O, which delays cancellations. The
+      // deadline limits that delay.
+      if (this.#turns === 0 || frame.deadline_ms !== undefined) this.#scheduleTurn();
     } else if (frame.type === "cancel") {
       const run = this.#open.get(frame.run);
       if (run) this.#abort(run, frame.timed_out ? this.#timeOut(frame) : lost(frame.reason));
@@ -112,6 +118,7 @@ export class Runner {
       console.error(`pinfold: another uncaught error from the task ${name} (${id}):`, error);
     } else {
       run.hasFailed = true;
+      this.#isRetiring = true;
       const ending = endingOf(error, describeThrown);
       void this.#channel.send({ type: "retire" });
       void this.#channel.send({ ...ending, run: number, is_running: true });
@@ -125,17 +132,26 @@ export class Runner {
    * rejections between turns, so they are charged before the handler's result is sent.
    */
   #scheduleTurn(): void {
-    if (this.#hasTurn) return;
-    this.#hasTurn = true;
+    this.#turns++;
     // Leave the context of the calling task, which would otherwise be charged for this code.
-    this.#origin.run(undefined, setImmediate, () => {
-      this.#hasTurn = false;
-      this.#queueOutcomes();
-      const run = this.#waiting.shift();
-      if (this.#waiting.length > 0) this.#scheduleTurn();
-      if (run) void this.#origin.run(run, () => this.#run(run));
-      void this.#channel.flush();
-    });
+    this.#origin.run(undefined, setImmediate, this.#turn);
+  }
+
+  readonly #turn = (): void => {
+    this.#turns--;
+    this.#queueOutcomes();
+    const running = this.#open.size - this.#waiting.length;
+    const hasRoom = running < (this.#waiting[0]?.start.concurrency ?? Infinity);
+    const run = hasRoom ? this.#waiting.shift() : undefined;
+    if (run && this.#waiting.length > 0 && this.#turns === 0) this.#scheduleTurn();
+    if (run) void this.#origin.run(run, () => this.#run(run));
+    void this.#channel.flush();
+  };
+
+  /** Whether the handler of a run may still be called. */
+  #mayCall({ start: { deadline_ms: deadline }, isAborted }: Run): boolean {
+    if (isAborted || this.#isBroken) return false;
+    return deadline === undefined || (!this.#isRetiring && native.monotonicMs() < deadline);
   }
 
   async #run(run: Run): Promise<void> {
@@ -153,18 +169,21 @@ export class Runner {
     let outcome: AttemptOutcome = { type: "give_back" };
     if (!definition) {
       outcome = failed(`the App has no task named ${JSON.stringify(name)}`, true);
-    } else if (!run.isAborted && !this.#isBroken) {
+    } else if (this.#mayCall(run)) {
       if (confirm) this.#channel.queue({ type: "started", run: number });
       // If the socket is full, a handler that blocks the event loop would hold back these frames.
       const written = this.#channel.flush();
       if (written !== undefined) await written;
-      this.#stacks.add(run.start);
-      const context = { id, name, attempt, token, source: run.abort, ...fromDetails(run.start) };
-      outcome = await runAttempt(definition, this.#hooks, payload, context, publish);
-      this.#stacks.delete(number);
+      // The supervisor takes the task back unless it sees `started` once the deadline has passed.
+      if (this.#mayCall(run)) {
+        this.#stacks.add(run.start);
+        const context = { id, name, attempt, token, source: run.abort, ...fromDetails(run.start) };
+        outcome = await runAttempt(definition, this.#hooks, payload, context, publish);
+        this.#stacks.delete(number);
+      }
     }
     this.#finished.push([run, outcome]);
-    this.#scheduleTurn();
+    if (this.#turns === 0) this.#scheduleTurn();
   }
 
   /** Queues the outcomes of the handlers that have returned, so that they share the next write. */

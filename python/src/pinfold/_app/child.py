@@ -3,7 +3,10 @@
 The supervisor starts this module with a socket as descriptor 3. Each message is a line of JSON.
 Handlers run on the main thread, where libraries expect to run. A second thread reads the socket, so
 that a cancellation or the end of the supervisor is noticed while a handler runs. Switching threads
-takes longer than a short task, so the main thread also reads the socket between two tasks.
+takes longer than a short task, so the main thread also reads the socket when it has no task.
+
+Short tasks can wait in this process. Each has a deadline, after which the supervisor takes it back
+unless it has seen the frame ``started``.
 """
 
 from __future__ import annotations
@@ -12,18 +15,20 @@ import asyncio
 import io
 import json
 import logging
+import math
 import os
-import queue
 import signal
 import sys
 import threading
 import time
 from _thread import start_new_thread
+from collections import deque
 from collections.abc import Coroutine, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from contextvars import copy_context
 from dataclasses import asdict
 from functools import cached_property, partial
+from json.encoder import encode_basestring_ascii
 from typing import Any
 
 from .._client.greenlets import are_threads
@@ -43,6 +48,7 @@ from .task import AsyncTask
 _SOCKET = 3
 _PROTOCOL = 1
 _DETAILS = ("metadata", "max_attempts", "submitted_at_ms", "submit_once", "failure_type")
+_GIVE_BACK = '{"type":"give_back"}'
 _STARTUP = -1
 """Stands for the start of the lifespans where a run is expected."""
 _PAUSE_SECONDS = 0.05
@@ -64,6 +70,8 @@ class _Channel:
         self._process = os.getpid()
         self._sending = threading.Lock()
         self._input = bytearray()
+        # The frames that wait for the next write.
+        self._held = ""
         # The application may replace this function later, as gevent does.
         self._read = os.read
         self._is_open = True
@@ -79,13 +87,18 @@ class _Channel:
         """Sends a frame. If the supervisor has gone, the second thread ends the process."""
         self.send_json(json.dumps(frame))
 
+    def hold(self, frame: str) -> None:
+        """Adds a serialized frame to the next write."""
+        with self._sending:
+            self._held += f"{frame}\n"
+
     def send_json(self, frame: str) -> None:
-        """Sends a frame that is already serialized."""
+        """Sends the held frames, and then a serialized frame unless it is empty."""
         if os.getpid() != self._process:
             return
-        data = memoryview(f"{frame}\n".encode())
         try:
             with self._sending:
+                data, self._held = (f"{self._held}{frame}\n" if frame else self._held).encode(), ""
                 while data:
                     data = data[os.write(_SOCKET, data) :]
         except ConnectionError:
@@ -114,8 +127,14 @@ class _Child:
         self._app: App | None = None
         self._is_imported = False
         self._running: dict[int, RunningTask] = {}
-        # The starts of `def` handlers. `None` ends the process.
-        self._starts: queue.SimpleQueue[Frame | None] = queue.SimpleQueue()
+        # The starts whose handlers have not been called, in order. `None` ends the process.
+        self._starts: deque[Frame | None] = deque()
+        # The number of handlers that are running.
+        self._handlers = 0
+        # Whether the main thread has no task, and so may be waiting to read the socket.
+        self._is_idle = False
+        # The application may replace this function later, as a test's fake clock does.
+        self._now = time.monotonic
         # One event loop serves all attempts, so that handlers can share connections.
         self._loop: asyncio.AbstractEventLoop | None = None
         self._interrupted: asyncio.Future[None] | None = None
@@ -132,8 +151,8 @@ class _Child:
         try:
             while True:
                 with self._reading:
-                    # Without a loop, the main thread needs the lock before it takes a start.
-                    may_read = self._loop is not None or self._starts.empty()
+                    # An idle main thread needs the lock before it takes a start.
+                    may_read = not (self._is_idle and self._starts)
                     if may_read and not self._handle_frames():
                         break
                 if self._loop is None:
@@ -144,7 +163,8 @@ class _Child:
         if not self._is_imported or self._running:
             os._exit(0)
         # The supervisor kills the process if its clean-up takes too long.
-        self._wake_main_thread(None)
+        self._starts.append(None)
+        self._wake_loop()
         self._interrupter.interrupt(_STARTUP, "the worker is stopping")
 
     def _handle_frames(self) -> bool:
@@ -158,6 +178,7 @@ class _Child:
             elif frame["type"] == "dead":
                 # A handler may hold the lock of a log handler, and this thread must not wait.
                 start_new_thread(_log_dead, (frame,))
+        self._wake_loop()
         return frames is not None
 
     def _cancel(self, running: RunningTask, cancel: Frame) -> None:
@@ -199,24 +220,43 @@ class _Child:
 
     def _next_start(self) -> Frame | None:
         """Runs the event loop or reads the socket until the main thread is needed."""
-        while self._starts.empty():
-            if self._loop is not None:
+        if self._loop is not None:
+            while not self._start_coroutines():
+                self._channel.send_json("")
                 self._interrupted = self._loop.create_future()
                 run_loop_until(self._loop, self._interrupted)
-                continue
-            with self._reading:
-                if self._starts.empty() and not self._handle_frames():
-                    return None
-        return self._starts.get()
+        elif not self._starts:
+            self._channel.send_json("")
+            self._is_idle = True
+            while not self._starts:
+                with self._reading:
+                    if not self._starts and not self._handle_frames():
+                        return None
+            self._is_idle = False
+        return self._starts.popleft()
 
-    def _wake_main_thread(self, start: Frame | None) -> None:
-        self._starts.put(start)
-        if self._loop is not None:
-            self._loop.call_soon_threadsafe(self._interrupt_loop)
+    def _wake_loop(self) -> None:
+        if self._loop is not None and self._starts:
+            self._loop.call_soon_threadsafe(self._advance)
 
-    def _interrupt_loop(self) -> None:
-        if self._interrupted is not None and not self._interrupted.done():
+    def _advance(self) -> None:
+        """Starts the waiting coroutines, and leaves the event loop if the main thread is needed."""
+        if self._start_coroutines() and self._interrupted and not self._interrupted.done():
             self._interrupted.set_result(None)
+
+    def _start_coroutines(self) -> bool:
+        """Starts ``async def`` handlers in order. Returns ``True`` if the main thread is next."""
+        while self._starts:
+            if (start := self._starts[0]) is None:
+                return True
+            if self._handlers >= start.get("concurrency", math.inf):
+                return False
+            assert self._app is not None
+            if not isinstance(self._app._tasks.get(start["name"]), AsyncTask):
+                return True
+            self._starts.popleft()
+            self._context.copy().run(self._spawn, self._app, start)
+        return False
 
     def _start(self, start: Frame) -> None:
         assert self._app is not None, "the supervisor sent a task before the process was ready"
@@ -225,23 +265,25 @@ class _Child:
         details = {field: start[field] for field in _DETAILS if field in start}
         running = RunningTask(start["id"], name, start["attempt"], start["token"], send, **details)
         self._running[run] = running
-        if self._loop is not None and isinstance(self._app._tasks.get(name), AsyncTask):
-            self._loop.call_soon_threadsafe(self._spawn, self._app, start, context=self._context)
-        else:
-            self._wake_main_thread(start)
+        self._starts.append(start)
 
     def _send_progress(self, run: int, data: bytes) -> None:
         if run in self._running:
             self._channel.send({"type": "progress", "run": run, "progress": data.decode()})
 
-    def _confirm(self, start: Frame) -> None:
-        """Reports that a handler is about to run. Only the handler's own thread can know that."""
-        if start.get("confirm"):
+    def _confirm(self, start: Frame) -> bool:
+        """Reports that a handler is about to run. Returns ``False`` if it is too late for that."""
+        deadline = start.get("deadline_ms", math.inf) / 1000
+        if start.get("confirm") and self._now() < deadline:
             self._channel.send_json(f'{{"type":"started","run":{start["run"]}}}')
+        # The supervisor may have looked for that frame before it was written.
+        return self._now() < deadline
 
     def _run(self, app: App, start: Frame) -> None:
         run, name = start["run"], start["name"]
-        self._confirm(start)
+        if not self._confirm(start):
+            return self._finish(run, _GIVE_BACK)
+        self._handlers += 1
         try:
             if name not in app._tasks:
                 raise LookupError(f"this worker has no task named {name}")
@@ -253,27 +295,36 @@ class _Child:
                 self._interrupter.run = this_process.sole_attempt = None
         except BaseException as error:
             outcome = _failed(self._running[run], error)
-        self._finish(run, outcome)
+        self._handlers -= 1
+        return self._finish(run, outcome)
 
     def _spawn(self, app: App, start: Frame) -> None:
-        coroutine = asyncio.create_task(self._run_async(app, start))
+        self._handlers += 1
+        coroutine = self._shared_loop.create_task(self._run_async(app, start))
         # The event loop keeps only a weak reference to a task.
         self._coroutines.add(coroutine)
-        coroutine.add_done_callback(self._coroutines.discard)
+        coroutine.add_done_callback(self._on_coroutine_done)
+
+    def _on_coroutine_done(self, coroutine: asyncio.Task[None]) -> None:
+        self._coroutines.discard(coroutine)
+        self._handlers -= 1
+        self._advance()
 
     async def _run_async(self, app: App, start: Frame) -> None:
-        run, task = start["run"], app._tasks[start["name"]]
-        self._confirm(start)
+        run, task, outcome = start["run"], app._tasks[start["name"]], _GIVE_BACK
         try:
-            outcome = _done(await attempt.run_async(task, self._running[run], start["payload"]))
+            if self._confirm(start):
+                outcome = _done(await attempt.run_async(task, self._running[run], start["payload"]))
         except BaseException as error:
             outcome = _failed(self._running[run], error)
         self._finish(run, outcome)
+        self._channel.send_json("")
 
-    def _finish(self, run: int, outcome: Frame) -> None:
+    def _finish(self, run: int, outcome: str) -> None:
+        """Holds the frame of ``outcome``, a JSON object. It is sent before any other handler runs."""
         del self._running[run]
         _flush()
-        self._channel.send({**outcome, "run": run})
+        self._channel.hold(f'{{"run":{run},{outcome[1:]}')
 
 
 def _ready(app: App) -> Frame:
@@ -282,6 +333,7 @@ def _ready(app: App) -> Frame:
         "type": "ready",
         "protocol": _PROTOCOL,
         "confirms_starts": True,
+        "queues_starts": True,
         "root": app.root,
         **app._connection.describe(),
         **asdict(app._retention),
@@ -298,18 +350,18 @@ def _ready(app: App) -> Frame:
     }
 
 
-def _done(result: bytes) -> Frame:
-    return {"type": "done", "result": result.decode()}
+def _done(result: bytes) -> str:
+    return f'{{"type":"done","result":{encode_basestring_ascii(result.decode())}}}'
 
 
-def _failed(task: RunningTask, error: BaseException) -> Frame:
+def _failed(task: RunningTask, error: BaseException) -> str:
     """Describes a handler's exception, and passes it to the application's log handlers."""
     if not (task._is_cancelled and isinstance(error, INTERRUPTIONS)):
         # The outcome must be sent even if a log handler or filter raises.
         with suppress(Exception):
             where = f"in {task.name}()"
             log_failure(_failures, error, task.attempt, task.is_last_attempt, task.id, where)
-    return ending_of(error)
+    return json.dumps(ending_of(error))
 
 
 def _log_dead(job: Frame) -> None:

@@ -92,8 +92,8 @@ impl Monitor {
         self.lock().iter_mut().for_each(|it| it.tasks.declare(names));
     }
 
-    pub(super) fn record_start(&self, task: &str, waited: impl Fn() -> Duration) {
-        self.lock().iter_mut().for_each(|it| it.tasks.record_start(task, waited()));
+    pub(super) fn record_start(&self, task: &str, waited: Duration) {
+        self.lock().iter_mut().for_each(|it| it.tasks.record_start(task, waited));
     }
 
     pub(super) fn record_outcome(&self, task: &str, outcome: &'static str, ran: Duration) {

@@ -5,10 +5,13 @@
 //!
 //! ```text
 //! offer --a child has room--> Starting --the task may run--> Sent --handler is called--> Running
-//!                                                             '--> Receiving (large payload) --^
+//!   '--------------------ordinary assignment-----------------^ '--> Receiving (large payload) --^
 //! ```
 //!
-//! Once a task has been sent, it ends with the child's answer or exit. If it is revoked or overdue,
+//! An ordinary assignment is sent with a deadline, and may wait in a child behind other short tasks.
+//! The pool takes it back if its handler has not been called by then.
+//!
+//! Any other task that has been sent ends with the child's answer or exit. If it is revoked or overdue,
 //! the child is asked to stop it.
 //!
 //! `children` handles the life of the processes, `sizing` their number, `offers` the tasks that
@@ -32,6 +35,7 @@ use pinfold_recipes::{Assignment, Cause, Failure, HandlerOutcome};
 use tokio::time::Instant;
 
 pub(super) use self::child::ChildExit;
+pub(super) use self::child::{ChildFeatures, Delivery};
 use self::child::{ChildPhase, PoolChild, Verdict};
 use self::offers::Offer;
 pub(super) use self::respawn::Respawn;
@@ -87,6 +91,11 @@ impl Ending {
         Ending::Outcome(HandlerOutcome::Failed { failure, trace, error_type, delay: None })
     }
 
+    /// Returns `false` if the task merely returns to the queue.
+    fn is_verdict_on_task(&self) -> bool {
+        !matches!(self, Ending::Interrupted(_) | Ending::Outcome(HandlerOutcome::GivenBack))
+    }
+
     fn is_timeout(&self) -> bool {
         matches!(self, Ending::TimedOut(_) | Ending::Revoked(Cause::Deadline, _))
     }
@@ -118,7 +127,11 @@ pub(super) enum PoolCommand {
     /// Logs why a replacement cannot load the application.
     ReportLoadError(String),
     RecordStart(Run),
-    Start(ChildId, Run),
+    Start(ChildId, Run, Delivery),
+    /// Reports that a child has called the handler of a task that had been due for this long.
+    Called(Rc<Assignment>, Duration),
+    /// Reads all that a child has written so far, and then calls `Pool::on_caught_up`.
+    CatchUp(ChildId),
     /// Asks the handler of a run to stop. The child is killed after `kill_in` unless it does.
     Cancel {
         child: ChildId,
@@ -247,7 +260,7 @@ impl Pool {
             self.refuse_offers();
         } else {
             self.replenish(now);
-            self.place_offers();
+            self.place_offers(now);
         }
         if !self.commands.is_empty() || !self.offers.is_empty() {
             self.wake_at = self.wake_at.min(now + BUSY_TICK);
@@ -262,6 +275,7 @@ impl Pool {
         let is_complete = self.children.len() >= self.settings.processes;
         self.wake_at = now + if is_idle && is_complete { IDLE_TICK } else { BUSY_TICK };
         for id in self.children.keys().copied().collect::<Vec<_>>() {
+            self.expire_deadlines(id, now);
             self.expire_runs(id, now);
             self.expire_child(id, now);
         }

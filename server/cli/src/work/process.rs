@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
 use pinfold_system::monotonic_time;
-use rustix::io::{FdFlags, fcntl_dupfd_cloexec, fcntl_setfd};
+use rustix::io::{FdFlags, fcntl_dupfd_cloexec, fcntl_setfd, ioctl_fionread};
 use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process_group, setrlimit};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
@@ -43,6 +43,13 @@ pub(super) fn reserve_descriptors(processes: usize) {
     }
 }
 
+/// Converts a deadline to the clock that all processes share.
+pub(super) fn to_monotonic_time(deadline: Instant) -> Duration {
+    // That clock is read first, so that a pause here cannot make the deadline too late.
+    let (clock, now) = (monotonic_time(), Instant::now());
+    (clock + deadline.saturating_duration_since(now)).saturating_sub(now - deadline)
+}
+
 /// The command line and the environment of every child.
 pub(super) struct ChildSpec {
     /// The interpreter and its arguments.
@@ -62,8 +69,13 @@ pub(super) fn share_stdin() -> Option<OwnedFd> {
 
 /// An event of one child. `Exited` is the last, and follows the death of all its descendants.
 pub(super) enum ProcessEvent {
-    Spawned { child: Pid, guard: Pid },
+    Spawned {
+        child: Pid,
+        guard: Pid,
+    },
     Message(ChildMessage),
+    /// Every message that the child had written by this time has been reported.
+    CaughtUp(Instant),
     Exited(ChildExit),
 }
 
@@ -73,6 +85,7 @@ enum ProcessRequest {
     Send(Vec<u8>),
     /// Sends the guard a deadline, in milliseconds on the monotonic clock.
     KillAt(u64),
+    CatchUp,
     Close,
     Kill,
 }
@@ -101,8 +114,7 @@ impl ProcessHandle {
 
     /// Makes the guard kill the child at `deadline`, which also works if the supervisor is frozen.
     pub(super) fn set_deadline(&mut self, deadline: Option<Instant>) {
-        // The guard's clock is read first, so that a pause here cannot make the deadline too late.
-        let (clock, now) = (monotonic_time(), Instant::now());
+        let now = Instant::now();
         // Every response of a server extends the deadline, so small extensions are left for later.
         let is_minor = |(old, new): (Instant, Instant)| {
             old <= new && new - old < old.saturating_duration_since(now) / 4
@@ -111,7 +123,7 @@ impl ProcessHandle {
             return;
         }
         self.deadline = deadline;
-        let at = deadline.map(|at| clock + at.saturating_duration_since(now));
+        let at = deadline.map(to_monotonic_time);
         let at_ms = at.and_then(|at| u64::try_from(at.as_millis() + 1).ok()).unwrap_or(u64::MAX);
         let _ = self.requests.send(ProcessRequest::KillAt(at_ms));
     }
@@ -123,6 +135,11 @@ impl ProcessHandle {
 
     pub(super) fn send(&self, message: &SupervisorMessage<'_>) {
         let _ = self.requests.send(ProcessRequest::Send(message.to_line()));
+    }
+
+    /// Asks for [`ProcessEvent::CaughtUp`].
+    pub(super) fn catch_up(&self) {
+        let _ = self.requests.send(ProcessRequest::CatchUp);
     }
 
     /// Closes the child's socket, which asks it to exit.
@@ -203,18 +220,27 @@ impl Process {
         {
             let _ = kill_process_group(group, Signal::KILL);
         }
-        // The child may have finished a task just before its end. The runtime may not have noticed
-        // that data yet, so read from the descriptor itself.
-        let mut rest = [0; 4_096];
-        while !matches!(exit, ChildExit::Broken(_))
-            && let Ok(length @ 1..) = rustix::io::read(&self.socket, &mut rest)
-        {
-            self.input.extend_from_slice(&rest[..length]);
-            if self.deliver().await.is_err() {
-                break;
-            }
+        // The child may have finished a task just before its end.
+        if !matches!(exit, ChildExit::Broken(_)) {
+            drop(self.catch_up().await);
         }
         exit
+    }
+
+    /// Reports the messages that are in the socket now. The runtime may not have noticed them yet,
+    /// so this reads from the descriptor itself.
+    async fn catch_up(&mut self) -> Result<(), String> {
+        let queued =
+            ioctl_fionread(&self.socket).map_err(|error| format!("cannot be read: {error}"));
+        let (mut unread, mut chunk) = (queued?, [0; 4_096]);
+        while unread > 0
+            && let Ok(length @ 1..) = rustix::io::read(&self.socket, &mut chunk)
+        {
+            unread = unread.saturating_sub(length as u64);
+            self.input.extend_from_slice(&chunk[..length]);
+            self.deliver().await?;
+        }
+        Ok(())
     }
 
     /// Exchanges messages until the child exits or must be killed.
@@ -240,6 +266,11 @@ impl Process {
                     // The write only fails if the guard has died or is frozen itself.
                     Some(ProcessRequest::KillAt(ms)) => {
                         let _ = rustix::io::write(&self.control, &ms.to_ne_bytes());
+                    }
+                    Some(ProcessRequest::CatchUp) => {
+                        let now = Instant::now();
+                        self.catch_up().await?;
+                        self.emit(ProcessEvent::CaughtUp(now)).await;
                     }
                     Some(ProcessRequest::Close) => {
                         is_closing = true;

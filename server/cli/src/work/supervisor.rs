@@ -21,7 +21,9 @@ use super::memory::{MemoryMonitor, ProcessIds};
 use super::monitor::{Monitor, WorkerStatus};
 use super::npm::NpmShell;
 use super::outcome::AttemptNotes;
-use super::pool::{ChildId, Ending, Pool, PoolCommand, PoolEnd, Respawn, Run};
+use super::pool::{
+    ChildFeatures, ChildId, Delivery, Ending, Pool, PoolCommand, PoolEnd, Respawn, Run,
+};
 use super::process::{ChildSpec, ProcessEvent, ProcessEvents, ProcessHandle};
 use super::protocol::{AppDefinition, ChildMessage, FinalFailure, SupervisorMessage};
 use super::{outcome, process};
@@ -31,7 +33,7 @@ use crate::output::log_details;
 /// The number of events that can wait for the loop. A child that sends more is slowed down.
 const MAX_QUEUED_EVENTS: usize = 1_024;
 /// The number of waiting events that the loop handles before it turns to its other work.
-const EVENTS_PER_PLAN: usize = 64;
+const EVENTS_PER_PLAN: usize = 256;
 /// The shortest time to wait for outcomes to be recorded after the last child has exited.
 const MIN_COMMIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a handler has for its clean-up if another worker may already have its task.
@@ -67,6 +69,7 @@ pub(super) struct Supervisor<'a> {
     capacity: u32,
     /// The part of it that tasks with a child to themselves may use.
     exclusive_capacity: Option<u32>,
+    queue_room: u32,
     /// The starts that are being recorded. Each yields its run, and whether it succeeded.
     starts: FuturesUnordered<LocalBoxFuture<'static, (u64, bool)>>,
     /// The outcomes and progress reports that are being recorded.
@@ -104,6 +107,7 @@ impl<'a> Supervisor<'a> {
             has_worker_stopped: false,
             capacity: 0,
             exclusive_capacity: None,
+            queue_room: 0,
             starts: FuturesUnordered::new(),
             writes: FuturesUnordered::new(),
             unseen: VecDeque::new(),
@@ -153,7 +157,12 @@ impl<'a> Supervisor<'a> {
                     self.unseen.extend(once(first).chain(ready_items(&mut self.writes)).flatten());
                     self.unseen.truncate(MAX_UNSEEN_FAILURES);
                 }
-                Some(event) = offer => self.on_worker_event(event),
+                Some(event) = offer => {
+                    self.on_worker_event(event);
+                    while let Some(event) = self.try_next_offer() {
+                        self.on_worker_event(event);
+                    }
+                }
                 Some(opened) = OptionFuture::from(self.connecting.as_mut()) => self.on_open(opened),
                 1.. = self.events.1.recv_many(&mut events, EVENTS_PER_PLAN) => {
                     events.drain(..).for_each(|(child, event)| self.on_process_event(child, event));
@@ -224,6 +233,12 @@ impl<'a> Supervisor<'a> {
         }
     }
 
+    /// Returns the worker's next event if there is one. The worker's slots bound their number.
+    fn try_next_offer(&self) -> Option<Option<WorkerEvent>> {
+        let listening = self.connection.as_ref().filter(|_| !self.has_worker_stopped)?;
+        listening.host.next_offer().now_or_never()
+    }
+
     fn on_worker_event(&mut self, event: Option<WorkerEvent>) {
         let (now, Some(connection)) = (Instant::now(), &self.connection) else { return };
         match event {
@@ -259,6 +274,7 @@ impl<'a> Supervisor<'a> {
                 self.has_heard_child = true;
                 self.on_message(id, message);
             }
+            ProcessEvent::CaughtUp(read_at) => self.pool.on_caught_up(id, read_at),
             ProcessEvent::Exited(exit) => {
                 if self.children.remove(&id).is_some_and(|it| it.handle.is_past_deadline()) {
                     self.pool.on_fenced(id);
@@ -282,7 +298,9 @@ impl<'a> Supervisor<'a> {
                     Err(reason) => return self.pool.on_load_error(child, reason, now),
                 };
                 let tasks = selected.iter().map(|task| (task.name.clone(), task.is_async));
-                self.pool.on_ready(child, (&app.root, tasks.collect()), app.confirms_starts, now);
+                let AppDefinition { confirms_starts, queues_starts, .. } = *app;
+                let features = ChildFeatures { confirms_starts, queues_starts };
+                self.pool.on_ready(child, (&app.root, tasks.collect()), features, now);
                 return self.app = Some(app);
             }
             ChildMessage::LoadError { message, trace } => {
@@ -395,6 +413,10 @@ impl<'a> Supervisor<'a> {
                 self.capacity = self.pool.capacity();
                 host.set_capacity(self.capacity);
             }
+            if self.queue_room != self.pool.queue_room() {
+                self.queue_room = self.pool.queue_room();
+                host.set_queue_room(self.queue_room);
+            }
         }
         for command in commands {
             self.execute(command);
@@ -413,7 +435,12 @@ impl<'a> Supervisor<'a> {
                 let handle = ProcessHandle::spawn(child, self.spec, self.events.0.clone());
                 self.children.insert(child, Supervised { handle, ids: None });
             }
-            PoolCommand::Start(child, run) => self.start(child, &run),
+            PoolCommand::Start(child, run, delivery) => self.start(child, &run, delivery),
+            PoolCommand::Called(task, waited) => {
+                self.connection.iter().for_each(|it| it.host.confirm_call(&task));
+                self.monitor.record_start(&task.name, waited);
+            }
+            PoolCommand::CatchUp(child) => _ = handle(child).inspect(|it| it.catch_up()),
             PoolCommand::Cancel { child, run, reason, kill_in, timed_out } => {
                 let (reason, kill_in_ms) =
                     (reason.into(), kill_in.as_millis().try_into().unwrap_or(u64::MAX));
@@ -438,6 +465,7 @@ impl<'a> Supervisor<'a> {
             }
             PoolCommand::RecordStart(run) => self.record_start(run),
             PoolCommand::FreeSlot(task) => {
+                self.notes.remove(&(task.task.clone(), task.token));
                 self.connection.iter().for_each(|it| it.host.free_slot(&*task));
             }
             PoolCommand::Suspect(task) => {
@@ -456,21 +484,23 @@ impl<'a> Supervisor<'a> {
         self.starts.push(Box::pin(async move { (id, started.await.is_ok()) }));
     }
 
-    fn start(&mut self, child: ChildId, Run { id, task }: &Run) {
+    fn start(&mut self, child: ChildId, Run { id, task }: &Run, delivery: Delivery) {
         let Some(QueueConnection { host, .. }) = &self.connection else { return };
         let Some(Supervised { handle, .. }) = self.children.get_mut(&child) else { return };
-        let held = host.resolved(task).zip(host.details(&**task));
-        let Some((task, details)) = held.filter(|_| host.holds(&**task)) else {
-            // The worker has lost the task since its start was recorded. The revocation follows.
+        let may_run =
+            if delivery.needs_dispatch { host.dispatch(task) } else { host.holds(&**task) };
+        let held = may_run.then(|| host.resolved(task).zip(host.details(&**task))).flatten();
+        let Some((task, details)) = held else {
+            // The worker has lost the task, or the servers have fallen silent.
             return self.pool.on_start_recorded(*id, false, Instant::now());
         };
         handle.set_deadline(self.pool.needs_session(child).then(|| host.handler_deadline()));
         let terms = host.terms(&task).unwrap_or_default();
-        self.monitor.record_start(&task.name, || terms.waited);
         if let trace_id @ Some(_) = trace_id(&details) {
             self.notes.entry((task.task.clone(), task.token)).or_default().trace_id = trace_id;
         }
-        handle.send(&SupervisorMessage::start(*id, &task, details, terms));
+        let conditions = (delivery.concurrency, delivery.deadline.map(process::to_monotonic_time));
+        handle.send(&SupervisorMessage::start(*id, &task, details, terms, conditions));
         self.pool.on_sent(child, *id, task.payload.len());
     }
 

@@ -19,6 +19,11 @@ pub const OFFER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the handler of an ordinary assignment runs before the worker records its start.
 pub(crate) const RECORD_DELAY: Duration = Duration::from_millis(10);
 
+/// How long an ordinary assignment may wait for its handler once it has been handed to a host or to
+/// a child process. After that, it returns to the queue.
+#[doc(hidden)]
+pub const HANDOVER_TIMEOUT: Duration = Duration::from_millis(250);
+
 /// The size of the largest payload that is prefetched, in bytes. This bounds the memory of a worker
 /// whose small tasks are followed by large ones.
 pub(crate) const MAX_PREFETCHED_PAYLOAD: usize = 16 << 10;

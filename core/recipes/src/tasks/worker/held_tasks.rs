@@ -13,12 +13,15 @@ use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::{Cause, ExclusiveSlots, TaskHead};
 use crate::tasks::worker::assignment::{FailedAttempt, WorkerEvent};
 use crate::tasks::worker::prefetch::{Prefetch, TICK};
+use crate::tasks::worker::settler::Settlements;
 use crate::tasks::worker::table::TaskTable;
 
 /// The maximum number of limit keys in a registration, which must fit into one request.
 const MAX_LINGERING_KEYS: usize = 512;
 /// The maximum number of tasks in a registration.
 const MAX_LINGERING_TASKS: usize = 8_192;
+/// The number of ticks for which a stall is not logged. A handler may briefly block its host.
+const TICKS_BEFORE_WARNING: u64 = 4;
 
 /// The task table of a worker, and the signals that report its changes.
 #[derive(Debug)]
@@ -90,8 +93,12 @@ impl HeldTasks {
     /// Changes the table, and wakes the calls that wait for a change.
     pub(crate) fn update<T>(&self, update: impl FnOnce(&mut TaskTable) -> T) -> T {
         let outcome = self.apply(update);
-        self.changed.notify_waiters();
+        self.notify_changed();
         outcome
+    }
+
+    pub(crate) fn notify_changed(&self) {
+        self.changed.notify_waiters();
     }
 
     /// Changes the table, and signals the worker loop if the change gives it work.
@@ -146,11 +153,15 @@ impl HeldTasks {
         self.wait_for(|table| is_done(table).then_some(())).await;
     }
 
-    /// Calls [`TaskTable::check_handlers`] when it is due, for as long as the future is polled.
-    pub(crate) async fn watch_handlers(&self) -> Infallible {
+    /// Calls [`TaskTable::check_handlers`] when it is due, for as long as the future is polled. It
+    /// also passes on the results that a busy host has left in `settlements`.
+    pub(super) async fn watch_handlers(&self, settlements: &Settlements) -> Infallible {
         loop {
             self.watched.notified().await;
-            while let Some(next) = self.apply(|table| table.check_handlers(Instant::now())) {
+            loop {
+                let next = self.update(|table| table.check_handlers(Instant::now()));
+                settlements.flush();
+                let Some(next) = next else { break };
                 sleep_until(next).await;
             }
         }
@@ -158,10 +169,10 @@ impl HeldTasks {
 
     /// Applies the table's time limits for as long as the future is polled.
     pub(crate) async fn enforce_time_limits(&self, worker: &str) -> Infallible {
+        let mut stalled_ticks = 0;
         loop {
             self.wait_until(|table| !table.is_idle()).await;
             sleep(TICK).await;
-            let was_stalled = self.read(TaskTable::is_stalled);
             for task in self.update(|table| table.tick(Instant::now())) {
                 tracing::warn!(
                     %task,
@@ -169,10 +180,11 @@ impl HeldTasks {
                     "the handler of a revoked task is still running and occupies a slot"
                 );
             }
-            if !was_stalled && self.read(TaskTable::is_stalled) {
+            stalled_ticks = if self.read(TaskTable::is_stalled) { stalled_ticks + 1 } else { 0 };
+            if stalled_ticks == TICKS_BEFORE_WARNING {
                 tracing::warn!(
                     worker,
-                    "the application does not start its tasks; returning them to the queue"
+                    "the application does not start its tasks; they have returned to the queue"
                 );
             }
             if !self.read(TaskTable::surplus).is_empty() {

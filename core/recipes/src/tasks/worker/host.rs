@@ -7,11 +7,12 @@
 mod declining;
 pub(crate) mod supervision;
 
+use std::convert::identity;
 use std::sync::Arc;
 use std::time::Duration;
 
 use pinfold_client::{Client, Error};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{oneshot, watch};
 
 use crate::base::events::EventQueue;
 use crate::base::guard::is_alive;
@@ -24,8 +25,8 @@ use crate::tasks::record::{MAX_PROGRESS, TaskId};
 use crate::tasks::worker::assignment::{Assignment, FailedAttempt, TaskRef, WorkerEvent};
 use crate::tasks::worker::details::AttemptDetails;
 use crate::tasks::worker::held_tasks::HeldTasks;
-use crate::tasks::worker::settler::Request;
-use crate::tasks::worker::table::TaskTable;
+use crate::tasks::worker::settler::Settlements;
+use crate::tasks::worker::table::{Handover, TaskTable};
 
 /// How long an attempt waits for the handler of an earlier one. A task that hangs must be retried.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(8);
@@ -38,7 +39,7 @@ pub struct HostHandle {
     pub(super) id: String,
     pub(super) events: Arc<EventQueue<WorkerEvent>>,
     pub(super) held_tasks: Arc<HeldTasks>,
-    pub(super) settler: mpsc::UnboundedSender<Request>,
+    pub(super) settlements: Settlements,
     /// The client of the worker's current session.
     pub(super) current: watch::Receiver<Client>,
 }
@@ -58,17 +59,54 @@ impl HostHandle {
     ///
     /// This method is cancel safe.
     pub async fn next_offer(&self) -> Option<WorkerEvent> {
-        self.next_event(TaskTable::next_offer).await
+        self.next_event(|table| table.next_offer().map(WorkerEvent::Assigned), identity).await
     }
 
-    pub(super) async fn next_event(
+    /// Returns the next item for a host in this process that may block. The worker starts each task
+    /// itself, and the host calls [`HostHandle::admit`] for each task that it receives.
+    ///
+    /// This method is cancel safe.
+    pub async fn next_handover(&self) -> Option<Handover> {
+        self.next_event(TaskTable::next_handover, Handover::Event).await
+    }
+
+    /// Answers [`Handover::Probe`].
+    pub fn confirm_responsive(&self) {
+        self.held_tasks.update(TaskTable::on_host_response);
+    }
+
+    /// Marks the task with this fencing token as begun, and returns its details. Call this just
+    /// before the handler.
+    ///
+    /// Returns `None` if the worker has lost the task or has taken it back. The handler must not
+    /// run then, and no [`WorkerEvent::Revoked`] follows.
+    pub fn admit(&self, token: i64) -> Option<AttemptDetails> {
+        self.update_in_batch(|table| {
+            let (token, task) = table.admit(token)?;
+            Some(AttemptDetails::of(&table.find(&task, Some(token))?.0.head))
+        })
+    }
+
+    /// Changes the table for a host, and only wakes the runtime after the last task of a batch.
+    pub(super) fn update_in_batch<T>(&self, update: impl FnOnce(&mut TaskTable) -> T) -> T {
+        let (outcome, is_busy) =
+            self.held_tasks.apply(|table| (update(table), table.is_host_busy()));
+        if !is_busy {
+            self.held_tasks.notify_changed();
+            self.settlements.flush();
+        }
+        outcome
+    }
+
+    pub(super) async fn next_event<T>(
         &self,
-        next_task: fn(&mut TaskTable) -> Option<Assignment>,
-    ) -> Option<WorkerEvent> {
+        next_task: fn(&mut TaskTable) -> Option<T>,
+        convert: fn(WorkerEvent) -> T,
+    ) -> Option<T> {
         tokio::select! {
             biased;
-            event = self.events.next() => event,
-            task = self.held_tasks.wait_for(next_task) => Some(WorkerEvent::Assigned(task)),
+            event = self.events.next() => event.map(convert),
+            task = self.held_tasks.wait_for(next_task) => Some(task),
         }
     }
 
@@ -87,14 +125,9 @@ impl HostHandle {
         held: &dyn TaskRef,
     ) -> impl Future<Output = Result<(), Error>> + Send + use<> {
         let (started, durable) = oneshot::channel();
-        self.held_tasks.update(|table| table.begin(held.task(), held.token(), started));
+        self.held_tasks.update(|table| table.begin(held.task(), held.token(), Some(started)));
         let (layout, id, task) = (self.layout.clone(), self.id.clone(), held.task().clone());
         async move { durable.await.map_err(|_| not_held_error(&layout, &id, &task)) }
-    }
-
-    /// Returns `true` if [`HostHandle::begin`] would not wait for the start record now.
-    pub fn may_run_first(&self, held: &impl TaskRef) -> bool {
-        self.held_tasks.read(|table| table.may_run_first(held.task()))
     }
 
     /// Returns an offer with the payload that its handler must receive. Call it after

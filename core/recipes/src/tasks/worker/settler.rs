@@ -1,10 +1,10 @@
 //! Settles a worker's tasks.
 //!
 //! The settlements run in the background, so that they finish if the caller stops waiting. One
-//! Tokio task runs all of them. It ends when the [`HostHandle`] is dropped and the last one is
-//! done.
+//! Tokio task runs all of them. It ends when the last [`Settlements`] is dropped and the last
+//! settlement is done.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -46,6 +46,46 @@ pub(super) struct Request {
     reply: Option<Reply>,
 }
 
+/// The settlements that the settler has not taken yet.
+#[derive(Debug, Default)]
+struct Outbox(Mutex<Vec<Request>>);
+
+impl Outbox {
+    fn lock(&self) -> MutexGuard<'_, Vec<Request>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A handle that passes settlements to the settler.
+#[derive(Clone, Debug)]
+pub(super) struct Settlements {
+    outbox: Arc<Outbox>,
+    wake: mpsc::Sender<()>,
+}
+
+impl Settlements {
+    /// Wakes the settler if settlements are waiting.
+    pub(super) fn flush(&self) {
+        if !self.outbox.lock().is_empty() {
+            // The channel is full if the settler has already been woken.
+            let _ = self.wake.try_send(());
+        }
+    }
+
+    /// Returns tasks to the queue that the table has marked as being settled.
+    pub(super) fn give_back(&self, tasks: Vec<(Arc<HeldTask>, Client)>) {
+        let (settlement, on_rejection) = (Settlement::Returned, OnRejection::Keep);
+        self.outbox.lock().extend(tasks.into_iter().map(|(held_task, client)| Request {
+            held_task,
+            client,
+            settlement: settlement.clone(),
+            on_rejection,
+            reply: None,
+        }));
+        self.flush();
+    }
+}
+
 impl HostHandle {
     /// Commits a result. If it is rejected, the worker keeps the task.
     pub(super) async fn complete(&self, held: &impl TaskRef, result: Bytes) -> Result<(), Error> {
@@ -65,7 +105,7 @@ impl HostHandle {
     }
 
     /// Starts to commit a result like [`crate::Worker::report`], for a caller that needs no
-    /// outcome.
+    /// outcome. If the host has further tasks to begin, their results share one write.
     pub fn report_detached(&self, held: &impl TaskRef, result: Bytes) {
         let (settlement, on_rejection) = match self.check_result(held, &result) {
             Ok(()) => (Settlement::Done(result), OnRejection::Fail),
@@ -136,15 +176,17 @@ impl HostHandle {
         reply: Option<Reply>,
     ) -> bool {
         let (task, token) = (held.task(), held.token());
-        let begun = self.held_tasks.update(|table| {
+        self.update_in_batch(|table| {
             table.free_slot(task, token);
-            table.begin_settlement(task, token).inspect(|_| table.record_outcome(task, &settlement))
-        });
-        let Some((held_task, client)) = begun else { return false };
-        self.held_tasks.announce_failure(&held_task, &settlement);
-        // The channel only closes if the runtime shuts down, which the reply then reports.
-        drop(self.settler.send(Request { held_task, client, settlement, on_rejection, reply }));
-        true
+            let Some((held_task, client)) = table.begin_settlement(task, token) else {
+                return false;
+            };
+            table.record_outcome(task, &settlement);
+            self.held_tasks.announce_failure(&held_task, &settlement);
+            let request = Request { held_task, client, settlement, on_rejection, reply };
+            self.settlements.outbox.lock().push(request);
+            true
+        })
     }
 }
 
@@ -156,9 +198,10 @@ pub(super) struct Settler {
 }
 
 impl Settler {
-    /// Spawns the background task, and returns the channel that feeds it.
-    pub(super) fn spawn(self) -> mpsc::UnboundedSender<Request> {
-        let (sender, mut requests) = mpsc::unbounded_channel();
+    /// Spawns the background task, and returns the handle that feeds it.
+    pub(super) fn spawn(self) -> Settlements {
+        let (outbox, (wake, mut woken)) = (Arc::<Outbox>::default(), mpsc::channel(1));
+        let settlements = Settlements { outbox: Arc::clone(&outbox), wake };
         // The number of held tasks bounds the work of one poll. With a cooperative budget, each
         // poll would visit all ready settlements but advance only a few.
         tokio::spawn(unconstrained(async move {
@@ -166,13 +209,16 @@ impl Settler {
             loop {
                 tokio::select! {
                     biased;
-                    Some(request) = requests.recv() => running.push(self.run(request)),
+                    Some(()) = woken.recv() => {
+                        let requests = std::mem::take(&mut *outbox.lock());
+                        running.extend(requests.into_iter().map(|request| self.run(request)));
+                    }
                     Some(()) = running.next() => {}
                     else => return,
                 }
             }
         }));
-        sender
+        settlements
     }
 
     async fn run(&self, Request { held_task, client, settlement, on_rejection, reply }: Request) {
@@ -241,7 +287,7 @@ impl Settler {
 }
 
 /// Returns `true` if the worker still holds a task whose settlement has failed with `error`.
-pub(super) fn is_rejection(error: &Error) -> bool {
+fn is_rejection(error: &Error) -> bool {
     classify(error) == ErrorClass::Rejected && error.kind() != ClaimLost
 }
 

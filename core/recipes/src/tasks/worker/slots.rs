@@ -20,7 +20,7 @@ pub(crate) type AssignmentKey = (i64, TaskId);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Occupant {
-    /// An offer that the application received at this time and has not answered.
+    /// A task that the application has received, and must answer by this time.
     Offer(Instant),
     Handler,
     /// The handler of a task that was revoked at this time.
@@ -75,15 +75,18 @@ impl Slots {
     }
 
     pub(crate) fn has_room(&self) -> bool {
-        self.taken.len() < self.capacity
+        self.has_room_with(0)
     }
 
-    /// Returns the times at which the application received the offers that it has not answered.
-    pub(crate) fn unanswered_offers(&self) -> impl Iterator<Item = Instant> {
-        self.taken.values().filter_map(|occupant| match occupant {
-            Occupant::Offer(since) => Some(*since),
-            _ => None,
-        })
+    /// Returns `true` if another task fits, given that `waiting` tasks may exceed the capacity.
+    pub(crate) fn has_room_with(&self, waiting: u32) -> bool {
+        self.taken.len() < self.capacity + waiting as usize
+    }
+
+    /// Returns the tasks that the application has not answered by their deadline.
+    pub(crate) fn overdue_offers(&self, now: Instant) -> impl Iterator<Item = &AssignmentKey> {
+        let is_overdue = move |occupant| matches!(occupant, Occupant::Offer(at) if at <= now);
+        self.taken.iter().filter(move |(_, occupant)| is_overdue(**occupant)).map(|(key, _)| key)
     }
 
     /// Returns `true` if no slot is free because of a lingering handler or a reduced capacity.
@@ -96,20 +99,22 @@ impl Slots {
         u32::try_from(self.capacity.saturating_sub(self.lingering_handlers)).unwrap_or(u32::MAX)
     }
 
-    /// Takes a slot for an offer. The caller must have checked that there is room.
-    pub(crate) fn offer(&mut self, key: AssignmentKey, now: Instant) {
-        self.free(&key);
-        self.taken.insert(key, Occupant::Offer(now));
+    /// Gives a slot to a task that the application must answer by `deadline`. The caller must have
+    /// checked that there is room.
+    pub(crate) fn offer(&mut self, key: AssignmentKey, deadline: Instant) {
+        self.occupy(key, Occupant::Offer(deadline));
     }
 
     /// Records that the application is about to run the task in a slot.
     pub(crate) fn start(&mut self, key: AssignmentKey) {
-        if let Some(occupant @ Occupant::Offer(_)) = self.taken.get_mut(&key) {
-            *occupant = Occupant::Handler;
-            return;
+        self.occupy(key, Occupant::Handler);
+    }
+
+    fn occupy(&mut self, key: AssignmentKey, occupant: Occupant) {
+        if self.awaited_since.contains_key(&key) {
+            self.free(&key);
         }
-        self.free(&key);
-        self.taken.insert(key, Occupant::Handler);
+        self.taken.insert(key, occupant);
     }
 
     /// Records that a running handler has lost its task.

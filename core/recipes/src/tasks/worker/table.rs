@@ -3,13 +3,15 @@
 //!
 //! ```text
 //! Waiting --next_offer--> Offered --begin--> Starting -----------------> Running
-//!    '-----------------next----------------> Starting --> Ready --next--> Running
+//!    |-----------------next----------------> Starting --> Ready --next--> Running
+//!    '-------------next_handover-----------> Starting --> Ready --> Handed --admit--> Running
 //! ```
 //!
 //! An ordinary assignment skips `Starting`. The results that a task receives from other tasks are
 //! read at the same time as its start is recorded, and the task is `Resolving` while only they are
 //! missing. A running task can also be interrupted, after which it waits for its handler to return.
 
+mod handover;
 mod interruption;
 mod replies;
 mod starts;
@@ -24,6 +26,7 @@ use rustc_hash::FxHashMap;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+pub use self::handover::Handover;
 use self::replies::Replies;
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::tasks::model::offers::OFFER_TIMEOUT;
@@ -45,6 +48,8 @@ enum Stage {
     Resolving(Option<oneshot::Sender<()>>),
     /// The task may run, and the next call to `Worker::next` returns it.
     Ready,
+    /// A host has received the task, and may run it until the deadline of its slot.
+    Handed,
     Running,
     /// The application will not run the task, so the worker must return it to the queue.
     Refused,
@@ -74,6 +79,8 @@ struct Entry {
     slot_since: Instant,
     /// Whether the worker's start record is known to cover the assignment.
     is_recorded: bool,
+    /// Whether a running task was sent to another process, which has not called the handler yet.
+    is_queued: bool,
     /// Whether a call such as `complete` or `fail` is settling the task. If so, the worker emits
     /// no revocation event for the task, because the call itself reports the outcome.
     settling: bool,
@@ -91,10 +98,7 @@ impl Entry {
 
     /// Returns `true` if the task no longer waits for the start record.
     fn is_started(&self) -> bool {
-        matches!(
-            self.stage,
-            Stage::Resolving(_) | Stage::Ready | Stage::Running | Stage::Interrupted(_)
-        )
+        !matches!(self.stage, Stage::Waiting | Stage::Offered | Stage::Starting(_) | Stage::Refused)
     }
 
     fn assignment(&self) -> Assignment {
@@ -115,6 +119,12 @@ pub(crate) struct TaskTable {
     ready: BTreeSet<AssignmentKey>,
     /// The interrupted assignments whose handlers have not been seen to return.
     interrupted: BTreeSet<AssignmentKey>,
+    /// The offers that start once the host has shown that it responds.
+    unconfirmed: Vec<AssignmentKey>,
+    /// The tasks that a host has received and not asked to run, by fencing token.
+    handed: FxHashMap<i64, TaskId>,
+    /// The number of ordinary assignments that can wait in the host's processes.
+    queue_room: u32,
     /// The tasks whose inputs the worker loop must begin to read.
     unread: Vec<Arc<HeldTask>>,
     /// Whether a handler has run for so long that its start must be recorded.
@@ -138,6 +148,9 @@ impl TaskTable {
             starting: BTreeSet::new(),
             ready: BTreeSet::new(),
             interrupted: BTreeSet::new(),
+            unconfirmed: Vec::new(),
+            handed: FxHashMap::default(),
+            queue_room: 0,
             unread: Vec::new(),
             is_record_due: false,
             is_watched: false,
@@ -162,7 +175,7 @@ impl TaskTable {
             Settlement::Done(_) | Settlement::Forwarded(_) => {
                 let entry = self.entries.get(task);
                 let took = entry.map_or(Duration::ZERO, |entry| entry.slot_since.elapsed());
-                self.prefetch.record_finished(took, self.entries.len(), self.slots.usable());
+                self.prefetch.record_finished(took, self.entries.len(), self.prefetch_slots());
                 if self.prefetch.depth() > 0 {
                     self.slots.expect_excess();
                 }
@@ -170,6 +183,11 @@ impl TaskTable {
             Settlement::Failed(_) if self.prefetch.record_failure() => self.stop_prefetching(),
             _ => {}
         }
+    }
+
+    /// Returns the number of tasks that can have a slot at once, including those that wait in one.
+    fn prefetch_slots(&self) -> u32 {
+        self.slots.usable().saturating_add(self.queue_length())
     }
 
     /// Stops prefetching, and marks the prefetched offers for return to the queue.
@@ -289,7 +307,7 @@ impl TaskTable {
 
     /// Makes sure that a task that is not running yet never reaches the application's handler.
     ///
-    /// An offer keeps its slot, which shows whether the application still responds.
+    /// A task that the application has received keeps its slot, which shows whether the application still responds.
     fn refuse(&mut self, task: &TaskId) {
         let Some(entry) = self.entries.get(task) else { return };
         match entry.stage {
@@ -297,7 +315,7 @@ impl TaskTable {
             Stage::Starting(_) | Stage::Resolving(_) | Stage::Ready => {
                 self.slots.free(&entry.key())
             }
-            Stage::Waiting | Stage::Offered | Stage::Refused => {}
+            Stage::Waiting | Stage::Offered | Stage::Handed | Stage::Refused => {}
         }
         self.advance(task, Stage::Refused);
     }
@@ -321,6 +339,7 @@ impl TaskTable {
             since,
             slot_since: since,
             is_recorded: false,
+            is_queued: false,
             settling: false,
         };
         self.waiting.insert(entry.key());
@@ -344,19 +363,25 @@ impl TaskTable {
         Some(entry.held_task.czxid)
     }
 
-    /// Ends a stall when the application asks for a task, unless it still ignores an offer.
+    /// Ends a stall when the application asks for a task, unless it still ignores one.
     fn on_asked(&mut self) {
-        self.is_stalled = self.is_stalled
-            && self.slots.unanswered_offers().any(|since| since.elapsed() >= OFFER_TIMEOUT);
+        self.is_stalled =
+            self.is_stalled && self.slots.overdue_offers(Instant::now()).next().is_some();
     }
 
     /// Gives a free slot to the oldest waiting task, and returns the task as an offer.
     pub(crate) fn next_offer(&mut self) -> Option<Assignment> {
         self.on_asked();
-        let key = self.waiting.first().filter(|_| self.slots.has_room())?.clone();
-        let assignment = self.advance(&key.1, Stage::Offered)?.assignment();
-        self.slots.offer(key, Instant::now());
-        Some(assignment)
+        let key = self.waiting.first()?.clone();
+        let has_queue_room =
+            || self.slots.has_room_with(self.queue_length()) && self.runs_at_once(&key.1);
+        (self.slots.has_room() || has_queue_room()).then(|| self.offer(key))?.map(Entry::assignment)
+    }
+
+    fn offer(&mut self, key: AssignmentKey) -> Option<&Entry> {
+        let deadline = self.advance(&key.1, Stage::Offered)?.since + OFFER_TIMEOUT;
+        self.slots.offer(key.clone(), deadline);
+        self.entries.get(&key.1)
     }
 
     /// Returns an assignment if it is held and is not being settled.
@@ -377,6 +402,7 @@ impl TaskTable {
         if self.entries.get(task).is_some_and(|entry| entry.is_open(Some(key.0))) {
             self.refuse(task);
         }
+        self.handed.remove(&key.0);
         self.slots.free(&key);
     }
 
@@ -416,9 +442,20 @@ impl TaskTable {
         let startable = self.slots.has_room() && self.starting.is_empty();
         let available = self.ready.first().or(self.waiting.first().filter(|_| startable));
         let entry = available.and_then(|(_, task)| self.entries.get(task));
-        let oldest = self.slots.unanswered_offers().chain(entry.map(|entry| entry.since)).min();
-        self.is_stalled |= oldest.is_some_and(|since| now.duration_since(since) >= OFFER_TIMEOUT);
+        self.is_stalled |= entry.is_some_and(|it| now.duration_since(it.since) >= OFFER_TIMEOUT);
+        self.expire_offers(now);
         self.slots.tick(now)
+    }
+
+    /// Takes back the tasks that the application has not answered by their deadline. The worker
+    /// then accepts no tasks until the application responds.
+    fn expire_offers(&mut self, now: Instant) {
+        for (token, task) in self.slots.overdue_offers(now).cloned().collect::<Vec<_>>() {
+            self.is_stalled = true;
+            if self.find(&task, Some(token)).is_some() {
+                self.refuse(&task);
+            }
+        }
     }
 
     fn tick_prefetch(&mut self, now: Instant) {
@@ -431,7 +468,7 @@ impl TaskTable {
             is_running && now.duration_since(entry.since) >= HORIZON
         };
         let long_tasks = self.entries.values().filter(is_long).count() as u32;
-        self.prefetch.tick(self.slots.usable(), long_tasks, self.replies.are_awaited());
+        self.prefetch.tick(self.prefetch_slots(), long_tasks, self.replies.are_awaited());
         if self.prefetch.depth() > 0 {
             self.slots.expect_excess();
         }
@@ -444,9 +481,7 @@ impl TaskTable {
             Stage::Waiting => self.is_stalled() || is_blocked,
             Stage::Offered | Stage::Ready => self.is_stalled(),
             Stage::Refused => true,
-            Stage::Starting(_) | Stage::Resolving(_) | Stage::Running | Stage::Interrupted(_) => {
-                false
-            }
+            _ => false,
         })
     }
 

@@ -1,6 +1,7 @@
 //! The worker's public handle. It receives tasks and commits their results. A commit only succeeds
 //! while the worker holds the task.
 
+use std::convert::identity;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -22,7 +23,6 @@ use crate::tasks::worker::host::HostHandle;
 use crate::tasks::worker::outcome::HandlerOutcome;
 use crate::tasks::worker::prefetch::Prefetch;
 use crate::tasks::worker::settler::Settler;
-use crate::tasks::worker::table::TaskTable;
 use crate::tasks::worker::worker_loop::{Demand, Intake, WorkerLoop, register};
 
 /// The extra time that `stop_within` allows after its limit has elapsed. It uses this time to
@@ -73,22 +73,26 @@ impl Worker {
         let (stop, stopped) = watch::channel(false);
         let (demand, demand_rx) = watch::channel(Demand::default());
         let (published_tx, published) = watch::channel(Demand::default());
+        let settler = Settler {
+            held_tasks: Arc::clone(&held_tasks),
+            current: current.clone(),
+            stopped: stopped.clone(),
+        };
+        let settlements = settler.spawn();
         let worker_loop = WorkerLoop {
             layout: layout.clone(),
             options,
             events: Arc::clone(&events),
             held_tasks: Arc::clone(&held_tasks),
+            settlements: settlements.clone(),
             client: client.clone(),
             current_tx,
             demand: demand_rx,
             published: published_tx,
             owns_pause_marker: AtomicBool::new(false),
         };
-        let task = Some(worker_loop.spawn(registered, stopped.clone()));
-        let settler =
-            Settler { held_tasks: Arc::clone(&held_tasks), current: current.clone(), stopped };
-        let settler = settler.spawn();
-        let host = Arc::new(HostHandle { layout, id, events, held_tasks, settler, current });
+        let task = Some(worker_loop.spawn(registered, stopped));
+        let host = Arc::new(HostHandle { layout, id, events, held_tasks, settlements, current });
         Ok(Worker { host, demand, published, stop, task })
     }
 
@@ -113,7 +117,10 @@ impl Worker {
     ///
     /// This method is cancel safe.
     pub async fn next(&self) -> Option<WorkerEvent> {
-        let event = self.host.next_event(TaskTable::next_started).await?;
+        let event = self
+            .host
+            .next_event(|it| it.next_started().map(WorkerEvent::Assigned), identity)
+            .await?;
         if let WorkerEvent::Revoked { task, token, .. } = &event {
             self.host.free_slot(&(task.clone(), *token));
         }

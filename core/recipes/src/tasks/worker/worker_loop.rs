@@ -38,6 +38,7 @@ use crate::tasks::record::{Cause, TaskHead, TaskId};
 use crate::tasks::worker::assignment::{WorkerEvent, WorkerOptions};
 use crate::tasks::worker::held_tasks::HeldTasks;
 use crate::tasks::worker::pause_marker;
+use crate::tasks::worker::settler::Settlements;
 use crate::tasks::worker::table::TaskTable;
 
 /// The delay before warning that no master is running. Workers and masters can start in any order,
@@ -77,6 +78,7 @@ pub(crate) struct WorkerLoop {
     pub(crate) options: WorkerOptions,
     pub(crate) events: Arc<EventQueue<WorkerEvent>>,
     pub(crate) held_tasks: Arc<HeldTasks>,
+    pub(super) settlements: Settlements,
     pub(crate) client: Client,
     /// Publishes the client of the current session. If a session ends during a settlement, the
     /// worker uses the next client to check whether the settlement was applied.
@@ -139,11 +141,12 @@ impl WorkerLoop {
         stopped: watch::Receiver<bool>,
     ) -> Result<(), Error> {
         let (held_tasks, id) = (Arc::clone(&self.held_tasks), self.options.id.clone());
+        let settlements = self.settlements.clone();
         let outcome = tokio::select! {
             biased;
             outcome = self.run_sessions(registration, stopped) => outcome,
             never = held_tasks.enforce_time_limits(&id) => match never {},
-            never = held_tasks.watch_handlers() => match never {},
+            never = held_tasks.watch_handlers(&settlements) => match never {},
         };
         if *self.owns_pause_marker.get_mut() {
             let path = self.layout.paused_worker(&id);

@@ -1,5 +1,6 @@
 //! The pool's view of one child and of the tasks in it.
 
+use std::collections::VecDeque;
 use std::fmt;
 use std::time::Duration;
 
@@ -12,6 +13,25 @@ use super::{Ending, PoolCommand, Run, after};
 /// The longest delay of a handler's call that does not count towards its limits. This time and the
 /// handlers' clean-up must fit into the 4 s that the master waits beyond a limit.
 const MAX_START_DELAY: Duration = Duration::from_secs(1);
+
+/// The parts of the protocol that a child knows. Children of earlier releases lack some.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::work) struct ChildFeatures {
+    /// Whether the child reports each call of a handler.
+    pub(in crate::work) confirms_starts: bool,
+    /// Whether the child honours a [`Delivery`].
+    pub(in crate::work) queues_starts: bool,
+}
+
+/// The conditions under which a child may call a handler.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::work) struct Delivery {
+    /// The task waits in the child while this many handlers are running.
+    pub(in crate::work) concurrency: usize,
+    pub(in crate::work) deadline: Option<Instant>,
+    /// Whether the worker has yet to start the task, which it can do without waiting.
+    pub(in crate::work) needs_dispatch: bool,
+}
 
 /// The way in which a child ended. Its `Display` output completes the sentence "the process ...".
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -162,6 +182,8 @@ pub(super) struct Slot {
     pub(super) since: Instant,
     /// The start of the heartbeat timeout, once the task has been sent.
     pub(super) reported_at: Instant,
+    /// The time at which the pool takes the task back, unless its handler has been called.
+    pub(super) take_back_at: Option<Instant>,
     /// The request to stop and the attempt's duration, if the attempt has ended before the child
     /// has answered. A task can be stopped at any stage after `Starting`.
     pub(super) stopping: Option<(Stop, Duration)>,
@@ -177,7 +199,7 @@ impl Slot {
 
     /// Notes that the child is calling the handler.
     pub(super) fn confirm(&mut self, now: Instant) {
-        self.stage = SlotStage::Running;
+        (self.stage, self.take_back_at) = (SlotStage::Running, None);
         self.since = now.min(self.since);
         self.reported_at = self.since;
     }
@@ -224,7 +246,10 @@ impl Slot {
     /// Returns the command that settles the task once its handler has stopped. `ending` applies
     /// unless the handler was asked to stop.
     pub(super) fn end(self, ending: Ending, now: Instant) -> PoolCommand {
-        if !self.is_sent() {
+        if self.take_back_at.is_some() && self.is_revoked() {
+            return PoolCommand::FreeSlot(self.run.task);
+        }
+        if !self.is_sent() || (self.take_back_at.is_some() && !ending.is_verdict_on_task()) {
             return PoolCommand::Release(self.run.task);
         }
         let is_accountable = self.is_accountable();
@@ -242,15 +267,16 @@ impl Slot {
 #[derive(Debug)]
 pub(super) struct PoolChild {
     pub(super) phase: ChildPhase,
-    pub(super) slots: Vec<Slot>,
+    pub(super) slots: VecDeque<Slot>,
+    /// The runs that the pool has taken back, and that the child has not answered.
+    pub(super) taken_back: Vec<u64>,
     /// The number of tasks that the child has been given.
     pub(super) tasks: u64,
     /// Whether the child takes no more tasks, and exits after its last one.
     pub(super) is_retiring: bool,
-    /// Whether the child reports each call of a handler. Children of earlier releases do not.
-    pub(super) confirms_starts: bool,
+    pub(super) features: ChildFeatures,
     /// The time of the child's last confirmation or answer, or of the first start that was sent to
-    /// it after it had confirmed all others.
+    /// it while it had room and had confirmed all others.
     pub(super) responded_at: Instant,
     /// The time at which the child's tasks are stopped because of an error in it, and the reason.
     pub(super) fault: Option<(Instant, String)>,
@@ -260,10 +286,11 @@ impl PoolChild {
     pub(super) fn new(deadline: Instant, now: Instant) -> PoolChild {
         PoolChild {
             phase: ChildPhase::Loading { deadline },
-            slots: Vec::new(),
+            slots: VecDeque::new(),
+            taken_back: Vec::new(),
             tasks: 0,
             is_retiring: false,
-            confirms_starts: false,
+            features: ChildFeatures::default(),
             responded_at: now,
             fault: None,
         }
@@ -284,7 +311,12 @@ impl PoolChild {
 
     /// Returns `true` if the child can take any task.
     pub(super) fn is_available(&self) -> bool {
-        self.is_ready() && self.slots.is_empty()
+        self.is_ready() && self.is_idle()
+    }
+
+    /// Returns `true` if the child has answered every task.
+    pub(super) fn is_idle(&self) -> bool {
+        self.slots.is_empty() && self.taken_back.is_empty()
     }
 
     /// Returns `true` if the child runs tasks that other tasks may join.
@@ -294,11 +326,11 @@ impl PoolChild {
 
     /// Returns the task that has the child to itself, if any.
     pub(super) fn exclusive_task(&self) -> Option<&Slot> {
-        self.slots.first().filter(|slot| slot.is_exclusive)
+        self.slots.front().filter(|slot| slot.is_exclusive)
     }
 
     pub(super) fn has_shared_tasks(&self) -> bool {
-        self.slots.first().is_some_and(|slot| !slot.is_exclusive)
+        self.slots.front().is_some_and(|slot| !slot.is_exclusive)
     }
 
     /// Returns the number of handlers that the child is running.
@@ -315,8 +347,16 @@ impl PoolChild {
         self.accountable_tasks() > 0
     }
 
-    pub(super) fn owes_confirmation(&self) -> bool {
-        self.slots.iter().any(|slot| slot.is_sent() && slot.stage != SlotStage::Running)
+    /// Returns the number of handlers that the child runs at once, given its current tasks.
+    pub(super) fn max_handlers(&self, concurrency: usize) -> usize {
+        if self.has_shared_tasks() { concurrency } else { 1 }
+    }
+
+    /// Returns `true` if the child has room for a task that it has not begun or answered.
+    pub(super) fn owes_confirmation(&self, concurrency: usize) -> bool {
+        let is_unconfirmed = |slot: &Slot| slot.is_sent() && slot.stage != SlotStage::Running;
+        (!self.taken_back.is_empty() || self.slots.iter().any(is_unconfirmed))
+            && self.handlers() < self.max_handlers(concurrency)
     }
 
     /// Returns the extra time that the child has for the payloads that it is receiving.
@@ -329,6 +369,6 @@ impl PoolChild {
     }
 
     pub(super) fn take_slot(&mut self, run: u64) -> Option<Slot> {
-        Some(self.slots.remove(self.slots.iter().position(|slot| slot.run.id == run)?))
+        self.slots.remove(self.slots.iter().position(|slot| slot.run.id == run)?)
     }
 }

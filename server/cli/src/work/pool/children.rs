@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::child::{ChildExit, ChildPhase, PoolChild, Verdict};
+use super::child::{ChildExit, ChildFeatures, ChildPhase, PoolChild, Verdict};
 use super::{Catalog, ChildId, Pool, PoolCommand, PoolPhase, after};
 use crate::work::memory::format_size;
 
@@ -26,7 +26,7 @@ impl Pool {
         &mut self,
         id: ChildId,
         (root, tasks): (&str, Vec<(String, bool)>),
-        confirms_starts: bool,
+        features: ChildFeatures,
         now: Instant,
     ) {
         if !self.children.get(&id).is_some_and(PoolChild::is_loading) {
@@ -42,7 +42,7 @@ impl Pool {
         self.catalog = Some(catalog);
         self.children.entry(id).and_modify(|child| {
             (child.phase, child.responded_at) = (ChildPhase::Ready, now);
-            child.confirms_starts = confirms_starts;
+            child.features = features;
         });
         let ready = self.children.values().filter(|child| child.is_ready()).count();
         if self.phase == PoolPhase::Loading && ready == self.settings.processes {
@@ -231,7 +231,7 @@ impl Pool {
             return self.stop_runs(id, &Verdict::Doubtful(reason), now);
         }
         let silence = now.saturating_duration_since(child.responded_at + child.transfer_time());
-        if silence < CONFIRMATION_TIMEOUT || !child.owes_confirmation() {
+        if silence < CONFIRMATION_TIMEOUT || !child.owes_confirmation(self.settings.concurrency) {
             return;
         }
         if !std::mem::replace(&mut child.is_retiring, true) {
@@ -248,7 +248,7 @@ impl Pool {
     /// Asks the retiring children that have finished their last task to exit.
     pub(super) fn close_retired(&mut self, now: Instant) {
         for (id, child) in &mut self.children {
-            if child.is_retiring && child.slots.is_empty() && child.is_member() {
+            if child.is_retiring && child.is_member() && child.is_idle() {
                 child.phase = ChildPhase::Closing { since: now };
                 self.commands.push(PoolCommand::Close(*id));
             }

@@ -1,16 +1,18 @@
-//! Records the starts of tasks and places them in children.
+//! Places tasks in children, and takes back those that wait too long.
 
 use std::rc::Rc;
 use std::time::Duration;
 
-use pinfold_recipes::{Assignment, AttemptTerms};
+use pinfold_recipes::{Assignment, AttemptTerms, HANDOVER_TIMEOUT};
 use tokio::time::Instant;
 
-use super::child::{ChildPhase, PoolChild, Slot, SlotStage};
-use super::{ChildId, Pool, PoolCommand, Run};
+use super::child::{ChildPhase, Delivery, PoolChild, Slot, SlotStage};
+use super::{ChildId, Ending, Pool, PoolCommand, Run};
 
-/// How long an offer waits for a child before it returns to the queue, for other workers.
-pub(super) const OFFER_PATIENCE: Duration = Duration::from_millis(250);
+/// The number of tasks that can wait in a child beyond those that it runs.
+pub(super) const QUEUE_LENGTH: usize = 32;
+/// A child that has been silent for this long runs a slow task, so no more tasks wait in it.
+pub(super) const MAX_SILENCE: Duration = Duration::from_millis(20);
 
 /// A task that the master has offered, and that no child has taken yet.
 #[derive(Debug)]
@@ -28,80 +30,153 @@ impl Pool {
     ) {
         let is_async = self.catalog.as_ref().and_then(|catalog| catalog.tasks.get(&task.name));
         let is_async = is_async == Some(&true);
-        let is_exclusive = self.settings.concurrency == 1 || !is_async || terms.needs_own_process;
-        let run = Run { id: self.next_id(), task: Rc::new(task) };
-        let (stage, since, reported_at, stopping) = (SlotStage::Starting, now, now, None);
-        let slot = Slot { run, terms, is_async, is_exclusive, stage, since, reported_at, stopping };
+        let slot = Slot {
+            run: Run { id: self.next_id(), task: Rc::new(task) },
+            terms,
+            is_async,
+            is_exclusive: self.settings.concurrency == 1 || !is_async || terms.needs_own_process,
+            stage: SlotStage::Starting,
+            since: now,
+            reported_at: now,
+            take_back_at: None,
+            stopping: None,
+        };
         self.offers.push_back(Offer { slot, since: now });
     }
 
     /// Gives the waiting offers to the least loaded children that have room.
-    pub(super) fn place_offers(&mut self) {
-        let (concurrency, mut index) = (self.settings.concurrency, 0);
+    pub(super) fn place_offers(&mut self, now: Instant) {
+        // Whether an offer of each kind is left, by `is_exclusive`. Later ones must not overtake it.
+        let (mut is_left, mut index) = ([false; 2], 0);
         while let Some(Offer { slot, .. }) = self.offers.get(index) {
-            let can_share =
-                |child: &PoolChild| child.is_shared() && child.slots.len() < concurrency;
-            let may_take_idle = match slot.is_exclusive {
-                true => concurrency == 1 || self.may_isolate_another(),
-                false => self.may_share_another(),
-            };
-            let has_room = |child: &PoolChild| {
-                (may_take_idle && child.is_available()) || (!slot.is_exclusive && can_share(child))
-            };
-            let candidates = self.children.iter().filter(|(_, child)| has_room(child));
-            if let Some((&id, _)) = candidates.min_by_key(|(_, child)| child.slots.len()) {
-                self.place(index, id);
-                continue;
+            let kind = usize::from(slot.is_exclusive);
+            let find = || self.find_slot(slot).or_else(|| self.find_queue(slot, now));
+            match (!is_left[kind]).then(find).flatten() {
+                Some(id) => self.place(index, id, now),
+                None => (is_left[kind], index) = (true, index + 1),
             }
-            if !self.children.values().any(|child| child.is_available() || can_share(child)) {
-                return;
-            }
-            index += 1;
         }
     }
 
-    /// Moves the offer at `index` into a child.
-    fn place(&mut self, index: usize, id: ChildId) {
-        let Some(child) = self.children.get_mut(&id) else { return };
-        let Some(Offer { slot, .. }) = self.offers.remove(index) else { return };
-        let run = slot.run.clone();
-        child.slots.push(slot);
-        child.tasks += 1;
-        child.is_retiring = self.settings.max_tasks.is_some_and(|max| child.tasks >= max);
-        self.commands.push(PoolCommand::RecordStart(run));
+    fn least_loaded(&self, is_eligible: impl Fn(&PoolChild) -> bool) -> Option<ChildId> {
+        let eligible = self.children.iter().filter(|(_, child)| is_eligible(child));
+        eligible.min_by_key(|(_, child)| child.slots.len()).map(|(id, _)| *id)
     }
 
-    /// Returns the offers to the queue if one of them has waited too long.
+    /// Returns a child that can run a task now.
+    fn find_slot(&self, slot: &Slot) -> Option<ChildId> {
+        let concurrency = self.settings.concurrency;
+        let may_take_idle = match slot.is_exclusive {
+            true => concurrency == 1 || self.may_isolate_another(),
+            false => self.may_share_another(),
+        };
+        self.least_loaded(|child| {
+            let has_room = child.slots.len() < concurrency && child.taken_back.is_empty();
+            (may_take_idle && child.is_available())
+                || (!slot.is_exclusive && child.is_shared() && has_room)
+        })
+    }
+
+    /// Returns a child in which a task can wait behind others of its kind.
+    fn find_queue(&self, slot: &Slot, now: Instant) -> Option<ChildId> {
+        self.least_loaded(|child| {
+            // A task whose start is being recorded has no deadline, so none may overtake it.
+            let is_sent_alike = |it: &Slot| it.is_active() && it.is_exclusive == slot.is_exclusive;
+            slot.terms.runs_at_once
+                && self.has_queue(child)
+                && now < child.responded_at + MAX_SILENCE
+                && (1..child.max_handlers(self.settings.concurrency) + QUEUE_LENGTH)
+                    .contains(&child.slots.len())
+                && child.slots.iter().all(is_sent_alike)
+        })
+    }
+
+    /// Returns `true` if tasks may wait in a child. `--max-memory` must apply after every task.
+    pub(super) fn has_queue(&self, child: &PoolChild) -> bool {
+        child.is_ready()
+            && child.features.queues_starts
+            && child.taken_back.is_empty()
+            && self.settings.max_memory.is_none()
+    }
+
+    /// Moves the offer at `index` into a child.
+    fn place(&mut self, index: usize, id: ChildId, now: Instant) {
+        let Some(child) = self.children.get_mut(&id) else { return };
+        let Some(Offer { slot, .. }) = self.offers.remove(index) else { return };
+        child.tasks += 1;
+        child.is_retiring = self.settings.max_tasks.is_some_and(|max| child.tasks >= max);
+        let (run, runs_at_once) = (slot.run.clone(), slot.terms.runs_at_once);
+        child.slots.push_back(slot);
+        match runs_at_once {
+            true => self.send(id, run.id, now),
+            false => self.commands.push(PoolCommand::RecordStart(run)),
+        }
+    }
+
+    /// Handles the outcome of starting a task.
+    pub(in crate::work) fn on_start_recorded(&mut self, run: u64, may_run: bool, now: Instant) {
+        let has_run = |child: &PoolChild| child.slots.iter().any(|slot| slot.run.id == run);
+        let Some((&id, child)) = self.children.iter_mut().find(|(_, it)| has_run(it)) else {
+            return;
+        };
+        if may_run && matches!(child.phase, ChildPhase::Ready) && child.fault.is_none() {
+            self.send(id, run, now);
+        } else {
+            self.commands.extend(child.take_slot(run).map(|it| PoolCommand::Release(it.run.task)));
+        }
+    }
+
+    fn send(&mut self, id: ChildId, run: u64, now: Instant) {
+        let Some(child) = self.children.get_mut(&id) else { return };
+        let concurrency = child.max_handlers(self.settings.concurrency);
+        if child.slots.len() <= concurrency && !child.owes_confirmation(concurrency) {
+            child.responded_at = now;
+        }
+        let Some(slot) = child.slots.iter_mut().rfind(|slot| slot.run.id == run) else { return };
+        slot.send(now);
+        let needs_dispatch = slot.terms.runs_at_once;
+        let deadline =
+            (needs_dispatch && child.features.queues_starts).then(|| now + HANDOVER_TIMEOUT);
+        slot.take_back_at = deadline;
+        self.wake_at = slot.deadline().map_or(self.wake_at, |(at, _)| at.min(self.wake_at));
+        let delivery = Delivery { concurrency, deadline, needs_dispatch };
+        self.commands.push(PoolCommand::Start(id, slot.run.clone(), delivery));
+        if !child.features.confirms_starts {
+            self.on_started(id, run, now);
+        }
+    }
+
+    /// Returns the offers to the queue, for other workers, if one of them has waited too long.
     pub(super) fn expire_offers(&mut self, now: Instant) {
-        if self.offers.front().is_some_and(|offer| offer.since + OFFER_PATIENCE <= now) {
+        if self.offers.front().is_some_and(|offer| offer.since + HANDOVER_TIMEOUT <= now) {
             self.short_streak = 0;
             self.refuse_offers();
         }
     }
 
     pub(super) fn refuse_offers(&mut self) {
-        self.commands
-            .extend(self.offers.drain(..).map(|it| PoolCommand::FreeSlot(it.slot.run.task)));
+        let refused = self.offers.drain(..).map(|it| PoolCommand::FreeSlot(it.slot.run.task));
+        self.commands.extend(refused);
     }
 
-    /// Handles the outcome of recording a start.
-    pub(in crate::work) fn on_start_recorded(&mut self, run: u64, may_run: bool, now: Instant) {
-        let has_run = |child: &PoolChild| child.slots.iter().any(|slot| slot.run.id == run);
-        let Some((&id, child)) = self.children.iter_mut().find(|(_, it)| has_run(it)) else {
-            return;
-        };
-        if !child.owes_confirmation() {
-            child.responded_at = now;
+    /// Asks for a child's latest messages if one of its tasks seems to have missed its deadline.
+    pub(super) fn expire_deadlines(&mut self, id: ChildId, now: Instant) {
+        let mut slots = self.children.get(&id).into_iter().flat_map(|child| &child.slots);
+        if slots.any(|slot| slot.take_back_at.is_some_and(|at| at <= now)) {
+            self.commands.push(PoolCommand::CatchUp(id));
         }
-        if !may_run || !matches!(child.phase, ChildPhase::Ready) || child.fault.is_some() {
-            self.commands.extend(child.take_slot(run).map(|it| PoolCommand::Release(it.run.task)));
-        } else if let Some(slot) = child.slots.iter_mut().find(|slot| slot.run.id == run) {
-            slot.send(now);
-            if !child.confirms_starts {
-                slot.confirm(now);
-            }
-            self.wake_at = slot.deadline().map_or(self.wake_at, |(at, _)| at.min(self.wake_at));
-            self.commands.push(PoolCommand::Start(id, slot.run.clone()));
+    }
+
+    /// Takes back the tasks whose deadline had passed at `read_at`. The pool has seen every message
+    /// that the child had written by then.
+    pub(in crate::work) fn on_caught_up(&mut self, id: ChildId, read_at: Instant) {
+        let Some(child) = self.children.get_mut(&id) else { return };
+        let is_overdue = |slot: &Slot| slot.take_back_at.is_some_and(|at| at <= read_at);
+        while let Some(slot) =
+            child.slots.iter().position(is_overdue).and_then(|at| child.slots.remove(at))
+        {
+            child.taken_back.push(slot.run.id);
+            self.commands.push(slot.end(Ending::Interrupted(String::new()), read_at));
         }
     }
 }

@@ -4,6 +4,7 @@
 //! if the handler does not return in time. The ending is only recorded after that, so the task's
 //! next attempt and the next task of its limit key never overlap the handler.
 
+use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -17,6 +18,8 @@ use super::{ChildId, Ending, Pool, PoolCommand, after};
 /// How long a handler has for its clean-up before its child is killed, unless `--cancel-grace`
 /// applies.
 pub(super) const CLEANUP_TIME: Duration = Duration::from_secs(1);
+/// The time after its deadline within which a task is taken back.
+const CATCH_UP_TIME: Duration = Duration::from_millis(250);
 /// The lowest rate at which a healthy child receives a payload, in bytes per second.
 const MIN_TRANSFER_RATE: usize = 1 << 20;
 
@@ -40,7 +43,9 @@ impl Pool {
         self.children.entry(id).and_modify(|child| child.responded_at = now);
         if let Some(slot) = self.slot(id, run).filter(|slot| slot.is_sent()) {
             slot.confirm(now);
+            let called = PoolCommand::Called(Rc::clone(&slot.run.task), slot.terms.waited);
             self.wake_at = slot.deadline().map_or(self.wake_at, |(at, _)| at.min(self.wake_at));
+            self.commands.push(called);
         }
     }
 
@@ -66,8 +71,10 @@ impl Pool {
         now: Instant,
     ) {
         let Some(child) = self.children.get_mut(&id) else { return };
-        let Some(slot) = child.take_slot(run) else { return };
         child.responded_at = now;
+        let Some(slot) = child.take_slot(run) else {
+            return child.taken_back.retain(|other| *other != run);
+        };
         child.is_retiring |=
             resident.zip(self.settings.max_memory).is_some_and(|(it, max)| it > max);
         if slot.is_exclusive && child.is_retiring {
@@ -111,7 +118,10 @@ impl Pool {
         let Some((id, slot)) = found else { return false };
         let patient = after(now, self.settings.cancel_grace);
         let kill_at = match cause {
-            Cause::Cancelled => patient,
+            // A task that waits behind another is taken back, which spares its child.
+            Cause::Cancelled => {
+                slot.take_back_at.map_or(patient, |at| patient.max(at + CATCH_UP_TIME))
+            }
             Cause::Deadline => now + CLEANUP_TIME,
             _ if slot.terms.may_run_through_outage => patient,
             _ => patient.min(retry_at),
@@ -203,7 +213,7 @@ impl Pool {
     }
 
     /// Settles the tasks of a child that has exited.
-    pub(super) fn end_runs(&mut self, slots: Vec<Slot>, verdict: &Verdict, now: Instant) {
+    pub(super) fn end_runs(&mut self, slots: VecDeque<Slot>, verdict: &Verdict, now: Instant) {
         let is_alone = slots.iter().filter(|slot| slot.is_accountable()).count() == 1;
         for slot in slots {
             let (ending, is_suspect) = verdict.apply(&slot, is_alone);

@@ -13,6 +13,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::child::PoolChild;
+use super::offers::QUEUE_LENGTH;
 use super::{Pool, PoolCommand, PoolPhase, after};
 
 /// How long an extra child stays without a task, and how long the pool remembers a lost child.
@@ -34,7 +35,7 @@ impl Pool {
 
     /// Returns `true` if a child runs an async task alone that could otherwise share it.
     fn isolates(&self, child: &PoolChild) -> bool {
-        let slot = child.slots.first().filter(|_| self.settings.concurrency > 1);
+        let slot = child.slots.front().filter(|_| self.settings.concurrency > 1);
         slot.is_some_and(|slot| slot.is_async && slot.is_exclusive)
     }
 
@@ -106,12 +107,19 @@ impl Pool {
         // If the next task may need a whole child, an idle child must not ask for more than one.
         let idle_slots = if self.blocking_tasks().next().is_none() { concurrency } else { 1 };
         let idle = self.count(PoolChild::is_available).min(self.vacancies());
-        let busy = self.children.values().map(|child| match child.is_shared() {
-            true => concurrency,
-            false => child.slots.len(),
+        let busy = self.children.values().map(|child| {
+            match child.is_shared() && child.taken_back.is_empty() {
+                true => concurrency,
+                false => child.slots.len().min(child.max_handlers(concurrency)),
+            }
         });
         let slots = busy.sum::<usize>() + idle * idle_slots;
         u32::try_from(slots).unwrap_or(u32::MAX)
+    }
+
+    /// Returns the number of short tasks that can wait in the children beyond the capacity.
+    pub(in crate::work) fn queue_room(&self) -> u32 {
+        u32::try_from(QUEUE_LENGTH * self.count(|child| self.has_queue(child))).unwrap_or(u32::MAX)
     }
 
     /// Returns the number of children that count towards `--processes`.

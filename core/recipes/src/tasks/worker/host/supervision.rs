@@ -11,7 +11,7 @@ use crate::base::guard::{deadline, is_alive, safety_margin};
 use crate::base::session::has_ended;
 use crate::tasks::operations::settlement::{AttemptFailure, Settlement};
 use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, ExclusiveSlots, TaskHead};
-use crate::tasks::worker::assignment::TaskRef;
+use crate::tasks::worker::assignment::{Assignment, TaskRef};
 use crate::tasks::worker::worker_loop::outage::may_run_through_outage;
 
 /// The conditions under which one attempt of a task runs.
@@ -39,12 +39,14 @@ pub struct AttemptTerms {
     /// Whether the assignment is ordinary, so that its handler may run before its start is
     /// recorded. This is `false` if a delay or the loss of the attempt would matter.
     pub may_start_early: bool,
+    /// Whether [`HostHandle::dispatch`] can start the task at the moment.
+    pub runs_at_once: bool,
     /// How long the task was due before this assignment.
     pub waited: Duration,
 }
 
 impl AttemptTerms {
-    fn of(head: &TaskHead) -> AttemptTerms {
+    fn of(head: &TaskHead, runs_at_once: bool) -> AttemptTerms {
         let (is_last, is_suspect) = (head.is_last_attempt(), head.is_suspect());
         let limit = head.options.limit.as_ref();
         let duration = |ms| (ms > 0).then(|| Duration::from_millis(ms));
@@ -60,6 +62,7 @@ impl AttemptTerms {
             needs_own_process: head.needs_own_process(),
             has_running_limit: limit.as_ref().is_some_and(|it| it.max_running > 0),
             may_start_early: head.is_ordinary(),
+            runs_at_once,
             waited: Duration::from_millis(u64::try_from(waited_ms).unwrap_or(0)),
         }
     }
@@ -137,7 +140,29 @@ impl HostHandle {
 
     /// Returns the terms of a task's current attempt, or `None` if the worker does not hold it.
     pub fn terms(&self, held: &impl TaskRef) -> Option<AttemptTerms> {
-        self.inspect(held, |held_task, _| AttemptTerms::of(&held_task.head))
+        self.held_tasks.read(|table| {
+            let (held_task, _) = table.find(held.task(), held.token())?;
+            Some(AttemptTerms::of(&held_task.head, table.runs_at_once(held.task())))
+        })
+    }
+
+    /// Sets how many tasks can wait in the application's processes beyond the capacity. While tasks
+    /// are short, the worker then offers up to that many more with [`AttemptTerms::runs_at_once`].
+    pub fn set_queue_room(&self, tasks: u32) {
+        self.held_tasks.update(|table| table.set_queue_room(tasks));
+    }
+
+    /// Starts an offer like [`HostHandle::begin`], for a process that calls its handler later.
+    /// Returns `false` and does nothing unless the task has [`AttemptTerms::runs_at_once`].
+    ///
+    /// The caller must report the call with [`HostHandle::confirm_call`], or release the task.
+    pub fn dispatch(&self, offer: &Assignment) -> bool {
+        self.held_tasks.apply(|table| table.dispatch(offer))
+    }
+
+    /// Reports that the handler of a task has been called. Its start is recorded if it runs on.
+    pub fn confirm_call(&self, task: &Assignment) {
+        self.held_tasks.apply(|table| table.on_called(task));
     }
 
     /// Marks a task as one that may have crashed or blocked the process of its handler.

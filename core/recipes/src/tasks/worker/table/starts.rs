@@ -32,7 +32,8 @@ impl Entry {
 
     /// Returns `true` if the handler has been called, and the start record does not show that yet.
     fn is_unrecorded(&self) -> bool {
-        !self.is_recorded && matches!(self.stage, Stage::Running | Stage::Interrupted(_))
+        let is_running = matches!(self.stage, Stage::Running | Stage::Interrupted(_));
+        is_running && !self.is_queued && !self.is_recorded
     }
 }
 
@@ -59,17 +60,17 @@ impl TaskTable {
     }
 
     /// Starts a task that has been offered to the application. `started` is notified when the
-    /// handler may run, and dropped if it must not.
+    /// handler may run, and dropped if it must not. Without it, the task becomes ready.
     pub(crate) fn begin(
         &mut self,
         task: &TaskId,
         token: Option<i64>,
-        started: oneshot::Sender<()>,
+        started: Option<oneshot::Sender<()>>,
     ) {
         let Some(key) = self.slot_key(task, token) else { return };
         let entry = self.entries.get(task).filter(|entry| entry.is_open(token));
         if entry.is_some_and(|entry| matches!(entry.stage, Stage::Offered)) {
-            self.start(task, Some(started));
+            self.start(task, started);
             self.slots.start(key);
         } else {
             self.slots.free_offer(&key);
@@ -80,7 +81,7 @@ impl TaskTable {
     ///
     /// While the servers are silent, an ordinary assignment is treated like an offer. Its start
     /// then queues behind the unanswered writes, so a slow link only slows the worker down.
-    pub(crate) fn may_run_first(&self, task: &TaskId) -> bool {
+    pub(super) fn may_run_first(&self, task: &TaskId) -> bool {
         self.entries.get(task).is_some_and(|Entry { held_task, client, .. }| {
             held_task.head.is_ordinary()
                 && !self.replies.are_overdue(Instant::now())
@@ -88,7 +89,7 @@ impl TaskTable {
         })
     }
 
-    fn start(&mut self, task: &TaskId, waiter: Option<oneshot::Sender<()>>) {
+    pub(super) fn start(&mut self, task: &TaskId, waiter: Option<oneshot::Sender<()>>) {
         let runs_first = self.may_run_first(task);
         let Some(entry) = self.entries.get_mut(task) else { return };
         if let Inputs::Unread = entry.inputs {
@@ -112,10 +113,13 @@ impl TaskTable {
     }
 
     /// Asks for the start record to be written if a handler has run for [`RECORD_DELAY`] without
-    /// it. Returns the time of the next check, if one is needed.
+    /// it, and applies the deadlines of a host. Returns the time of the next check, if any.
     pub(crate) fn check_handlers(&mut self, now: Instant) -> Option<Instant> {
-        let is_pending =
-            |entry: &&Entry| entry.is_started() && !entry.is_recorded && !entry.settling;
+        self.expire_offers(now);
+        let is_pending = |entry: &&Entry| {
+            let is_unrecorded = entry.is_started() && !entry.is_recorded && !entry.settling;
+            is_unrecorded || matches!(entry.stage, Stage::Handed)
+        };
         let pending = self.entries.values().filter(is_pending);
         let oldest =
             pending.map(|entry| if entry.is_unrecorded() { entry.since } else { now }).min();

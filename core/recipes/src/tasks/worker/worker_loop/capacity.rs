@@ -1,6 +1,5 @@
 //! Keeps the capacity and the lingering handlers in the worker's registration up to date.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use pinfold_client::{Error, Watch};
@@ -11,10 +10,8 @@ use crate::base::payload::encode;
 use crate::base::registration::Registration;
 use crate::base::retry::{retry_on_disconnect, retry_until_room};
 use crate::tasks::operations::identity::is_generated;
-use crate::tasks::operations::settlement::Settlement;
 use crate::tasks::record::{WorkerHead, worker_head};
 use crate::tasks::worker::pause_marker;
-use crate::tasks::worker::settler::is_rejection;
 use crate::tasks::worker::table::TaskTable;
 
 impl WorkerLoop {
@@ -40,7 +37,7 @@ impl WorkerLoop {
             };
             self.published.send_replace(current);
             // Publishing the capacity first keeps the master from assigning these tasks here again.
-            self.return_surplus();
+            self.settlements.give_back(self.held_tasks.update(TaskTable::take_surplus));
             let is_leaving = current.intake == Intake::Leaving;
             tokio::select! {
                 biased;
@@ -98,19 +95,6 @@ impl WorkerLoop {
             isolates: self.held_tasks.isolates.load(Ordering::Relaxed),
             exclusive: self.held_tasks.exclusive.borrow().clone(),
             ..self.options.head(capacity)
-        }
-    }
-
-    /// Returns the tasks that the worker cannot start soon to the queue, in the background.
-    fn return_surplus(&self) {
-        for (held_task, client) in self.held_tasks.update(TaskTable::take_surplus) {
-            let held_tasks = Arc::clone(&self.held_tasks);
-            tokio::spawn(async move {
-                // No master withdraws an ordinary assignment, so a rejected return is tried again.
-                let returned = held_task.settle(&client, &Settlement::Returned).await;
-                let is_kept = returned.is_err_and(|error| is_rejection(&error));
-                held_tasks.update(|table| table.finish_settlement(&held_task, is_kept));
-            });
         }
     }
 }

@@ -1,0 +1,136 @@
+//! Hands tasks to a host that can block, and takes back those that it does not begin in time.
+//!
+//! The host receives any number of tasks, each with a deadline. It marks a task as begun just before
+//! it calls the handler, and only calls it if the worker has not taken the task back.
+//!
+//! A host in this process marks a task under the table's lock. A supervisor applies the same rule to
+//! its children itself, and only tells the table when a handler has been called.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::{Entry, Inputs, Stage, TaskTable};
+use crate::base::guard::is_alive;
+use crate::tasks::model::offers::{HANDOVER_TIMEOUT, OFFER_TIMEOUT, delivery_timeout};
+use crate::tasks::record::TaskId;
+use crate::tasks::worker::assignment::{Assignment, WorkerEvent};
+use crate::tasks::worker::slots::AssignmentKey;
+
+/// The minimum time for the first task of a batch. A task with a tiny time limit would otherwise
+/// return to the queue for ever.
+const MIN_FIRST_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// The next item for a host. [`HostHandle::next_handover`](crate::HostHandle) returns it.
+#[derive(Debug)]
+#[doc(hidden)]
+pub enum Handover {
+    /// An event. The task of [`WorkerEvent::Assigned`] must be admitted before it runs.
+    Event(WorkerEvent),
+    /// Offers are waiting for the host to show that it responds. A host that hangs must not have
+    /// their starts recorded.
+    Probe,
+}
+
+impl Entry {
+    /// Returns how long the task may wait for the host. Its time limits run meanwhile.
+    fn handover_timeout(&self, is_first: bool) -> Duration {
+        let timeout = delivery_timeout(self.held_task.head.options.limits);
+        match self.held_task.head.is_ordinary() {
+            true => HANDOVER_TIMEOUT,
+            // A host that is merely slow must still receive some tasks.
+            false if is_first => (2 * timeout).clamp(MIN_FIRST_TIMEOUT, OFFER_TIMEOUT),
+            false => timeout,
+        }
+    }
+}
+
+impl TaskTable {
+    /// Returns the next task that may run, and gives free slots to the waiting tasks.
+    pub(crate) fn next_handover(&mut self) -> Option<Handover> {
+        self.on_asked();
+        while self.ready.is_empty() && !self.is_stalled {
+            let key = self.waiting.first().filter(|_| self.slots.has_room())?.clone();
+            // A host that kept receiving tasks would never get to answer the probe.
+            if self.unconfirmed.is_empty() && self.may_run_first(&key.1) {
+                self.start(&key.1, None);
+                self.slots.start(key);
+                continue;
+            }
+            self.offer(key.clone());
+            self.unconfirmed.push(key);
+            if self.unconfirmed.len() == 1 {
+                return Some(Handover::Probe);
+            }
+        }
+        let key = self.ready.first().filter(|_| !self.is_stalled)?.clone();
+        let is_first = self.handed.is_empty();
+        let entry = self.advance(&key.1, Stage::Handed)?;
+        let (task, deadline) = (entry.assignment(), entry.since + entry.handover_timeout(is_first));
+        self.handed.insert(key.0, key.1.clone());
+        self.slots.offer(key, deadline);
+        self.is_watched = true;
+        Some(Handover::Event(WorkerEvent::Assigned(task)))
+    }
+
+    /// Starts the offers that have waited for [`Handover::Probe`].
+    pub(crate) fn on_host_response(&mut self) {
+        for (token, task) in std::mem::take(&mut self.unconfirmed) {
+            self.begin(&task, Some(token), None);
+        }
+    }
+
+    /// Marks a task that the host has received as begun. Returns `None` and frees its slot if the
+    /// worker has lost it or taken it back.
+    pub(crate) fn admit(&mut self, token: i64) -> Option<AssignmentKey> {
+        let task = self.handed.remove(&token)?;
+        let entry = self.entries.get(&task).filter(|entry| entry.is_open(Some(token)));
+        if !entry.is_some_and(|it| matches!(it.stage, Stage::Handed) && is_alive(&it.client)) {
+            self.free_slot(&task, Some(token));
+            return None;
+        }
+        self.advance(&task, Stage::Running);
+        self.slots.start((token, task.clone()));
+        Some((token, task))
+    }
+
+    /// Returns `true` if the host has further tasks to begin. [`TaskTable::check_handlers`] is then
+    /// due within a few milliseconds.
+    pub(crate) fn is_host_busy(&self) -> bool {
+        !self.handed.is_empty() && !self.is_stalled && self.is_watched
+    }
+
+    pub(crate) fn set_queue_room(&mut self, tasks: u32) {
+        self.queue_room = tasks;
+    }
+
+    /// Returns how many tasks may wait in the host's processes. It is 0 unless tasks are short.
+    pub(super) fn queue_length(&self) -> u32 {
+        self.queue_room.min(self.prefetch.depth() / 2)
+    }
+
+    /// Returns `true` if a task needs neither a start record nor any input before it runs.
+    pub(crate) fn runs_at_once(&self, task: &TaskId) -> bool {
+        let has_no_inputs = |entry: &Entry| matches!(entry.inputs, Inputs::Ready(None));
+        self.entries.get(task).is_some_and(has_no_inputs) && self.may_run_first(task)
+    }
+
+    /// Starts an offered task that another process will run, unless it would have to wait for that.
+    pub(crate) fn dispatch(&mut self, Assignment { task, token, .. }: &Assignment) -> bool {
+        let entry = self.entries.get(task).filter(|entry| entry.is_open(Some(*token)));
+        if !entry.is_some_and(|it| matches!(it.stage, Stage::Offered)) || !self.runs_at_once(task) {
+            return false;
+        }
+        self.advance(task, Stage::Running).into_iter().for_each(|entry| entry.is_queued = true);
+        self.slots.start((*token, task.clone()));
+        self.is_watched = true;
+        true
+    }
+
+    /// Notes that the handler of a dispatched task has been called.
+    pub(crate) fn on_called(&mut self, Assignment { task, token, .. }: &Assignment) {
+        if let Some(entry) = self.entries.get_mut(task).filter(|it| it.is_open(Some(*token))) {
+            (entry.is_queued, entry.since) = (false, Instant::now());
+        }
+    }
+}
