@@ -4,6 +4,7 @@
 //! it forwards whole frames of the ZooKeeper protocol and closes a connection that sends an invalid
 //! frame. [`Relay::unframed`] forwards any byte stream.
 
+use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
@@ -15,6 +16,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{oneshot, watch};
+use tokio::time::{Instant, sleep_until};
 
 const FRAMES: FrameDecoder = FrameDecoder { max: 64 << 20 };
 /// Minimum free space in the input buffer before each read, in bytes.
@@ -58,6 +60,8 @@ struct State {
     rate: Option<u32>,
     /// Whether the relay splits the streams into ZooKeeper frames.
     is_framed: bool,
+    /// The time that data travels in each direction. Unlike `delay`, it holds up no later data.
+    latency: Duration,
 }
 
 /// A TCP relay on the loopback interface. Dropping it breaks all of its connections.
@@ -75,7 +79,7 @@ impl Relay {
     /// # Errors
     /// Returns an error if no loopback port is available.
     pub fn to(server: &str) -> io::Result<Relay> {
-        Relay::start(server, true)
+        Relay::start(server, true, Duration::ZERO)
     }
 
     /// Starts a relay that forwards any protocol to `host:port`, such as traffic between servers.
@@ -86,10 +90,18 @@ impl Relay {
     /// # Errors
     /// Returns an error if no loopback port is available.
     pub fn unframed(server: &str) -> io::Result<Relay> {
-        Relay::start(server, false)
+        Relay::start(server, false, Duration::ZERO)
     }
 
-    fn start(server: &str, is_framed: bool) -> io::Result<Relay> {
+    /// Like [`Relay::unframed`], but data arrives `latency` after it was sent, as on a long link.
+    ///
+    /// # Errors
+    /// Returns an error if no loopback port is available.
+    pub fn distant(server: &str, latency: Duration) -> io::Result<Relay> {
+        Relay::start(server, false, latency)
+    }
+
+    fn start(server: &str, is_framed: bool, latency: Duration) -> io::Result<Relay> {
         let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
         listener.set_nonblocking(true)?;
         let address = listener.local_addr()?.to_string();
@@ -104,6 +116,7 @@ impl Relay {
             delay,
             rate: None,
             is_framed,
+            latency,
         };
         let state = Arc::new(watch::Sender::new(state));
         let (running, dropped) = oneshot::channel::<()>();
@@ -229,7 +242,7 @@ async fn accept(
 /// Forwards data in both directions until one side closes or the relay breaks the connection.
 async fn forward(client: TcpStream, server: Arc<str>, state: Arc<watch::Sender<State>>) {
     let mut watched = state.subscribe();
-    let State { generation, is_framed, .. } = *watched.borrow();
+    let State { generation, is_framed, latency, .. } = *watched.borrow();
     if !is_framed {
         // The wait cannot fail, because this task owns the sender.
         let _ = watched.wait_for(|state| state.mode != Mode::Silent).await;
@@ -243,8 +256,8 @@ async fn forward(client: TcpStream, server: Arc<str>, state: Arc<watch::Sender<S
     tokio::select! {
         biased;
         _ = watched.wait_for(|state| state.generation != generation) => {}
-        () = forwarder.requests(Frames::new(from_client, is_framed), to_server) => {}
-        () = forwarder.replies(Frames::new(from_server, is_framed), to_client) => {}
+        () = forwarder.requests(Frames::new(from_client, is_framed, latency), to_server) => {}
+        () = forwarder.replies(Frames::new(from_server, is_framed, latency), to_client) => {}
     }
 }
 
@@ -333,16 +346,38 @@ struct Frames {
     stream: OwnedReadHalf,
     input: BytesMut,
     is_framed: bool,
+    latency: Duration,
+    /// The results of [`Frames::read`] that have not arrived yet, and their times of arrival.
+    in_transit: VecDeque<(Instant, Option<Bytes>)>,
 }
 
 impl Frames {
-    fn new(stream: OwnedReadHalf, is_framed: bool) -> Frames {
-        Frames { stream, input: BytesMut::new(), is_framed }
+    fn new(stream: OwnedReadHalf, is_framed: bool, latency: Duration) -> Frames {
+        Frames { stream, input: BytesMut::new(), is_framed, latency, in_transit: VecDeque::new() }
+    }
+
+    /// Returns the next result of [`Frames::read`] after the latency, and keeps reading meanwhile.
+    async fn next(&mut self) -> Option<Bytes> {
+        if self.latency.is_zero() {
+            return self.read().await;
+        }
+        loop {
+            let arrival = self.in_transit.front().map(|(arrival, _)| *arrival);
+            let has_ended = matches!(self.in_transit.back(), Some((_, None)));
+            tokio::select! {
+                () = sleep_until(arrival.unwrap_or_else(Instant::now)), if arrival.is_some() => {
+                    return self.in_transit.pop_front()?.1;
+                }
+                data = self.read(), if !has_ended => {
+                    self.in_transit.push_back((Instant::now() + self.latency, data));
+                }
+            }
+        }
     }
 
     /// Returns the next frame with its length prefix, or the next chunk. Returns `None` at the end
     /// of the stream.
-    async fn next(&mut self) -> Option<Bytes> {
+    async fn read(&mut self) -> Option<Bytes> {
         loop {
             if !self.is_framed && !self.input.is_empty() {
                 return Some(self.input.split().freeze());
@@ -390,6 +425,24 @@ mod tests {
         relay.open();
         let _through = open();
         accept();
+    }
+
+    #[test]
+    fn distant_relay_delays_each_chunk_once() {
+        const LATENCY: Duration = Duration::from_millis(1000);
+        let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let relay = Relay::distant(&server.local_addr().unwrap().to_string(), LATENCY).unwrap();
+        let mut client = Connection::open(relay.address(), Duration::from_secs(30)).unwrap();
+        let mut end = Connection::of(server.accept().unwrap().0, Duration::from_secs(30)).unwrap();
+        let started = std::time::Instant::now();
+        client.send_frame(b"first").unwrap();
+        // The pause makes the relay read two chunks.
+        std::thread::sleep(LATENCY / 20);
+        client.send_frame(b"second").unwrap();
+        assert_eq!(end.frame().unwrap(), "first");
+        assert!(started.elapsed() >= LATENCY);
+        assert_eq!(end.frame().unwrap(), "second");
+        assert!(started.elapsed() < LATENCY * 2, "the second chunk waited for the first");
     }
 
     #[test]
