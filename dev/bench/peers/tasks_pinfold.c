@@ -136,6 +136,7 @@ int main(int argc, char **argv)
     concurrency = atoi(argv[2]), bytes = atoi(argv[3]);
     int tasks = atoi(argv[4]), singles = atoi(argv[5]);
     require(concurrency > 0 && bytes > 0 && tasks > 0 && singles > 0, "a number is not positive");
+    setlinebuf(stdout);
     char root[32];
     snprintf(root, sizeof root, "/bench-%d", (int)getpid());
     setenv("PINFOLD_HOSTS", argv[1], 1);
@@ -152,10 +153,12 @@ int main(int argc, char **argv)
     for (int first = 0; first < tasks; first += BATCH)
         submit_batch(root, first, tasks - first < BATCH ? tasks - first : BATCH, ids);
     double drain_started = now();
+    puts("drain started");
     pthread_t worker;
     require(pthread_create(&worker, NULL, work, app) == 0, "cannot start a thread");
     wait_for_results(root, tasks);
     double drain_ended = now();
+    puts("drain ended");
     for (int index = 0; index < tasks; index++) {
         pinfold_job_t *job;
         check(pinfold_app_job(app, ids[index], &job));

@@ -44,7 +44,7 @@ impl Requests {
                 let path = std::mem::take(&mut self.create.path);
                 session.request(OpCode::Delete, &DeleteRequest { path, version: -1 })
             }
-            (Workload::Create | Workload::Turnover, _, _) => {
+            (Workload::Turnover, _, _) => {
                 self.create.path = format!("{}-{}", self.prefix, self.count);
                 session.request(OpCode::Create, &self.create)
             }

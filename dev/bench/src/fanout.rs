@@ -1,13 +1,16 @@
 //! The `watch` workload, which writes a znode that every session watches.
 
 use std::rc::Rc;
+use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use pinfold_proto::records::GetDataRequest;
 use pinfold_proto::{OpCode, XID_NOTIFICATION};
 use tokio::sync::{Semaphore, watch};
 
-use crate::recorder::{Measurement, Tasks, join_all, measure_fanout, server_memory};
+use crate::recorder::{
+    Measurement, Recorder, Stopwatch, Tasks, Usage, join_all, server_memory, supervise,
+};
 use crate::session::Session;
 use crate::{Plan, znodes};
 
@@ -45,4 +48,47 @@ pub(crate) async fn run(plan: &Plan) -> Result<Measurement> {
     join_all(watchers).await?;
     writer.close().await?;
     Ok(Measurement { resident_before, ..measured })
+}
+
+/// Measures how long a write takes to reach all watchers.
+///
+/// Each round calls `arm` to register the watches and then `write` to trigger them. Every watcher
+/// must add one permit to `events` when it receives its event.
+async fn measure_fanout(
+    plan: &Plan,
+    watchers: &mut Tasks,
+    events: &Semaphore,
+    mut arm: impl AsyncFnMut() -> Result<()>,
+    mut write: impl AsyncFnMut() -> Result<()>,
+) -> Result<Measurement> {
+    let rounds = async {
+        let (recorder, started) = (Recorder::new(), Instant::now());
+        let (mut delivered, mut total) = (0, Usage::default());
+        while started.elapsed() < plan.warmup + plan.duration || delivered == 0 {
+            arm().await?;
+            // Let the server finish earlier work first. Otherwise, that work would be measured as
+            // part of this round.
+            tokio::time::sleep(Duration::from_millis(5)).await;
+            ensure!(events.available_permits() == 0, "a watch fired without a write");
+            let stopwatch = Stopwatch::start(&plan.pids)?;
+            let last_event = async {
+                events.acquire_many(plan.sessions as u32).await?.forget();
+                Ok(stopwatch.elapsed())
+            };
+            let ((), latency) = tokio::try_join!(write(), last_event)?;
+            let usage = stopwatch.stop()?;
+            if started.elapsed() >= plan.warmup {
+                delivered += plan.sessions as u64;
+                total.elapsed += latency;
+                total.server_cpu += usage.server_cpu;
+                total.own_cpu += usage.own_cpu;
+                recorder.record(latency);
+            }
+        }
+        Ok(Measurement {
+            resident_after: server_memory(plan)?,
+            ..recorder.summarize(delivered, total)
+        })
+    };
+    supervise(watchers, rounds).await
 }

@@ -1,13 +1,11 @@
 //! The benchmark harness, which compares Pinfold with other systems in a single run.
 //!
-//! [`rows`] defines the benchmarks and their targets. [`server_rows`], [`client_rows`] and
-//! [`backlog_rows`] start the servers and run the load programs. [`comparison`] turns the
+//! [`rows`] defines the benchmarks and their targets. [`server_rows`] and
+//! [`queue_rows`] start the servers and run the load programs. [`comparison`] turns the
 //! measurements into ratios, which [`results`] saves as JSON. [`docs_page`] and [`chart`] write the
 //! ones that [`headlines`] selects to the documentation.
 
-mod backlog_rows;
 mod chart;
-mod client_rows;
 mod cluster;
 mod comparison;
 mod curves;
@@ -16,13 +14,15 @@ mod etcd;
 mod failover;
 mod file_limit;
 mod headlines;
-mod instructions;
 mod library;
 mod old_queue;
-mod plot;
+mod origin;
+mod process_tree;
+mod queue_rows;
 mod results;
 mod rows;
 mod server_rows;
+mod store;
 mod target;
 mod threads;
 
@@ -31,39 +31,35 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail};
 use cluster::{Kind, Programs};
 use comparison::{Outcome, Series};
+use origin::Origin;
 use results::Results;
 use rows::{Method, ROWS, Row};
 use xtask::build::workspace;
 use xtask::step::{self, Steps};
 
-/// Compare Pinfold with Apache ZooKeeper, etcd, BullMQ, Celery, Dramatiq and other clients
+/// Compare Pinfold with BullMQ, River, Graphile Worker, Dramatiq, Apache ZooKeeper and etcd
 ///
 /// Each row of the result table is one benchmark. The systems of a row take turns for several
 /// rounds. A ratio is Pinfold's value divided by the other system's value in the same round. The
 /// output shows the median, minimum and maximum of the ratios, and the median of all other values.
 ///
 /// Metrics:
-///   operations/s     Replies per second over all sessions. The watch rows count events, and the
-///                    backlog rows count the tasks whose results were stored during the drain.
+///   operations/s     Replies per second over all sessions. The backlog rows count the tasks whose
+///                    results were stored during the drain.
 ///   submitted/s      Tasks per second that were added to a backlog, in batches of 1,000.
 ///   CPU/op           User and system CPU time of all server processes per operation.
-///   client CPU/op    User and system CPU time of the client process per operation.
+///   client CPU/op    User and system CPU time of the client process and its descendants, such as
+///                    `pinfold work` and its children, per operation.
 ///   total CPU/op     The sum of CPU/op and client CPU/op.
 ///   median time,     Time from sending a request to reading its reply. Fixed-rate rows count from
-///   p99, p99.9       the scheduled send time, watch rows from the write to the last event, start
-///                    rows from the process start to the first reply, and the failover row from the
-///                    kill to the first accepted write. The backlog rows time single tasks from
-///                    the submit to the result.
+///   p99, p99.9       the scheduled send time, and the failover row from the kill to the first
+///                    accepted write. The backlog rows time single tasks from the submit to the
+///                    result.
 ///   longest time     The longest time from a submit to its result, in the old-queue rows.
 ///   resident memory  Memory of the server processes at the end of the run.
-///   memory added     Growth of the resident memory since the first session was opened.
 ///
-/// Baselines other than third-party systems:
-///   null server             Stores nothing and sends constant replies.
-///   null server that syncs  Also syncs each write to disk before it replies.
-///   fdatasync loop          Writes and syncs one record at a time, without networking.
-///   Pinfold, undisturbed    The same steady load without the background work. A steady load is
-///                           20,000 requests per second that alternate between getData and setData.
+/// A steady load is 20,000 requests per second that alternate between getData and setData. The
+/// baseline "Pinfold, undisturbed" is that load without the background work.
 ///
 /// The load generator and the servers share the CPUs, so CPU/op is more meaningful than
 /// operations/s. If a request fails or a reply is lost, the row has no result, and the command
@@ -77,10 +73,10 @@ pub(crate) struct Args {
     /// List the rows and exit
     #[arg(long)]
     list: bool,
-    /// Number of rounds per row
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..))]
-    rounds: u16,
-    /// Seconds to measure each system in each round. A backlog is always drained completely
+    /// Number of rounds per row [default: 7 for most rows that compare task queues, otherwise 3]
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
+    rounds: Option<u16>,
+    /// Seconds to measure each server in each round. A backlog or a workflow always runs to its end
     #[arg(long, default_value_t = 4.0)]
     seconds: f64,
     /// Save all measurements to this JSON file. Rows that the file already contains are kept unless
@@ -90,24 +86,17 @@ pub(crate) struct Args {
     /// Skip the rows that the --json file already contains
     #[arg(long, requires = "json")]
     resume: bool,
-    /// Instead of the rows, measure how costs grow with the number of sessions, znodes, children,
-    /// watches, tasks and workers. Writes JSON and SVG files to this directory
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["json", "readme"])]
-    curves: Option<PathBuf>,
+    /// Instead of the rows, measure how costs grow with the number of znodes, siblings and watches
+    #[arg(long, conflicts_with_all = ["json", "readme"])]
+    curves: bool,
     /// Measure the rows that docs/reference/performance.md shows, and regenerate its table and
-    /// chart. With --only, the other rows come from the --json file
+    /// chart. With --only, the other rows come from the --json file, and must be from the same
+    /// commit and machine
     #[arg(long)]
     readme: bool,
     /// Leave out the comparisons with etcd, whose server and load generator take minutes to build
     #[arg(long)]
     no_etcd: bool,
-    /// Instead of the rows, count the instructions of the micro-benchmarks with valgrind. Fails if
-    /// a count exceeds the committed baseline by more than 5%
-    #[arg(long)]
-    instructions: bool,
-    /// Save the instruction counts as the new baseline
-    #[arg(long, requires = "instructions")]
-    accept: bool,
     /// In the backlog rows, also print the CPU time, instructions and system calls per task of each
     /// thread. This needs `perf` and the permission to trace, and slows the drain down
     #[arg(long, conflicts_with_all = ["json", "readme"])]
@@ -123,7 +112,8 @@ struct Harness<'a> {
     programs: Programs,
     /// The directory for the servers' data and logs.
     dir: &'a Path,
-    rounds: usize,
+    /// The number of rounds, or `None` for each row's default.
+    rounds: Option<usize>,
     /// The duration of each measurement.
     seconds: f64,
     /// Whether this is a quick run. A quick run uses minimal sizes and only checks that each
@@ -134,37 +124,58 @@ struct Harness<'a> {
 }
 
 impl Harness<'_> {
-    /// Returns one series for each system in the row. Pinfold's series comes first.
-    fn measure(&self, row: &Row) -> Result<Vec<Series>> {
-        match row.method {
+    fn rounds(&self, row: &Row) -> usize {
+        self.rounds.filter(|_| row.rounds > 1).unwrap_or(row.rounds)
+    }
+
+    /// Returns one series for each system in each row of a group. Pinfold's series comes first.
+    fn measure(&self, group: &[&Row]) -> Vec<Result<Vec<Series>>> {
+        let row = group[0];
+        vec![match row.method {
+            Method::Queue(_) => return self.measure_queues(group),
             Method::Load(workload) => self.measure_load(row, workload),
-            Method::Start => self.measure_start(row),
             Method::Failover => self.measure_failover(row),
-            Method::Snapshots => self.measure_during_snapshots(row),
-            Method::Burst(burst) => self.measure_during_bursts(row, burst),
-            Method::CatchUp => self.measure_during_catch_up(row),
-            Method::Client(library) => self.measure_clients(row, library),
-            Method::Backlog(library) => self.measure_backlog(row, library),
+            Method::Bursts => self.measure_during_bursts(row),
             Method::OldQueue { restarts } => self.measure_old_queue(row, restarts),
+        }]
+    }
+
+    /// Divides the rows into groups of adjacent rows that have contestants in common.
+    fn groups<'r>(&self, rows: &[&'r Row]) -> Vec<Vec<&'r Row>> {
+        let mut groups: Vec<Vec<&Row>> = Vec::new();
+        for row in rows {
+            match groups.last_mut() {
+                Some(group) if group.iter().any(|it| self.have_common_contestant(it, row)) => {
+                    group.push(row);
+                }
+                _ => groups.push(vec![row]),
+            }
         }
+        groups
     }
 
     /// Measures the rows, adds them to `results`, and returns a message for each row that failed.
-    fn measure_all(&self, rows: &[&Row], results: &mut Results) -> Result<Vec<String>> {
-        let mut failures = Vec::new();
-        let mut steps = Steps::new(rows.len());
-        for row in rows {
-            steps.next(format!("{}: {}", row.name, row.description));
-            match self.measure(row) {
-                Ok(series) => {
-                    let (day, machine) = (docs_page::today()?, docs_page::machine()?);
-                    let outcome = Outcome::new(row, day, machine, series);
-                    println!("{}", outcome.text());
-                    results.add(outcome)?;
-                }
-                Err(error) => {
-                    eprintln!("{}: no result: {error:#}", row.name);
-                    failures.push(format!("{}: {error:#}", row.name));
+    fn measure_all(
+        &self,
+        rows: &[&Row],
+        origin: &Origin,
+        results: &mut Results,
+    ) -> Result<Vec<String>> {
+        let (groups, mut failures) = (self.groups(rows), Vec::new());
+        let mut steps = Steps::new(groups.len());
+        for group in groups {
+            steps.next(group.iter().map(|row| row.name).collect::<Vec<_>>().join(", "));
+            for (row, measured) in group.iter().zip(self.measure(&group)) {
+                match measured {
+                    Ok(series) => {
+                        let outcome = Outcome::new(row, origin.clone(), series);
+                        println!("{}", outcome.text());
+                        results.add(outcome)?;
+                    }
+                    Err(error) => {
+                        eprintln!("{}: no result: {error:#}", row.name);
+                        failures.push(format!("{}: {error:#}", row.name));
+                    }
                 }
             }
         }
@@ -177,12 +188,9 @@ pub(crate) fn run(args: Args) -> Result<()> {
         ROWS.iter().for_each(|row| println!("{:15} {}", row.name, row.description));
         return Ok(());
     }
-    if args.instructions {
-        return instructions::run(args.accept);
-    }
+    let origin = Origin::current()?;
     let mut results = Results::open(args.json.clone())?;
-    let mut rows =
-        if args.curves.is_some() { Vec::new() } else { select(ROWS, |row| row.name, &args.only)? };
+    let mut rows = if args.curves { Vec::new() } else { select(ROWS, |row| row.name, &args.only)? };
     rows.retain(|row| !args.resume || !results.contains(row.name));
     if args.readme {
         rows.retain(|row| !args.only.is_empty() || headlines::shows(row.name));
@@ -191,14 +199,14 @@ pub(crate) fn run(args: Args) -> Result<()> {
         if let Some(name) = needed.find(|name| !is_planned(*name) && !results.contains(name)) {
             bail!("--readme needs the row {name}; add it to --only or name a --json file with it");
         }
+        let kept = results.outcomes.iter().filter(|it| !is_planned(it.name));
+        for outcome in kept.filter(|outcome| headlines::shows(outcome.name)) {
+            outcome.origin.check_matches(outcome.name, &origin)?;
+        }
     }
     file_limit::raise();
-    let mut third_parties = match (args.quick, &args.curves) {
-        (true, _) => Vec::new(),
-        (false, Some(_)) => vec![Kind::ZooKeeper],
-        (false, None) => rows.iter().flat_map(|row| row.servers_to_compare()).collect(),
-    };
-    third_parties.retain(|kind| !args.no_etcd || *kind != Kind::Etcd);
+    let mut third_parties: Vec<_> = rows.iter().flat_map(|row| row.servers_to_compare()).collect();
+    third_parties.retain(|kind| !(args.quick || args.no_etcd && *kind == Kind::Etcd));
     let programs = Programs::prepare(args.quick, &third_parties)?;
     if args.readme && third_parties.contains(&Kind::ZooKeeper) && !programs.has(Kind::ZooKeeper) {
         bail!("--readme needs Apache ZooKeeper, which is not available; install Java and Maven");
@@ -207,13 +215,14 @@ pub(crate) fn run(args: Args) -> Result<()> {
     // temporary directory might be in memory.
     let dir = tempfile::tempdir_in(workspace::target_dir()?);
     let dir = dir.context("cannot create a directory for the servers")?;
-    let (rounds, seconds) = if args.quick { (1, 0.2) } else { (args.rounds.into(), args.seconds) };
+    let (rounds, seconds) =
+        if args.quick { (Some(1), 0.2) } else { (args.rounds.map(usize::from), args.seconds) };
     let (quick, counts_threads) = (args.quick, args.threads);
     let harness = Harness { programs, dir: dir.path(), rounds, seconds, quick, counts_threads };
-    if let Some(output) = &args.curves {
-        return harness.draw_curves(&args.only, output);
+    if args.curves {
+        return harness.measure_curves(&args.only);
     }
-    let failures = harness.measure_all(&rows, &mut results)?;
+    let failures = harness.measure_all(&rows, &origin, &mut results)?;
     let missed: Vec<String> = results.outcomes.iter().flat_map(Outcome::missed_targets).collect();
     println!("missed targets: {}", missed.len());
     missed.iter().for_each(|line| println!("  {line}"));
@@ -233,26 +242,40 @@ fn select<'a, T>(all: &'a [T], name_of: fn(&T) -> &str, names: &[String]) -> Res
 
 #[cfg(test)]
 mod tests {
-    use super::{Harness, Programs, ROWS, Results};
+    use super::{Harness, Origin, Path, Programs, ROWS, Results};
+
+    fn harness(dir: &Path, quick: bool) -> Harness<'_> {
+        let programs = Programs { own: dir.into(), jars: None, etcd: None };
+        Harness { programs, dir, rounds: Some(1), seconds: 0.1, quick, counts_threads: false }
+    }
 
     #[test]
     fn failed_rows_are_reported_and_have_no_result() {
         // We point the harness at an empty directory. It finds no server programs there, so every
         // attempt to start a server fails.
         let dir = tempfile::tempdir().unwrap();
-        let programs = Programs { own: dir.path().into(), jars: None, etcd: None };
-        let harness = Harness {
-            programs,
-            dir: dir.path(),
-            rounds: 1,
-            seconds: 0.1,
-            quick: true,
-            counts_threads: false,
-        };
-        let mut results = Results::open(None).unwrap();
-        let failures = harness.measure_all(&[&ROWS[0], &ROWS[1]], &mut results).unwrap();
+        let (rows, mut results) = ([&ROWS[0], &ROWS[1]], Results::open(None).unwrap());
+        let failures =
+            harness(dir.path(), true).measure_all(&rows, &Origin::default(), &mut results);
+        let failures = failures.unwrap();
         assert!(results.outcomes.is_empty());
         assert_eq!(failures.len(), 2);
         assert!(failures[1].starts_with(ROWS[1].name), "{}", failures[1]);
+    }
+
+    #[test]
+    fn no_contestant_is_measured_twice() {
+        let harness = harness(Path::new(""), false);
+        let groups = harness.groups(&ROWS.iter().collect::<Vec<_>>());
+        for (index, group) in groups.iter().enumerate() {
+            for later in groups[index + 1..].iter().flatten() {
+                let is_repeated =
+                    group.iter().any(|row| harness.have_common_contestant(row, later));
+                assert!(!is_repeated, "{} must be next to {}", later.name, group[0].name);
+            }
+        }
+        let shared = groups.iter().find(|group| group.len() > 1).unwrap();
+        let names: Vec<_> = shared.iter().map(|row| row.name).collect();
+        assert_eq!(names, ["tasks-node", "tasks-node-work", "tasks-node-3", "tasks-c"]);
     }
 }

@@ -3,18 +3,10 @@
 //! [`run`] opens sessions on raw sockets, sends the workload that a [`Plan`] describes, and returns
 //! throughput, latency, CPU time and memory use as [`Measurement`]. The load generator checks every
 //! reply. If a reply reports an error, arrives out of order or is missing, the whole run fails.
-//!
-//! The [`null`] server and [`journal::sync_loop`] provide baselines that show the limits of the
-//! machine.
 
 mod burst;
-mod churn;
-pub mod client_program;
 mod closed_loop;
 mod fanout;
-mod idle;
-pub mod journal;
-pub mod null;
 mod open_loop;
 mod plan;
 mod recorder;
@@ -25,7 +17,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 
-pub use plan::{Burst, Plan, Workload};
+pub use plan::{Plan, Workload};
 pub use recorder::{Latency, Measurement, processor_time, resident_bytes};
 
 /// Extra time that a run may take to create its znodes and to receive the last replies.
@@ -39,15 +31,11 @@ const GRACE_PERIOD: Duration = Duration::from_secs(300);
 pub async fn run(plan: &Plan) -> Result<Measurement> {
     let workload = async {
         match plan.workload {
-            Workload::Get
-            | Workload::Set
-            | Workload::Create
-            | Workload::Mixed
-            | Workload::Turnover => closed_loop::run(plan).await,
+            Workload::Get | Workload::Set | Workload::Mixed | Workload::Turnover => {
+                closed_loop::run(plan).await
+            }
             Workload::Steady => open_loop::run(plan).await,
-            Workload::Churn => churn::run(plan).await,
             Workload::Watch => fanout::run(plan).await,
-            Workload::Idle => idle::run(plan).await,
             Workload::Fill => znodes::fill(plan).await,
         }
     };

@@ -1,12 +1,10 @@
 //! The `steady` workload, which sends requests at a fixed rate without waiting for replies.
 //!
-//! If the plan names a disturbance (snapshots or bursts), the result includes only the latencies of
-//! requests that complete during the disturbance or shortly after it.
+//! If the plan has bursts, the result includes only the latencies of requests that complete during
+//! a burst or shortly after it.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeSet, VecDeque};
-use std::ffi::OsString;
-use std::path::{Path, PathBuf};
+use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -22,7 +20,7 @@ use crate::{Plan, znodes};
 
 /// The interval between two checks for a disturbance.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// How long the server and the disk still count as disturbed after a snapshot or burst has ended.
+/// How long the server and the disk still count as disturbed after a burst has ended.
 const SETTLE_TIME: Duration = Duration::from_secs(1);
 /// A run is extended by up to this multiple of its duration if no disturbance has started.
 const MAX_EXTENSION: u32 = 30;
@@ -32,8 +30,6 @@ struct Disturbance {
     last_seen: Cell<Option<Instant>>,
     /// The latencies collected since the last poll.
     current: RefCell<Vec<Duration>>,
-    /// The latencies collected in the interval before the last poll.
-    previous: RefCell<Vec<Duration>>,
     selected: Recorder,
 }
 
@@ -50,35 +46,11 @@ impl Disturbance {
         if is_active {
             self.last_seen.set(Some(Instant::now()));
         }
-        // A snapshot starts before its file appears, so we might detect the snapshot one poll late.
-        // To compensate, we keep each batch of latencies until the next poll. Only then do we
-        // decide whether the batch belongs to a disturbance.
-        let latencies = self.previous.replace(self.current.take());
+        let latencies = self.current.take();
         if self.last_seen.get().is_some_and(|seen| seen.elapsed() < SETTLE_TIME) {
             latencies.into_iter().for_each(|latency| self.selected.record(latency));
         }
     }
-}
-
-/// Returns a closure that detects snapshots. The closure returns `true` if the server has written
-/// to `dir` since the closure was last called.
-fn snapshot_detector(dir: PathBuf) -> impl FnMut() -> bool {
-    let mut known = file_names(&dir);
-    move || {
-        let found = file_names(&dir);
-        let is_incomplete = |name: &OsString| name.as_encoded_bytes().ends_with(b".tmp");
-        // A small snapshot can start and finish between two polls. To detect such a snapshot, we
-        // also treat any change in the directory listing as activity.
-        let is_active = found != known || found.iter().any(is_incomplete);
-        known = found;
-        is_active
-    }
-}
-
-fn file_names(dir: &Path) -> BTreeSet<OsString> {
-    // A missing directory means that the server has not written a snapshot yet.
-    let entries = std::fs::read_dir(dir).into_iter().flatten();
-    entries.flatten().map(|entry| entry.file_name()).collect()
 }
 
 /// Sends one request per tick of `schedule`, no matter how many requests are already in flight.
@@ -123,7 +95,6 @@ pub(crate) async fn run(plan: &Plan) -> Result<Measurement> {
     let disturbance = Rc::new(Disturbance {
         last_seen: Cell::default(),
         current: RefCell::default(),
-        previous: RefCell::default(),
         selected: Recorder::new(),
     });
     let period = Duration::from_secs_f64(plan.sessions as f64 / plan.rate.max(1) as f64);
@@ -140,13 +111,11 @@ pub(crate) async fn run(plan: &Plan) -> Result<Measurement> {
         let (recorder, disturbance) = (recorder.clone(), disturbance.clone());
         tasks.spawn_local(drive_session(session, schedule, requests, recorder, disturbance));
     }
-    let bursts =
-        plan.burst.map(|burst| BurstThread::start(plan, burst, SETTLE_TIME)).transpose()?;
-    let mut is_active: Box<dyn FnMut() -> bool> = match (&bursts, &plan.snapshots) {
-        (Some(bursts), _) => Box::new(bursts.detector()),
-        (None, Some(dir)) => Box::new(snapshot_detector(dir.clone())),
-        (None, None) => return recorder.measure(plan, tasks).await,
-    };
+    if !plan.bursts {
+        return recorder.measure(plan, tasks).await;
+    }
+    let bursts = BurstThread::start(plan, SETTLE_TIME)?;
+    let mut is_active = bursts.detector();
     let (progress, polled) = (recorder.clone(), disturbance.clone());
     tasks.spawn_local(async move {
         let mut polls = tokio::time::interval(POLL_INTERVAL);
@@ -158,7 +127,7 @@ pub(crate) async fn run(plan: &Plan) -> Result<Measurement> {
     });
     let started = disturbance.wait(plan.duration * MAX_EXTENSION);
     let measured = recorder.measure_until(plan, tasks, started).await?;
-    bursts.map_or(Ok(()), BurstThread::stop)?;
-    ensure!(disturbance.last_seen.get().is_some(), "no snapshot or burst occurred during the run");
+    bursts.stop()?;
+    ensure!(disturbance.last_seen.get().is_some(), "no burst occurred during the run");
     Ok(Measurement { latency: disturbance.selected.latency(), ..measured })
 }

@@ -3,7 +3,6 @@
 //! `peers/etcd` includes this file, so that both load generators accept the same arguments.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::time::Duration;
 
 /// The kind of requests that the sessions send.
@@ -13,35 +12,16 @@ pub enum Workload {
     Get,
     /// Write one znode per session with setData
     Set,
-    /// Create a new znode with each request
-    Create,
     /// Send one setData after every nine getData requests
     Mixed,
     /// Create a znode and delete it again, which keeps the number of siblings constant
     Turnover,
     /// Alternate getData and setData at a fixed rate, without waiting for replies
     Steady,
-    /// Open and close sessions in a loop
-    Churn,
     /// Write a znode that every session watches, and wait for all events
     Watch,
-    /// Open sessions and leave them idle
-    Idle,
     /// Create many znodes with multi requests
     Fill,
-}
-
-/// A spike of background work during the `steady` workload. [`Plan::nodes`] sets its size.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Burst {
-    /// Delete many znodes, with one request each
-    Delete,
-    /// Close a session that owns many ephemeral znodes
-    #[value(name = "end")]
-    CloseSession,
-    /// Disconnect many clients and reconnect them all at once
-    #[value(name = "return")]
-    Reconnect,
 }
 
 /// The parameters of one run of the load generator.
@@ -76,15 +56,13 @@ pub struct Plan {
     /// Total requests per second for `steady`
     #[arg(long, default_value_t = 10_000)]
     pub rate: u64,
-    /// With `steady`, measure latency only while the server writes a snapshot to this directory
-    #[arg(long, value_name = "DIR")]
-    pub snapshots: Option<PathBuf>,
-    /// With `steady`, repeat this burst and measure latency only during the bursts
-    #[arg(long, conflicts_with = "snapshots")]
-    pub burst: Option<Burst>,
+    /// With `steady`, repeatedly close a session that owns many ephemeral znodes, and measure
+    /// latency only during these bursts
+    #[arg(long)]
+    pub bursts: bool,
 }
 
 /// Parses a number of seconds, which may have a fractional part.
-pub(crate) fn parse_seconds(text: &str) -> anyhow::Result<Duration> {
+fn parse_seconds(text: &str) -> anyhow::Result<Duration> {
     Ok(Duration::try_from_secs_f64(text.parse()?)?)
 }

@@ -5,10 +5,9 @@
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
-use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use crate::plan::Plan;
@@ -219,7 +218,10 @@ impl Recorder {
 pub(crate) type Tasks<T = ()> = JoinSet<Result<T>>;
 
 /// Runs `work` to completion, but returns early if one of the tasks fails.
-async fn supervise<T>(tasks: &mut Tasks, work: impl Future<Output = Result<T>>) -> Result<T> {
+pub(crate) async fn supervise<T>(
+    tasks: &mut Tasks,
+    work: impl Future<Output = Result<T>>,
+) -> Result<T> {
     tokio::pin!(work);
     loop {
         tokio::select! {
@@ -232,47 +234,4 @@ async fn supervise<T>(tasks: &mut Tasks, work: impl Future<Output = Result<T>>) 
 /// Waits for all tasks, and returns their results or the first error.
 pub(crate) async fn join_all<T: 'static>(tasks: Tasks<T>) -> Result<Vec<T>> {
     tasks.join_all().await.into_iter().collect()
-}
-
-/// Measures how long a write takes to reach all watchers.
-///
-/// Each round calls `arm` to register the watches and then `write` to trigger them. Every watcher
-/// must add one permit to `events` when it receives its event.
-pub(crate) async fn measure_fanout(
-    plan: &Plan,
-    watchers: &mut Tasks,
-    events: &Semaphore,
-    mut arm: impl AsyncFnMut() -> Result<()>,
-    mut write: impl AsyncFnMut() -> Result<()>,
-) -> Result<Measurement> {
-    let rounds = async {
-        let (recorder, started) = (Recorder::new(), Instant::now());
-        let (mut delivered, mut total) = (0, Usage::default());
-        while started.elapsed() < plan.warmup + plan.duration || delivered == 0 {
-            arm().await?;
-            // Let the server finish earlier work first. Otherwise, that work would be measured as
-            // part of this round.
-            tokio::time::sleep(Duration::from_millis(5)).await;
-            ensure!(events.available_permits() == 0, "a watch fired without a write");
-            let stopwatch = Stopwatch::start(&plan.pids)?;
-            let last_event = async {
-                events.acquire_many(plan.sessions as u32).await?.forget();
-                Ok(stopwatch.elapsed())
-            };
-            let ((), latency) = tokio::try_join!(write(), last_event)?;
-            let usage = stopwatch.stop()?;
-            if started.elapsed() >= plan.warmup {
-                delivered += plan.sessions as u64;
-                total.elapsed += latency;
-                total.server_cpu += usage.server_cpu;
-                total.own_cpu += usage.own_cpu;
-                recorder.record(latency);
-            }
-        }
-        Ok(Measurement {
-            resident_after: server_memory(plan)?,
-            ..recorder.summarize(delivered, total)
-        })
-    };
-    supervise(watchers, rounds).await
 }

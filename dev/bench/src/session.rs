@@ -18,7 +18,7 @@ use tokio::net::{TcpSocket, TcpStream};
 use crate::Plan;
 use crate::recorder::{Tasks, join_all};
 
-pub(crate) const DECODER: FrameDecoder = FrameDecoder { max: 64 << 20 };
+const DECODER: FrameDecoder = FrameDecoder { max: 64 << 20 };
 const SESSION_TIMEOUT_MS: i32 = 40_000;
 const SCRATCH_BYTES: usize = 64 << 10;
 /// The number of loopback addresses that sessions connect from. A port stays unavailable for a
@@ -32,14 +32,6 @@ thread_local! {
     /// memory that an idle session needs.
     static SCRATCH: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
 }
-
-/// The ID and the password that a client presents to resume its session.
-type Credentials = (i64, Bytes);
-
-/// The error for a connection that ended while a reply was pending.
-#[derive(Debug, thiserror::Error)]
-#[error("the server closed the connection before it sent all replies")]
-pub(crate) struct ConnectionClosed;
 
 /// A reply or a watch event.
 pub(crate) struct Reply {
@@ -58,7 +50,6 @@ impl Reply {
 }
 
 pub(crate) struct Session {
-    credentials: Credentials,
     socket: TcpStream,
     input: BytesMut,
     output: BytesMut,
@@ -66,11 +57,6 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    /// Opens a new session. `index` selects the server and the source address.
-    pub(crate) async fn open(servers: &[SocketAddr], index: usize) -> Result<Session> {
-        Session::connect(servers, index, (0, Bytes::from_static(&[0; 16]))).await
-    }
-
     /// Opens the number of sessions that the plan specifies.
     pub(crate) async fn open_all(plan: &Plan) -> Result<Vec<Session>> {
         let mut sessions = Vec::with_capacity(plan.sessions);
@@ -88,12 +74,8 @@ impl Session {
         Ok(sessions)
     }
 
-    /// Resumes the session with the given credentials, or opens a new session if the ID is 0.
-    pub(crate) async fn connect(
-        servers: &[SocketAddr],
-        index: usize,
-        (session_id, password): Credentials,
-    ) -> Result<Session> {
+    /// Opens a new session. `index` selects the server and the source address.
+    pub(crate) async fn open(servers: &[SocketAddr], index: usize) -> Result<Session> {
         let server = servers[index % servers.len()];
         let socket = TcpSocket::new_v4()?;
         if server.ip().is_loopback() {
@@ -107,14 +89,13 @@ impl Session {
         let socket =
             socket.connect(server).await.with_context(|| format!("cannot connect to {server}"))?;
         let (input, output) = (BytesMut::new(), BytesMut::new());
-        let credentials = (session_id, password.clone());
-        let mut session = Session { credentials, socket, input, output, next_xid: 1 };
+        let mut session = Session { socket, input, output, next_xid: 1 };
         let request = ConnectRequest {
             protocol_version: 0,
             last_zxid_seen: 0,
             timeout_ms: SESSION_TIMEOUT_MS,
-            session_id,
-            password: Some(password),
+            session_id: 0,
+            password: Some(Bytes::from_static(&[0; 16])),
             read_only: Some(false),
         };
         frame::write(&mut session.output, |out| request.encode(out));
@@ -125,14 +106,8 @@ impl Session {
                 None => session.read().await?,
             }
         };
-        ensure!(response.timeout_ms > 0, "the handshake failed because the session has expired");
-        session.credentials = (response.session_id, response.password.unwrap_or_default());
+        ensure!(response.timeout_ms > 0, "the server rejected the new session");
         Ok(session)
-    }
-
-    /// Drops the connection without closing the session, like a network failure.
-    pub(crate) fn disconnect(self) -> Credentials {
-        self.credentials
     }
 
     /// Appends a request to the output buffer and returns its xid.
@@ -173,7 +148,8 @@ impl Session {
                 Poll::Ready(result.map(|()| buffer.filled().len()))
             })
         });
-        ensure!(read.await.context("cannot read from the connection")? > 0, ConnectionClosed);
+        let bytes = read.await.context("cannot read from the connection")?;
+        ensure!(bytes > 0, "the server closed the connection before it sent all replies");
         Ok(())
     }
 
@@ -247,10 +223,5 @@ impl Session {
                 return reply.check(xid).context("cannot close the session");
             }
         }
-    }
-
-    /// Closes the sessions concurrently.
-    pub(crate) async fn close_all(sessions: Vec<Session>) -> Result<()> {
-        join_all(sessions.into_iter().map(Session::close).collect()).await.map(drop)
     }
 }

@@ -30,7 +30,7 @@ pub(crate) fn write_path(session: usize) -> String {
     format!("{ROOT}/s{session}")
 }
 
-pub(crate) fn child_path(parent: &str, index: u64) -> String {
+fn child_path(parent: &str, index: u64) -> String {
     format!("{parent}/c{index}")
 }
 

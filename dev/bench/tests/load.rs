@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::ValueEnum;
-use pinfold_bench::{Burst, Measurement, Plan, Workload};
+use pinfold_bench::{Measurement, Plan, Workload};
 use pinfold_proto::records::{ConnectResponse, ReplyHeader, RequestHeader};
 use pinfold_proto::{ErrorCode, FrameDecoder, OpCode, frame, jute};
 use pinfold_server::embedded::Server;
@@ -24,8 +24,7 @@ fn plan(address: SocketAddr, workload: Workload) -> Plan {
         duration: Duration::from_millis(100),
         nodes: 2500,
         rate: 2000,
-        snapshots: None,
-        burst: None,
+        bursts: false,
     }
 }
 
@@ -46,34 +45,18 @@ fn every_workload_produces_measurements() {
             "{workload:?}: {measured:?}"
         );
         let Measurement { latency, .. } = &measured;
-        assert!(
-            workload == Workload::Idle || latency.p50 > 0.0 && latency.max >= latency.p99,
-            "{workload:?}"
-        );
+        assert!(latency.p50 > 0.0 && latency.max >= latency.p99, "{workload:?}");
     }
     server.stop().unwrap();
 }
 
 #[test]
-fn run_fails_if_the_expected_snapshot_is_never_written() {
+fn latency_is_measured_during_bursts() {
     let server = Server::start().unwrap();
     let steady = plan(server.address().parse().unwrap(), Workload::Steady);
-    let snapshots = Some(std::env::temp_dir().join("pinfold-no-snapshots"));
-    let error = run(&Plan { snapshots, ..steady }).unwrap_err();
-    assert!(error.to_string().contains("no snapshot or burst"), "{error}");
-    server.stop().unwrap();
-}
-
-#[test]
-fn latency_is_measured_during_every_kind_of_burst() {
-    let server = Server::start().unwrap();
-    let steady = plan(server.address().parse().unwrap(), Workload::Steady);
-    for &burst in Burst::value_variants() {
-        let duration = Duration::from_secs(1);
-        let measured =
-            run(&Plan { burst: Some(burst), nodes: 50, duration, ..steady.clone() }).unwrap();
-        assert!(measured.latency.p50 > 0.0, "{burst:?}: {measured:?}");
-    }
+    let duration = Duration::from_secs(1);
+    let measured = run(&Plan { bursts: true, nodes: 50, duration, ..steady }).unwrap();
+    assert!(measured.latency.p50 > 0.0, "{measured:?}");
     server.stop().unwrap();
 }
 

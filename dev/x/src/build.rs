@@ -15,6 +15,7 @@ pub mod kotlin;
 pub mod languages;
 pub mod maven;
 pub mod node;
+pub mod postgres;
 pub mod python;
 pub mod release;
 pub mod server;

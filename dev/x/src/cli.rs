@@ -31,7 +31,7 @@ enum Command {
     Chaos(tools::Args),
     /// Compare Pinfold with Apache ZooKeeper and with its own earlier releases
     Conformance(tools::Args),
-    /// Benchmark Pinfold against Apache ZooKeeper, etcd and other clients
+    /// Benchmark Pinfold against other task queues, Apache ZooKeeper and etcd
     Bench(tools::Args),
     Fuzz(fuzz::Args),
     #[command(hide = true)]

@@ -1,29 +1,30 @@
-// Measures a task queue: PROGRAM ADDRESS CONCURRENCY BYTES TASKS SINGLES.
+// Measures a task queue: PROGRAM ADDRESS CONCURRENCY BYTES TASKS [SINGLES].
 //
 // The program submits TASKS tasks in bulk, drains them with one worker, and then runs SINGLES tasks
-// one at a time. It checks every result, and prints its report as one line of JSON. `backlog.py`
-// follows the same procedure.
+// one at a time. It checks every result, and prints its report as one line of JSON. It also prints
+// a line at the start and at the end of each drain, at which the harness reads the CPU time.
 
 const BATCH = 1000;
 const MAX_WARMUP_TASKS = 5000;
 
 const [, program, hosts, ...rest] = process.argv;
 const numbers = rest.map(Number);
-if (numbers.length !== 4 || !numbers.every((number) => Number.isInteger(number) && number > 0)) {
-  console.error(`usage: ${program} ADDRESS CONCURRENCY BYTES TASKS SINGLES (positive integers)`);
+if (![3, 4].includes(numbers.length) || !numbers.every((it) => Number.isInteger(it) && it > 0)) {
+  console.error(`usage: ${program} ADDRESS CONCURRENCY BYTES TASKS [SINGLES] (positive integers)`);
   process.exit(2);
 }
-const [, bytes, tasks, singles] = numbers;
+const [, bytes, tasks, singles = 0] = numbers;
 export const address = hosts;
 export const concurrency = numbers[0];
 
 /**
  * @typedef {object} MeasuredQueue A queue whose handler converts its payload to upper case.
  * @property {(payloads: string[]) => Promise<string[]>} submit Submits tasks and returns their IDs.
+ * @property {() => Promise<unknown>} [prepare] Prepares the drain. Its time does not count.
  * @property {(count: number) => Promise<void>} drain Starts the worker, and waits until `count`
  *   results are stored. The worker keeps running.
  * @property {(ids: string[]) => Promise<string[]>} results Reads stored results.
- * @property {(payload: string) => Promise<string>} run Submits one task and waits for its result.
+ * @property {(payload: string) => Promise<string>} [run] Submits a task and waits for its result.
  * @property {() => Promise<void>} close Stops the worker.
  */
 
@@ -50,7 +51,10 @@ async function runPhases(queue, tasks, singles) {
   const submit = await time(async () => {
     for (const batch of batches) ids.push(await queue.submit(batch));
   });
+  await queue.prepare?.();
+  console.log("drain started");
   const drain = await time(() => queue.drain(tasks));
+  console.log("drain ended");
   for (const [index, batch] of batches.entries()) {
     const results = await queue.results(ids[index]);
     for (const [offset, payload] of batch.entries()) check(payload, results[offset]);

@@ -2,7 +2,6 @@
 //
 // Every reply is looked at; one that is wrong or an error ends the program without a figure.
 
-export const path = "/bench";
 const [, , hosts, ...numbers] = process.argv;
 const [inFlight, bytes, warm, seconds] = numbers.map(Number);
 export const address = hosts;

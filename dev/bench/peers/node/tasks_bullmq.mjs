@@ -40,7 +40,7 @@ function openQueue(name) {
       return (await queue.add("upper", payload)).waitUntilFinished(events);
     },
     async close() {
-      await Promise.all([worker.close(), events.close(), queue.close()]);
+      await Promise.all([worker.close(), events?.close(), queue.close()]);
     },
   };
 }

@@ -1,8 +1,6 @@
-"""Measures a task queue: PROGRAM ADDRESS CONCURRENCY BYTES TASKS SINGLES.
+"""Measures a task queue: PROGRAM ADDRESS CONCURRENCY BYTES TASKS.
 
-The program submits TASKS tasks in bulk, drains them with one worker, and then runs SINGLES tasks
-one at a time. It checks every result, and prints its report as one line of JSON. `backlog.mjs`
-follows the same procedure.
+The procedure and the report are those of `backlog.mjs`, without the single tasks.
 """
 
 import argparse
@@ -30,9 +28,6 @@ class MeasuredQueue(Protocol):
     def results(self, ids: list[str]) -> list[str]:
         """Reads stored results."""
 
-    def run(self, payload: str) -> str:
-        """Submits one task and waits for its result."""
-
     def close(self) -> None:
         """Stops the worker that `drain` started."""
 
@@ -46,7 +41,7 @@ def positive(text: str) -> int:
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("address")
-    for name in ["concurrency", "bytes", "tasks", "singles"]:
+    for name in ["concurrency", "bytes", "tasks"]:
         parser.add_argument(name, type=positive)
     return parser.parse_args()
 
@@ -67,36 +62,30 @@ def measure(
 ) -> dict[str, float]:
     """Measures a queue, after a shorter warm-up run on another queue."""
     name = f"bench-{os.getpid()}"
-    warmup = min(math.ceil(args.tasks / 10), MAX_WARMUP_TASKS), math.ceil(args.singles / 5)
-    run_phases(open_queue(f"{name}-warmup"), args.bytes, *warmup)
-    return run_phases(open_queue(name), args.bytes, args.tasks, args.singles)
+    warmup = min(math.ceil(args.tasks / 10), MAX_WARMUP_TASKS)
+    run_phases(open_queue(f"{name}-warmup"), args.bytes, warmup)
+    return run_phases(open_queue(name), args.bytes, args.tasks)
 
 
-def run_phases(queue: MeasuredQueue, size: int, tasks: int, singles: int) -> dict[str, float]:
-    payloads = [str(index).ljust(size, "x") for index in range(max(tasks, singles))]
-    batches = [payloads[first : min(first + BATCH, tasks)] for first in range(0, tasks, BATCH)]
+def run_phases(queue: MeasuredQueue, size: int, tasks: int) -> dict[str, float]:
+    payloads = [str(index).ljust(size, "x") for index in range(tasks)]
+    batches = [payloads[first : first + BATCH] for first in range(0, tasks, BATCH)]
     started = time.monotonic()
     ids = [queue.submit(batch) for batch in batches]
     submitted = time.monotonic()
+    print("drain started", flush=True)
     queue.drain(tasks)
     drained = time.monotonic()
+    print("drain ended", flush=True)
     for batch, batch_ids in zip(batches, ids, strict=True):
         for payload, result in zip(batch, queue.results(batch_ids), strict=True):
             check(payload, result)
-    latencies = []
-    for payload in payloads[:singles]:
-        sent = time.perf_counter()
-        check(payload, queue.run(payload))
-        latencies.append((time.perf_counter() - sent) * 1e6)
     queue.close()
-    latencies.sort()
     return {
         "tasks": tasks,
         "submitted_per_second": tasks / (submitted - started),
         "drain_started": submitted,
         "drain_ended": drained,
-        "single_p50_us": latencies[int(singles * 0.5)],
-        "single_p99_us": latencies[int(singles * 0.99)],
     }
 
 

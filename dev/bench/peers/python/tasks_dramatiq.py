@@ -4,21 +4,26 @@ The worker has the default settings: one process per core, with eight threads ea
 ignored.
 """
 
+import json
 import os
+import signal
+import subprocess
 import sys
 from pathlib import Path
 
 import backlog
 import dramatiq
-import redis_backlog
 from dramatiq.brokers.redis import RedisBroker
 from dramatiq.results import Results
 from dramatiq.results.backends import RedisBackend
+from redis import Redis
 
 # The worker imports this module, and reads the server's address from its environment.
-BROKER, RESULTS = redis_backlog.urls(os.environ.setdefault("REDIS_ADDRESS", sys.argv[1]))
-broker = RedisBroker(url=BROKER)
-broker.add_middleware(Results(backend=RedisBackend(url=RESULTS)))
+ADDRESS = os.environ.setdefault("REDIS_ADDRESS", sys.argv[1])
+broker = RedisBroker(url=f"redis://{ADDRESS}/0")
+# The results have a database of their own, whose size is the number of results.
+stored = Redis.from_url(f"redis://{ADDRESS}/1")
+broker.add_middleware(Results(backend=RedisBackend(client=stored)))
 dramatiq.set_broker(broker)
 
 
@@ -27,24 +32,41 @@ def upper(payload: str) -> str:
     return payload.upper()
 
 
-def run_task(payload: str) -> str:
-    return upper.send(payload).get_result(block=True, timeout=backlog.STALL_SECONDS * 1000)
+class DramatiqQueue:
+    """A queue whose worker is suspended until the drain, so that its slow start does not count."""
 
-
-class DramatiqQueue(redis_backlog.SuspendedQueue):
-    run = staticmethod(run_task)
+    def __init__(self, worker: int) -> None:
+        self._worker = worker
+        os.killpg(worker, signal.SIGSTOP)
 
     def submit(self, payloads: list[str]) -> list[str]:
         return [upper.send(payload).message_id for payload in payloads]
 
+    def drain(self, count: int) -> None:
+        expected = stored.dbsize() + count
+        os.killpg(self._worker, signal.SIGCONT)
+        backlog.wait_for_results(stored.dbsize, expected)
+
     def results(self, ids: list[str]) -> list[str]:
         return [upper.message().copy(message_id=task).get_result() for task in ids]
 
+    def close(self) -> None:
+        """Leaves the worker running, because the warm-up and the measurement share it."""
+
 
 def main() -> None:
-    args, system = backlog.parse_arguments(), f"Dramatiq {dramatiq.__version__}"
-    worker = ["-m", "dramatiq", Path(__file__).stem, "--log-file", os.devnull]
-    redis_backlog.measure(args, system, worker, run_task, DramatiqQueue)
+    args, source = backlog.parse_arguments(), Path(__file__)
+    command = [sys.executable, "-m", "dramatiq", source.stem, "--log-file", os.devnull]
+    with subprocess.Popen(command, cwd=source.parent, stdout=sys.stderr, process_group=0) as worker:
+        try:
+            upper.send("is the worker ready?")
+            backlog.wait_for_results(stored.dbsize, 1)
+            report = backlog.measure(args, lambda _: DramatiqQueue(worker.pid))
+        finally:
+            os.killpg(worker.pid, signal.SIGCONT)
+            worker.terminate()
+    version = f"Dramatiq {dramatiq.__version__}, Redis {stored.info('server')['redis_version']}"
+    print(json.dumps({"version": version, "durability": "no persistence", **report}))
 
 
 if __name__ == "__main__":

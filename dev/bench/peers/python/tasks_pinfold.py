@@ -49,9 +49,6 @@ class PinfoldQueue:
     def results(self, ids: list[str]) -> list[str]:
         return [str(self._app.job(job).result()) for job in ids]
 
-    def run(self, payload: str) -> str:
-        return self._upper.submit(payload).result()
-
     def close(self) -> None:
         self._running.close()
 

@@ -1,7 +1,7 @@
 //! Draws the results of docs/reference/performance.md as a grid of bar charts in SVG.
 //!
-//! Each chart has its own linear scale, which starts at zero. We write the SVG directly, because
-//! plotters cannot emit the style sheet that switches between the light and the dark colours.
+//! Each chart has its own linear scale, which starts at zero. A style sheet switches between the
+//! light and the dark colours.
 
 use super::headlines::Figure;
 
@@ -11,8 +11,8 @@ const COLUMNS: usize = 2;
 const COLUMN_WIDTH: usize = 440;
 const LINE_HEIGHT: usize = 20;
 /// The space for the names to the left of the bars.
-const NAME_WIDTH: usize = 200;
-const LONGEST_BAR: f64 = 150.0;
+const NAME_WIDTH: usize = 240;
+const LONGEST_BAR: f64 = 120.0;
 
 /// The image has its own background, so it stays legible if the page's theme differs from the
 /// system's theme.
@@ -78,6 +78,6 @@ mod tests {
     fn bar_lengths_are_proportional_to_the_values() {
         let svg = bar_chart(&figures(&outcomes()).unwrap()[0]);
         let lengths = svg.split(" width='").skip(1).filter_map(|rest| rest.split('\'').next());
-        assert_eq!(lengths.collect::<Vec<_>>(), ["150.0", "50.0", "50.0"]);
+        assert_eq!(lengths.collect::<Vec<_>>(), ["120.0", "40.0", "40.0", "40.0"]);
     }
 }

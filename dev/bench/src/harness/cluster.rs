@@ -1,13 +1,13 @@
 //! Starts and stops the servers that the benchmarks run against.
 
-use std::fs::{self, File};
-use std::io::Write;
-use std::net::TcpStream;
+use std::fs;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail};
+use pinfold_testkit::relay::Relay;
 use pinfold_testkit::{ServerProcess, free_port};
 use tempfile::TempDir;
 use xtask::build::{workspace, zookeeper};
@@ -18,10 +18,7 @@ use super::comparison::Series;
 use super::etcd::Etcd;
 use super::rows::Row;
 
-const START_TIMEOUT: Duration = Duration::from_secs(120);
-/// The interval between two checks of whether a server is ready. The `start` benchmarks cannot
-/// measure more precisely than this interval.
-const POLL_INTERVAL: Duration = Duration::from_millis(1);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A server implementation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,11 +26,6 @@ pub(super) enum Kind {
     Pinfold,
     ZooKeeper,
     Etcd,
-    /// A server that sends constant replies.
-    Null,
-    /// A server that sends constant replies, but first syncs writes to disk in batches. Its
-    /// throughput is the upper limit for durable writes.
-    SyncingNull,
 }
 
 impl Kind {
@@ -42,8 +34,6 @@ impl Kind {
             Kind::Pinfold => "Pinfold",
             Kind::ZooKeeper => "Apache ZooKeeper",
             Kind::Etcd => "etcd",
-            Kind::Null => "null server",
-            Kind::SyncingNull => "null server that syncs",
         }
     }
 }
@@ -79,16 +69,16 @@ impl Programs {
         match kind {
             Kind::ZooKeeper => self.jars.is_some(),
             Kind::Etcd => self.etcd.is_some(),
-            Kind::Pinfold | Kind::Null | Kind::SyncingNull => true,
+            Kind::Pinfold => true,
         }
     }
 
-    /// Returns the name and version of a third-party server, or `None` for the other servers.
+    /// Returns the name and version of a third-party server, or `None` for Pinfold.
     pub(super) fn version(&self, kind: Kind) -> Option<String> {
         let version = match kind {
             Kind::ZooKeeper => zookeeper::NEWEST,
             Kind::Etcd => &self.etcd.as_ref()?.version,
-            Kind::Pinfold | Kind::Null | Kind::SyncingNull => return None,
+            Kind::Pinfold => return None,
         };
         Some(format!("{} {version}", kind.name()))
     }
@@ -99,9 +89,8 @@ impl Programs {
     }
 
     /// Returns the command that runs one server in `dir`, which must contain its zoo.cfg.
-    fn command(&self, kind: Kind, dir: &Path, ports: &Ports, bytes: usize) -> Result<Command> {
+    fn command(&self, kind: Kind, dir: &Path, ports: &Ports) -> Result<Command> {
         let unavailable = || format!("{} is not available", kind.name());
-        let port = ports.client.to_string();
         let mut command;
         match kind {
             Kind::Pinfold => {
@@ -119,13 +108,6 @@ impl Programs {
                 let etcd = self.etcd.as_ref().with_context(unavailable)?;
                 command = etcd.server_command(&dir.join("etcd"), ports.client, ports.peer);
             }
-            Kind::Null | Kind::SyncingNull => {
-                command = Command::new(self.own.join("pinfold-load"));
-                command.args(["null", "--port", &port, "--bytes", &bytes.to_string()]);
-                if kind == Kind::SyncingNull {
-                    command.arg("--journal").arg(dir.join("journal"));
-                }
-            }
         }
         command.current_dir(dir);
         Ok(command)
@@ -139,6 +121,7 @@ fn fetch<T>(kind: Kind, wanted: &[Kind], prepare: impl FnOnce() -> Result<T>) ->
     wanted.contains(&kind).then(prepare)?.inspect_err(report).ok()
 }
 
+#[derive(Clone, Copy)]
 struct Ports {
     client: u16,
     peer: u16,
@@ -166,18 +149,14 @@ impl Member {
     pub(super) fn kill(&mut self) {
         self.process = None;
     }
-
-    /// Appends lines to the server's zoo.cfg. They take effect at the next start.
-    pub(super) fn configure(&self, settings: &str) -> Result<()> {
-        let mut file = File::options().append(true).open(self.dir.path().join("zoo.cfg"))?;
-        file.write_all(settings.as_bytes()).context("cannot append to zoo.cfg")
-    }
 }
 
 /// A single server or an ensemble. Dropping the value kills the servers and deletes their data.
 pub(super) struct Cluster {
     pub(super) kind: Kind,
     pub(super) members: Vec<Member>,
+    /// The relays that delay the traffic between the members, if the row has a round trip time.
+    relays: Vec<Relay>,
 }
 
 impl Harness<'_> {
@@ -186,11 +165,20 @@ impl Harness<'_> {
     pub(super) fn start(&self, kind: Kind, row: &Row, settings: &str) -> Result<Cluster> {
         let allocate = |_| Ports { client: free_port(), peer: free_port(), election: free_port() };
         let ports: Vec<Ports> = (0..row.servers).map(allocate).collect();
-        let mut cluster = Cluster { kind, members: Vec::new() };
+        let mut cluster = Cluster { kind, members: Vec::new(), relays: Vec::new() };
+        // The ports at which the other members reach each member.
+        let mut public = ports.clone();
+        for member in public.iter_mut().filter(|_| !row.round_trip.is_zero()) {
+            let relay = Relay::distant(&format!("127.0.0.1:{}", member.peer), row.round_trip / 2)?;
+            member.peer = relay.address().parse::<SocketAddr>()?.port();
+            cluster.relays.push(relay);
+        }
         for (index, own) in ports.iter().enumerate() {
             let dir = tempfile::tempdir_in(self.dir)?;
-            write_config(dir.path(), index, &ports, settings).context("cannot write zoo.cfg")?;
-            let command = self.programs.command(kind, dir.path(), own, row.bytes)?;
+            let mut known = public.clone();
+            known[index] = *own;
+            write_config(dir.path(), index, &known, settings).context("cannot write zoo.cfg")?;
+            let command = self.programs.command(kind, dir.path(), own)?;
             let address = format!("127.0.0.1:{}", own.client);
             cluster.members.push(Member { address, process: None, command, dir });
         }
@@ -207,19 +195,9 @@ impl Cluster {
     }
 
     /// Waits until every running member serves requests.
-    ///
-    /// [`ServerProcess::wait_until`] polls too rarely to time a start of a few milliseconds.
     pub(super) fn wait_until_serving(&mut self) -> Result<()> {
-        let started = Instant::now();
-        for server in self.members.iter_mut().filter_map(|member| member.process.as_mut()) {
-            while !is_serving(self.kind, server) {
-                if server.try_wait()?.is_some() || started.elapsed() > START_TIMEOUT {
-                    bail!("{} did not start:\n{}", self.kind.name(), server.log());
-                }
-                std::thread::sleep(POLL_INTERVAL);
-            }
-        }
-        Ok(())
+        let mut running = self.members.iter_mut().filter_map(|member| member.process.as_mut());
+        running.try_for_each(|server| server.wait_until(|server| is_serving(self.kind, server)))
     }
 
     /// Waits until the ensemble has a leader and returns the leader's index.
@@ -229,13 +207,13 @@ impl Cluster {
             status.is_some_and(|status| status.lines().any(|line| line == "Mode: leader"))
         };
         let started = Instant::now();
-        while started.elapsed() < START_TIMEOUT {
+        while started.elapsed() < ELECTION_TIMEOUT {
             if let Some(leader) = self.members.iter().position(is_leader) {
                 return Ok(leader);
             }
             std::thread::sleep(Duration::from_millis(20));
         }
-        bail!("{} elected no leader within {START_TIMEOUT:?}", self.kind.name())
+        bail!("{} elected no leader within {ELECTION_TIMEOUT:?}", self.kind.name())
     }
 }
 
@@ -244,7 +222,6 @@ fn is_serving(kind: Kind, server: &ServerProcess) -> bool {
     match kind {
         Kind::Pinfold | Kind::ZooKeeper => replies("isro").ends_with("rw"),
         Kind::Etcd => replies("GET /health HTTP/1.0\r\n\r\n").contains("\"health\":\"true\""),
-        Kind::Null | Kind::SyncingNull => TcpStream::connect(server.address()).is_ok(),
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use pinfold_bench::{Latency, Measurement};
 use serde::{Deserialize, Serialize};
 
+use super::origin::Origin;
 use super::rows::Row;
 use super::target::{Bound, Metric, Target};
 
@@ -64,8 +65,8 @@ pub(super) struct Outcome {
     pub(super) name: &'static str,
     #[serde(rename = "says")]
     description: &'static str,
-    pub(super) day: String,
-    pub(super) machine: String,
+    #[serde(flatten)]
+    pub(super) origin: Origin,
     pub(super) series: Vec<Series>,
     pub(super) ratios: Vec<Ratio>,
     /// The baselines that were not measured.
@@ -81,13 +82,13 @@ fn min_median_max(values: impl Iterator<Item = f64>) -> [f64; 3] {
 }
 
 impl Outcome {
-    pub(super) fn new(row: &Row, day: String, machine: String, series: Vec<Series>) -> Outcome {
+    pub(super) fn new(row: &Row, origin: Origin, series: Vec<Series>) -> Outcome {
         let ratios = row.targets.iter().filter_map(|target| compare(&series, *target)).collect();
         let mut missing: Vec<_> = row.baselines().map(|baseline| baseline.name()).collect();
         missing.dedup();
         missing.retain(|name| series.iter().all(|series| series.system != *name));
         let Row { name, description, .. } = *row;
-        Outcome { name, description, day, machine, series, ratios, missing }
+        Outcome { name, description, origin, series, ratios, missing }
     }
 
     /// Formats the outcome for the terminal.
@@ -99,12 +100,13 @@ impl Outcome {
                 (Metric::SubmitRate, 1.0, "submitted/s"),
                 (Metric::ServerCpu, 1.0, "us/op server CPU"),
                 (Metric::ClientCpu, 1.0, "us/op client CPU"),
+                (Metric::TotalCpu, 1.0, "us/op in total"),
                 (Metric::Median, 1.0, "us p50"),
                 (Metric::P99, 1.0, "us p99"),
                 (Metric::P999, 1.0, "us p99.9"),
                 (Metric::Memory, f64::from(1 << 20), "MiB"),
             ];
-            text.push_str(&format!("  {:32}", series.system));
+            text.push_str(&format!("  {:38}", series.system));
             // A value of 0 means that the metric was not measured.
             for (metric, unit, name) in columns {
                 let value = series.median(metric) / unit;
@@ -198,7 +200,7 @@ mod tests {
     #[test]
     fn missed_targets_and_missing_baselines_are_shown() {
         let all = vec![series("Pinfold", &[1.0]), series(Kind::ZooKeeper.name(), &[10.0])];
-        let outcome = Outcome::new(&ROWS[0], String::new(), String::new(), all);
+        let outcome = Outcome::new(&ROWS[0], Default::default(), all);
         let text = outcome.text();
         assert!(text.contains("against etcd: not measured"), "{text}");
         let missed: Vec<String> = outcome.missed_targets().collect();

@@ -4,12 +4,11 @@
 use super::chart;
 use super::comparison::Outcome;
 use super::headlines::{self, Figure};
+use super::origin::Origin;
 use super::target::significant;
 use anyhow::{Context, Result, anyhow};
 use std::collections::BTreeSet;
-use std::process::Command;
 use xtask::build::workspace;
-use xtask::step;
 
 const PAGE: &str = "docs/reference/performance.md";
 /// The chart's file, which is in the same directory as the page.
@@ -50,41 +49,21 @@ fn table(figures: &[Figure]) -> String {
         }
     }
     let outcomes = || figures.iter().map(|figure| figure.outcome);
-    let days = join_distinct(outcomes().map(|outcome| &*outcome.day), " and ");
-    let machines = join_distinct(outcomes().map(|outcome| &*outcome.machine), " and ");
+    let days = join_distinct(outcomes().map(|outcome| &*outcome.origin.day), " and ");
+    let Origin { machine, commit, .. } = &figures[0].outcome.origin;
     let versions = outcomes().flat_map(|outcome| &outcome.series).flat_map(|each| &each.version);
     let versions = join_distinct(versions.flat_map(|version| version.split(", ")), ", ");
-    table + &format!("\nMeasured {days} on {machines}.\nVersions: {versions}.\n")
+    table + &format!("\nMeasured {days} at commit {commit}, on {machine}.\nVersions: {versions}.\n")
 }
 
 fn join_distinct<'a>(all: impl Iterator<Item = &'a str>, separator: &str) -> String {
     all.collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(separator)
 }
 
-/// Returns the current date in UTC.
-pub(super) fn today() -> Result<String> {
-    let day = step::output(Command::new("date").args(["-u", "+%Y-%m-%d"]))?;
-    Ok(day.trim().to_owned())
-}
-
 fn replace_table(text: &str, table: &str) -> Option<String> {
     let (before, rest) = text.split_once(BEGIN)?;
     let (_, after) = rest.split_once(END)?;
     Some(format!("{before}{BEGIN}{table}{END}{after}"))
-}
-
-/// Returns a description of this machine's CPU and kernel.
-pub(super) fn machine() -> Result<String> {
-    let cpus = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-    let field = |name: &str| {
-        let line = cpus.lines().find(|line| line.starts_with(name))?;
-        line.split_once(':').map(|(_, value)| value.trim().to_owned())
-    };
-    let model = field("model name").unwrap_or_else(|| "unknown processor".to_owned());
-    let cores = std::thread::available_parallelism().map_or(0, std::num::NonZero::get);
-    let kernel = step::output(Command::new("uname").args(["-sr"]))?;
-    let model = model.split_whitespace().collect::<Vec<_>>().join(" ");
-    Ok(format!("{cores} cores of an {model}, {}", kernel.trim()))
 }
 
 #[cfg(test)]
@@ -103,18 +82,19 @@ mod tests {
     #[test]
     fn table_has_a_line_per_baseline_and_names_each_source_once() {
         let mut outcomes = outcomes();
-        outcomes[0].day = "Tuesday".to_owned();
+        outcomes[0].origin.day = "Tuesday".to_owned();
         outcomes[0].ratios.retain(|ratio| ratio.against != "etcd");
         outcomes[0].missing.push("etcd");
         // The table shows the quotient of its two values, not the median of the rounds' ratios.
         outcomes.iter_mut().flat_map(|each| &mut each.ratios).for_each(|each| each.ratio = 9.0);
         let table = table(&figures(&outcomes).unwrap());
         let drain = "\
-            | Drain a backlog, Node | 3,000/s | BullMQ, Redis in memory | 1,000/s | 3.0 |\n\
+            | Drain with 100 slots, Node | 3,000/s | BullMQ, Redis in memory | 1,000/s | 3.0 |\n\
             | | | BullMQ, Redis with fsync | 1,000/s | 3.0 |\n";
         assert!(table.contains(drain), "{table}");
         assert!(table.contains("| 3.0 |\n| | | etcd | not measured | |\n| Reads"), "{table}");
-        let sources = "Measured Monday and Tuesday on an abacus.\nVersions: A 1, B 2.\n";
+        let sources =
+            "Measured Monday and Tuesday at commit abc, on an abacus.\nVersions: A 1, B 2.\n";
         assert!(table.ends_with(sources), "{table}");
     }
 }

@@ -23,7 +23,7 @@ impl Harness<'_> {
             let mut cluster = self.start(kind, row, "")?;
             let clients = runtime.block_on(connect(&cluster))?;
             let mut series = self.programs.series(kind);
-            for _ in 0..self.rounds {
+            for _ in 0..self.rounds(row) {
                 let leader = cluster.leader()?;
                 let killed_at = Instant::now();
                 cluster.members[leader].kill();

@@ -2,23 +2,24 @@
 
 use anyhow::{Context, Result, ensure};
 
-use super::cluster::Kind;
 use super::comparison::{Outcome, Ratio};
-use super::target::Baseline;
-use super::target::Metric::{self, Median, Memory, ServerCpu, SubmitRate, Throughput};
+use super::target::Metric::{self, Median, Memory, ServerCpu, SubmitRate, Throughput, TotalCpu};
 
 /// The title, the row and the metric of each result, in the order of the page.
 const HEADLINES: &[(&str, &str, Metric)] = &[
-    ("Drain a backlog, Node", "tasks-node", Throughput),
+    ("Drain with 100 slots, Node", "tasks-node", Throughput),
+    ("Drain with 2,000 slots, Node", "tasks-node-2000", Throughput),
     ("Drain under pinfold work, Node", "tasks-node-work", Throughput),
+    ("Drain under pinfold work, Python", "tasks-python", Throughput),
+    ("CPU time per task with 100 slots, Node", "tasks-node", TotalCpu),
+    ("CPU time per task, Python", "tasks-python", TotalCpu),
     ("Submit in bulk, Node", "tasks-node", SubmitRate),
     ("One task to its result, Node", "tasks-node", Median),
-    ("Drain a backlog, Python", "tasks-python", Throughput),
-    ("Drain a backlog on three servers, Node", "tasks-node-3", Throughput),
     ("Fan-in of 10,000 parts, Node", "fan-in-node", Throughput),
     ("Chain of 1,000 steps, Node", "chain-node", Throughput),
-    ("Fan-in of 10,000 parts, Python", "fan-in-python", Throughput),
-    ("Chain of 1,000 steps, Python", "chain-python", Throughput),
+    ("Drain on three servers, Node", "tasks-node-3", Throughput),
+    ("Two slots, 30 ms between three servers, Node", "tasks-distant", Throughput),
+    ("Drain with 100 threads, C", "tasks-c", Throughput),
     ("Durable writes", "set", Throughput),
     ("Reads", "get", Throughput),
     ("Server CPU time per read", "get", ServerCpu),
@@ -42,27 +43,29 @@ pub(super) fn shows(row: &str) -> bool {
     HEADLINES.iter().any(|(_, name, _)| *name == row)
 }
 
-/// Returns the page's results. Fails if one of their rows is missing or has no baseline.
+/// Returns the page's results. Fails if one of their rows is missing, has no baseline, or is from
+/// another machine or commit than the others.
 pub(super) fn figures(outcomes: &[Outcome]) -> Result<Vec<Figure<'_>>> {
     let figure = |&(title, name, metric): &(&'static str, &str, Metric)| {
         let outcome = outcomes.iter().find(|outcome| outcome.name == name);
         let outcome = outcome.with_context(|| format!("the row {name} was not measured"))?;
-        let is_shown = |ratio: &&Ratio| ratio.metric == metric.name() && is_product(ratio.against);
+        let is_shown = |ratio: &&Ratio| ratio.metric == metric.name();
         let ratios: Vec<&Ratio> = outcome.ratios.iter().filter(is_shown).collect();
         ensure!(!ratios.is_empty(), "no baseline of the row {name} was measured");
         Ok(Figure { title, metric, outcome, ours: ratios[0].ours, ratios })
     };
-    HEADLINES.iter().map(figure).collect::<Result<_>>().context("cannot update the page")
-}
-
-/// Returns `false` for the baselines that only show the limits of the machine.
-fn is_product(baseline: &str) -> bool {
-    ![Kind::Null.name(), Kind::SyncingNull.name(), Baseline::SyncLoop.name()].contains(&baseline)
+    let all = HEADLINES.iter().map(figure).collect::<Result<Vec<_>>>();
+    let all = all.context("cannot update the page")?;
+    for Figure { outcome, .. } in &all {
+        outcome.origin.check_matches(outcome.name, &all[0].outcome.origin)?;
+    }
+    Ok(all)
 }
 
 #[cfg(test)]
 pub(super) mod tests {
     use super::super::comparison::Series;
+    use super::super::origin::Origin;
     use super::super::rows::{ROWS, Row};
     use super::{Outcome, figures, shows};
     use pinfold_bench::Measurement;
@@ -77,17 +80,22 @@ pub(super) mod tests {
         let outcome = |row: &Row| {
             let mut all = vec![series("Pinfold", 3000.0)];
             all.extend(row.baselines().map(|baseline| series(baseline.name(), 1000.0)));
-            Outcome::new(row, "Monday".to_owned(), "an abacus".to_owned(), all)
+            let [day, machine, commit] = ["Monday", "an abacus", "abc"].map(str::to_owned);
+            Outcome::new(row, Origin { day, machine, commit }, all)
         };
         ROWS.iter().filter(|row| shows(row.name)).map(outcome).collect()
     }
 
     #[test]
-    fn each_row_needs_a_baseline_other_than_the_null_server() {
+    fn each_row_needs_a_baseline_and_the_same_machine_and_commit() {
         let error = |outcomes: &[Outcome]| format!("{:#}", figures(outcomes).err().unwrap());
         let mut all = outcomes();
         assert!(error(&all[1..]).ends_with("the row set was not measured"));
-        all[0].ratios.retain(|ratio| ratio.against == "null server that syncs");
+        all[1].origin.commit = "def".to_owned();
+        assert!(error(&all).starts_with("the row get is from def on an abacus, not abc on"));
+        all[0].origin.machine = "a loom".to_owned();
+        assert!(error(&all).starts_with("the row set is from abc on a loom, not abc on an abacus"));
+        all[0].ratios.clear();
         assert!(error(&all).ends_with("no baseline of the row set was measured"));
     }
 }

@@ -45,7 +45,7 @@ impl Harness<'_> {
             (false, true) => (1, self.seconds.max(MIN_RESTART_SECONDS)),
             (false, false) => (MIN_TURNS.max(self.seconds as u32), 1.0),
         };
-        let expiring = self.rounds as f64 * f64::from(turns) * seconds * ELAPSED_PER_TURN;
+        let expiring = self.rounds(row) as f64 * f64::from(turns) * seconds * ELAPSED_PER_TURN;
         let mut old = self.start_queue(row, row.nodes, expiring)?;
         if !self.quick {
             // Filling stores a day's results within minutes, which leaves the snapshots further
@@ -56,7 +56,7 @@ impl Harness<'_> {
         }
         signal(&mut old, Signal::STOP)?;
         let mut series = [Kind::Pinfold.name(), Baseline::EmptyQueue.name()].map(Series::new);
-        for _ in 0..self.rounds {
+        for _ in 0..self.rounds(row) {
             let mut empty = self.start_queue(row, 0, 0.0)?;
             let loads =
                 [&mut old, &mut empty].into_iter().map(|it| self.start_load(it, row, seconds));

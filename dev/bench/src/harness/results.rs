@@ -1,6 +1,7 @@
 //! The JSON results file, which can accumulate the rows of several partial runs.
 
 use super::comparison::{Outcome, Series};
+use super::origin::Origin;
 use super::rows::ROWS;
 use anyhow::{Context, Result};
 use std::path::PathBuf;
@@ -10,8 +11,8 @@ use std::path::PathBuf;
 #[derive(serde::Deserialize)]
 struct StoredOutcome {
     name: String,
-    day: String,
-    machine: String,
+    #[serde(flatten)]
+    origin: Origin,
     series: Vec<Series>,
 }
 
@@ -32,10 +33,10 @@ impl Results {
         };
         let stored: Vec<StoredOutcome> =
             serde_json::from_str(&text).context("cannot parse the results file")?;
-        let outcome = |StoredOutcome { name, day, machine, series }| {
+        let outcome = |StoredOutcome { name, origin, series }| {
             // Rows that are not defined in `ROWS` are dropped.
             let row = ROWS.iter().find(|row| row.name == name)?;
-            Some(Outcome::new(row, day, machine, series))
+            Some(Outcome::new(row, origin, series))
         };
         Ok(Results { file, outcomes: stored.into_iter().filter_map(outcome).collect() })
     }
@@ -59,11 +60,12 @@ impl Results {
 
 #[cfg(test)]
 mod tests {
-    use super::{Outcome, ROWS, Results, Series};
+    use super::{Origin, Outcome, ROWS, Results, Series};
 
     fn outcome(row: usize, day: &str) -> Outcome {
         let series = Series::new("Pinfold");
-        Outcome::new(&ROWS[row], day.to_owned(), format!("machine of {day}"), vec![series])
+        let (machine, commit) = (format!("machine of {day}"), "abc".to_owned());
+        Outcome::new(&ROWS[row], Origin { day: day.to_owned(), machine, commit }, vec![series])
     }
 
     #[test]
@@ -78,9 +80,12 @@ mod tests {
         second.add(outcome(1, "2026-01-02")).unwrap();
         second.add(outcome(0, "2026-01-02")).unwrap();
         let all = Results::open(file).unwrap().outcomes;
-        let days: Vec<_> = all.iter().map(|row| (row.name, row.day.as_str())).collect();
+        let days: Vec<_> = all.iter().map(|row| (row.name, row.origin.day.as_str())).collect();
         let (old, new) = ("2026-01-01", "2026-01-02");
         assert_eq!(days, [(ROWS[0].name, new), (ROWS[1].name, new), (ROWS[2].name, old)]);
-        assert_eq!(all[2].machine, "machine of 2026-01-01", "the stored machine must be kept");
+        assert_eq!(
+            all[2].origin.machine, "machine of 2026-01-01",
+            "the stored machine must be kept"
+        );
     }
 }

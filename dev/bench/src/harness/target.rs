@@ -14,9 +14,7 @@ pub(super) type Target = (Baseline, Metric, Bound);
 pub(super) enum Baseline {
     Server(Kind),
     Client(Library),
-    /// A loop that writes one record and calls `fdatasync`.
-    SyncLoop,
-    /// Pinfold itself, without the row's snapshots, bursts or catch-up.
+    /// Pinfold itself, without the row's bursts.
     Undisturbed,
     /// Pinfold itself, on one server instead of the row's ensemble.
     OneServer,
@@ -31,16 +29,11 @@ impl Baseline {
         match self {
             Baseline::Server(kind) => kind.name(),
             Baseline::Client(library) => library.name(),
-            Baseline::SyncLoop => "fdatasync loop",
             Baseline::Undisturbed => "Pinfold, undisturbed",
             Baseline::OneServer => "Pinfold, one server",
             Baseline::TenthOfTasks => "Pinfold, a tenth of the tasks",
             Baseline::EmptyQueue => "Pinfold, empty queue",
         }
-    }
-
-    pub(super) fn library(self) -> Option<Library> {
-        if let Baseline::Client(library) = self { Some(library) } else { None }
     }
 }
 
@@ -55,9 +48,9 @@ pub(super) enum Metric {
     Longest,
     ServerCpu,
     ClientCpu,
+    /// The CPU time of the servers and the clients together.
+    TotalCpu,
     Memory,
-    /// The growth of the resident memory during the run.
-    AddedMemory,
 }
 
 impl Metric {
@@ -71,8 +64,8 @@ impl Metric {
             Metric::Longest => "longest time",
             Metric::ServerCpu => "CPU/op",
             Metric::ClientCpu => "client CPU/op",
+            Metric::TotalCpu => "total CPU/op",
             Metric::Memory => "resident memory",
-            Metric::AddedMemory => "memory added",
         }
     }
 
@@ -87,8 +80,8 @@ impl Metric {
             Metric::Longest => of.latency.max,
             Metric::ServerCpu => of.server_us,
             Metric::ClientCpu => of.load_us,
+            Metric::TotalCpu => of.server_us + of.load_us,
             Metric::Memory => of.resident_after as f64,
-            Metric::AddedMemory => of.resident_after.saturating_sub(of.resident_before) as f64,
         }
     }
 
@@ -103,10 +96,10 @@ impl Metric {
             Metric::Median | Metric::P99 | Metric::P999 | Metric::Longest => {
                 format!("{} ms", significant(value / 1e3, 3))
             }
-            Metric::ServerCpu | Metric::ClientCpu => {
+            Metric::ServerCpu | Metric::ClientCpu | Metric::TotalCpu => {
                 format!("{} us", significant(value, 3))
             }
-            Metric::Memory | Metric::AddedMemory => {
+            Metric::Memory => {
                 format!("{} MiB", significant(value / f64::from(1 << 20), 3))
             }
         }

@@ -1,0 +1,234 @@
+//! Measures the rows that compare task queues, on a backlog or on a workflow.
+//!
+//! Every measurement starts its own servers, so it never inherits the results of an earlier one.
+//! Rows that have a contestant in common take their turns together, and share its measurements.
+
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, anyhow, ensure};
+use pinfold_bench::{Latency, Measurement};
+use xtask::step;
+
+use super::Harness;
+use super::comparison::Series;
+use super::library::Library;
+use super::process_tree;
+use super::rows::{Method, Row};
+use super::store::Store;
+use super::target::Baseline;
+use super::threads::ThreadProfile;
+
+/// The number of tasks that run one at a time after the drain.
+const SINGLES: u64 = 300;
+/// Dramatiq's backlog, because the full one would take half a minute per round.
+const DRAMATIQ_TASKS: u64 = 10_000;
+/// The minimum duration of the warm-up and of the measurement, which both run whole workflows.
+const WORKFLOW_SECONDS: f64 = 1.0;
+const QUICK_TASKS: u64 = 20;
+const QUICK_SINGLES: u64 = 2;
+
+/// The line of JSON that a backlog program prints. `peers/node/backlog.mjs` defines the procedure.
+#[derive(serde::Deserialize)]
+struct BacklogReport {
+    /// The names and versions of the third-party programs. It is absent for Pinfold.
+    version: Option<String>,
+    durability: String,
+    tasks: u64,
+    submitted_per_second: f64,
+    /// The start and the end of the drain, in seconds on the monotonic clock.
+    drain_started: f64,
+    drain_ended: f64,
+    #[serde(default)]
+    single_p50_us: f64,
+    #[serde(default)]
+    single_p99_us: f64,
+}
+
+/// The line of JSON that `peers/node/recorder.mjs` prints for a workflow program.
+#[derive(serde::Deserialize)]
+struct WorkflowReport {
+    operations: u64,
+    seconds: f64,
+}
+
+/// A task queue with everything that distinguishes its measurement from those of other rows.
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct Contestant {
+    library: Library,
+    servers: usize,
+    round_trip: Duration,
+    /// The worker's concurrency.
+    slots: usize,
+    bytes: usize,
+    /// The number of tasks in the backlog or in the workflow.
+    tasks: u64,
+}
+
+impl Contestant {
+    /// Returns `true` if a row compares the time of this contestant's single tasks.
+    fn times_singles(&self) -> bool {
+        use Library::{BullMq, CTasks, DurableBullMq, NodeTasks};
+        let is_standard = (self.servers, self.slots) == (1, Row::QUEUE.window);
+        is_standard && matches!(self.library, NodeTasks | CTasks | BullMq | DurableBullMq)
+    }
+}
+
+/// A contestant's program and its measurements so far.
+struct Progress {
+    /// The benchmark program, without the arguments.
+    program: Command,
+    series: Series,
+}
+
+impl Harness<'_> {
+    /// Returns the row's contestants and their names, starting with Pinfold. A row that does not
+    /// compare task queues has none.
+    fn contestants(&self, row: &Row) -> Vec<(&'static str, Contestant)> {
+        let Method::Queue(library) = row.method else { return Vec::new() };
+        let Row { servers, round_trip, window: slots, bytes, .. } = *row;
+        let tasks = if self.quick { QUICK_TASKS } else { row.nodes };
+        let ours = Contestant { library, servers, round_trip, slots, bytes, tasks };
+        let theirs = |baseline| match baseline {
+            Baseline::OneServer => Some(Contestant { servers: 1, ..ours }),
+            Baseline::TenthOfTasks => Some(Contestant { tasks: tasks / 10, ..ours }),
+            Baseline::Client(library) if self.quick && !library.is_ours() => None,
+            Baseline::Client(library @ Library::Dramatiq) => {
+                Some(Contestant { library, tasks: DRAMATIQ_TASKS, ..ours })
+            }
+            Baseline::Client(library) => Some(Contestant { library, ..ours }),
+            _ => None,
+        };
+        let mut all = vec![(library.name(), ours)];
+        all.extend(row.baselines().filter_map(|it| Some((it.name(), theirs(it)?))));
+        all.dedup();
+        all
+    }
+
+    /// Returns `true` if the rows have a contestant in common.
+    pub(super) fn have_common_contestant(&self, first: &Row, second: &Row) -> bool {
+        let others = self.contestants(second);
+        self.contestants(first).iter().any(|(_, it)| others.iter().any(|(_, other)| other == it))
+    }
+
+    /// Lets the contestants of all `rows` take turns, and returns the series of each row. A
+    /// contestant that fails makes only its own rows fail.
+    pub(super) fn measure_queues(&self, rows: &[&Row]) -> Vec<Result<Vec<Series>>> {
+        let mut field: Vec<(Contestant, Result<Progress>)> = Vec::new();
+        for (name, contestant) in rows.iter().flat_map(|row| self.contestants(row)) {
+            if field.iter().any(|(other, _)| *other == contestant) {
+                continue;
+            }
+            match contestant.library.command(self) {
+                Err(error) if !contestant.library.is_ours() => {
+                    step::skip(format!("comparison with {name}"), format!("{error:#}"));
+                }
+                program => {
+                    let start = |program| Progress { program, series: Series::new(name) };
+                    field.push((contestant, program.map(start)));
+                }
+            }
+        }
+        let rounds = rows.iter().map(|row| self.rounds(row)).max().unwrap_or(0);
+        for round in 1..=rounds {
+            let started = Instant::now();
+            for (contestant, state) in &mut field {
+                if let Ok(progress) = state
+                    && let Err(error) = self.take_turn(contestant, progress)
+                {
+                    *state = Err(error);
+                }
+            }
+            eprintln!("round {round} of {rounds} took {:.0?}", started.elapsed());
+        }
+        let series = |(name, contestant): (&str, Contestant)| {
+            Some(match &field.iter().find(|(other, _)| *other == contestant)?.1 {
+                Ok(progress) => Ok(Series { system: name.to_owned(), ..progress.series.clone() }),
+                Err(error) => Err(anyhow!("{name}: {error:#}")),
+            })
+        };
+        let of_row = |row: &&Row| self.contestants(row).into_iter().filter_map(series).collect();
+        rows.iter().map(of_row).collect()
+    }
+
+    fn take_turn(&self, contestant: &Contestant, progress: &mut Progress) -> Result<()> {
+        let Contestant { library, servers, round_trip, slots, bytes, tasks } = *contestant;
+        let Progress { program, series } = progress;
+        let store = self.start_store(library, &Row { servers, round_trip, ..Row::QUEUE })?;
+        let mut command = Command::new(program.get_program());
+        command.envs(program.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        command.args(program.get_args()).arg(store.address()?);
+        if matches!(library, Library::Workflow(_) | Library::BullMqFlow(_)) {
+            let seconds = WORKFLOW_SECONDS.min(self.seconds);
+            command.args([tasks as f64, bytes as f64, seconds, seconds].map(|it| it.to_string()));
+            series.rounds.push(run_workflows(&mut command)?);
+            return Ok(());
+        }
+        command.args([slots as u64, bytes as u64, tasks].map(|it| it.to_string()));
+        if contestant.times_singles() {
+            command.arg(if self.quick { QUICK_SINGLES } else { SINGLES }.to_string());
+        }
+        let (report, cpu) = match &store {
+            Store::Pinfold(cluster) if self.counts_threads => {
+                let profile = ThreadProfile::start(cluster, self.dir)?;
+                let (report, cpu) = run_backlog(&mut profile.wrap(&command), &store)?;
+                let costs = profile.finish(report.drain_started..report.drain_ended, tasks)?;
+                println!("{}, {slots} slots, per task of the drain:\n{costs}", library.name());
+                (report, cpu)
+            }
+            _ => run_backlog(&mut command, &store)?,
+        };
+        series.push_report(report, cpu);
+        Ok(())
+    }
+}
+
+fn run_workflows(command: &mut Command) -> Result<Measurement> {
+    let output = step::output(command)?;
+    let WorkflowReport { operations, seconds } =
+        serde_json::from_str(&output).with_context(|| format!("invalid report {output:?}"))?;
+    let per_second = operations as f64 / seconds;
+    Ok(Measurement { operations, seconds, per_second, ..Measurement::default() })
+}
+
+/// Runs a backlog program. Returns its report, and the CPU time that the servers and the program
+/// used during its last drain.
+fn run_backlog(command: &mut Command, store: &Store) -> Result<(BacklogReport, [Duration; 2])> {
+    let mut program = command.stdout(Stdio::piped()).spawn().context("cannot start the program")?;
+    let output = BufReader::new(program.stdout.take().context("no output")?);
+    let cpu_times = || process_tree::cpu_times([&store.process_ids(), &[program.id()]]);
+    let (mut started, mut ended, mut last) =
+        (Default::default(), Default::default(), String::new());
+    for line in output.lines().map_while(Result::ok) {
+        match &*line {
+            "drain started" => started = cpu_times(),
+            "drain ended" => ended = cpu_times(),
+            _ => last = line,
+        }
+    }
+    let status = program.wait()?;
+    ensure!(status.success(), "{command:?}: {status}");
+    let report = serde_json::from_str(&last).with_context(|| format!("invalid report {last:?}"))?;
+    let [started, ended]: [[Duration; 2]; 2] = [started, ended];
+    Ok((report, std::array::from_fn(|side| ended[side].saturating_sub(started[side]))))
+}
+
+impl Series {
+    fn push_report(&mut self, report: BacklogReport, cpu: [Duration; 2]) {
+        let (p50, p99) = (report.single_p50_us, report.single_p99_us);
+        let seconds = report.drain_ended - report.drain_started;
+        let [server_us, load_us] = cpu.map(|time| time.as_secs_f64() * 1e6 / report.tasks as f64);
+        self.rounds.push(Measurement {
+            operations: report.tasks,
+            seconds,
+            per_second: report.tasks as f64 / seconds,
+            submitted_per_second: report.submitted_per_second,
+            server_us,
+            load_us,
+            latency: Latency { p50, p99, ..Latency::default() },
+            ..Measurement::default()
+        });
+        (self.version, self.durability) = (report.version, Some(report.durability));
+    }
+}
