@@ -134,7 +134,7 @@ fn planted_worker_bugs_are_caught() {
     assert_caught(WORKERS, 200, "ignore-start-record", "and max_attempts is");
     assert_caught(WORKERS, 200, "repeat-ordinary", "started 3 times");
     assert_caught(WORKERS, 200, "ordinary-only-attempt", "2 times, and max_attempts is 1");
-    assert_caught(WORKERS, 200, "start-after-lapse", "overlaps");
+    assert_caught(WORKERS, 200, "withdraw-ordinary", "can overlap");
     assert_caught(WORKERS, 200, "free-revoked-slot", "but its capacity is");
 }
 

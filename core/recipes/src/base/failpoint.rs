@@ -38,8 +38,8 @@ pub(crate) enum Failpoint {
     RepeatOrdinary,
     /// Makes the assignment of a task with one attempt ordinary.
     OrdinaryOnlyAttempt,
-    /// Starts an ordinary assignment although its session may have expired.
-    StartAfterLapse,
+    /// Withdraws an ordinary assignment whose start is not recorded, as if it were an overdue offer.
+    WithdrawOrdinary,
     /// Frees the slot of a revoked task while its handler is still running.
     FreeRevokedSlot,
     /// Lets a new master ignore the running tasks of a limit key.
@@ -115,7 +115,7 @@ pub(crate) fn is_planted(client: &Client, failpoint: Failpoint) -> bool {
         Failpoint::IgnoreStartRecord => "ignore-start-record",
         Failpoint::RepeatOrdinary => "repeat-ordinary",
         Failpoint::OrdinaryOnlyAttempt => "ordinary-only-attempt",
-        Failpoint::StartAfterLapse => "start-after-lapse",
+        Failpoint::WithdrawOrdinary => "withdraw-ordinary",
         Failpoint::FreeRevokedSlot => "free-revoked-slot",
         Failpoint::ForgetRunningTasks => "forget-running-tasks",
         Failpoint::ForgetRecentStarts => "forget-recent-starts",

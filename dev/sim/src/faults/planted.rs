@@ -239,9 +239,9 @@ impl Bug {
             "a task with one attempt runs before its start is recorded",
         ),
         (
-            "start-after-lapse",
-            workers("start-after-lapse"),
-            "a worker that resumes from a pause starts a task without asking the servers",
+            "withdraw-ordinary",
+            workers("withdraw-ordinary"),
+            "the master withdraws an ordinary assignment from a live worker",
         ),
         (
             "free-revoked-slot",

@@ -5,7 +5,8 @@
 //!   if crashes left it only its last attempt and a misbehaving worker received that one.
 //! - Each attempt of a task runs once. Only the first may run a second time, because its worker has
 //!   vanished, and only if the task has further attempts.
-//! - No handler of a task without a time limit starts or holds the task after a later one began.
+//! - A task without a time limit does not return to the queue while a live worker runs it, and none
+//!   of its handlers starts or holds it after a later one began.
 //! - No worker runs more handlers at once than its capacity.
 
 use std::collections::BTreeMap;
@@ -37,6 +38,8 @@ struct SubmittedTask {
     max_attempts: u32,
     /// The attempt number of each handler that has started, keyed by fencing token.
     runs: BTreeMap<i64, u32>,
+    /// The worker of each running handler that no time limit can revoke, keyed by fencing token.
+    holders: BTreeMap<i64, String>,
     /// The number of assignments that a worker made to itself by claiming the task.
     claims: usize,
     /// The host and the fate of each attempt, keyed by fencing token.
@@ -56,8 +59,8 @@ pub(crate) struct WorkerChecks {
 
 impl WorkerChecks {
     pub(crate) fn on_submit(&mut self, serial: Serial, is_healthy: bool, max_attempts: u32) {
-        let (runs, attempts) = Default::default();
-        let task = SubmittedTask { is_healthy, max_attempts, runs, claims: 0, attempts };
+        let (runs, holders, attempts) = Default::default();
+        let task = SubmittedTask { is_healthy, max_attempts, runs, holders, claims: 0, attempts };
         self.tasks.insert(serial, task);
     }
 
@@ -119,11 +122,17 @@ impl WorkerChecks {
         )
     }
 
-    pub(crate) fn on_handler_return(&mut self, host: HostId) {
+    /// Records that a running handler must keep its task for as long as `worker` is registered.
+    pub(crate) fn on_hold(&mut self, (serial, token): (Serial, i64), worker: String) {
+        self.tasks.entry(serial).and_modify(|task| drop(task.holders.insert(token, worker)));
+    }
+
+    pub(crate) fn on_handler_return(&mut self, (serial, token): (Serial, i64), host: HostId) {
+        self.tasks.entry(serial).and_modify(|task| drop(task.holders.remove(&token)));
         *self.running.entry(host).or_default() -= 1;
     }
 
-    /// Counts the claims in the log, and checks each new dead letter.
+    /// Counts the claims in the log, and checks each new dead letter and each requeued task.
     pub(crate) fn on_change(
         &mut self,
         event: &TreeEvent,
@@ -138,6 +147,13 @@ impl WorkerChecks {
         let task = last_u64(&data, 0).and_then(|serial| self.tasks.get_mut(&serial));
         let Some(task) = task else { return Ok(()) };
         task.claims += usize::from(self.are_claiming && rest.starts_with("/assign/"));
+        for (token, worker) in task.holders.iter().filter(|_| rest.starts_with("/tasks/")) {
+            let registration = state.exists(&format!("{UNRELIABLE}/workers/{worker}"), &[]);
+            verify!(
+                !registration.is_ok_and(|stat| stat.czxid < *token),
+                "{path} was requeued while the live worker {worker} runs it, so two runs can overlap"
+            )?;
+        }
         let header = data.split(|byte| *byte == b'\n').next().unwrap_or_default();
         verify!(
             !rest.starts_with("/dead/")

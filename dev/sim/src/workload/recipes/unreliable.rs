@@ -309,7 +309,14 @@ impl WorkerProcess {
             let capacity = self.script.capacity;
             checks.recipes.workers.on_handler_start((serial, token), attempt, host, capacity)
         })?;
-        let _running = RunningHandler(&self.user);
+        let _running = RunningHandler(&self.user, (serial, token));
+        let is = |kind: TaskKind| payload.first() == Some(&(kind as u8));
+        if !self.script.has_limits && !is(TaskKind::Overrunning) {
+            let worker = self.worker_id();
+            self.user
+                .recorder
+                .with(|checks| checks.recipes.workers.on_hold((serial, token), worker));
+        }
         if matches!(
             self.misbehaviour,
             Misbehaviour::FailsEverything | Misbehaviour::HangsInHandlers
@@ -320,7 +327,6 @@ impl WorkerProcess {
             }
             return None;
         }
-        let is = |kind: TaskKind| payload.first() == Some(&(kind as u8));
         if is(TaskKind::Poison) || is(TaskKind::PoisonOnce) {
             sleep(Duration::from_millis(random.below(2) * random.below(100))).await;
             self.user.recorder.with(|checks| checks.recipes.workers.on_crash(host));
@@ -340,11 +346,12 @@ impl WorkerProcess {
 }
 
 /// Counts as a running handler until it is dropped.
-struct RunningHandler<'a>(&'a User);
+struct RunningHandler<'a>(&'a User, (Serial, i64));
 
 impl Drop for RunningHandler<'_> {
     fn drop(&mut self) {
-        self.0.recorder.with(|checks| checks.recipes.workers.on_handler_return(self.0.host.id));
+        let &mut RunningHandler(user, run) = self;
+        user.recorder.with(|checks| checks.recipes.workers.on_handler_return(run, user.host.id));
     }
 }
 

@@ -8,7 +8,6 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::{Entry, Inputs, Stage, TaskTable};
-use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::guard::is_alive;
 use crate::tasks::model::offers::RECORD_DELAY;
 use crate::tasks::operations::settlement::HeldTask;
@@ -85,7 +84,7 @@ impl TaskTable {
         self.entries.get(task).is_some_and(|Entry { held_task, client, .. }| {
             held_task.head.is_ordinary()
                 && !self.replies.are_overdue(Instant::now())
-                && (is_alive(client) || is_planted(client, Failpoint::StartAfterLapse))
+                && is_alive(client)
         })
     }
 
