@@ -9,8 +9,8 @@ import os
 import sys
 import threading
 from _thread import get_ident, start_new_thread
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Mapping
+from contextlib import suppress
 from contextvars import Context, ContextVar, copy_context
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any, NoReturn
@@ -22,7 +22,7 @@ from .connection import Call, complete, within
 from .event_loop import RunCoroutine
 from .json_form.output import Output
 from .json_form.signature import Arguments
-from .json_form.values import MismatchError, checked, dump, to_plain
+from .json_form.values import PLAIN_TYPES, MismatchError, checked, dump, to_plain
 from .stack import current_traceback
 from .submit_once import SubmitOnce
 
@@ -190,9 +190,9 @@ def run(
     args, kwargs = _begin(task, running, payload)
 
     def call() -> bytes | Output:
-        with _entered(running):
+        with _Entered(running):
             result = task._function(*args, **kwargs)
-            if inspect.isawaitable(result):
+            if type(result) not in PLAIN_TYPES and inspect.isawaitable(result):
                 # A decorator has hidden that the function is a coroutine function.
                 result = run_coroutine(cancellable(running, lambda: result))
         if type(result) is Output:
@@ -203,7 +203,7 @@ def run(
         result = call()
     else:
         # `call` enters the task again, so that a forked process ends before the middleware does.
-        with _entered(running), hooks.around(running, run_coroutine):
+        with _Entered(running), hooks.around(running, run_coroutine):
             result = call()
     if (submit_once := running._submit_once) is not None:
         running._submit_once = None
@@ -218,7 +218,7 @@ async def run_async(
     args, kwargs = _begin(task, running, payload)
 
     async def call() -> bytes | Output:
-        with _entered(running):
+        with _Entered(running):
             result = await cancellable(running, lambda: task._function(*args, **kwargs))
         if type(result) is Output:
             return await _check_output(task, result, task._app._connection.call_async)
@@ -227,7 +227,7 @@ async def run_async(
     if not (hooks := task._app._hooks).middleware:
         result = await call()
     else:
-        with _entered(running):
+        with _Entered(running):
             async with hooks.around_async(running):
                 result = await call()
     if (submit_once := running._submit_once) is not None:
@@ -276,19 +276,27 @@ async def cancellable(running: RunningTask, start: Callable[[], Any]) -> Any:
         running._coroutine = None
 
 
-@contextmanager
-def _entered(running: RunningTask) -> Iterator[None]:
-    """Makes ``running`` the current task, and ends a forked process that leaves the block."""
-    if running._is_cancelled:
-        raise GiveBack
-    token = _current.set(running)
-    running._site = get_ident(), copy_context()
-    try:
-        yield
-    finally:
-        _current.reset(token)
-        if os.getpid() != running._process:
-            _exit_fork(sys.exc_info()[1])
+class _Entered:
+    """Makes an attempt the current task, and ends a forked process that leaves the block.
+
+    A generator with ``contextmanager`` would take longer than a short task.
+    """
+
+    __slots__ = ("_running", "_token")
+
+    def __init__(self, running: RunningTask) -> None:
+        self._running = running
+
+    def __enter__(self) -> None:
+        if self._running._is_cancelled:
+            raise GiveBack
+        self._token = _current.set(self._running)
+        self._running._site = get_ident(), copy_context()
+
+    def __exit__(self, _type: object, error: BaseException | None, _traceback: object) -> None:
+        _current.reset(self._token)
+        if os.getpid() != self._running._process:
+            _exit_fork(error)
 
 
 def _exit_fork(error: BaseException | None) -> NoReturn:

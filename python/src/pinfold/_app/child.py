@@ -114,8 +114,10 @@ class _Channel:
         self._input += chunk
         if b"\n" not in chunk:
             return [] if chunk else None
-        *lines, self._input = self._input.split(b"\n")
-        return [json.loads(line.decode()) for line in lines]
+        lines, _, self._input = self._input.rpartition(b"\n")
+        # Each call of the parser costs more than a short frame does.
+        frames: list[Frame] = json.loads("[" + lines.decode().replace("\n", ",") + "]")
+        return frames
 
 
 class _Child:

@@ -31,6 +31,8 @@ class Codec(ABC):
 
     has_fields = False
     """Whether the type is a class with named fields, which another version of it may extend."""
+    plain_class: type | None = None
+    """A class whose exact instances both directions return unchanged, so a caller can skip them."""
 
     def __init__(self, name: str, cls: type | None = None) -> None:
         self.name = name

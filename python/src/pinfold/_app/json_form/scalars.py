@@ -33,6 +33,7 @@ class Scalar(Codec):
         # As in type checkers, an int is accepted for a float.
         self._accepted = (int, float) if cls is float else (cls,)
         self._stored, self._parse, self._write = stored, parse, write
+        self.plain_class = cls if cls in (type(None), bool, int, str) else None
 
     def encode(self, value: Any) -> Any:
         # A datetime is an instance of date, but could not be decoded as one.

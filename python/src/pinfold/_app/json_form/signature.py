@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import cached_property, partial
 from inspect import Parameter
+from itertools import repeat
 from types import FrameType
 from typing import Any, NamedTuple
 
@@ -229,7 +230,8 @@ class Signature:
     def encode_result(self, value: Any) -> bytes:
         """Returns a result as JSON. Raises :class:`Fatal` if it does not fit."""
         try:
-            result: bytes = checked(self._dump_result, value)
+            is_plain = type(value) is self._result.plain_class
+            result: bytes = checked(dump if is_plain else self._dump_result, value)
         except MismatchError as error:
             raise Fatal(self._describe(error, "result")) from None
         if len(result) > MAX_PAYLOAD_BYTES:
@@ -275,8 +277,7 @@ class Signature:
         """Replaces each argument with the result of its codec's method ``direction``."""
         # Binding takes longer than a short task, and is not needed if the call is this simple.
         if not kwargs and (simple := self._positional) is not None and len(simple) == len(args):
-            pairs = zip(simple, args, strict=True)
-            return Arguments(tuple(self._convert_one(*pair, direction) for pair in pairs), {})
+            return Arguments(tuple(map(self._convert_one, simple, args, repeat(direction))), {})
         layout, bound = self._fit(args, kwargs, direction)
         is_encoding = direction == "encode"
         if not kwargs or not (self._is_defined if is_encoding else self._keeps_keywords):
@@ -326,6 +327,8 @@ class Signature:
         if type(value) is Output:
             return value
         codec = self._parameters[parameter.name]
+        if type(value) is codec.plain_class:
+            return value
         if direction == _DECODE_NEWER:
             convert = partial(_decode_either, codec, self._newer_parameters[parameter.name])
         else:
