@@ -143,22 +143,13 @@ export interface NativeClient {
   holds(recipe: number): boolean;
   /** The same of a task that a worker was given. */
   holdsTask(worker: number, task: string, token: bigint): boolean;
-  /** Returns the details of an assigned task if its handler may be called now. */
-  admitTask(worker: number, token: bigint): TaskDetails | null;
+  /** Returns the details of an assigned task as JSON, if its handler may be called now. */
+  admitTask(worker: number, token: bigint): string | null;
   /** Commits the result of a task without a reply. */
   completeTask(worker: number, task: string, token: bigint, result: Buffer): void;
   /** Sets whether the events that a master reports for every task are discarded. */
   muteTaskEvents(master: number, isMuted: boolean): void;
 }
-
-/** @internal */
-export type TaskDetails = [
-  metadata: [string, string][],
-  maxAttempts: number,
-  submittedAtMs: number,
-  submitOnce: boolean,
-  failureType: string | null,
-];
 
 /** @internal */
 export interface NativeServer {

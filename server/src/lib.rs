@@ -95,8 +95,6 @@ pub mod simulation;
 mod statistics;
 
 pub use config::Config;
-#[doc(hidden)] // Only exported for the benchmark.
-pub use connection::watches;
 pub use embedded::{Builder, Server};
 pub use error::ServerError;
 #[doc(hidden)] // Only exported for the metrics of the `pinfold` program.

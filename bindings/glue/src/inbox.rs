@@ -26,7 +26,7 @@ const CALLER_CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A queue of items that the session task pushes and the binding drains.
 #[derive(Default)]
-pub struct Inbox {
+pub(crate) struct Inbox {
     queue: Mutex<Queue>,
     /// Wakes the threads that are blocked in `wait` or `wait_closed`.
     filled: Condvar,
@@ -223,7 +223,7 @@ impl Inbox {
 
     /// Delivers the result of the operation `ticket`. If a blocking call is waiting for the result,
     /// that call receives it directly. Otherwise, we push the result onto the queue.
-    pub fn complete(&self, ticket: u64, result: Result<Value, Error>) {
+    pub(crate) fn complete(&self, ticket: u64, result: Result<Value, Error>) {
         if let Some(item) = self.deliver_to_waiter(ticket, result) {
             self.push(item);
         }
@@ -311,7 +311,7 @@ impl Inbox {
     /// A task assignment is always returned alone, because any callback might block the draining
     /// thread for a long time. While an assignment is in the queue, the worker can still release
     /// the task to other workers.
-    pub fn drain(&self, max: usize) -> Vec<Item> {
+    pub(crate) fn drain(&self, max: usize) -> Vec<Item> {
         self.drain_with_tasks(max, 1)
     }
 

@@ -19,8 +19,7 @@ mod client;
 pub mod enumeration;
 mod error;
 mod fork;
-#[doc(hidden)] // Public only for the benchmark.
-pub mod inbox;
+mod inbox;
 mod liveness;
 mod log;
 mod op;

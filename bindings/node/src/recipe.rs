@@ -10,9 +10,6 @@ use crate::argument::{self, MultiEntry, bytes};
 use crate::client::NativeClient;
 use crate::error::Submitted;
 
-/// The metadata, attempt limit, time of submission, `submit_once` and failure type of a task.
-type TaskDetails = (Vec<(String, String)>, u32, i64, bool, Option<String>);
-
 #[napi]
 impl NativeClient {
     /// Submits the recipe operation `name`, with arguments in the order given by the API table. An
@@ -43,18 +40,11 @@ impl NativeClient {
         self.inner().holds_task(worker as u64, &task, token.get_i64().0)
     }
 
-    /// Returns the details of an assigned task if its handler may be called now.
+    /// Returns the details of an assigned task if its handler may be called now. They are JSON
+    /// text, because each field of a JavaScript value would cost a call into the engine.
     #[napi]
-    pub fn admit_task(&self, worker: f64, token: BigInt) -> Option<TaskDetails> {
-        let details = self.inner().admit_task(worker as u64, token.get_i64().0)?;
-        let metadata = details.metadata.into_iter().collect();
-        Some((
-            metadata,
-            details.max_attempts,
-            details.submitted_at_ms,
-            details.submit_once,
-            details.failure_type,
-        ))
+    pub fn admit_task(&self, worker: f64, token: BigInt) -> Option<String> {
+        serde_json::to_string(&self.inner().admit_task(worker as u64, token.get_i64().0)?).ok()
     }
 
     /// Commits the result of a task without a reply.

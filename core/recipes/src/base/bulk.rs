@@ -1,6 +1,7 @@
 //! Fits bulk work into a client's limits: `max_request` for multis, `in_flight_limit` and the
 //! speed of the connection for reads and large writes.
 
+mod batches;
 mod byte_window;
 mod reads;
 mod transfers;
@@ -9,8 +10,9 @@ use futures::future::FutureExt;
 use pinfold_client::{Client, Error, MultiOp, Pending};
 
 use crate::base::znode::none_if_missing;
+pub(crate) use batches::{Batcher, Batches, batch_limit};
 pub(crate) use reads::{Reads, ReplySize};
-pub(crate) use transfers::{get, get_sized, is_paced, multi, multi_in_order};
+pub(crate) use transfers::{PendingWrite, get, get_sized, is_paced, multi, multi_in_order};
 
 /// The preferred number of concurrent reads in a [`Reads`].
 const MAX_READS_IN_FLIGHT: usize = 256;

@@ -10,6 +10,7 @@
 pub(crate) mod arguments;
 pub(crate) mod compact;
 pub(crate) mod error_type;
+mod fields;
 mod id;
 pub(crate) mod key_limit;
 pub(crate) mod links;
@@ -62,13 +63,14 @@ pub(crate) type UnknownFields = BTreeMap<String, serde_json::Value>;
 /// The header of a waiting or assigned task.
 ///
 /// Fields with default values are omitted. This keeps the record of a simple task short, and keeps
-/// records from earlier releases readable. The three parts are stored as one flat object.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+/// records from earlier releases readable. The three parts are stored as one flat object, which
+/// `fields` decodes.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub(crate) struct TaskHead {
     /// The number of the current attempt, or of the next one if the task is waiting. Starts at 1.
     pub(crate) attempt: u32,
     /// The submission ID, which is used to find the task after a lost reply.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) id: String,
     #[serde(flatten)]
     pub(crate) options: StoredOptions,
@@ -81,18 +83,18 @@ pub(crate) struct TaskHead {
 }
 
 /// The options with which a task was submitted. `needs` implements their encoding.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(remote = "Self")]
 pub(crate) struct StoredOptions {
     /// The maximum number of attempts. If it is absent, the limit of the master or the worker
     /// applies.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) max: Option<u32>,
     /// The priority. Higher values are assigned first.
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) priority: i32,
     /// The task's function and the abilities that it requires.
-    #[serde(default, skip_serializing_if = "Needs::is_empty")]
+    #[serde(skip_serializing_if = "Needs::is_empty")]
     pub(crate) needs: Needs,
     /// The limit on the tasks with the same key, which is stored in `needs`.
     #[serde(skip)]
@@ -101,78 +103,78 @@ pub(crate) struct StoredOptions {
     #[serde(skip)]
     pub(crate) links: Links,
     /// The idempotence key. Its znode is deleted together with the task's result or dead letter.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) key: String,
     /// How long the result is kept in milliseconds, or 0 if the master's retention applies.
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) keep: u64,
     /// The delay between a failed attempt and the next one.
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) backoff: TaskBackoff,
     /// The largest fraction by which each delay of `backoff` is shortened at random.
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) jitter: f64,
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) limits: Limits,
-    #[serde(default, skip_serializing_if = "Metadata::is_empty")]
+    #[serde(skip_serializing_if = "Metadata::is_empty")]
     pub(crate) metadata: Metadata,
     /// Whether the last attempt may share a supervised process with other tasks. A worker of an
     /// earlier release gives it a process of its own, which is always safe.
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) share_last: bool,
     /// For a task that `on_failure` has submitted, the type of the other task's exception.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) failure_type: Option<String>,
 }
 
 /// The state that decides when and where a task runs next, and how its assignment counts.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub(crate) struct Scheduling {
     /// The number of times that the task has been assigned, including assignments that did not
     /// count as attempts.
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) turn: u32,
     /// The earliest time at which the task can be assigned, in milliseconds since the Unix epoch.
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) not_before: i64,
     /// The relative delay behind `not_before`, in milliseconds. It is 0 if `not_before` was given
     /// as an absolute time. This delay caps the task's wait in case the servers' clock is set back.
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) delay: u64,
     /// Whether the task has a znode under `progress`, which must be deleted when the task finishes.
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) progress: bool,
     /// The worker that last declined or failed the task. Only set while the task is waiting.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) from: String,
     /// The value of `attempt` at the latest assignment, or 0 if no earlier attempt had failed. If
     /// the two are equal in a waiting task, the worker in `from` declined the task.
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) assigned_attempt: u32,
     /// Whether a worker has returned the task before its handler ran. That assignment does not
     /// count against a rate limit.
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) unstarted: bool,
     /// How long the next attempt is kept apart from other suspects, in milliseconds. The value is 0
     /// unless the task is a suspect, which is a task that may have crashed a worker.
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) apart: u64,
     /// Whether the handler must wait until the worker's start record covers this assignment.
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) offer: bool,
     /// Whether the handler may run before the start record covers this assignment.
     /// [`TaskHead::is_ordinary`] reads it.
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) ordinary: bool,
     /// Whether the handler of this assignment has returned, and its outcome waits to be stored.
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) ended: bool,
     /// Whether the task may have crashed or blocked a supervised process. A worker that supervises
     /// processes gives such a task one to itself.
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) alone: bool,
     /// The cancelled attempt whose handler must return before the task is assigned again.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) cancelled_run: Option<CancelledRun>,
 }
 
@@ -193,34 +195,34 @@ impl Scheduling {
 }
 
 /// The times and the failures of a task so far.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub(crate) struct History {
     /// The time of submission, in milliseconds since the Unix epoch.
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) submitted: i64,
     /// The latest `not_before` of an assigned task, from which its waiting time counts.
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) due: i64,
     /// The time of the latest assignment, in milliseconds since the Unix epoch.
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) started: i64,
     /// The failure that ended the previous attempt.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) last: Option<LastFailure>,
     /// The type of that failure's exception. [`History::error_type`] reads it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) last_error_type: Option<LastErrorType>,
     /// The workers of the most recent attempts, oldest first. Each of them failed the task, missed
     /// its deadline or vanished while running it.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) failed_on: Vec<String>,
     /// The live workers whose function does not fit the payload, each with the fencing token of the
     /// assignment that it declined.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) declined_by: BTreeMap<String, i64>,
     /// The version at which the task's next dead letter starts. It continues from the previous one,
     /// so that a version check tells the two apart.
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) letter_version: u8,
 }
 

@@ -1,6 +1,5 @@
 // The state of an attempt, and the assignment that shows it to a handler.
 
-import type { TaskDetails } from "../../native";
 import type { RecipeEvent } from "../../vocabulary";
 import type { Assignment } from "./worker";
 
@@ -31,7 +30,8 @@ const IS_HELD = {
 export class Running {
   /** The event that assigned the task. */
   readonly event: RecipeEvent;
-  readonly details: TaskDetails;
+  /** The details of the attempt in the core's JSON form. */
+  readonly details: string;
   readonly progress: Assignment["progress"];
   readonly #holds: () => boolean;
   /** Created on first use, because most handlers never look at their signal. */
@@ -39,7 +39,7 @@ export class Running {
 
   constructor(
     event: RecipeEvent,
-    details: TaskDetails,
+    details: string,
     progress: Assignment["progress"],
     holds: () => boolean,
   ) {

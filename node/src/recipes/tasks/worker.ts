@@ -4,7 +4,7 @@ import type { Client } from "../../client";
 import { lost, type PinfoldError } from "../../error";
 import { runUntilSignal } from "../../host/signals";
 import { Inbox, publicEvent, SIGNAL } from "../../inbox";
-import { native, type TaskDetails } from "../../native";
+import { native } from "../../native";
 import * as record from "../../record";
 import type { RecipeEvent } from "../../vocabulary";
 import { end, isOver } from "../followed";
@@ -300,7 +300,7 @@ export class Worker extends Recipe {
     }
   }
 
-  #begin(event: RecipeEvent, details: TaskDetails): void {
+  #begin(event: RecipeEvent, details: string): void {
     const { task, token } = event;
     let reports: ProgressReports | undefined;
     const progress = (data: unknown): Promise<void> => {

@@ -19,7 +19,7 @@ use futures::future::{BoxFuture, Either, FutureExt};
 use futures::stream::{FuturesUnordered, StreamExt};
 use pinfold_client::ErrorCode::{NoNode, QuotaExceeded};
 use pinfold_client::{
-    Client, Error, MultiOp, MultiResult, Outcome, ReadOp, ReadResult, SessionState, Stat,
+    Client, Error, MultiOp, MultiResult, Outcome, Pending, ReadOp, ReadResult, SessionState, Stat,
 };
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -41,6 +41,8 @@ const WINDOW_LIFETIME: Duration = Duration::from_secs(1);
 
 type ReadOutcome = Result<(Bytes, Stat), Error>;
 type WriteOutcome = Result<Vec<MultiResult>, Error>;
+/// A write that waits for room, or that has been sent at once.
+pub(crate) type PendingWrite = Either<BoxFuture<'static, WriteOutcome>, Pending<Vec<MultiResult>>>;
 
 /// Reads a znode like [`Client::get`], as soon as the connection has room for it.
 pub(crate) fn get(client: &Client, path: &str) -> impl Future<Output = ReadOutcome> + use<> {
@@ -62,10 +64,7 @@ pub(crate) fn is_paced(ops: &[MultiOp]) -> bool {
 }
 
 /// Applies `ops` like [`Client::multi`]. Large ones wait until the connection has room.
-pub(crate) fn multi(
-    client: &Client,
-    ops: Vec<MultiOp>,
-) -> impl Future<Output = WriteOutcome> + use<> {
+pub(crate) fn multi(client: &Client, ops: Vec<MultiOp>) -> PendingWrite {
     match is_paced(&ops) {
         true => Either::Left(queue_write(client, ops, None)),
         false => Either::Right(client.multi(ops)),
@@ -73,10 +72,7 @@ pub(crate) fn multi(
 }
 
 /// Applies `ops` like [`multi`], but after the session's earlier calls of this function.
-pub(crate) fn multi_in_order(
-    client: &Client,
-    ops: Vec<MultiOp>,
-) -> impl Future<Output = WriteOutcome> + use<> {
+pub(crate) fn multi_in_order(client: &Client, ops: Vec<MultiOp>) -> PendingWrite {
     let unsent = client.session_local::<UnsentInOrder>();
     match is_paced(&ops) || unsent.0.load(Ordering::Acquire) > 0 {
         true => Either::Left(queue_write(client, ops, Some(Place::take(unsent)))),
@@ -111,12 +107,12 @@ fn queue_write(
     client: &Client,
     ops: Vec<MultiOp>,
     place: Option<Place>,
-) -> impl Future<Output = WriteOutcome> + use<> {
+) -> BoxFuture<'static, WriteOutcome> {
     let (reply, outcome) = oneshot::channel();
     let write = Write { client: client.clone(), ops, place, reply };
     client.session_local::<Inbox>().send(Transfer::Write(write));
     let unknown = |_| Err(runtime_ended().with_outcome(Outcome::MaybeApplied));
-    outcome.map(move |outcome| outcome.unwrap_or_else(unknown))
+    outcome.map(move |outcome| outcome.unwrap_or_else(unknown)).boxed()
 }
 
 fn runtime_ended() -> Error {

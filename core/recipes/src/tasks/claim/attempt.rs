@@ -8,6 +8,7 @@ use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp, Pending, Stat};
 
 use crate::base::bulk;
+use crate::base::bulk::Batcher;
 use crate::base::in_transit::InTransit;
 use crate::base::registration::Registration;
 use crate::base::retry::retry_on_disconnect;
@@ -18,7 +19,6 @@ use crate::tasks::layout::Layout;
 use crate::tasks::master::backlog::Ready;
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::inputs::Unresolved;
-use crate::tasks::operations::settlement::batcher::Batcher;
 use crate::tasks::operations::settlement::{HeldTask, Settlement};
 use crate::tasks::record::{TaskId, assigned_head, create_assignment_ops};
 

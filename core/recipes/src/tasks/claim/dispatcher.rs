@@ -15,7 +15,7 @@ use pinfold_client::{AddWatchMode, Client, Error, EventKind, SessionState, Watch
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
-use crate::base::bulk::{self, window};
+use crate::base::bulk::{self, Batcher, window};
 use crate::base::in_transit::Transits;
 use crate::base::payload::encode;
 use crate::base::registration::Registration;
@@ -34,7 +34,6 @@ use crate::tasks::master::step::StepRunner;
 use crate::tasks::operations::clock::poller::{ClockPoller, ClockReadings};
 use crate::tasks::operations::clock::refresh_server_time;
 use crate::tasks::operations::identity::is_generated;
-use crate::tasks::operations::settlement::batcher::Batcher;
 use crate::tasks::operations::settlement::expire_waiting_task;
 use crate::tasks::record::{TaskId, WorkerHead, worker_head};
 use crate::tasks::worker::pause_marker;

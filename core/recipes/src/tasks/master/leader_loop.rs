@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::base::bulk::window;
 use crate::base::events::EventQueue;
+use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::retry::Backoff;
 use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::parent;
@@ -203,7 +204,7 @@ impl LeaderLoop<'_> {
             Requests::new(self.client, self.layout, self.leadership.check(), self.max_attempts);
         // Requests beyond this window are queued, because `IN_FLIGHT_FULL` would force a new scan.
         let max_in_flight = window(self.client, usize::MAX);
-        let (mut unsent, mut in_flight) = (VecDeque::new(), InFlight::new());
+        let (mut unsent, mut in_flight) = (VecDeque::new(), InFlight::default());
         // The session paces these reads itself, and the next scan makes them obsolete.
         let mut fetches = FuturesUnordered::new();
         let mut clock = self.clock.subscribe();
@@ -228,11 +229,11 @@ impl LeaderLoop<'_> {
             }
             let room = if disconnected { 0 } else { max_in_flight - in_flight.len() };
             let sendable = unsent.drain(..room.min(unsent.len()));
-            in_flight.extend(sendable.filter_map(|action| requests.send(action)));
+            sendable.for_each(|action| requests.send(action, &mut in_flight));
             if disconnected {
                 scheduler.on_disconnected(self.blind_since());
                 fetches.clear();
-                if in_flight.is_empty() {
+                if in_flight.len() == 0 {
                     return Ok(ended);
                 }
             }
@@ -328,6 +329,11 @@ impl LeaderLoop<'_> {
                 Ok(disconnected)
             }
             Reply::Assigned { worker, ready, outcome: Ok(()) } => {
+                if ready.head.scheduling.ordinary
+                    && is_planted(self.client, Failpoint::WithdrawOrdinary)
+                {
+                    out.push(Action::Withdraw { worker: worker.clone(), task: ready.task.clone() });
+                }
                 scheduler.on_assign_reply(&worker, ready, None, out);
                 Ok(false)
             }

@@ -3,18 +3,20 @@
 //! Each action needs one request or a short sequence of them. A write that moves a task or deletes
 //! a znode checks the master's candidate znode in the same multi.
 
+use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::try_join_all;
-use futures::stream::{self, FuturesUnordered, StreamExt};
+use futures::future::{FutureExt, try_join_all};
+use futures::stream::{self, FuturesUnordered, Stream, StreamExt};
 use pinfold_client::ErrorCode::NodeExists;
 use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, Stat};
 use tokio::sync::Semaphore;
 
-use crate::base::bulk::{self, window};
+use crate::base::bulk::{self, PendingWrite, window};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::{decode, encode};
 use crate::base::session::{ErrorClass, classify};
@@ -102,8 +104,45 @@ pub(crate) enum Reply {
 
 type Request = Pin<Box<dyn Future<Output = Reply> + Send>>;
 
-/// The set of requests that are in flight.
-pub(crate) type InFlight = FuturesUnordered<Request>;
+/// The requests that are in flight.
+#[derive(Default)]
+pub(crate) struct InFlight {
+    /// The server answers these writes in order, so only the first one is polled.
+    writes: VecDeque<(OrderedWrite, PendingWrite)>,
+    others: FuturesUnordered<Request>,
+}
+
+/// A write that the server applies in the order in which it was planned.
+enum OrderedWrite {
+    Assignment { worker: String, ready: Ready },
+    Windows(Vec<WindowWrite>),
+}
+
+impl InFlight {
+    pub(crate) fn len(&self) -> usize {
+        self.writes.len() + self.others.len()
+    }
+}
+
+impl Stream for InFlight {
+    type Item = Reply;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Reply>> {
+        if let Poll::Ready(Some(reply)) = self.others.poll_next_unpin(context) {
+            return Poll::Ready(Some(reply));
+        }
+        let Some((_, first)) = self.writes.front_mut() else {
+            return if self.others.is_empty() { Poll::Ready(None) } else { Poll::Pending };
+        };
+        let outcome = ready!(first.poll_unpin(context)).map(drop);
+        Poll::Ready(self.writes.pop_front().map(|(write, _)| match write {
+            OrderedWrite::Assignment { worker, ready } => {
+                Reply::Assigned { worker, ready, outcome }
+            }
+            OrderedWrite::Windows(writes) => Reply::WindowsWritten { writes, outcome },
+        }))
+    }
+}
 
 /// Sends requests on behalf of the leading master.
 pub(crate) struct Requests<'a> {
@@ -129,40 +168,46 @@ impl<'a> Requests<'a> {
 
     /// Starts executing an action. The server applies assignments and writes of windows in the
     /// order in which they were planned.
-    pub(crate) fn send(&self, action: Action) -> Option<Request> {
-        match action {
-            Action::Emit(_) | Action::Fetch(_) => None,
-            Action::Assign { worker, ready, window } => Some(self.assign(worker, ready, window)),
-            Action::WriteWindows(writes) => Some(self.write_windows(writes)),
-            Action::CreateWindowParent => Some(self.create_parent(&self.layout.limits())),
-            Action::ReadWorker { worker } => Some(self.read_worker(worker)),
-            Action::SuspendWorker { worker } => Some(self.suspend_worker(worker)),
-            Action::ReadStarts { worker, tasks } => Some(self.read_starts(worker, tasks)),
+    pub(crate) fn send(&self, action: Action, in_flight: &mut InFlight) {
+        let request = match action {
+            Action::Emit(_) | Action::Fetch(_) => return,
+            Action::Assign { worker, ready, window } => {
+                let pending = self.assign(&worker, &ready, window);
+                let write = OrderedWrite::Assignment { worker, ready };
+                return in_flight.writes.push_back((write, pending));
+            }
+            Action::WriteWindows(writes) => {
+                let pending = self.write_windows(&writes);
+                return in_flight.writes.push_back((OrderedWrite::Windows(writes), pending));
+            }
+            Action::CreateWindowParent => self.create_parent(&self.layout.limits()),
+            Action::ReadWorker { worker } => self.read_worker(worker),
+            Action::SuspendWorker { worker } => self.suspend_worker(worker),
+            Action::ReadStarts { worker, tasks } => self.read_starts(worker, tasks),
             Action::Withdraw { worker, task } => {
                 let failure = vanished_failure(&worker, self.max_attempts);
-                Some(self.reclaim(worker, task, Keep::Started, failure))
+                self.reclaim(worker, task, Keep::Started, failure)
             }
-            Action::ReadAssignment { worker, task } => Some(self.read_assignment(worker, task)),
+            Action::ReadAssignment { worker, task } => self.read_assignment(worker, task),
             Action::Reclaim { worker, task } => {
                 let failure = vanished_failure(&worker, self.max_attempts);
-                Some(self.reclaim(worker, task, Keep::Registered, failure))
+                self.reclaim(worker, task, Keep::Registered, failure)
             }
             Action::ReclaimOverdue(Overdue { task, worker, reason }) => {
                 let failure = AttemptFailure::new(Cause::Deadline, reason, self.max_attempts);
-                Some(self.reclaim(worker, task, Keep::Nothing, failure))
+                self.reclaim(worker, task, Keep::Nothing, failure)
             }
-            Action::CheckProgress(overdue) => Some(self.check_progress(overdue)),
-            Action::Expire(expired) => Some(self.expire_waiting_task(expired)),
-            Action::RunStep(step) => Some(self.run_step(step)),
-            Action::ReadDead { task } => Some(self.read_dead(task)),
-            Action::ReadOutcome { worker, task } => Some(self.read_outcome(worker, task)),
+            Action::CheckProgress(overdue) => self.check_progress(overdue),
+            Action::Expire(expired) => self.expire_waiting_task(expired),
+            Action::RunStep(step) => self.run_step(step),
+            Action::ReadDead { task } => self.read_dead(task),
+            Action::ReadOutcome { worker, task } => self.read_outcome(worker, task),
             Action::CreateAssignmentParent { worker } => {
-                Some(self.create_parent(&self.layout.assignments(&worker)))
+                self.create_parent(&self.layout.assignments(&worker))
             }
-            Action::DeleteAssignmentParents { workers } => {
-                Some(self.delete_assignment_parents(workers))
-            }
-        }
+            Action::DeleteAssignmentParents { workers } => self.delete_assignment_parents(workers),
+        };
+        in_flight.others.push(request);
     }
 
     /// Starts reading a waiting task. The future can be dropped at any time.
@@ -179,26 +224,22 @@ impl<'a> Requests<'a> {
         }
     }
 
-    fn assign(&self, worker: String, ready: Ready, window: Option<WindowWrite>) -> Request {
+    fn assign(&self, worker: &str, ready: &Ready, window: Option<WindowWrite>) -> PendingWrite {
         let mut head = assigned_head(&ready.head, now(self.client));
         head.scheduling.offer = ready.head.scheduling.offer;
         head.scheduling.ordinary = ready.head.scheduling.ordinary;
         if is_planted(self.client, Failpoint::OrdinaryOnlyAttempt) && head.options.max == Some(1) {
             (head.scheduling.offer, head.scheduling.ordinary) = (head.scheduling.turn > 1, true);
         }
-        let assignment = self.layout.assignment(&worker, &ready.task);
+        let assignment = self.layout.assignment(worker, &ready.task);
         let removal = [
             self.check.clone(),
-            MultiOp::Check { path: self.layout.worker(&worker), version: -1 },
+            MultiOp::Check { path: self.layout.worker(worker), version: -1 },
             MultiOp::Delete { path: self.layout.task(&ready.task), version: ready.version },
         ];
         let creation = create_assignment_ops(assignment, &head, &ready.payload);
         let ops = removal.into_iter().chain(creation).chain(window.map(|it| self.window_op(&it)));
-        let pending = bulk::multi_in_order(self.client, ops.collect());
-        Box::pin(async move {
-            let outcome = pending.await.map(drop);
-            Reply::Assigned { worker, ready, outcome }
-        })
+        bulk::multi_in_order(self.client, ops.collect())
     }
 
     fn window_op(&self, WindowWrite { kind, record }: &WindowWrite) -> MultiOp {
@@ -210,11 +251,10 @@ impl<'a> Requests<'a> {
         }
     }
 
-    fn write_windows(&self, writes: Vec<WindowWrite>) -> Request {
+    fn write_windows(&self, writes: &[WindowWrite]) -> PendingWrite {
         let ops = writes.iter().map(|write| self.window_op(write));
         let ops = std::iter::once(self.check.clone()).chain(ops).collect();
-        let pending = bulk::multi_in_order(self.client, ops);
-        Box::pin(async move { Reply::WindowsWritten { outcome: pending.await.map(drop), writes } })
+        bulk::multi_in_order(self.client, ops)
     }
 
     fn read_assignment(&self, worker: String, task: TaskId) -> Request {

@@ -4,7 +4,6 @@
 //! a single multi that deletes the assignment at its version, so it is settled at most once.
 //! If the reply is lost, the worker reads the znodes to find out whether the multi was applied.
 
-pub(crate) mod batcher;
 mod commit;
 mod repetition;
 mod reports;
@@ -18,11 +17,11 @@ use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, CreateMode, Error, ErrorKind, MultiOp, Outcome, Stat};
 use tokio::sync::Mutex;
 
-use self::batcher::Batcher;
 pub(crate) use self::commit::{commit_settlement, expire_waiting_task, is_conflict_at};
 use self::commit::{find_dead_letter, log_dead_letter};
 use self::reports::Reports;
 use crate::base::bulk;
+use crate::base::bulk::Batcher;
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::{decode, encode};
 use crate::base::retry::{Backoff, retry_on_disconnect};
@@ -71,7 +70,7 @@ pub(crate) struct HeldTask {
     pub(crate) czxid: i64,
     /// The version that the assignment's znode had when it was read.
     version: i32,
-    /// Combines the first try of a settlement with the session's other writes.
+    /// Combines the first try of a claim's settlement with the session's other writes.
     batcher: Option<Batcher>,
     shared: Arc<SharedClaimState>,
 }
@@ -440,15 +439,43 @@ impl HeldTask {
         }
         let mut state = self.shared.state.lock().await;
         let (ops, letter) = self.plan(client, settlement, &state);
-        // The rare paths are boxed, because this future is allocated and moved once per task.
         let outcome = match &self.batcher {
-            Some(batcher) if letter.is_none() => {
-                batcher.multi(ops, || self.plan(client, settlement, &state).0).await
-            }
-            _ => Box::pin(commit_settlement(client, &self.layout, &self.task, ops)).await.map(drop),
+            Some(batcher) if letter.is_none() => batcher.multi(ops).await,
+            _ => commit_settlement(client, &self.layout, &self.task, ops).await.map(drop),
         };
         let Err(error) = outcome else { return Ok(()) };
         Box::pin(self.recover(client, settlement, &mut state, (error, letter))).await
+    }
+
+    /// Returns the operations of a settlement for a multi that settles other tasks too. Returns
+    /// `None` if the settlement needs other requests, or while a progress report is being written.
+    ///
+    /// If the server rejects that multi, [`HeldTask::settle`] must follow. After any other error,
+    /// [`HeldTask::resume`] must.
+    pub(crate) fn batch_ops(
+        &self,
+        client: &Client,
+        settlement: &Settlement,
+    ) -> Option<Vec<MultiOp>> {
+        if !matches!(settlement, Settlement::Done(_) | Settlement::Returned | Settlement::Declined)
+        {
+            return None;
+        }
+        self.shared.reports.discard();
+        Some(self.plan(client, settlement, &*self.shared.state.try_lock().ok()?).0)
+    }
+
+    /// Continues a settlement from [`HeldTask::batch_ops`] that may have been applied.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`HeldTask::settle`].
+    pub(crate) async fn resume(
+        &self,
+        client: &Client,
+        settlement: &Settlement,
+        error: Error,
+    ) -> Result<(), Error> {
+        self.recover(client, settlement, &mut *self.shared.state.lock().await, (error, None)).await
     }
 
     /// Returns the operations of a settlement, and the dead letter that they create, if any.

@@ -14,7 +14,7 @@
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize, Serializer};
 
 use super::StoredOptions;
 use super::key_limit::KeyLimit;
@@ -159,7 +159,7 @@ impl Links {
     }
 }
 
-// `StoredOptions` derives inherent `serialize` and `deserialize` functions, which these wrap.
+// `StoredOptions` derives an inherent `serialize` function, which this one wraps.
 impl Serialize for StoredOptions {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if self.limit.is_none() && self.links.is_empty() {
@@ -174,13 +174,12 @@ impl Serialize for StoredOptions {
     }
 }
 
-impl<'de> Deserialize<'de> for StoredOptions {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<StoredOptions, D::Error> {
-        let mut options = StoredOptions::deserialize(deserializer)?;
+impl StoredOptions {
+    /// Moves the limit and the links out of the `needs` that have just been decoded.
+    pub(super) fn extract_from_needs(&mut self) {
         let valid_limit = |entry: &str| KeyLimit::from_need(entry).filter(|it| it.check().is_ok());
-        options.limit = options.needs.take(valid_limit).map(Arc::new);
-        options.links = options.needs.take(Links::from_need).unwrap_or_default();
-        Ok(options)
+        self.limit = self.needs.take(valid_limit).map(Arc::new);
+        self.links = self.needs.take(Links::from_need).unwrap_or_default();
     }
 }
 

@@ -5,6 +5,7 @@
 //! [`Worker`](crate::Worker) combine the same steps.
 
 mod declining;
+mod settling;
 pub(crate) mod supervision;
 
 use std::convert::identity;
@@ -88,7 +89,7 @@ impl HostHandle {
     }
 
     /// Changes the table for a host, and only wakes the runtime after the last task of a batch.
-    pub(super) fn update_in_batch<T>(&self, update: impl FnOnce(&mut TaskTable) -> T) -> T {
+    fn update_in_batch<T>(&self, update: impl FnOnce(&mut TaskTable) -> T) -> T {
         let (outcome, is_busy) =
             self.held_tasks.apply(|table| (update(table), table.is_host_busy()));
         if !is_busy {

@@ -11,7 +11,7 @@ use pinfold_client::{Client, Error, MultiOp};
 use serde::Deserialize;
 
 use super::{Inner, TaskQueue};
-use crate::base::bulk::{self, window};
+use crate::base::bulk::{self, Batcher, window};
 use crate::base::payload::decode;
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, after_partial_write, classify};
@@ -23,7 +23,6 @@ use crate::tasks::operations::dead_letter::delete_progress;
 use crate::tasks::operations::discards::DiscardLog;
 use crate::tasks::operations::receipts::receipt_deletion;
 use crate::tasks::operations::retention::{Deletion, is_conflict};
-use crate::tasks::operations::settlement::batcher::Batcher;
 use crate::tasks::operations::submission::{GuardedKey, Key};
 use crate::tasks::record::TaskId;
 use crate::tasks::record::needs::Needs;
@@ -180,7 +179,7 @@ impl Purge<'_> {
             let len = ops.len();
             let deleted = match self.options.is_dry_run {
                 true => Ok(()),
-                false => self.batcher.multi(ops.clone(), || ops).await,
+                false => self.batcher.multi(ops).await,
             };
             match deleted {
                 Ok(()) => break key.into_iter().for_each(GuardedKey::applied),

@@ -7,13 +7,12 @@ use pinfold_client::{Client, Error, MultiOp, Outcome, Stat};
 use serde::Deserialize;
 
 use super::{Deletion, RetentionSweep};
-use crate::base::bulk::{self, window};
+use crate::base::bulk::{self, batch_limit, window};
 use crate::base::payload::decode;
 use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::RecordKind;
 use crate::tasks::operations::receipts::receipt_deletion;
-use crate::tasks::operations::settlement::batcher::batch_limit;
 use crate::tasks::operations::submission::{GuardedKey, Key};
 use crate::tasks::record::TaskId;
 use crate::tasks::record::compact::CompactId;

@@ -28,7 +28,19 @@ impl HeldTask {
         settlement: &Settlement,
         give_up: impl Future<Output = ()>,
     ) -> Result<(), Error> {
-        match self.settle(client, settlement).await {
+        let outcome = self.settle(client, settlement).await;
+        self.repeat_if_rejected(client, settlement, outcome, give_up).await
+    }
+
+    /// Continues like [`HeldTask::settle_persistently`] after a first try with this `outcome`.
+    pub(crate) async fn repeat_if_rejected(
+        &self,
+        client: &Client,
+        settlement: &Settlement,
+        outcome: Result<(), Error>,
+        give_up: impl Future<Output = ()>,
+    ) -> Result<(), Error> {
+        match outcome {
             Err(error) if self.is_worth_repeating(settlement, &error) => {
                 Box::pin(self.repeat(client, settlement, give_up)).await
             }

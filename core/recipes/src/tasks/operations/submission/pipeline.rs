@@ -17,11 +17,10 @@ use super::numbering::numbers_exhausted;
 use super::request::{Contents, Draft, Request};
 use super::reuse::Replacement;
 use super::{Submission, new_task_op};
-use crate::base::bulk::window;
+use crate::base::bulk::{batch_limit, window};
 use crate::base::session::{ErrorClass, classify};
 use crate::tasks::layout::Layout;
 use crate::tasks::operations::receipts::{is_receipt_conflict, receipt_ops};
-use crate::tasks::operations::settlement::batcher::batch_limit;
 use crate::tasks::record::receipt::receipt_of;
 use crate::tasks::record::{TaskHead, TaskId};
 

@@ -27,7 +27,6 @@ use crate::tasks::layout::QueueNode;
 use crate::tasks::operations::dead_letter::unreadable_letter_op;
 use crate::tasks::operations::inputs::Unresolved;
 use crate::tasks::operations::locate::revocation_reason;
-use crate::tasks::operations::settlement::batcher::Batcher;
 use crate::tasks::operations::settlement::{HeldTask, Settlement, commit_settlement};
 use crate::tasks::record::starts::StartRecord;
 use crate::tasks::record::{Cause, TaskHead, TaskId};
@@ -42,11 +41,11 @@ const REASON_TIMEOUT: Duration = Duration::from_secs(3);
 impl WorkerLoop {
     /// Follows the worker's assignments until the session ends or the server rejects a request.
     pub(super) async fn follow_assignments(&self, registered: i64) -> Error {
-        let (mut backoff, batcher) = (Backoff::new(), Batcher::start(&self.client));
+        let mut backoff = Backoff::new();
         loop {
             let mut states = self.client.states();
             states.mark_unchanged();
-            match self.follow(registered, &batcher, &mut states).await {
+            match self.follow(registered, &mut states).await {
                 Ok(()) => backoff.reset(),
                 Err(error) if classify(&error) == ErrorClass::Connection => {}
                 Err(error) => return error,
@@ -62,7 +61,6 @@ impl WorkerLoop {
     async fn follow(
         &self,
         registered: i64,
-        batcher: &Batcher,
         states: &mut watch::Receiver<SessionState>,
     ) -> Result<(), Error> {
         // The watch is set before the listing, so that no assignment is missed.
@@ -79,7 +77,6 @@ impl WorkerLoop {
         let mut reads = PendingReads {
             worker: self,
             registered,
-            batcher,
             starts: StartWriter::new(starts.await?),
             fetches: Fetches::new(),
             latest: BTreeMap::new(),
@@ -176,7 +173,6 @@ struct PendingReads<'a> {
     worker: &'a WorkerLoop,
     /// The czxid of the worker's registration.
     registered: i64,
-    batcher: &'a Batcher,
     starts: StartWriter,
     fetches: Fetches,
     /// The number of the latest read for each task. The results of older reads are ignored.
@@ -344,7 +340,7 @@ impl PendingReads<'_> {
         if !held_task.head.options.needs.function_is_in(&worker.options.abilities) {
             return self.decline(held_task);
         }
-        let (held_task, client) = (held_task.batched(self.batcher), worker.client.clone());
+        let client = worker.client.clone();
         // The task may have been revoked and assigned again while the client was disconnected.
         if let Some(token) = worker.held_tasks.update(|table| table.add(held_task, client)) {
             let cause = Cause::Vanished;

@@ -9,9 +9,9 @@ use rustc_hash::FxHashMap;
 use tokio::time::sleep;
 
 use super::WorkerLoop;
+use crate::base::bulk::batch_limit;
 use crate::base::payload::encode;
 use crate::base::session::{ErrorClass, classify};
-use crate::tasks::operations::settlement::batcher::batch_limit;
 use crate::tasks::operations::settlement::is_conflict_at;
 use crate::tasks::record::TaskId;
 use crate::tasks::record::starts::StartRecord;
