@@ -33,6 +33,10 @@ const dir = project({
       log("hanging");
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
     }, 50));
+    app.task("short", () => log("ran"));
+    app.task("block", (file) => {
+      while (!existsSync(file)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
+    });
     app.task("crash", () => process.kill(process.pid, "SIGKILL"));
     app.task("parent", async () => (await attempt.options({ maxAttempts: 1 }).submit()).result());
     app.task("stray", async () => {
@@ -101,6 +105,21 @@ describe("pinfold work", { concurrency: true }, () => {
     await logged(`${parent.id} returned in .*did not respond`);
     await logged(`${parent.id} done in .* attempt=1`);
   });
+
+  for (const [name, options] of [
+    ["block", ["-p2"]],
+    ["crash", ["-p1"]],
+  ]) {
+    test(`short jobs that wait in a child run once despite the job "${name}"`, async (t) => {
+      const { app, logged, output } = work(t, options);
+      const burst = () => app.remote("short").submitMany(Array(300).fill([]));
+      const [before, , after] = await Promise.all([burst(), app.remote(name).submit("never"), burst()]);
+      for (const { id } of [...before, ...after]) {
+        await logged(`short ${id} done in .* attempt=1`);
+        assert.equal(output().split(`ran ${id}`).length, 2);
+      }
+    });
+  }
 
   test("jobs that wait for a process do not hold up those that share", async (t) => {
     const { app, logged } = work(t, ["-p1", "-c8"]);

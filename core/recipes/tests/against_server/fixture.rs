@@ -82,6 +82,15 @@ pub(crate) async fn start_master(client: &Client, root: &str, id: &str) -> Maste
     Master::start(client, root, options).await.expect("failed to start the master")
 }
 
+/// Waits until a worker has written its first start record.
+pub(crate) async fn wait_for_start_record(client: &Client, root: &str, worker: &str) {
+    let path = format!("{root}/assign/{worker}");
+    let (record, _, mut watch) = client.get_watch(&path).await.expect("read the start record");
+    if record.is_empty() {
+        watch.next().await;
+    }
+}
+
 pub(crate) async fn wait_until_elected(master: &Master) -> i64 {
     loop {
         match master.next().await.expect("the master stopped before it was elected") {

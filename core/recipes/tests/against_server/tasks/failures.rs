@@ -2,5 +2,6 @@
 
 mod attempts;
 mod dead_letter;
+mod ordinary;
 mod retry;
 mod supervision;

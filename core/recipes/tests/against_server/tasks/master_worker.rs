@@ -10,7 +10,8 @@ use pinfold_server::embedded::Server;
 
 use crate::fixture::{
     Fixture, MULTI, all_results, children, connect, connect_with_short_session, next_assignment,
-    spawn_echo_worker, start_master, start_worker, wait_for_expiry, wait_until_elected,
+    spawn_echo_worker, start_master, start_worker, wait_for_expiry, wait_for_start_record,
+    wait_until_elected,
 };
 
 fn payloads(count: u32) -> Vec<Bytes> {
@@ -239,6 +240,7 @@ async fn reassigned_task_has_one_result() {
     let first = next_assignment(&w1).await;
     assert_eq!((&first.task, first.attempt), (&task, 1));
 
+    wait_for_start_record(&client, &root, "w1").await;
     proxy.silence();
     let w2 = start_worker(&fixture.client().await, &root, "w2", 1).await;
     let second = next_assignment(&w2).await;

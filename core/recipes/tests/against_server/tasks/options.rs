@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use crate::fixture::{
     Fixture, connect_with_short_session, next_assignment, start_master, start_worker,
+    wait_for_start_record,
 };
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -195,6 +196,7 @@ async fn master_keeps_unknown_fields_when_it_reclaims_a_task() {
     let vanishing = connect_with_short_session(relay.address()).await;
     let first = start_worker(&vanishing, &root, "first", 1).await;
     next_assignment(&first).await;
+    wait_for_start_record(&client, &root, "first").await;
     relay.silence();
 
     let second = start_worker(&client, &root, "second", 1).await;

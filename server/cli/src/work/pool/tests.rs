@@ -1,19 +1,22 @@
 //! Tests of the pool's decisions, with a simulated clock and without processes.
 
 mod extra_children;
+mod queues;
 mod stopping;
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use pinfold_recipes::{Assignment, AttemptTerms, Cause, HandlerOutcome, TaskId};
+use pinfold_recipes::{Assignment, AttemptTerms, Cause, HANDOVER_TIMEOUT, HandlerOutcome, TaskId};
 use tokio::time::Instant;
 
-use super::offers::OFFER_PATIENCE;
 use super::respawn::FIRST_DELAY;
-use super::{ChildExit, ChildId, Ending, Pool, PoolCommand, PoolEnd, PoolSettings, Respawn};
+use super::{
+    ChildExit, ChildFeatures, ChildId, Ending, Pool, PoolCommand, PoolEnd, PoolSettings, Respawn,
+};
 
 const SECOND: Duration = Duration::from_secs(1);
+const FEATURES: ChildFeatures = ChildFeatures { confirms_starts: true, queues_starts: true };
 const NOTHING: [&str; 0] = [];
 
 fn settings(processes: usize, concurrency: usize) -> PoolSettings {
@@ -43,7 +46,7 @@ fn terms(change: impl FnOnce(&mut AttemptTerms)) -> AttemptTerms {
 struct Scene {
     pool: Pool,
     now: Instant,
-    /// The run and the task of every start that the pool has asked to record.
+    /// The run and the task of every start that the pool has sent or asked to record.
     runs: Vec<(u64, TaskId)>,
     last_child: ChildId,
 }
@@ -61,7 +64,8 @@ impl Scene {
 
     fn plan(&mut self) -> Vec<String> {
         let commands = self.pool.plan(self.now);
-        commands.into_iter().map(|command| self.describe(command)).collect()
+        let decisions = commands.into_iter().filter(|it| !matches!(it, PoolCommand::Called(..)));
+        decisions.map(|command| self.describe(command)).collect()
     }
 
     fn describe(&mut self, command: PoolCommand) -> String {
@@ -74,7 +78,10 @@ impl Scene {
                 self.runs.push((run.id, run.task.task.clone()));
                 format!("RecordStart {} in {}", run.task.task, self.child_of(run.id).unwrap())
             }
-            PoolCommand::Start(_, run) => format!("Start {}", run.task.task),
+            PoolCommand::Start(_, run, _) => {
+                self.runs.push((run.id, run.task.task.clone()));
+                format!("Start {}", run.task.task)
+            }
             PoolCommand::Cancel { run, kill_in, .. } => {
                 let (_, task) = self.runs.iter().find(|(id, _)| *id == run).unwrap();
                 format!("Cancel {task} {kill_in:?}")
@@ -105,7 +112,7 @@ impl Scene {
 
     fn ready(&mut self, child: ChildId) -> Vec<String> {
         let tasks = vec![("async".to_owned(), true), ("sync".to_owned(), false)];
-        self.pool.on_ready(child, ("/app", tasks), true, self.now);
+        self.pool.on_ready(child, ("/app", tasks), FEATURES, self.now);
         self.plan()
     }
 
@@ -128,6 +135,11 @@ impl Scene {
     /// Sends a task to a child, which calls its handler.
     fn start(&mut self, task: u32, name: &str, terms: AttemptTerms) {
         self.send(task, name, terms);
+        self.call(task);
+    }
+
+    /// Reports that a child has called the handler of a task.
+    fn call(&mut self, task: u32) {
         let run = self.run_of(task);
         self.pool.on_started(self.child_of(run).unwrap(), run, self.now);
     }
@@ -181,7 +193,7 @@ fn offer_that_finds_no_child_returns_to_the_queue() {
     let mut scene = Scene::new(settings(1, 1));
     scene.start(1, "sync", AttemptTerms::default());
     scene.offer(2, "sync", AttemptTerms::default());
-    assert_eq!(scene.wait(OFFER_PATIENCE), ["FreeSlot t-2"]);
+    assert_eq!(scene.wait(HANDOVER_TIMEOUT), ["FreeSlot t-2"]);
     assert_eq!(scene.pool.capacity(), 1);
 }
 
@@ -215,7 +227,7 @@ fn changed_tasks_end_the_pool_after_its_running_tasks() {
     scene.crash(2);
     scene.wait(FIRST_DELAY);
     let child = scene.last_child;
-    scene.pool.on_ready(child, ("/app", vec![("other".to_owned(), false)]), true, scene.now);
+    scene.pool.on_ready(child, ("/app", vec![("other".to_owned(), false)]), FEATURES, scene.now);
     assert_eq!(scene.plan(), ["Resign".to_owned(), format!("Close({child})")]);
     scene.crash(child);
     assert_eq!(scene.wait(3_600 * SECOND), NOTHING);

@@ -1,10 +1,9 @@
 //! Tests of the number of children.
 
-use pinfold_recipes::{AttemptTerms, Cause};
+use pinfold_recipes::{AttemptTerms, Cause, HANDOVER_TIMEOUT};
 use tokio::time::Instant;
 
-use super::{NOTHING, Scene, settings, terms};
-use crate::work::pool::offers::OFFER_PATIENCE;
+use super::{FEATURES, NOTHING, Scene, settings, terms};
 use crate::work::pool::sizing::{EXTRA_IDLE_TIME, MAX_LOADING};
 use crate::work::pool::{Pool, PoolSettings, Respawn};
 
@@ -64,7 +63,7 @@ fn exclusive_task_is_not_offered_again_until_a_child_can_take_it() {
     scene.start(1, "async", AttemptTerms::default());
     assert_eq!(scene.pool.exclusive_capacity(), Some(1));
     assert_eq!(scene.offer(2, "sync", AttemptTerms::default()), ["Spawn"]);
-    assert_eq!(scene.wait(OFFER_PATIENCE), ["FreeSlot t-2"]);
+    assert_eq!(scene.wait(HANDOVER_TIMEOUT), ["FreeSlot t-2"]);
     assert_eq!((scene.pool.exclusive_capacity(), scene.pool.capacity()), (Some(0), 4));
     scene.ready(scene.last_child);
     assert_eq!(scene.pool.exclusive_capacity(), Some(1));
@@ -88,7 +87,7 @@ fn tasks_that_end_their_children_leave_one_for_shared_tasks() {
     for task in 2..5 {
         assert_eq!(scene.pool.exclusive_capacity(), Some(1));
         assert_eq!(scene.offer(task, "async", alone()), ["Spawn"]);
-        assert_eq!(scene.wait(OFFER_PATIENCE), [format!("FreeSlot t-{task}")]);
+        assert_eq!(scene.wait(HANDOVER_TIMEOUT), [format!("FreeSlot t-{task}")]);
         assert_eq!(scene.pool.exclusive_capacity(), Some(0));
         scene.ready(scene.last_child);
         scene.start(task, "async", alone());
@@ -158,6 +157,6 @@ fn large_pool_loads_in_stages() {
     let now = Instant::now();
     let mut pool = Pool::new(settings(200, 1), Respawn::first_start(), now);
     assert_eq!((pool.plan(now).len(), pool.plan(now).len()), (MAX_LOADING, 0));
-    pool.on_ready(1, ("/app", vec![("sync".to_owned(), false)]), true, now);
+    pool.on_ready(1, ("/app", vec![("sync".to_owned(), false)]), FEATURES, now);
     assert_eq!(pool.plan(now).len(), 1);
 }

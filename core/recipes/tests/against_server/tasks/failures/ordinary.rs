@@ -1,0 +1,103 @@
+//! Tests of ordinary assignments, which run before their start is recorded.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::FutureExt;
+use pinfold_client::Client;
+use pinfold_recipes::{Master, TaskId, TaskOptions, TaskQueue, Worker};
+use pinfold_testkit::relay::Relay;
+
+use crate::fixture::{
+    Fixture, connect, connect_with_short_session, next_assignment, start_master, start_worker,
+};
+
+/// A queue whose only worker is connected through a relay.
+struct Scene {
+    fixture: Fixture,
+    root: String,
+    client: Client,
+    queue: TaskQueue,
+    relay: Relay,
+    _master: Master,
+}
+
+impl Scene {
+    async fn start() -> Scene {
+        let fixture = Fixture::start();
+        let (root, client, relay) = (fixture.root("app"), fixture.client().await, fixture.proxy());
+        let (queue, _master) =
+            (TaskQueue::new(client.clone(), &root), start_master(&client, &root, "m").await);
+        Scene { fixture, root, client, queue, relay, _master }
+    }
+
+    /// Submits a task, and waits until `worker` has been assigned it.
+    async fn assign(&self, worker: &str, options: TaskOptions) -> TaskId {
+        let task = self.queue.submit_with(Bytes::new(), options).await.expect("submit");
+        let path = format!("{}/assign/{worker}/{task}", self.root);
+        let (stat, mut watch) = self.client.exists_watch(&path).await.expect("watch");
+        if stat.is_none() {
+            watch.next().await;
+        }
+        task
+    }
+
+    async fn successor(&self) -> Worker {
+        start_worker(&self.fixture.client().await, &self.root, "successor", 1).await
+    }
+}
+
+#[tokio::test]
+async fn unrecorded_run_uses_no_attempt_but_the_next_one_does() {
+    let scene = Scene::start().await;
+    let session = connect_with_short_session(scene.relay.address()).await;
+    let first = start_worker(&session, &scene.root, "first", 1).await;
+    scene.relay.lose_requests();
+    let task = scene.assign("first", TaskOptions::new()).await;
+    assert_eq!(next_assignment(&first).await.task, task);
+    scene.relay.silence();
+
+    // The next assignment is an offer, so its start is durable as soon as the handler runs.
+    let session = scene.fixture.client().await;
+    let second = start_worker(&session, &scene.root, "second", 1).await;
+    assert_eq!(next_assignment(&second).await.attempt, 1);
+    session.close().await.expect("close");
+    assert_eq!(next_assignment(&scene.successor().await).await.attempt, 2);
+}
+
+#[tokio::test]
+async fn only_attempt_and_task_with_a_key_wait_for_their_start_record() {
+    let scene = Scene::start().await;
+    for (id, options) in
+        [("a", TaskOptions::new().max_attempts(1)), ("b", TaskOptions::new().key("k"))]
+    {
+        let worker = start_worker(&scene.client, &scene.root, id, 1).await;
+        scene.assign(id, options).await;
+        let task = next_assignment(&worker).await;
+        let (record, _) =
+            scene.client.get(&format!("{}/assign/{id}", scene.root)).await.expect("read");
+        assert!(String::from_utf8_lossy(&record).contains(&task.token.to_string()));
+        worker.stop().await.expect("stop");
+        scene.queue.cancel(&task.task, "").await.expect("cancel");
+    }
+}
+
+#[tokio::test]
+async fn worker_whose_write_is_unanswered_runs_nothing_more() {
+    let scene = Scene::start().await;
+    let worker = start_worker(&connect(scene.relay.address()).await, &scene.root, "w", 3).await;
+    let mut tasks = Vec::new();
+    for _ in 0..3 {
+        tasks.push(scene.assign("w", TaskOptions::new()).await);
+    }
+    assert_eq!(next_assignment(&worker).await.task, tasks[0]);
+    scene.relay.lose_requests();
+    let commit = worker.complete(&tasks[0], Bytes::new());
+    // No event marks the end of the 100 ms for which a worker may wait for a reply.
+    let wait = tokio::time::timeout(Duration::from_millis(200), commit).await;
+    assert!(wait.is_err() && worker.next().now_or_never().is_none());
+
+    scene.relay.open();
+    scene.relay.cut();
+    assert_eq!(next_assignment(&worker).await.task, tasks[1]);
+}

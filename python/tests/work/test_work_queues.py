@@ -1,0 +1,49 @@
+"""Tests of the short jobs that wait in a child of `pinfold work` behind other jobs."""
+
+from __future__ import annotations
+
+from collections import Counter
+from pathlib import Path
+
+from supervised import PATIENCE, Supervisor, failure, submitter, supervise
+
+import pinfold
+
+Job = pinfold.Job[object]
+
+BURST = 300
+"""Enough short jobs for the supervisor to let the later ones wait in its children."""
+
+
+def submit_around(app: pinfold.App, *call: object) -> tuple[Job, list[Job]]:
+    """Submits one job in the middle of many short ones. Returns that job and the others."""
+    name, *arguments = call
+    before = app.remote("pid").submit_many([()] * BURST)
+    job = app.remote(str(name), max_attempts=2, initial_backoff=0).submit(*arguments)
+    return job, before + app.remote("pid").submit_many([()] * BURST)
+
+
+def assert_each_ran_once(supervisor: Supervisor, jobs: list[Job]) -> None:
+    for job in jobs:
+        job.result(PATIENCE)
+    supervisor.wait_for(r"pid t-\d+ done in .* attempt=1", len(jobs))
+    starts = Counter(supervisor.find(r"started (t-\d+) "))
+    assert {starts[job.id] for job in jobs} == {1}
+
+
+def test_jobs_behind_a_slow_one_move_to_another_child(tmp_path: Path, hosts: str) -> None:
+    with submitter(hosts) as app:
+        slow, others = submit_around(app, "wait_for_file", "release")
+        with supervise(tmp_path, hosts, "-p2") as supervisor:
+            assert_each_ran_once(supervisor, others)
+            (tmp_path / "release").touch()
+            assert slow.result(PATIENCE) == 1
+
+
+def test_crash_costs_the_waiting_jobs_nothing(tmp_path: Path, hosts: str) -> None:
+    with submitter(hosts) as app:
+        crash, others = submit_around(app, "segfault")
+        with supervise(tmp_path, hosts, "-p1") as supervisor:
+            assert_each_ran_once(supervisor, others)
+            assert "SIGSEGV" in failure(crash)
+            assert len(supervisor.find(f"started {crash.id} ")) == 2

@@ -1,0 +1,91 @@
+//! Tests of the ordinary assignments that wait in a child behind other tasks.
+
+use pinfold_recipes::{AttemptTerms, Cause, HANDOVER_TIMEOUT, HandlerOutcome};
+
+use super::{NOTHING, SECOND, Scene, settings, terms};
+use crate::work::pool::PoolSettings;
+use crate::work::pool::offers::{MAX_SILENCE, QUEUE_LENGTH};
+
+fn ordinary() -> AttemptTerms {
+    terms(|it| it.runs_at_once = true)
+}
+
+/// Returns a pool whose only child runs task 1, behind which task 2 waits.
+fn with_waiting_task() -> Scene {
+    let mut scene = Scene::new(settings(1, 1));
+    assert_eq!(scene.offer(1, "sync", ordinary()), ["Start t-1"]);
+    scene.call(1);
+    assert_eq!(scene.offer(2, "sync", ordinary()), ["Start t-2"]);
+    scene
+}
+
+impl Scene {
+    fn catch_up(&mut self) -> Vec<String> {
+        self.pool.on_caught_up(1, self.now);
+        self.plan()
+    }
+}
+
+#[test]
+fn crash_is_blamed_only_on_the_task_that_had_begun() {
+    assert_eq!(with_waiting_task().crash(1), ["Suspect t-1", "Failed t-1", "Release t-2", "Spawn"]);
+}
+
+#[test]
+fn task_behind_a_slow_one_is_taken_back_at_its_deadline() {
+    let mut scene = with_waiting_task();
+    assert_eq!(scene.wait(HANDOVER_TIMEOUT), ["CatchUp(1)"]);
+    assert_eq!(scene.catch_up(), ["Release t-2"]);
+    assert_eq!(scene.answer(1), ["Done t-1"]);
+    // The child is not idle until it has skipped the task.
+    assert_eq!(scene.offer(3, "sync", ordinary()), NOTHING);
+    scene.pool.on_answer(1, scene.run_of(2), HandlerOutcome::GivenBack, None, scene.now);
+    assert_eq!(scene.plan(), ["Start t-3"]);
+}
+
+#[test]
+fn task_whose_call_was_reported_before_the_deadline_stays() {
+    let mut scene = with_waiting_task();
+    assert_eq!(scene.wait(HANDOVER_TIMEOUT), ["CatchUp(1)"]);
+    scene.answer(1);
+    scene.call(2);
+    assert_eq!(scene.catch_up(), NOTHING);
+    assert_eq!(scene.answer(2), ["Done t-2"]);
+}
+
+#[test]
+fn cancelling_a_waiting_task_spares_the_running_one() {
+    let mut scene = with_waiting_task();
+    scene.revoke(2, Cause::Cancelled);
+    scene.wait(HANDOVER_TIMEOUT);
+    assert_eq!(scene.catch_up(), ["FreeSlot t-2"]);
+    assert_eq!(scene.wait(60 * SECOND), NOTHING);
+}
+
+#[test]
+fn queue_is_bounded_and_closes_behind_a_slow_task() {
+    let mut scene = with_waiting_task();
+    let sent = (3..100).flat_map(|task| scene.offer(task, "sync", ordinary())).count();
+    assert_eq!(sent + 1, QUEUE_LENGTH);
+    let mut scene = with_waiting_task();
+    scene.wait(MAX_SILENCE);
+    assert_eq!(scene.offer(3, "sync", ordinary()), NOTHING);
+}
+
+#[test]
+fn task_that_needs_a_start_record_waits_for_an_idle_child_and_is_not_overtaken() {
+    let mut scene = with_waiting_task();
+    assert_eq!(scene.offer(3, "sync", AttemptTerms::default()), NOTHING);
+    assert_eq!(scene.offer(4, "sync", ordinary()), NOTHING);
+    scene.answer(1);
+    scene.call(2);
+    assert_eq!(scene.answer(2), ["Done t-2", "RecordStart t-3 in 1"]);
+}
+
+#[test]
+fn no_task_waits_in_a_child_whose_memory_is_checked_after_each_task() {
+    let mut scene = Scene::new(PoolSettings { max_memory: Some(1 << 30), ..settings(1, 1) });
+    scene.offer(1, "sync", ordinary());
+    scene.call(1);
+    assert_eq!(scene.offer(2, "sync", ordinary()), NOTHING);
+}
