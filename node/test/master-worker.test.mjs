@@ -136,6 +136,8 @@ test("a worker that is killed: its task is taken back and tried by another", asy
   const child = spawn(process.execPath, ["--input-type=module", "-e", code]);
   const task = await submit(client, root, "x");
   await once(child.stdout, "data");
+  // Only a recorded start uses an attempt.
+  while ((await client.exists(`${root}/assign/w1`)).dataLength === 0);
   child.kill("SIGKILL");
   const worker = await Worker.start(client, root, { id: "w2" }, () => "done");
   const { worker: by, attempt } = await new TaskQueue(client, root).result(task);

@@ -71,7 +71,14 @@ function register(
 function asFunction(definition: Definition, hooks: Hooks): AttemptFunction {
   return (source) => {
     const { task: id, item: name, attempt, token, payload } = source.event;
-    const context = { id, name, attempt, token, source, ...fromDetails(JSON.parse(source.details)) };
+    const context = {
+      id,
+      name,
+      attempt,
+      token,
+      source,
+      ...fromDetails(JSON.parse(source.details)),
+    };
     const publish = (progress: Buffer): void => void source.progress(progress);
     return runAttempt(definition, hooks, payload.toString(), context, publish).then((outcome) => {
       if (outcome.type === "done") return outcome.result;

@@ -92,6 +92,7 @@ test("a task that misbehaves fails alone, and the child ends with its socket", a
     type: "ready",
     protocol: 1,
     confirms_starts: true,
+    queues_starts: true,
     root: "/shop",
     hosts: null,
     client: { auth: [["digest", "a:b"]], session_timeout_ms: 900 },

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { EventEmitter, once } from "node:events";
-import { symlinkSync, writeFileSync } from "node:fs";
+import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -12,7 +12,7 @@ import { program, project } from "./project.mjs";
 
 const dir = project({
   "tasks.mjs": `
-    import { existsSync } from "node:fs";
+    import { appendFileSync, existsSync } from "node:fs";
     import { setTimeout as sleep } from "node:timers/promises";
     import { MessageChannel } from "node:worker_threads";
     import { App, currentTask } from "pinfold";
@@ -33,7 +33,7 @@ const dir = project({
       log("hanging");
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
     }, 50));
-    app.task("short", () => log("ran"));
+    app.task("short", (file) => appendFileSync(file, currentTask().id + " "));
     app.task("block", (file) => {
       while (!existsSync(file)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
     });
@@ -100,7 +100,8 @@ describe("pinfold work", { concurrency: true }, () => {
     const { app, logged } = work(t, ["-p1", "-c4"]);
     await app.remote("hang later").submit();
     await logged("hanging");
-    const parent = await app.remote("parent").submit();
+    // A job with a key is not taken back from a child at a deadline.
+    const parent = await app.remote("parent", { key: "parent" }).submit();
     assert.equal(await parent.result(), 1);
     await logged(`${parent.id} returned in .*did not respond`);
     await logged(`${parent.id} done in .* attempt=1`);
@@ -111,13 +112,17 @@ describe("pinfold work", { concurrency: true }, () => {
     ["crash", ["-p1"]],
   ]) {
     test(`short jobs that wait in a child run once despite the job "${name}"`, async (t) => {
-      const { app, logged, output } = work(t, options);
-      const burst = () => app.remote("short").submitMany(Array(300).fill([]));
-      const [before, , after] = await Promise.all([burst(), app.remote(name).submit("never"), burst()]);
-      for (const { id } of [...before, ...after]) {
-        await logged(`short ${id} done in .* attempt=1`);
-        assert.equal(output().split(`ran ${id}`).length, 2);
-      }
+      const { app, logged } = work(t, options);
+      const burst = () => app.remote("short").submitMany(Array(300).fill([`${name}.log`]));
+      const [before, , after] = await Promise.all([
+        burst(),
+        app.remote(name).submit("never"),
+        burst(),
+      ]);
+      const ids = [...before, ...after].map(({ id }) => id).sort();
+      for (const id of ids) await logged(`short ${id} done in .* attempt=1`);
+      const ran = readFileSync(join(dir, `${name}.log`), "utf8").trim();
+      assert.deepEqual(ran.split(" ").sort(), ids);
     });
   }
 
