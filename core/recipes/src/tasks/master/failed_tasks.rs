@@ -141,6 +141,9 @@ impl FailedTasks {
                 }
             }
         }
+        // A dead letter that the listing lacks must count as missed, but the event of its deletion
+        // may still be queued. The leader loop handles it during this round trip.
+        client.exists(&layout.dead()).await?;
         let mut state = self.state();
         (state.is_listed, state.deleted_while_listing) = (true, None);
         Ok(())
