@@ -2,7 +2,8 @@
 //!
 //! - A healthy task does not become a dead letter. It has one attempt more than the misbehaving
 //!   workers of the run can cost it. A task is exempt if an injected fault cost it an attempt, or
-//!   if crashes left it only its last attempt and a misbehaving worker received that one.
+//!   if crashes left it only its last attempt and a misbehaving worker received that one. So is a
+//!   task that such a worker claimed again, because crashes can keep all others away for 5 s.
 //! - Each attempt of a task runs once. Only the first may run a second time, because its worker has
 //!   vanished, and only if the task has further attempts.
 //! - A task without a time limit does not return to the queue while a live worker runs it, and none
@@ -55,6 +56,7 @@ pub(crate) struct WorkerChecks {
     pub(crate) are_claiming: bool,
     /// The hosts whose process has crashed and must be killed by the simulation.
     pub(crate) crashed: Vec<HostId>,
+    has_seen_crash: bool,
 }
 
 impl WorkerChecks {
@@ -86,6 +88,7 @@ impl WorkerChecks {
             attempt.1 = Fate::Crashed;
         });
         self.crashed.push(host);
+        self.has_seen_crash = true;
     }
 
     /// Checks the limits when the worker on `host` starts a handler.
@@ -151,7 +154,7 @@ impl WorkerChecks {
             let registration = state.exists(&format!("{UNRELIABLE}/workers/{worker}"), &[]);
             verify!(
                 !registration.is_ok_and(|stat| stat.czxid < *token),
-                "{path} was requeued while the live worker {worker} runs it, so two runs can overlap"
+                "{path} was requeued while the live worker {worker} runs it, so runs can overlap"
             )?;
         }
         let header = data.split(|byte| *byte == b'\n').next().unwrap_or_default();
@@ -159,6 +162,7 @@ impl WorkerChecks {
             !rest.starts_with("/dead/")
                 || !task.is_healthy
                 || task.was_hit_by_fault()
+                || (self.are_claiming && self.has_seen_crash && task.misbehaved_on().len() > 1)
                 || task.was_left_to_misbehaving_worker(),
             "a healthy task became the dead letter {path} after the attempts {:x?}: {}",
             task.attempts,
@@ -168,6 +172,12 @@ impl WorkerChecks {
 }
 
 impl SubmittedTask {
+    /// Returns the host of each attempt that a misbehaving worker ran.
+    fn misbehaved_on(&self) -> Vec<HostId> {
+        let misbehaved = self.attempts.values().filter(|(_, fate)| *fate == Fate::Misbehaved);
+        misbehaved.map(|(host, _)| *host).collect()
+    }
+
     /// Returns `true` if crashes used every attempt but the last, which a misbehaving worker ran.
     /// Only the last attempt of a suspect is isolated, so the earlier ones can all meet a crash.
     fn was_left_to_misbehaving_worker(&self) -> bool {
@@ -176,10 +186,12 @@ impl SubmittedTask {
     }
 
     /// Returns `true` if an injected fault has cost the task an attempt. An attempt stays open if
-    /// its worker is killed, and a claim is unknown to a worker that did not receive the reply.
+    /// its worker is killed, and a claim is unknown to a worker that did not receive the reply. A
+    /// misbehaving worker that is killed returns under a new ID, which no retry avoids.
     fn was_hit_by_fault(&self) -> bool {
         let mut fates = self.attempts.values().map(|(_, fate)| fate);
         self.claims > self.attempts.len()
+            || self.misbehaved_on().windows(2).any(|hosts| hosts[0] != hosts[1])
             || fates.any(|fate| matches!(fate, Fate::Open | Fate::Lost))
     }
 }
