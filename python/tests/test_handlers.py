@@ -196,7 +196,8 @@ async def test_a_handler_that_kills_its_process(flavour: Flavour) -> None:
             assert done.returncode == -signal.SIGKILL
             await settle(module.Worker(client, "/app", "heir", lambda _: b"done").start())
             result = await settle(queue.result(task, timeout=30))
-            assert (result.worker, result.attempt) == ("heir", 2)
+            # The process died before it had recorded the start.
+            assert (result.worker, result.attempt) == ("heir", 1)
 
 
 async def test_what_runs_can_be_the_scope_of_a_block(flavour: Flavour, hosts: str) -> None:

@@ -51,5 +51,5 @@ pub fn job_key(name: String, key: String) -> String {
 /// Returns the time in milliseconds on the clock of the deadlines that `pinfold work` sets.
 #[napi]
 pub fn monotonic_ms() -> f64 {
-    pinfold_system::monotonic_time().as_secs_f64() * 1e3
+    pinfold_glue::monotonic_time().as_secs_f64() * 1e3
 }

@@ -5,8 +5,8 @@
 //! never parses them and their numbers pass unchanged. Unknown fields are ignored.
 //!
 //! A start with a deadline can be taken back. The child first writes `Started`, and then calls the
-//! handler only if the deadline has not passed. Once it has, the supervisor reads all that the child
-//! has written. If there is no `Started`, the handler has not been called and never will be.
+//! handler only if the deadline has not passed. Once it has, the supervisor reads all that the
+//! child has written. If there is no `Started`, the handler has not been called and never will be.
 
 #![allow(missing_docs, reason = "only the fields that need an explanation have one")]
 
@@ -258,7 +258,7 @@ pub enum SupervisorMessage<'a> {
         /// The time until which the handler may be called, on [`pinfold_system::monotonic_time`].
         #[serde(skip_serializing_if = "Option::is_none")]
         deadline_ms: Option<u64>,
-        /// The start waits until fewer than this many handlers are running. Starts keep their order.
+        /// The start waits until fewer than this many handlers run. Starts keep their order.
         #[serde(default = "unlimited")]
         concurrency: usize,
         /// The supervisor enforces these limits. They let a blocked child send its stack.

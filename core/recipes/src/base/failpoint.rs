@@ -38,7 +38,7 @@ pub(crate) enum Failpoint {
     RepeatOrdinary,
     /// Makes the assignment of a task with one attempt ordinary.
     OrdinaryOnlyAttempt,
-    /// Withdraws an ordinary assignment whose start is not recorded, as if it were an overdue offer.
+    /// Withdraws an ordinary assignment whose start is not recorded, like an overdue offer.
     WithdrawOrdinary,
     /// Frees the slot of a revoked task while its handler is still running.
     FreeRevokedSlot,

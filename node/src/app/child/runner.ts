@@ -23,6 +23,9 @@ interface Run {
   hasFailed: boolean;
 }
 
+/** The time for which tasks start one after another before the socket is read again. */
+const POLL_INTERVAL_MS = 5;
+
 export class Runner {
   readonly #channel: Channel;
   readonly #definitions: ReadonlyMap<string, Definition>;
@@ -39,6 +42,8 @@ export class Runner {
   );
   /** The number of turns that are scheduled. */
   #turns = 0;
+  /** The time after which those turns start no task, once the first of them has run. */
+  #pollAt: number | undefined;
   /** Whether this process has asked to be replaced, after which no task may wait in it. */
   #isRetiring = false;
   /** Whether an error of unknown origin has occurred, after which no handler is called. */
@@ -60,8 +65,7 @@ export class Runner {
       };
       this.#open.set(frame.run, run);
       this.#waiting.push(run);
-      // Turns that are scheduled together skip the poll for I/O, which delays cancellations. The
-      // deadline limits that delay.
+      // Turns that are scheduled together skip the poll for I/O, which is slower than a task.
       if (this.#turns === 0 || frame.deadline_ms !== undefined) this.#scheduleTurn();
     } else if (frame.type === "cancel") {
       const run = this.#open.get(frame.run);
@@ -132,7 +136,7 @@ export class Runner {
    * rejections between turns, so they are charged before the handler's result is sent.
    */
   #scheduleTurn(): void {
-    this.#turns++;
+    if (this.#turns++ === 0) this.#pollAt = undefined;
     // Leave the context of the calling task, which would otherwise be charged for this code.
     this.#origin.run(undefined, setImmediate, this.#turn);
   }
@@ -142,8 +146,11 @@ export class Runner {
     this.#queueOutcomes();
     const running = this.#open.size - this.#waiting.length;
     const hasRoom = running < (this.#waiting[0]?.start.concurrency ?? Infinity);
-    const run = hasRoom ? this.#waiting.shift() : undefined;
-    if (run && this.#waiting.length > 0 && this.#turns === 0) this.#scheduleTurn();
+    const now = native.monotonicMs();
+    this.#pollAt ??= now + POLL_INTERVAL_MS;
+    // A cancellation may have arrived, so the last of these turns schedules one after the poll.
+    const run = hasRoom && now < this.#pollAt ? this.#waiting.shift() : undefined;
+    if (hasRoom && this.#waiting.length > 0 && this.#turns === 0) this.#scheduleTurn();
     if (run) void this.#origin.run(run, () => this.#run(run));
     void this.#channel.flush();
   };

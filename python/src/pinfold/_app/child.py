@@ -275,7 +275,7 @@ class _Child:
 
     def _confirm(self, start: Frame) -> bool:
         """Reports that a handler is about to run. Returns ``False`` if it is too late for that."""
-        deadline = start.get("deadline_ms", math.inf) / 1000
+        deadline: float = start.get("deadline_ms", math.inf) / 1000
         if start.get("confirm") and self._now() < deadline:
             self._channel.send_json(f'{{"type":"started","run":{start["run"]}}}')
         # The supervisor may have looked for that frame before it was written.
@@ -323,7 +323,7 @@ class _Child:
         self._channel.send_json("")
 
     def _finish(self, run: int, outcome: str) -> None:
-        """Holds the frame of ``outcome``, a JSON object. It is sent before any other handler runs."""
+        """Holds the frame of ``outcome``, a JSON object. It is sent before another handler runs."""
         del self._running[run]
         _flush()
         self._channel.hold(f'{{"run":{run},{outcome[1:]}')

@@ -8,11 +8,11 @@
 //!   '--------------------ordinary assignment-----------------^ '--> Receiving (large payload) --^
 //! ```
 //!
-//! An ordinary assignment is sent with a deadline, and may wait in a child behind other short tasks.
-//! The pool takes it back if its handler has not been called by then.
+//! An ordinary assignment is sent with a deadline, and may wait in a child behind other short
+//! tasks. The pool takes it back if its handler has not been called by then.
 //!
-//! Any other task that has been sent ends with the child's answer or exit. If it is revoked or overdue,
-//! the child is asked to stop it.
+//! Any other task that has been sent ends with the child's answer or exit. If it is revoked or
+//! overdue, the child is asked to stop it.
 //!
 //! `children` handles the life of the processes, `sizing` their number, `offers` the tasks that
 //! wait for a child, and `runs` the tasks in a child.
@@ -310,7 +310,7 @@ impl Pool {
                 self.expire_grace(now);
             }
             _ => {
-                let running: usize = self.children.values().map(|child| child.slots.len()).sum();
+                let running: usize = self.children.values().map(PoolChild::handlers).sum();
                 let grace = self.settings.grace;
                 tracing::info!(running, ?grace, "received a signal; stopping");
                 self.stop(PoolEnd::Stopped, now);

@@ -1,7 +1,7 @@
 //! Combines the writes that are waiting at the same moment into one multi.
 //!
-//! No timer is involved. A batch is sent at once unless earlier ones are still in flight, so batches
-//! only grow under load.
+//! No timer is involved. A batch is sent at once unless earlier ones are still in flight, so
+//! batches only grow under load.
 
 use std::collections::VecDeque;
 
@@ -60,8 +60,8 @@ impl<T> Batches<T> {
         None
     }
 
-    /// Sends the batches for which there is room, and returns the tags and the outcome of the oldest
-    /// one. Returns `None` if there is no batch. This method is cancel safe.
+    /// Sends the batches for which there is room, and returns the tags and the outcome of the
+    /// oldest one. Returns `None` if there is no batch. This method is cancel safe.
     ///
     /// If the server rejects a batch, each of its writes may still succeed by itself.
     pub(crate) async fn next(&mut self) -> Option<(Vec<T>, Result<(), Error>)> {
@@ -117,7 +117,8 @@ async fn run(client: Client, mut writes: mpsc::UnboundedReceiver<(Vec<MultiOp>, 
                 }
             }
             Some((replies, outcome)) = batches.next() => {
-                let is_rejected = outcome.as_ref().is_err_and(|it| classify(it) == ErrorClass::Rejected);
+                let class = outcome.as_ref().err().map(classify);
+                let is_rejected = class == Some(ErrorClass::Rejected);
                 let outcome = (replies.len() == 1 || !is_rejected).then_some(outcome);
                 replies.into_iter().for_each(|reply| drop(reply.send(outcome.clone())));
             }

@@ -19,7 +19,10 @@ struct Name<'a>(#[serde(borrow)] Cow<'a, str>);
 /// Reads the value of the field `name` into `part`, and continues the enclosing loop. Does nothing
 /// if `part` has no such field. The pattern makes the compiler check that the list is complete.
 macro_rules! read_field {
-    ($map:ident, $name:ident, $part:expr, $kind:ident { $($field:ident),* $(; $($other:ident),*)? }) => {
+    (
+        $map:ident, $name:ident, $part:expr,
+        $kind:ident { $($field:ident),* $(; $($other:ident),*)? }
+    ) => {
         let $kind { $($field,)* $($($other: _),*)? } = &mut $part;
         match &*$name {
             $(stringify!($field) => {

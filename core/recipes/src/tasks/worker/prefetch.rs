@@ -6,7 +6,7 @@
 //!
 //! The depth is what the slots could finish within [`HORIZON`] if they never had to wait. It is
 //! derived from the tasks' durations, because on a slow link their rate only shows the latency.
-//! Like a congestion window, it also grows by at most one for each task that a busy worker finishes.
+//! Like a congestion window, it grows by at most one for each task that a busy worker finishes.
 
 use std::time::Duration;
 

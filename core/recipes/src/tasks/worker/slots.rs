@@ -74,6 +74,11 @@ impl Slots {
         self.taken.contains_key(key)
     }
 
+    /// Returns the task in each slot.
+    pub(crate) fn tasks(&self) -> impl Iterator<Item = &TaskId> {
+        self.taken.keys().map(|(_, task)| task)
+    }
+
     pub(crate) fn has_room(&self) -> bool {
         self.has_room_with(0)
     }

@@ -307,7 +307,8 @@ impl TaskTable {
 
     /// Makes sure that a task that is not running yet never reaches the application's handler.
     ///
-    /// A task that the application has received keeps its slot, which shows whether the application still responds.
+    /// A task that the application has received keeps its slot, which shows whether the application
+    /// still responds.
     fn refuse(&mut self, task: &TaskId) {
         let Some(entry) = self.entries.get(task) else { return };
         match entry.stage {
@@ -373,9 +374,11 @@ impl TaskTable {
     pub(crate) fn next_offer(&mut self) -> Option<Assignment> {
         self.on_asked();
         let key = self.waiting.first()?.clone();
-        let has_queue_room =
-            || self.slots.has_room_with(self.queue_length()) && self.runs_at_once(&key.1);
-        (self.slots.has_room() || has_queue_room()).then(|| self.offer(key))?.map(Entry::assignment)
+        let has_room = self.slots.has_room()
+            || (self.slots.has_room_with(self.queue_length()) && self.runs_at_once(&key.1))
+            // One process can be idle while tasks wait in another.
+            || self.slots.has_room_with(self.queued());
+        has_room.then(|| self.offer(key))?.map(Entry::assignment)
     }
 
     fn offer(&mut self, key: AssignmentKey) -> Option<&Entry> {

@@ -46,7 +46,7 @@ impl Pool {
 
     /// Gives the waiting offers to the least loaded children that have room.
     pub(super) fn place_offers(&mut self, now: Instant) {
-        // Whether an offer of each kind is left, by `is_exclusive`. Later ones must not overtake it.
+        // Whether an offer of each kind is left, by `is_exclusive`. No later one may overtake it.
         let (mut is_left, mut index) = ([false; 2], 0);
         while let Some(Offer { slot, .. }) = self.offers.get(index) {
             let kind = usize::from(slot.is_exclusive);

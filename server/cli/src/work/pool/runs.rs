@@ -18,8 +18,6 @@ use super::{ChildId, Ending, Pool, PoolCommand, after};
 /// How long a handler has for its clean-up before its child is killed, unless `--cancel-grace`
 /// applies.
 pub(super) const CLEANUP_TIME: Duration = Duration::from_secs(1);
-/// The time after its deadline within which a task is taken back.
-const CATCH_UP_TIME: Duration = Duration::from_millis(250);
 /// The lowest rate at which a healthy child receives a payload, in bytes per second.
 const MIN_TRANSFER_RATE: usize = 1 << 20;
 
@@ -118,10 +116,7 @@ impl Pool {
         let Some((id, slot)) = found else { return false };
         let patient = after(now, self.settings.cancel_grace);
         let kill_at = match cause {
-            // A task that waits behind another is taken back, which spares its child.
-            Cause::Cancelled => {
-                slot.take_back_at.map_or(patient, |at| patient.max(at + CATCH_UP_TIME))
-            }
+            Cause::Cancelled => patient,
             Cause::Deadline => now + CLEANUP_TIME,
             _ if slot.terms.may_run_through_outage => patient,
             _ => patient.min(retry_at),
@@ -191,7 +186,9 @@ impl Pool {
 
     fn kill_if_unstoppable(&mut self, id: ChildId, now: Instant) {
         let slots = &self.children[&id].slots;
-        let stops = || slots.iter().filter_map(|slot| Some((slot, slot.stop()?)));
+        // A task that waits behind another is taken back, which spares its child.
+        let unqueued = || slots.iter().filter(|slot| slot.take_back_at.is_none());
+        let stops = || unqueued().filter_map(|slot| Some((slot, slot.stop()?)));
         let pending = stops().map(|(_, stop)| stop.kill_at).filter(|at| *at > now);
         self.wake_at = pending.fold(self.wake_at, Instant::min);
         let overdue = stops().filter(|(_, stop)| stop.kill_at <= now);
@@ -204,7 +201,7 @@ impl Pool {
             Some(stop) => stop.kill_at > now + CLEANUP_TIME,
             None => slot.is_accountable(),
         };
-        if slots.iter().any(is_unwarned) {
+        if unqueued().any(is_unwarned) {
             self.stop_runs(id, &Verdict::Innocent(reason), now);
         } else if stops().all(|(_, stop)| stop.kill_at <= now) {
             let verdict = if is_timeout { Verdict::Suspect } else { Verdict::Innocent };

@@ -1,10 +1,10 @@
 //! Hands tasks to a host that can block, and takes back those that it does not begin in time.
 //!
-//! The host receives any number of tasks, each with a deadline. It marks a task as begun just before
-//! it calls the handler, and only calls it if the worker has not taken the task back.
+//! The host receives any number of tasks, each with a deadline. It marks a task as begun just
+//! before it calls the handler, and only calls it if the worker has not taken the task back.
 //!
-//! A host in this process marks a task under the table's lock. A supervisor applies the same rule to
-//! its children itself, and only tells the table when a handler has been called.
+//! A host in this process marks a task under the table's lock. A supervisor applies the same rule
+//! to its children itself, and only tells the table when a handler has been called.
 
 use std::time::Duration;
 
@@ -107,6 +107,12 @@ impl TaskTable {
     /// Returns how many tasks may wait in the host's processes. It is 0 unless tasks are short.
     pub(super) fn queue_length(&self) -> u32 {
         self.queue_room.min(self.prefetch.depth() / 2)
+    }
+
+    /// Returns the number of tasks that wait in the host's processes.
+    pub(super) fn queued(&self) -> u32 {
+        let tasks = self.slots.tasks().take_while(|_| self.queue_room > 0);
+        tasks.filter(|task| self.entries.get(*task).is_some_and(|it| it.is_queued)).count() as u32
     }
 
     /// Returns `true` if a task needs neither a start record nor any input before it runs.

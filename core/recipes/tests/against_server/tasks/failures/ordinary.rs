@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
-use pinfold_client::Client;
-use pinfold_recipes::{Master, TaskId, TaskOptions, TaskQueue, Worker};
+use pinfold_client::{Acl, Client, CreateMode};
+use pinfold_recipes::{Master, TaskId, TaskOptions, TaskQueue, Worker, WorkerEvent};
 use pinfold_testkit::relay::Relay;
 
 use crate::fixture::{
@@ -52,9 +52,9 @@ async fn unrecorded_run_uses_no_attempt_but_the_next_one_does() {
     let scene = Scene::start().await;
     let session = connect_with_short_session(scene.relay.address()).await;
     let first = start_worker(&session, &scene.root, "first", 1).await;
-    scene.relay.lose_requests();
     let task = scene.assign("first", TaskOptions::new()).await;
     assert_eq!(next_assignment(&first).await.task, task);
+    // The worker runs on this thread, so it cannot have written the start record yet.
     scene.relay.silence();
 
     // The next assignment is an offer, so its start is durable as soon as the handler runs.
@@ -100,4 +100,27 @@ async fn worker_whose_write_is_unanswered_runs_nothing_more() {
     scene.relay.open();
     scene.relay.cut();
     assert_eq!(next_assignment(&worker).await.task, tasks[1]);
+}
+
+#[tokio::test]
+async fn task_that_waits_in_one_process_leaves_the_slot_of_another_free() {
+    let fixture = Fixture::start();
+    let (root, client) = (fixture.root("app"), fixture.client().await);
+    let worker = start_worker(&client, &root, "w", 2).await;
+    worker.host().set_queue_room(8);
+    let mut offers = Vec::new();
+    for (number, kind) in ["ordinary", "ordinary", "offer"].into_iter().enumerate() {
+        let path = format!("{root}/assign/w/t-{number:010}");
+        let record = format!("{{\"attempt\":1,\"turn\":1,\"{kind}\":true}}\n");
+        client
+            .create(&path, record, CreateMode::Persistent, &Acl::open_unsafe())
+            .await
+            .expect("assign");
+        let Some(WorkerEvent::Assigned(offer)) = worker.host().next_offer().await else {
+            panic!("no offer")
+        };
+        assert_eq!(worker.host().dispatch(&offer), kind == "ordinary");
+        offers.push(offer);
+        worker.host().confirm_call(&offers[0]);
+    }
 }

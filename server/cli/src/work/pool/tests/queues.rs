@@ -54,12 +54,14 @@ fn task_whose_call_was_reported_before_the_deadline_stays() {
 }
 
 #[test]
-fn cancelling_a_waiting_task_spares_the_running_one() {
-    let mut scene = with_waiting_task();
-    scene.revoke(2, Cause::Cancelled);
-    scene.wait(HANDOVER_TIMEOUT);
-    assert_eq!(scene.catch_up(), ["FreeSlot t-2"]);
-    assert_eq!(scene.wait(60 * SECOND), NOTHING);
+fn revoking_a_waiting_task_spares_the_running_one() {
+    for cause in [Cause::Cancelled, Cause::Vanished] {
+        let mut scene = with_waiting_task();
+        scene.revoke(2, cause);
+        assert_eq!(scene.wait(60 * SECOND), ["CatchUp(1)"]);
+        assert_eq!(scene.catch_up(), ["FreeSlot t-2"]);
+        assert_eq!(scene.answer(1), ["Done t-1"]);
+    }
 }
 
 #[test]
