@@ -173,9 +173,11 @@ pub fn release_packages(packages: &[&str]) -> Result<PathBuf> {
 }
 
 /// Builds the server, the load generators, the Python and Node modules and the `extra` packages
-/// with the optimisations of the published packages. Returns the output directory.
+/// with the optimisations of the published packages, unless the environment overrides them. Returns
+/// the output directory.
 pub fn release_for_benchmarks(extra: &[&str]) -> Result<PathBuf> {
-    build_release(release(&[&BENCHMARK_PACKAGES[..], extra].concat()).envs(LINK_TIME_OPTIMISATION))
+    let unset = LINK_TIME_OPTIMISATION.into_iter().filter(|it| std::env::var_os(it.0).is_none());
+    build_release(release(&[&BENCHMARK_PACKAGES[..], extra].concat()).envs(unset))
 }
 
 /// Builds `pinfold-crowd`, which runs a server with many clients, with the optimisations of the
