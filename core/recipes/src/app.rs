@@ -27,6 +27,7 @@
 //! ```
 
 mod attempt;
+mod blocking;
 mod builder;
 mod child;
 mod handlers;

@@ -234,6 +234,7 @@ impl Runner {
                 if !is_expired() {
                     channel.send(&ChildMessage::Started { run });
                 }
+                // The supervisor may have looked for that message before it was written.
                 if is_expired() {
                     refusal.set();
                 }

@@ -4,18 +4,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::{BoxFuture, FutureExt};
+use futures::future::{BoxFuture, FutureExt, TryFutureExt};
 use pinfold_client::Error;
 use serde::Deserialize;
 use serde_json::{Map, Value};
-use tokio::task::{JoinHandle, spawn, spawn_blocking};
+use tokio::task::spawn;
 
 use super::attempt::{Attempt, AttemptError, Notice, Run};
+use super::blocking::BlockingQueue;
 use super::output::Output;
 use super::task::{Parameters, Task};
 use crate::base::session::invalid_argument;
 use crate::tasks::model::options::TaskOptions;
-use crate::tasks::worker::handler::join_failure;
+use crate::tasks::operations::settlement::Failure;
+use crate::tasks::worker::handler::{aborted, join_failure, panic_failure};
 use crate::tasks::worker::outcome::HandlerOutcome;
 
 /// How long an asynchronous handler may continue after its cancellation. It is less than the second
@@ -23,8 +25,9 @@ use crate::tasks::worker::outcome::HandlerOutcome;
 const CLEANUP_TIME: Duration = Duration::from_millis(500);
 
 type Returned = Result<Output<Value>, AttemptError>;
-/// Starts a handler in a Tokio task of its own, which isolates its panics.
-type Function = Box<dyn Fn(Arc<Run>) -> JoinHandle<Returned> + Send + Sync>;
+/// Starts a handler. The future fails if the handler panics.
+type Function =
+    Box<dyn Fn(Arc<Run>) -> BoxFuture<'static, Result<Returned, Failure>> + Send + Sync>;
 
 /// The functions that run the tasks of a worker, and the state `S` that they share.
 ///
@@ -49,6 +52,7 @@ type Function = Box<dyn Fn(Arc<Run>) -> JoinHandle<Returned> + Send + Sync>;
 pub struct Handlers<S = ()> {
     state: Arc<S>,
     functions: Vec<(String, Function)>,
+    blocking: BlockingQueue,
 }
 
 impl Handlers {
@@ -67,7 +71,11 @@ impl Default for Handlers {
 impl<S: Send + Sync + 'static> Handlers<S> {
     /// Creates an empty set of handlers that share `state`, such as a connection pool.
     pub fn with_state(state: S) -> Handlers<S> {
-        Handlers { state: Arc::new(state), functions: Vec::new() }
+        Handlers {
+            state: Arc::new(state),
+            functions: Vec::new(),
+            blocking: BlockingQueue::default(),
+        }
     }
 
     /// Adds an asynchronous handler for `task`. If its attempt is [cancelled](Attempt::cancelled),
@@ -82,7 +90,7 @@ impl<S: Send + Sync + 'static> Handlers<S> {
         let (state, handler) = (self.state.clone(), Arc::new(handler));
         let function = move |run: Arc<Run>| {
             let (attempt, handler) = (Attempt { run, state: state.clone() }, handler.clone());
-            spawn(async move {
+            let running = spawn(async move {
                 let run = attempt.run.clone();
                 let arguments = run.begin(P::from_array)?;
                 tokio::select! {
@@ -90,7 +98,8 @@ impl<S: Send + Sync + 'static> Handlers<S> {
                     returned = handler(attempt, arguments) => Ok(returned?.into().cast()),
                     () = run.overdue() => Err(AttemptError(HandlerOutcome::GivenBack)),
                 }
-            })
+            });
+            running.map_err(join_failure).boxed()
         };
         self.functions.push((task.name().to_owned(), Box::new(function)));
         self
@@ -118,12 +127,14 @@ impl<S: Send + Sync + 'static> Handlers<S> {
         handler: impl Fn(Attempt<S>, Vec<Value>) -> Returned + Send + Sync + 'static,
     ) -> Handlers<S> {
         let (state, handler) = (self.state.clone(), Arc::new(handler));
+        let blocking = self.blocking.clone();
         let function = move |run: Arc<Run>| {
             let (attempt, handler) = (Attempt { run, state: state.clone() }, handler.clone());
-            spawn_blocking(move || {
+            let running = blocking.spawn(move || {
                 let arguments = attempt.run.begin(Ok)?;
                 handler(attempt, arguments)
-            })
+            });
+            running.map(|ended| ended.map_err(|_| aborted())?.map_err(panic_failure)).boxed()
         };
         self.functions.push((name, Box::new(function)));
         self
@@ -167,7 +178,7 @@ impl Functions {
         async move {
             let returned = match started {
                 Some(started) => {
-                    let panicked = |error| Err(AttemptError::failed(join_failure(error), None));
+                    let panicked = |failure| Err(AttemptError::failed(failure, None));
                     started.await.unwrap_or_else(panicked)
                 }
                 None => Err(run.decline("this worker has no handler for it")),

@@ -13,6 +13,7 @@ use super::{App, close};
 use crate::tasks::app::worker::{AppWorker, GRACE_PERIOD};
 use crate::tasks::worker::assignment::{Assignment, WorkerEvent};
 use crate::tasks::worker::host::HostHandle;
+use crate::tasks::worker::outcome::HandlerOutcome;
 
 /// The pause before another try if the session was lost during the start.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -123,13 +124,17 @@ impl Runner {
         }
     }
 
-    /// Runs an attempt whose start has been recorded, and settles it. A settlement only fails if
-    /// the worker has lost the job or has itself failed the attempt, so its error is ignored.
+    /// Runs an attempt that has been started, and settles it. A settlement only fails if the worker
+    /// has lost the job or has itself failed the attempt, so its error is ignored.
+    ///
+    /// The rare paths are boxed, because this future is allocated and moved once per job.
     async fn run(&self, offer: &Assignment, cancellation: Arc<Cancellation>) {
         let host = &self.host;
         let may_run = |_: &_| host.holds(offer) && !host.must_wait(&offer.task);
         let held = host.resolved(offer).zip(host.details(offer)).filter(may_run);
-        let Some((assignment, details)) = held else { return drop(host.release(offer).await) };
+        let Some((assignment, details)) = held else {
+            return drop(Box::pin(host.release(offer)).await);
+        };
 
         let (latest, mut reports) = watch::channel(String::new());
         let notify = Box::new(move |notice| match notice {
@@ -139,7 +144,7 @@ impl Runner {
         let store_reports = async {
             while reports.changed().await.is_ok() {
                 let json = reports.borrow_and_update().clone();
-                if let Err(error) = host.progress(offer, json.as_bytes()).await
+                if let Err(error) = Box::pin(host.progress(offer, json.as_bytes())).await
                     && host.holds(offer)
                 {
                     tracing::warn!(task = %offer.task, %error, "cannot store a handler's progress");
@@ -154,9 +159,10 @@ impl Runner {
             outcome = self.functions.start(run) => outcome,
             never = store_reports => never,
         };
-        match cancellation.is_set() {
-            true => host.free_slot(offer),
-            false => drop(host.finish(offer, outcome).await),
+        match outcome {
+            _ if cancellation.is_set() => host.free_slot(offer),
+            HandlerOutcome::Done(result) => host.report_detached(offer, result),
+            outcome => drop(Box::pin(host.finish(offer, outcome)).await),
         }
     }
 }

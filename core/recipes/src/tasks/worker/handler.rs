@@ -120,9 +120,14 @@ impl Worker {
 
 /// Returns the failure for a handler that panicked or was aborted.
 pub(crate) fn join_failure(error: JoinError) -> Failure {
-    let Ok(panic) = error.try_into_panic() else {
-        return Failure::from("the handler was aborted");
-    };
+    error.try_into_panic().map_or_else(|_| aborted(), panic_failure)
+}
+
+pub(crate) fn aborted() -> Failure {
+    Failure::from("the handler was aborted")
+}
+
+pub(crate) fn panic_failure(panic: Box<dyn Any + Send>) -> Failure {
     let text = |panic: &(dyn Any + Send)| {
         let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
         text.or_else(|| panic.downcast_ref::<String>().cloned())
