@@ -60,11 +60,23 @@ export interface Details {
   readonly failure_type?: string;
 }
 
-/** @internal */
-export function fromDetails(
+/** @internal Adds the details to an attempt. A spread would take longer than a short task. */
+export function withDetails(
+  {
+    id,
+    name,
+    attempt,
+    token,
+    source,
+  }: Pick<Attempt, "id" | "name" | "attempt" | "token" | "source">,
   details: Details,
-): Omit<Attempt, "id" | "name" | "attempt" | "token" | "source"> {
+): Attempt {
   return {
+    id,
+    name,
+    attempt,
+    token,
+    source,
     metadata: details.metadata ?? {},
     maxAttempts: details.max_attempts,
     submittedAtMs: details.submitted_at_ms,

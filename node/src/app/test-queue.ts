@@ -9,7 +9,7 @@ import { settleArguments } from "../recipes/tasks/failure";
 import type { App } from "./app";
 import { runAttempt } from "./attempt";
 import type { Endpoint } from "./connection";
-import { fromDetails } from "./current";
+import { withDetails } from "./current";
 import { checkId, Job } from "./job";
 import type { CallOptions, JobOptions } from "./options";
 import { putAt } from "./output";
@@ -191,7 +191,7 @@ export class TestQueue implements Endpoint {
     const report = (operation: string, ...args: unknown[]): void =>
       void call(caller, operation, [0, id, ...args]);
     const publish = (progress: Buffer): void => report("worker_progress", progress, token);
-    const context = { id, name, attempt, token, source, ...fromDetails(details) };
+    const context = withDetails({ id, name, attempt, token, source }, details);
     this.#running.set(id, source);
     const outcome = await runAttempt(definition, hooks, String(payload), context, publish);
     if (this.#running.get(id) === source) this.#running.delete(id);

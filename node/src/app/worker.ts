@@ -6,7 +6,7 @@ import { runUntilSignal } from "../host/signals";
 import { EndingError } from "../recipes/tasks/failure";
 import { type AttemptFunction, Worker } from "../recipes/tasks/worker";
 import { runAttempt } from "./attempt";
-import { fromDetails } from "./current";
+import { withDetails } from "./current";
 import type { Definition } from "./definition";
 import { type Hooks, stopper } from "./hooks";
 import type { Retention } from "./retention";
@@ -71,14 +71,7 @@ function register(
 function asFunction(definition: Definition, hooks: Hooks): AttemptFunction {
   return (source) => {
     const { task: id, item: name, attempt, token, payload } = source.event;
-    const context = {
-      id,
-      name,
-      attempt,
-      token,
-      source,
-      ...fromDetails(JSON.parse(source.details)),
-    };
+    const context = withDetails({ id, name, attempt, token, source }, JSON.parse(source.details));
     const publish = (progress: Buffer): void => void source.progress(progress);
     return runAttempt(definition, hooks, payload.toString(), context, publish).then((outcome) => {
       if (outcome.type === "done") return outcome.result;

@@ -7,7 +7,7 @@ import { native } from "../../native";
 import { endingOf, failed } from "../../recipes/tasks/failure";
 import { ProgressReports } from "../../recipes/tasks/progress";
 import { type AttemptOutcome, describeThrown, runAttempt } from "../attempt";
-import { fromDetails } from "../current";
+import { withDetails } from "../current";
 import type { Definition } from "../definition";
 import type { Hooks } from "../hooks";
 import type { Manifest } from "../worker";
@@ -184,7 +184,7 @@ export class Runner {
       // The supervisor takes the task back unless it sees `started` once the deadline has passed.
       if (this.#mayCall(run)) {
         this.#stacks.add(run.start);
-        const context = { id, name, attempt, token, source: run.abort, ...fromDetails(run.start) };
+        const context = withDetails({ id, name, attempt, token, source: run.abort }, run.start);
         outcome = await runAttempt(definition, this.#hooks, payload, context, publish);
         this.#stacks.delete(number);
       }
