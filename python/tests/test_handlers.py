@@ -189,15 +189,15 @@ async def test_a_handler_that_kills_its_process(flavour: Flavour) -> None:
         async with flavour.open(server.address) as client:
             queue = module.TaskQueue(client, "/app")
             await settle(module.Master(client, "/app", "m").start())
-            task = await settle(queue.submit(b""))
+            # The start of a task with a key is recorded before its handler runs.
+            task = await settle(queue.submit(b"", key="mortal"))
             program = [sys.executable, "-c", textwrap.dedent(script), server.address]
             # Nothing else waits for the loop.
             done = subprocess.run(program, timeout=60, check=False)  # noqa: ASYNC221
             assert done.returncode == -signal.SIGKILL
             await settle(module.Worker(client, "/app", "heir", lambda _: b"done").start())
             result = await settle(queue.result(task, timeout=30))
-            # The process died before it had recorded the start.
-            assert (result.worker, result.attempt) == ("heir", 1)
+            assert (result.worker, result.attempt) == ("heir", 2)
 
 
 async def test_what_runs_can_be_the_scope_of_a_block(flavour: Flavour, hosts: str) -> None:

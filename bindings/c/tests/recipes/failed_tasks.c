@@ -137,7 +137,11 @@ static void test_killed_worker(pinfold_client_t *client, const char *program, co
     extern char **environ;
     char *arguments[] = {(char *)(uintptr_t)program, (char *)(uintptr_t)hosts, "victim", NULL};
     pinfold_reply_t *reply;
-    EXPECT_OK(pinfold_task_queue_submit(client, ROOT, "good", 4, NULL, SOON, &reply));
+    /* The start of a task with a key is recorded before its handler runs. */
+    pinfold_submit_options_t options;
+    EXPECT_OK(pinfold_submit_options_init(&options, sizeof options));
+    options.key = "victim";
+    EXPECT_OK(pinfold_task_queue_submit(client, ROOT, "good", 4, &options, SOON, &reply));
     pid_t child;
     EXPECT(posix_spawn(&child, program, NULL, NULL, arguments, environ) == 0);
     int status;
