@@ -1,10 +1,14 @@
 //! Tests of masters and workers against a real server, including failovers and lost replies.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use bytes::Bytes;
 use pinfold_client::{Acl, CreateMode, Outcome, WatcherType};
 use pinfold_recipes::{
-    Cause, Master, MasterEvent, MasterOptions, Question, SubmitOptions, TaskQueue, Worker,
-    WorkerEvent, WorkerOptions,
+    Assignment, Cause, Master, MasterEvent, MasterOptions, Question, SubmitOptions, TaskQueue,
+    Worker, WorkerEvent, WorkerOptions,
 };
 use pinfold_server::embedded::Server;
 
@@ -19,25 +23,32 @@ fn payloads(count: u32) -> Vec<Bytes> {
 }
 
 #[tokio::test]
-async fn every_task_is_assigned_and_completed_once() {
+async fn every_task_is_run_and_completed_once() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
     let client = fixture.client().await;
     let master = start_master(&client, &root, "m1").await;
     wait_until_elected(&master).await;
-    let mut workers = Vec::new();
+    let (mut workers, runs) = (Vec::new(), Arc::new(AtomicUsize::new(0)));
     for id in ["w1", "w2", "w3"] {
-        workers.push(spawn_echo_worker(start_worker(&fixture.client().await, &root, id, 8).await));
+        let (worker, runs) =
+            (start_worker(&fixture.client().await, &root, id, 8).await, runs.clone());
+        let echo = move |task: Assignment| {
+            runs.fetch_add(1, Ordering::Relaxed);
+            std::future::ready(Ok(task.payload))
+        };
+        workers.push(tokio::spawn(async move { worker.serve(echo).await }));
     }
     let queue = TaskQueue::new(client, &root);
     let payloads = payloads(300);
     let tasks = queue.submit_many(payloads.clone()).await.expect("submit");
     assert_eq!(all_results(&queue, &tasks).await, payloads);
 
-    let (mut assignments, mut completed) = (0, 0);
+    // A worker that pauses returns its prefetched tasks, which are then assigned again.
+    let (mut assigned, mut completed) = (BTreeSet::new(), 0);
     while completed < 300 {
         match master.next().await.expect("receive an event") {
-            MasterEvent::Assigned { .. } => assignments += 1,
+            MasterEvent::Assigned { task, .. } => drop(assigned.insert(task)),
             MasterEvent::Completed { worker, .. } => {
                 assert!(worker.starts_with('w'), "{worker:?}");
                 completed += 1;
@@ -46,7 +57,7 @@ async fn every_task_is_assigned_and_completed_once() {
             other => panic!("{other:?}"),
         }
     }
-    assert_eq!(assignments, 300, "each task should be assigned once");
+    assert_eq!((assigned.len(), runs.load(Ordering::Relaxed)), (300, 300));
     let counts = queue.counts().await.expect("get the counts");
     assert_eq!((counts.waiting, counts.assigned, counts.done, counts.dead), (0, 0, 300, 0));
     assert_eq!((counts.workers, counts.master.as_deref()), (3, Some(&b"m1"[..])));
