@@ -13,7 +13,7 @@ pub(crate) mod reply;
 pub(crate) mod request;
 mod request_memory;
 mod session_clock;
-pub(crate) mod watches;
+pub mod watches;
 
 pub(crate) use backlog::Backlog;
 pub(crate) use budget::Charge;

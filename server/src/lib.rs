@@ -95,6 +95,8 @@ pub mod simulation;
 mod statistics;
 
 pub use config::Config;
+#[doc(hidden)] // Exported because release 4478510d did.
+pub use connection::watches;
 pub use embedded::{Builder, Server};
 pub use error::ServerError;
 #[doc(hidden)] // Only exported for the metrics of the `pinfold` program.

@@ -60,7 +60,7 @@ export interface Details {
   readonly failure_type?: string;
 }
 
-/** @internal Adds the details to an attempt. A spread would take longer than a short task. */
+/** @internal Adds the details to an attempt. */
 export function withDetails(
   {
     id,

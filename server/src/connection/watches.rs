@@ -27,12 +27,12 @@ const WATCHER_BYTES: usize = 64;
 const ANY: u8 = STANDARD | PERSISTENT | RECURSIVE;
 
 /// The ID of the connection that owns a watch.
-pub(crate) type Watcher = u64;
+pub type Watcher = u64;
 
 /// An index of watches by path and by connection. A connection can have every kind of watch on the
 /// same path at once.
 #[derive(Debug, Default)]
-pub(crate) struct WatchTable {
+pub struct WatchTable {
     data: WatchIndex,
     child: WatchIndex,
     /// The limit on the memory of all watches in bytes (`pinfold.watchBytes`), or 0 for none.
@@ -40,7 +40,7 @@ pub(crate) struct WatchTable {
 }
 
 /// The connections to notify of an event, and whether each has asked for the znode's data.
-pub(crate) type Notified = BTreeMap<Watcher, bool>;
+pub type Notified = BTreeMap<Watcher, bool>;
 
 #[derive(Debug, Default)]
 struct WatchIndex {
@@ -87,7 +87,7 @@ fn path_bytes(path: &str) -> usize {
 
 /// The kind of a one-shot watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum OneShot {
+pub enum OneShot {
     /// A watch on a znode's data and existence.
     Data,
     /// A watch on a znode's list of children.
@@ -146,7 +146,7 @@ impl WatchTable {
     }
 
     /// Registers a one-shot watch.
-    pub(crate) fn arm(&mut self, kind: OneShot, path: &str, watcher: Watcher) {
+    pub fn arm(&mut self, kind: OneShot, path: &str, watcher: Watcher) {
         match kind {
             OneShot::Data => self.data.add(path, watcher, STANDARD),
             OneShot::Child => self.child.add(path, watcher, STANDARD),
@@ -203,7 +203,7 @@ impl WatchTable {
 
     /// Returns the connections to notify of `event`. This method also removes the one-shot watches
     /// that the event triggers.
-    pub(crate) fn trigger(&mut self, event: &TreeEvent) -> Notified {
+    pub fn trigger(&mut self, event: &TreeEvent) -> Notified {
         let mut notified = Notified::new();
         match event.kind {
             TreeEventKind::ChildrenChanged => self.child.fire(&event.path, &mut notified),

@@ -74,8 +74,6 @@ const ACCEPTED: &[(&str, &str)] = &[
     ("4478510d", "pinfold.pytest_plugin.pinfold_eager: Parameter was added as required (request)"),
     // The argument is now optional, because `--exec` can replace it.
     ("55977a68", "pinfold work: usage ARG"),
-    // The type was only reachable through a hidden module, which existed for a benchmark.
-    ("4478510d", r#"pinfold_server::OneShot has only the variants {"Child", "Data"}"#),
 ];
 
 /// Check that programs written for a release still work and that its stored data still opens

@@ -65,7 +65,7 @@ export class Runner {
       };
       this.#open.set(frame.run, run);
       this.#waiting.push(run);
-      // Turns that are scheduled together skip the poll for I/O, which is slower than a task.
+      // Each task with a deadline gets a turn now, so that no poll for I/O comes between them.
       if (this.#turns === 0 || frame.deadline_ms !== undefined) this.#scheduleTurn();
     } else if (frame.type === "cancel") {
       const run = this.#open.get(frame.run);

@@ -127,7 +127,7 @@ pub(crate) struct TaskTable {
     queue_room: u32,
     /// The tasks whose inputs the worker loop must begin to read.
     unread: Vec<Arc<HeldTask>>,
-    /// Whether a handler has run for so long that its start must be recorded.
+    /// Whether the start record is due because a handler has run for `RECORD_DELAY` without it.
     is_record_due: bool,
     /// Whether [`TaskTable::check_handlers`] must be called.
     is_watched: bool,

@@ -54,7 +54,7 @@ enum TaskKind {
     Healthy,
     /// Crashes the worker's process, in half of the runs before it can record the start.
     Poison,
-    /// Crashes the worker's process likewise, and has only one attempt.
+    /// Like `Poison`, but with `max_attempts` set to 1.
     PoisonOnce,
     /// Exceeds its time limit, and keeps running after it has been revoked.
     Overrunning,
