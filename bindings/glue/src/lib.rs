@@ -24,6 +24,8 @@ mod liveness;
 mod log;
 mod op;
 mod options;
+#[doc(hidden)]
+pub mod outbox;
 mod recipe;
 pub mod runtime;
 mod server;

@@ -17,6 +17,7 @@ mod item;
 mod log;
 mod memory_queue;
 mod options;
+mod outbox;
 mod receipts;
 mod recipe;
 mod server;

@@ -20,6 +20,7 @@ mod memory_queue;
 mod multi;
 mod op;
 mod options;
+mod outbox;
 mod receipts;
 mod recipe;
 mod server;
@@ -43,6 +44,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<multi::MultiOp>()?;
     module.add_class::<multi::ReadOp>()?;
     module.add_class::<op::Op>()?;
+    module.add_class::<outbox::OutboxTable>()?;
     module.add_class::<receipts::Receipts>()?;
     module.add_class::<server::Server>()?;
     module.add_function(wrap_pyfunction!(api_json, module)?)?;

@@ -71,6 +71,8 @@ mod data;
 #[doc(hidden)]
 pub mod inspect;
 mod lock;
+#[doc(hidden)]
+pub mod outbox;
 mod queue;
 mod tasks;
 #[doc(hidden)]

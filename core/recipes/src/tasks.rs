@@ -15,7 +15,7 @@
 //! 4. `master`, `worker` and `claim` are the actors, which run in the background. A claiming worker
 //!    does the work of both a master and a worker.
 //! 5. `handles` is the public interface to a queue and its schedules.
-//! 6. `app` runs an application's schedules, master and worker together.
+//! 6. `app` runs an application's schedules, master and worker together, and relays its outboxes.
 
 pub(crate) mod app;
 pub(crate) mod claim;

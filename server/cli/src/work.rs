@@ -22,6 +22,7 @@ mod launch;
 mod memory;
 mod monitor;
 mod npm;
+mod outboxes;
 mod outcome;
 mod pool;
 mod process;

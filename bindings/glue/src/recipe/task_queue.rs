@@ -1,6 +1,7 @@
 //! Operations for submitting, inspecting and administering the tasks of a task queue.
 
 pub(super) mod jobs;
+mod relay;
 pub(super) mod subscription;
 
 use std::collections::BTreeMap;
@@ -82,6 +83,9 @@ impl Recipes {
             }
             "job" | "jobs" | "job_counts" | "next_progress" | "workflow" | "cancel_workflow" => {
                 Box::pin(jobs::run(&self.task_queue(&mut call), verb, call)).await
+            }
+            "relay" | "relay_next" | "relay_stop" => {
+                Box::pin(self.run_relay(ticket, verb, call)).await
             }
             "name_of" => {
                 let task = task_id(&call.text("task"))?;
@@ -166,9 +170,16 @@ fn batch(
     Ok(payloads.into_iter().zip(keys.into_iter().map(keyed)).collect())
 }
 
-/// Takes the arguments of `task_queue_submit_each`. Each task gets its own key, limit key, inputs
-/// and metadata, if the call lists them.
+/// Takes the arguments of `task_queue_submit_each`.
 pub(super) fn job_batch(call: &mut RecipeCall) -> Result<JobBatch, Error> {
+    let batch = JobBatch::new(job_calls(call)?, call.boolean("keeps_first"))?;
+    let receipts = call.strings("receipts");
+    Ok(if receipts.is_empty() { batch } else { batch.with_receipts(&receipts)? })
+}
+
+/// Takes the calls of a `task_queue_submit_each`. Each gets its own key, limit key, inputs and
+/// metadata, if the operation lists them.
+pub(crate) fn job_calls(call: &mut RecipeCall) -> Result<Vec<(Bytes, TaskOptions)>, Error> {
     let keys = Some(call.strings("keys")).filter(|keys| !keys.is_empty());
     let batch = batch(call.payloads("payloads"), keys, call)?;
     let mut limit_keys = call.strings("limit_keys").into_iter();
@@ -187,9 +198,7 @@ pub(super) fn job_batch(call: &mut RecipeCall) -> Result<JobBatch, Error> {
             .map_err(|error| Error::invalid_argument(format!("invalid metadata: {error}")))?;
         Ok((payload, options.metadata(metadata)))
     });
-    let batch = JobBatch::new(each.collect::<Result<_, Error>>()?, call.boolean("keeps_first"))?;
-    let receipts = call.strings("receipts");
-    Ok(if receipts.is_empty() { batch } else { batch.with_receipts(&receipts)? })
+    each.collect()
 }
 
 /// The options that only an App's jobs have.

@@ -60,6 +60,9 @@ pub struct AppDefinition {
     /// The schedules, which only an App in Python or Node declares.
     #[serde(default, skip_serializing)]
     pub schedules: Vec<ScheduleDefinition>,
+    /// A distinct name for each outbox. The child answers [`SupervisorMessage::Query`] for them.
+    #[serde(default)]
+    pub outboxes: Vec<String>,
 }
 
 impl AppDefinition {
@@ -153,6 +156,11 @@ pub enum ChildMessage {
         /// An error that may have left a running task waiting for ever. It completes the sentence
         /// "the process ...".
         fault: Option<String>,
+    },
+    /// The database's answer to a [`SupervisorMessage::Query`].
+    Answer {
+        query: u64,
+        answer: String,
     },
 }
 
@@ -279,6 +287,8 @@ pub enum SupervisorMessage<'a> {
     },
     /// Lets the application log a failure that none of its processes has seen.
     Dead(FinalFailure),
+    /// A [query](crate::outbox::Query) for the database of the outbox at this position.
+    Query { query: u64, outbox: usize, request: String },
     /// A message of a later release, which a child ignores.
     #[serde(other)]
     Unknown,

@@ -94,6 +94,8 @@ pub(crate) enum Failpoint {
     ReplayRenames,
     /// Lets one handle's submissions with the same key overtake each other.
     UnorderedKeys,
+    /// Submits the rows of an outbox without writing their receipts.
+    SkipRowReceipts,
 }
 
 /// Returns `true` if the simulation that runs `client` has planted `failpoint`.
@@ -143,6 +145,7 @@ pub(crate) fn is_planted(client: &Client, failpoint: Failpoint) -> bool {
         Failpoint::SkipDiscards => "skip-discards",
         Failpoint::ReplayRenames => "replay-renames",
         Failpoint::UnorderedKeys => "unordered-keys",
+        Failpoint::SkipRowReceipts => "skip-row-receipts",
     };
     client.options().world.as_ref().is_some_and(|world| world.is_planted(name))
 }

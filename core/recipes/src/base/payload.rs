@@ -28,7 +28,11 @@ const TYPICAL_HEADER_BYTES: usize = 512;
 /// This is [`MAX_PAYLOAD`] by default, and follows the client's `max_request` option. All clients
 /// of a queue must use the same `max_request`, because each of them may have to move any payload.
 pub fn max_payload(client: &Client) -> usize {
-    let max_request = client.options().max_request;
+    max_payload_for(client.options().max_request)
+}
+
+/// Returns the [`max_payload`] of a client with this `max_request`.
+pub fn max_payload_for(max_request: usize) -> usize {
     max_request - REQUEST_OVERHEAD.min(max_request / 8)
 }
 

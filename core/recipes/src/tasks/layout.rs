@@ -13,6 +13,9 @@
 //! <root>/keys/<key>/m-<guid>     ephemeral: guards a pending write to the key
 //! <root>/submitters/m-<guid>     ephemeral: its version counts a submitter's applied requests
 //! <root>/receipts/t-<seq>/<name> persistent: a task that this one has submitted with `submit_once`
+//! <root>/outbox/receipts/<period>/<second>/<rest>
+//!                                persistent: an outbox row that has been submitted, by its ID
+//! <root>/outbox/relays/<table>   persistent: the election among the relays of an outbox
 //! <root>/schedules/<name>        persistent: a schedule; the first one creates the parent
 //! <root>/limits/<period>-<key>   persistent: a limit key's recent starts, under a parent that the
 //!                                first one creates
@@ -38,6 +41,7 @@ use pinfold_client::{Client, Error};
 
 use crate::base::znode::{create_path, ensure_znodes};
 use crate::tasks::record::TaskId;
+use crate::tasks::record::row_id::RowId;
 
 /// Builds the znode paths of one task queue.
 #[derive(Clone, Debug)]
@@ -169,6 +173,23 @@ impl Layout {
     /// Returns the task whose receipts are stored under `path`.
     pub(crate) fn parse_receipts_path(&self, path: &str) -> Option<TaskId> {
         TaskId::parse(path.strip_prefix(&*self.root)?.strip_prefix("/receipts/")?)
+    }
+
+    pub(crate) fn outbox(&self) -> String {
+        self.path(&["outbox"])
+    }
+
+    pub(crate) fn row_receipts(&self) -> String {
+        self.path(&["outbox", "receipts"])
+    }
+
+    pub(crate) fn row_receipt(&self, id: &RowId) -> String {
+        let [period, second, rest] = id.parts();
+        self.path(&["outbox", "receipts", period, second, rest])
+    }
+
+    pub(crate) fn relays(&self, table: &str) -> String {
+        append_key(format!("{}/outbox/relays/", self.root), table)
     }
 
     pub(crate) fn limits(&self) -> String {

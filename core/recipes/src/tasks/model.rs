@@ -8,6 +8,7 @@ pub(crate) mod delays;
 pub(crate) mod isolation;
 pub(crate) mod offers;
 pub(crate) mod options;
+pub(crate) mod outbox;
 pub(crate) mod placement;
 pub(crate) mod schedule;
 pub(crate) mod state;

@@ -16,6 +16,7 @@ pub(crate) mod reclaim;
 pub(crate) mod replay;
 pub(crate) mod retention;
 pub(crate) mod retry;
+pub(crate) mod row_receipts;
 pub(crate) mod settlement;
 pub(crate) mod status;
 pub(crate) mod submission;

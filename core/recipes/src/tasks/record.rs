@@ -18,6 +18,7 @@ pub(crate) mod metadata;
 pub(crate) mod needs;
 pub(crate) mod pointers;
 pub(crate) mod receipt;
+pub(crate) mod row_id;
 pub(crate) mod starts;
 pub(crate) mod window;
 

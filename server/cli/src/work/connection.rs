@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use pinfold_client::{Client, ClientBuilder, Error, ErrorKind};
-use pinfold_recipes::{AppWorker, HostHandle};
+use pinfold_recipes::{AppWorker, HostHandle, TaskQueue};
 use tokio::time::{sleep, timeout};
 
 use super::arguments::WorkArgs;
@@ -78,6 +78,10 @@ impl QueueConnection {
                 Err(error)
             }
         }
+    }
+
+    pub(super) fn queue(&self, root: &str) -> TaskQueue {
+        TaskQueue::new(self.client.clone(), root)
     }
 
     pub(super) fn hosts(&self) -> &str {

@@ -2,17 +2,20 @@
 //! pool.
 
 mod http;
+mod outboxes;
 mod tasks;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use pinfold_recipes::outbox::OutboxStats;
 use pinfold_server::exposition::{Exposition, Family};
 use pinfold_system::private_memory;
 use rustix::process::Pid;
 use tokio::time::Instant;
 
+use self::outboxes::OutboxMetrics;
 use self::tasks::TaskMetrics;
 use super::memory::process_tree;
 use super::pool::PoolUsage;
@@ -56,6 +59,7 @@ struct Observations {
     /// The last time at which a child had loaded the application.
     loaded_at: Option<Instant>,
     tasks: TaskMetrics,
+    outboxes: OutboxMetrics,
     restarts: BTreeMap<&'static str, u64>,
 }
 
@@ -90,6 +94,19 @@ impl Monitor {
     /// Exports zeros for the application's tasks, so that their first failure is an increase.
     pub(super) fn declare_tasks(&self, names: &[&String]) {
         self.lock().iter_mut().for_each(|it| it.tasks.declare(names));
+    }
+
+    pub(super) fn is_enabled(&self) -> bool {
+        self.0.is_some()
+    }
+
+    pub(super) fn declare_outboxes(&self, root: &str, tables: &[String]) {
+        self.lock().iter_mut().for_each(|it| it.outboxes = OutboxMetrics::new(root, tables));
+    }
+
+    /// Replaces the counts of the outbox at this position. `None` means that counting has failed.
+    pub(super) fn record_outbox(&self, outbox: usize, stats: Option<OutboxStats>) {
+        self.lock().iter_mut().for_each(|it| it.outboxes.record(outbox, stats));
     }
 
     pub(super) fn record_start(&self, task: &str, waited: Duration) {
@@ -138,6 +155,7 @@ impl Observations {
             exposition.counter(CPU, &[], usage.cpu_time.as_secs_f64());
         }
         self.tasks.export(&mut exposition);
+        self.outboxes.export(&mut exposition);
         exposition.into_text()
     }
 }

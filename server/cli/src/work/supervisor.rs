@@ -20,6 +20,7 @@ use super::connection::QueueConnection;
 use super::memory::{MemoryMonitor, ProcessIds};
 use super::monitor::{Monitor, WorkerStatus};
 use super::npm::NpmShell;
+use super::outboxes::Outboxes;
 use super::outcome::AttemptNotes;
 use super::pool::{
     ChildFeatures, ChildId, Delivery, Ending, Pool, PoolCommand, PoolEnd, Respawn, Run,
@@ -76,6 +77,7 @@ pub(super) struct Supervisor<'a> {
     writes: FuturesUnordered<LocalBoxFuture<'static, Option<FinalFailure>>>,
     /// The final failures that no child has seen yet.
     unseen: VecDeque<FinalFailure>,
+    outboxes: Outboxes,
     memory: MemoryMonitor,
     monitor: Monitor,
     /// The notes on each running task that has any, by task and fencing token.
@@ -111,6 +113,7 @@ impl<'a> Supervisor<'a> {
             starts: FuturesUnordered::new(),
             writes: FuturesUnordered::new(),
             unseen: VecDeque::new(),
+            outboxes: Outboxes::new(),
             memory: MemoryMonitor::new(arguments.memory_limit.is_none(), now),
             monitor,
             notes: HashMap::new(),
@@ -164,6 +167,9 @@ impl<'a> Supervisor<'a> {
                     }
                 }
                 Some(opened) = OptionFuture::from(self.connecting.as_mut()) => self.on_open(opened),
+                (child, query) = self.outboxes.next_query() => {
+                    self.children.get(&child).inspect(|it| it.handle.send(&query));
+                }
                 1.. = self.events.1.recv_many(&mut events, EVENTS_PER_PLAN) => {
                     events.drain(..).for_each(|(child, event)| self.on_process_event(child, event));
                 }
@@ -223,6 +229,7 @@ impl<'a> Supervisor<'a> {
                     "ready"
                 );
                 self.monitor.declare_tasks(&self.pool.task_names());
+                self.outboxes.start_relays(|root| connection.queue(root));
                 self.connection = Some(connection);
                 self.publish_status();
             }
@@ -284,6 +291,7 @@ impl<'a> Supervisor<'a> {
                     self.notes.entry((task.task.clone(), task.token)).or_default().has_exited =
                         true;
                 }
+                self.outboxes.on_exit(id);
                 self.pool.on_exit(id, &exit, Instant::now());
             }
         }
@@ -301,6 +309,7 @@ impl<'a> Supervisor<'a> {
                 let AppDefinition { confirms_starts, queues_starts, .. } = *app;
                 let features = ChildFeatures { confirms_starts, queues_starts };
                 self.pool.on_ready(child, (&app.root, tasks.collect()), features, now);
+                self.outboxes.on_ready(child, &app, &self.monitor);
                 return self.app = Some(app);
             }
             ChildMessage::LoadError { message, trace } => {
@@ -309,6 +318,9 @@ impl<'a> Supervisor<'a> {
             }
             ChildMessage::Retire { fault: None } => return self.pool.retire(child),
             ChildMessage::Retire { fault: Some(it) } => return self.pool.on_fault(child, &it, now),
+            ChildMessage::Answer { query, answer } => {
+                return self.outboxes.on_answer(child, query, answer);
+            }
             ChildMessage::Started { run } => return self.pool.on_started(child, run, now),
             ChildMessage::Progress { run, progress } => return self.report(child, run, progress),
             ChildMessage::Stack { run, trace } => {
@@ -456,6 +468,7 @@ impl<'a> Supervisor<'a> {
             }
             PoolCommand::Resign => {
                 self.connecting = None;
+                self.outboxes.stop();
                 self.connection.iter_mut().for_each(|it| it.worker.resign());
             }
             PoolCommand::ReportLoadError(report) => {

@@ -102,6 +102,36 @@ static TASK_QUEUE: &[Operation] = &[
         errors: &["INVALID_ARGUMENT"],
     },
     Operation {
+        name: "task_queue_relay",
+        doc: "Starts the relay of an outbox, whose queries `task_queue_relay_next` returns.",
+        args: &[
+            ROOT,
+            arg("table", Kind::Text, "The name of the outbox among those of its App."),
+            opt(
+                "ids",
+                Kind::TextList,
+                Default::Empty,
+                "If given, the relay makes one attempt for these rows, and ends.",
+            ),
+        ],
+        result: "recipe",
+        errors: &["INVALID_ARGUMENT"],
+    },
+    Operation {
+        name: "task_queue_relay_next",
+        doc: "Waits for a relay's next query, and returns it as text. Returns null if it has ended.",
+        args: &[RECIPE, arg("answer", Kind::Text, "The answer to the previous query, if any.")],
+        result: "task",
+        errors: &["INVALID_HANDLE"],
+    },
+    Operation {
+        name: "task_queue_relay_stop",
+        doc: "Stops a relay, which is safe at any point.",
+        args: &[RECIPE],
+        result: "done",
+        errors: &["INVALID_HANDLE"],
+    },
+    Operation {
         name: "task_queue_submit_each",
         doc: "Submits tasks like `task_queue_submit_many_keyed`, with options for each task.",
         args: &with_options::<9, { 9 + SUBMIT_OPTIONS.len() }>([

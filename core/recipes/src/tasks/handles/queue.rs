@@ -5,6 +5,7 @@ mod finished;
 mod once;
 mod pause;
 pub(crate) mod purge;
+pub(crate) mod rows;
 mod workflow;
 
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};

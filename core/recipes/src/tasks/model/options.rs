@@ -2,6 +2,7 @@
 
 mod failure;
 pub(crate) mod key_policy;
+mod stored_call;
 pub(crate) mod submit_options;
 
 use std::collections::BTreeSet;

@@ -30,7 +30,7 @@ use crate::tasks::record::receipt::{parent_of, receipt_of};
 /// The maximum number of receipts that are written concurrently.
 const MAX_IN_FLIGHT: usize = 256;
 /// The maximum number of receipts that one multi deletes.
-const MAX_DELETIONS: usize = 512;
+pub(super) const MAX_DELETIONS: usize = 512;
 /// Stands for a task that was deleted before its ID was recorded. No task has this ID.
 const DELETED_TASK: &str = "t-0";
 
@@ -186,10 +186,13 @@ fn creation_ops(layout: &Layout, name: &str, task: Bytes) -> Vec<MultiOp> {
     check.into_iter().chain([create_persistent_op(layout.receipt(name), task)]).collect()
 }
 
-/// Returns `true` if a multi failed at one of the [`receipt_ops`] because of a concurrent change.
+/// Returns `true` if a multi failed at the receipt of a task or of an outbox row, because of a
+/// concurrent change.
 pub(crate) fn is_receipt_conflict(layout: &Layout, error: &Error) -> bool {
+    let is_receipt =
+        |path: &str| path.starts_with(&layout.receipts()) || path.starts_with(&layout.outbox());
     matches!(error.kind(), Protocol(NoNode | NodeExists | BadVersion))
-        && error.path().is_some_and(|path| path.starts_with(&layout.receipts()))
+        && error.path().is_some_and(is_receipt)
 }
 
 /// Returns the operation that deletes the receipt of the submission `id`, if there is one.

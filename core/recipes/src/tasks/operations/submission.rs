@@ -3,9 +3,11 @@
 //! A submission reads its keys, and decides what to do about those that are in use (`reuse`). It
 //! then creates its tasks, several in each multi. Every task carries a unique submission ID, and
 //! every multi writes a marker (`marker`). If a reply is lost, these show what became of the
-//! request (`recovery`), in a new session if necessary.
+//! request (`recovery`), in a new session if necessary. The rows of an outbox need no recovery,
+//! because their receipts show that.
 
 mod admission;
+mod adoption;
 mod checkpoint;
 mod enclosed;
 mod key;
@@ -36,9 +38,10 @@ use crate::base::retry::Backoff;
 use crate::base::session::{has_ended, session_ended_error, unique_id};
 use crate::tasks::layout::Layout;
 use crate::tasks::model::options::key_policy::KeyPolicy;
+use crate::tasks::operations::row_receipts::RowReceipts;
 use crate::tasks::record::receipt::parent_of;
 use crate::tasks::record::{TaskHead, TaskId};
-pub(crate) use admission::Admission;
+pub(crate) use admission::{Admission, count_waiting};
 use checkpoint::Checkpoint;
 pub(crate) use enclosed::Enclosed;
 pub(crate) use key::{GuardedKey, Key, check_distinct_keys, complete_keys};
@@ -87,6 +90,9 @@ pub(crate) struct Submission<'a> {
     /// The tasks whose key is also that of an earlier task of the batch, each with that task.
     repeats: Vec<(usize, usize)>,
     replacements: BTreeMap<usize, Replacement>,
+    row_receipts: RowReceipts,
+    /// The tasks that exist because of their key, and whose rows still need receipts.
+    adopted: Vec<usize>,
     /// The requests whose reply was lost.
     lost: Vec<Request>,
     /// How many of the tasks in `todo` the queue's quota has room for, as far as it is known.
@@ -150,6 +156,8 @@ impl<'a> Submission<'a> {
             first_holders: BTreeMap::new(),
             repeats,
             replacements: BTreeMap::new(),
+            row_receipts: RowReceipts::default(),
+            adopted: Vec::new(),
             lost: Vec::new(),
             admitted: 0,
             max_request_len: MAX_TASKS_PER_REQUEST,
@@ -170,6 +178,12 @@ impl<'a> Submission<'a> {
     /// Sets what happens to each task if its idempotence key exists.
     pub(crate) fn with_key_policies(self, policies: Vec<KeyPolicy>) -> Submission<'a> {
         Submission { policies, ..self }
+    }
+
+    /// Writes receipts with the tasks, whose keys must be distinct. The submission then fails if a
+    /// receipt exists or a reply is lost.
+    pub(crate) fn with_row_receipts(self, row_receipts: RowReceipts) -> Submission<'a> {
+        Submission { row_receipts, ..self }
     }
 
     /// Submits the batch and returns the task IDs in the order of the payloads.
@@ -193,6 +207,9 @@ impl<'a> Submission<'a> {
         loop {
             // Lost replies come first, because they determine which tasks must be sent again.
             let step = if !self.lost.is_empty() {
+                if !self.row_receipts.is_empty() {
+                    return Err(Error::new(ConnectionLoss, "the reply to a submit was lost"));
+                }
                 match Box::pin(self.recover()).await {
                     Ok(Some(reason)) => return Err(self.unknown_outcome_error(reason)),
                     recovered => recovered.map(drop),
@@ -205,6 +222,8 @@ impl<'a> Submission<'a> {
                 self.create_tasks().await
             } else if !self.replacements.is_empty() {
                 Box::pin(self.replace_tasks()).await
+            } else if !self.adopted.is_empty() {
+                Box::pin(self.write_adopted_receipts()).await
             } else {
                 return Ok(());
             };
@@ -329,6 +348,9 @@ impl<'a> Submission<'a> {
         while let Some(resolution) = resolutions.next().await.transpose()?
             && let Some(index) = self.duplicates.pop_front()
         {
+            if matches!(resolution, Resolution::Existing(_)) && !self.row_receipts.is_empty() {
+                self.adopted.push(index);
+            }
             match resolution {
                 Resolution::Existing(task) => self.tasks[index] = Some(task),
                 Resolution::Unused => _ = self.todo.insert(index),

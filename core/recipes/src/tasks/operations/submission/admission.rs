@@ -110,7 +110,7 @@ pub(super) fn explain_refusal(error: Error, layout: &Layout) -> Error {
 
 /// Returns the number of waiting tasks, including delayed and blocked ones. The request is sent at
 /// once.
-fn count_waiting(
+pub(crate) fn count_waiting(
     client: &Client,
     layout: &Layout,
 ) -> impl Future<Output = Result<u64, Error>> + use<> {

@@ -81,6 +81,7 @@ impl Submission<'_> {
             let receipt = receipt_ops(self.layout, &head.id);
             let sizes = receipt.iter().chain([&create]).map(|op| self.client.multi_op_size(op));
             bytes += sizes.sum::<usize>() + key_bytes(self.layout, head);
+            bytes += self.row_receipts.size_of(&self.client, index);
             if !creates.is_empty() && bytes > batch_limit(&self.client) {
                 break;
             }
@@ -97,6 +98,7 @@ impl Submission<'_> {
             contents.tasks.push((index, key));
             creates.push(create);
         }
+        ops.extend(self.row_receipts.ops(&self.client, contents.tasks.iter().map(|it| it.0)));
         ops.extend(creates);
         (!ops.is_empty()).then_some((contents, ops))
     }
@@ -104,6 +106,7 @@ impl Submission<'_> {
     pub(super) fn next_replacement(&mut self) -> Option<Draft> {
         let (index, Replacement { task, key, mut ops }) = self.replacements.pop_first()?;
         ops.extend(receipt_ops(self.layout, &self.items[index].0.id));
+        ops.extend(self.row_receipts.ops(&self.client, [index].into_iter()));
         Some((Contents { tasks: vec![(index, Some(key))], replaced: Some(task), floor: 0 }, ops))
     }
 
@@ -128,6 +131,7 @@ impl Submission<'_> {
 
     /// Queues the tasks of a request that was not applied again. Their keys may have changed.
     pub(super) fn requeue(&mut self, request: Request) {
+        self.row_receipts.forget_requests();
         for (index, key) in request.contents.tasks {
             if request.contents.replaced.is_some() {
                 self.duplicates.push_back(index);
@@ -174,6 +178,7 @@ impl Submission<'_> {
         for ((index, key), task) in request.contents.tasks.iter().rev().zip(downwards_from(&last)) {
             let receipt = receipt_of(&self.items[*index].0.id);
             ops.extend(receipt.map(|name| MultiOp::delete(self.layout.receipt(name), 0)));
+            ops.extend(self.row_receipts.of(*index).iter().map(|path| MultiOp::delete(path, 0)));
             ops.push(MultiOp::delete(self.layout.task(&task), 0));
             ops.extend(key.iter().flat_map(GuardedKey::deletion_ops));
         }

@@ -1,0 +1,297 @@
+//! Moves the rows of an outbox into the queue.
+//!
+//! A relay lists the committed rows, submits them with receipts, and deletes them. It keeps no
+//! position in the table, because rows commit out of order. Any number of relays can work on one
+//! table, and each can be killed at any point. An election only keeps all but one from polling fast.
+
+mod role;
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::{BoxFuture, FutureExt};
+use pinfold_client::Error;
+use pinfold_client::ErrorCode::QuotaExceeded;
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, sleep, timeout};
+
+use self::role::{Role, campaign};
+use crate::base::retry::Backoff;
+use crate::tasks::handles::queue::TaskQueue;
+use crate::tasks::handles::queue::rows::{RowFate, RowOutcomes};
+use crate::tasks::model::outbox::query::{Columns, OutboxStats, Query, parse_answer};
+use crate::tasks::model::outbox::row::Row;
+use crate::tasks::operations::submission::count_waiting;
+
+/// The maximum number of rows that are submitted together. SQLite before 3.32 allows 999 parameters.
+pub const MAX_RELAYED_ROWS: usize = 500;
+/// The size at which a batch takes no further rows, in bytes.
+const MAX_BATCH_BYTES: u64 = 4 << 20;
+/// The number of rows that one query lists.
+const PAGE: u32 = 5_000;
+
+/// The pause between two polls while rows keep arriving.
+const BUSY_INTERVAL: Duration = Duration::from_millis(20);
+/// The pause between two polls after [`BUSY_PERIOD`] without a row.
+const IDLE_INTERVAL: Duration = Duration::from_millis(100);
+const BUSY_PERIOD: Duration = Duration::from_secs(1);
+/// The pause between two polls of a standby.
+const STANDBY_INTERVAL: Duration = Duration::from_secs(1);
+/// The longest pause. A poll that has to skip many waiting rows is followed by a longer one.
+const MAX_INTERVAL: Duration = Duration::from_secs(2);
+/// The minimum time between two searches past the rows that wait, which may be the whole table.
+const SKIP_INTERVAL: Duration = Duration::from_millis(500);
+/// The minimum time between two warnings about the same obstacle.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+const RECEIPT_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
+/// The time between two searches for expired receipts.
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(300);
+
+/// The application's database, which answers each [`Query`] of a relay. Both are JSON text.
+#[derive(Clone)]
+pub struct Database(Arc<dyn Fn(String) -> BoxFuture<'static, String> + Send + Sync>);
+
+impl Database {
+    /// Wraps a function that passes a query to a binding, and returns the binding's answer.
+    pub fn new(ask: impl Fn(String) -> BoxFuture<'static, String> + Send + Sync + 'static) -> Self {
+        Database(Arc::new(ask))
+    }
+
+    /// Counts the rows of the outbox.
+    ///
+    /// # Errors
+    /// Returns the database's error.
+    pub async fn stats(&self) -> Result<OutboxStats, String> {
+        OutboxStats::parse(&self.ask(&Query::Count).await)
+    }
+
+    fn ask(&self, query: &Query) -> BoxFuture<'static, String> {
+        self.0(serde_json::json!(query).to_string())
+    }
+
+    async fn run(&self, query: Query) -> Result<Vec<Columns>, String> {
+        parse_answer(&self.ask(&query).await)
+    }
+
+    /// Runs a query that selects IDs and sizes.
+    async fn list(&self, query: Query) -> Result<Vec<(String, u64)>, String> {
+        let rows = self.run(query).await?.into_iter();
+        Ok(rows.map(|mut row| (row.text(), row.number().unwrap_or(0))).collect())
+    }
+}
+
+/// Relays one outbox table to one queue.
+pub struct Relay {
+    queue: TaskQueue,
+    table: String,
+    database: Database,
+}
+
+/// What became of the rows of one listing.
+#[derive(Default)]
+struct Progress {
+    /// Whether a row was deleted or has failed.
+    has_moved: bool,
+    /// Whether a row already had a receipt, which suggests another relay.
+    has_found: bool,
+    /// The rows for which the queue has had no room.
+    refused: Option<Skipped>,
+    /// The reason why rows wait.
+    obstacle: Option<String>,
+}
+
+/// The rows that a listing skips, so that those for which there is room do not wait for them.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct Skipped {
+    /// The highest `max_waiting` of a skipped row.
+    max_waiting: u64,
+    /// The size from which rows are skipped.
+    size: Option<u64>,
+}
+
+impl Skipped {
+    /// Returns the rows that are likely to be refused if `row` was, for the reason `error`.
+    fn like(row: &Row, error: Option<&Error>) -> Option<Skipped> {
+        match error {
+            None => Some(Skipped { max_waiting: row.max_waiting.into(), size: None }),
+            Some(error) if error.is(QuotaExceeded) => {
+                Some(Skipped { max_waiting: 0, size: Some(row.size() / 2) })
+            }
+            Some(_) => None,
+        }
+    }
+
+    fn and(self, other: Skipped) -> Skipped {
+        let size = self.size.into_iter().chain(other.size).min();
+        Skipped { max_waiting: self.max_waiting.max(other.max_waiting), size }
+    }
+
+    fn covers(self, other: Skipped) -> bool {
+        self.and(other) == self
+    }
+}
+
+impl Relay {
+    /// Creates a relay. The name of the table only identifies the election and the log's lines.
+    pub fn new(queue: TaskQueue, table: &str, database: Database) -> Relay {
+        Relay { queue, table: table.to_owned(), database }
+    }
+
+    /// Relays rows and expires receipts until the future is dropped. It outlasts every error.
+    pub fn run(self) -> BoxFuture<'static, Infallible> {
+        Box::pin(async move {
+            let ((elected, is_leader), caught_up) = (watch::channel(false), Notify::new());
+            tokio::select! {
+                biased;
+                never = self.poll(is_leader, &caught_up) => never,
+                never = campaign(&self.queue, &self.table, elected) => never,
+                never = self.expire_receipts(&caught_up) => never,
+            }
+        })
+    }
+
+    /// Makes one attempt to relay those of the rows `ids` that have been committed. A caller uses
+    /// this after its commit. The rows that remain are left to [`Relay::run`].
+    pub fn run_once(self, ids: Vec<String>) -> BoxFuture<'static, ()> {
+        let relayed = async move {
+            let rows = self.database.list(Query::ListFirst(ids)).await?;
+            self.relay(&rows).await?.obstacle.map_or(Ok(()), Err)
+        };
+        let log = |error| tracing::debug!(error, "leaving committed outbox rows to the workers");
+        relayed.map(move |relayed| relayed.unwrap_or_else(log)).boxed()
+    }
+
+    async fn poll(&self, mut is_leader: watch::Receiver<bool>, caught_up: &Notify) -> Infallible {
+        let (mut role, mut backoff) = (Role::default(), Backoff::new());
+        let (mut skipped, mut warned_at) = (None::<Skipped>, None::<Instant>);
+        let [mut moved_at, mut caught_up_at, mut skipped_at] = [Instant::now(); 3];
+        loop {
+            let started_at = Instant::now();
+            let is_active = *is_leader.borrow_and_update() || role.is_helping();
+            let limit = if is_active { PAGE } else { 1 };
+            let progress = match self.list(skipped.unwrap_or_default(), limit).await {
+                Ok(first) if !is_active => {
+                    skipped = None;
+                    if !role.observe(first.into_iter().next().map(|(id, _)| id)) {
+                        drop(timeout(STANDBY_INTERVAL, is_leader.changed()).await);
+                    }
+                    continue;
+                }
+                Ok(rows) => self.relay(&rows).await.map(|it| (it, rows.len() == PAGE as usize)),
+                Err(error) => Err(error),
+            };
+            let failed = |error| (Progress { obstacle: Some(error), ..Progress::default() }, false);
+            let is_database_healthy = progress.is_ok();
+            let (progress, has_more) = progress.unwrap_or_else(failed);
+            role.record(progress.has_moved, progress.has_found);
+            if progress.has_moved {
+                moved_at = Instant::now();
+                backoff.reset();
+            }
+            // A row that was submitted but not deleted must be deleted before its receipt is.
+            if is_database_healthy && (!has_more || caught_up_at.elapsed() > EXPIRY_INTERVAL) {
+                caught_up_at = Instant::now();
+                caught_up.notify_waiters();
+            }
+            if let Some(error) = &progress.obstacle
+                && warned_at.is_none_or(|at| at.elapsed() > WARNING_INTERVAL)
+            {
+                warned_at = Some(Instant::now());
+                tracing::warn!(table = self.table, error, "cannot relay the outbox; its rows wait");
+            }
+            let was_skipping = skipped.is_some();
+            skipped = match (skipped, progress.refused) {
+                (None, refused) => refused.filter(|_| skipped_at.elapsed() > SKIP_INTERVAL),
+                (Some(old), Some(new)) => (!old.covers(new)).then(|| old.and(new)),
+                (Some(old), None) => (has_more && progress.has_moved).then_some(old),
+            };
+            if was_skipping {
+                skipped_at = Instant::now();
+            }
+            if skipped.is_some() || (has_more && progress.has_moved && progress.refused.is_none()) {
+                continue;
+            }
+            if progress.obstacle.is_some() {
+                backoff.wait().await;
+            } else if progress.has_moved {
+                sleep(BUSY_INTERVAL.saturating_sub(started_at.elapsed())).await;
+            } else {
+                if !was_skipping {
+                    backoff.reset();
+                }
+                let is_busy = moved_at.elapsed() < BUSY_PERIOD;
+                let interval = if is_busy { BUSY_INTERVAL } else { IDLE_INTERVAL };
+                sleep((2 * started_at.elapsed()).clamp(interval, MAX_INTERVAL)).await;
+            }
+        }
+    }
+
+    /// Lists the first rows for which the queue has room.
+    async fn list(&self, skipped: Skipped, limit: u32) -> Result<Vec<(String, u64)>, String> {
+        let (client, layout) = self.queue.session();
+        let waiting = count_waiting(&client, &layout).await.map_err(|error| error.to_string())?;
+        let (waiting, too_large) = (waiting.max(skipped.max_waiting), skipped.size);
+        self.database.list(Query::List { waiting, too_large, limit }).await
+    }
+
+    /// Relays the listed rows in batches, up to the first batch in which a row must wait. Later
+    /// rows could have the key of that row.
+    async fn relay(&self, mut listed: &[(String, u64)]) -> Result<Progress, String> {
+        let mut progress = Progress::default();
+        while !listed.is_empty() {
+            let batch = listed.split_off(..batch_len(listed)).unwrap_or_default();
+            let ids = batch.iter().map(|(id, _)| id.clone()).collect();
+            let rows = self.database.run(Query::Read(ids)).await?;
+            let rows: Vec<_> = rows.into_iter().map(Columns::into_row).collect();
+            let RowOutcomes { fates, error } = self.queue.submit_rows(&rows).await;
+            let (mut stored, mut first_waiting) = (Vec::new(), None);
+            for (row, fate) in rows.into_iter().zip(fates) {
+                progress.has_moved |= fate != RowFate::Waits;
+                progress.has_found |= fate == RowFate::Found;
+                match fate {
+                    RowFate::Submitted | RowFate::Found => stored.push(row.id),
+                    RowFate::Waits => _ = first_waiting.get_or_insert(row),
+                    RowFate::Failed(error) => self.fail(row.id, error).await?,
+                }
+            }
+            if !stored.is_empty() {
+                self.database.run(Query::Delete(stored)).await?;
+            }
+            if let Some(row) = first_waiting {
+                progress.refused = Skipped::like(&row, error.as_ref());
+                progress.obstacle = error.map(|error| error.to_string());
+                break;
+            }
+        }
+        Ok(progress)
+    }
+
+    async fn fail(&self, id: String, error: String) -> Result<(), String> {
+        let table = &self.table;
+        tracing::error!(table, id, error, "cannot submit an outbox row; keeping it with its error");
+        self.database.run(Query::Fail { id, error }).await.map(drop)
+    }
+
+    async fn expire_receipts(&self, caught_up: &Notify) -> Infallible {
+        loop {
+            caught_up.notified().await;
+            if let Err(error) = self.queue.expire_row_receipts(RECEIPT_LIFETIME).await {
+                tracing::warn!(%error, "cannot delete expired outbox receipts; retrying later");
+            }
+            sleep(EXPIRY_INTERVAL).await;
+        }
+    }
+}
+
+/// Returns how many of the listed rows form the next batch, which is at least one.
+fn batch_len(listed: &[(String, u64)]) -> usize {
+    let mut bytes = 0_u64;
+    let has_room = |(_, size): &&(String, u64)| {
+        let before = bytes;
+        bytes = bytes.saturating_add(*size);
+        before < MAX_BATCH_BYTES
+    };
+    listed.iter().take(MAX_RELAYED_ROWS).take_while(has_room).count()
+}

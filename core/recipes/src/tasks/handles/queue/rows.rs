@@ -1,0 +1,261 @@
+//! Submits the rows of an outbox, and decides what becomes of each.
+//!
+//! A row needs no task ID. After any failure, including a lost reply, the receipts show which rows
+//! are stored, and the others are simply submitted again.
+
+use std::collections::{HashMap, VecDeque};
+use std::time::Duration;
+
+use futures::stream::{self, StreamExt};
+use pinfold_client::ErrorCode::{BadArguments, NoAuth};
+use pinfold_client::{Client, Error, ErrorKind};
+
+use super::{Inner, TaskQueue};
+use crate::base::payload::max_payload;
+use crate::tasks::model::outbox::row::{Row, RowJob};
+use crate::tasks::operations::clock::{ensure_server_time, now};
+use crate::tasks::operations::inputs::check_inputs;
+use crate::tasks::operations::receipts::is_receipt_conflict;
+use crate::tasks::operations::row_receipts::{RowReceipts, expire};
+use crate::tasks::operations::submission::{Submission, count_waiting};
+use crate::tasks::record::row_id::RowId;
+
+/// The maximum number of rows with one key that are submitted as one task.
+const MAX_MERGED_ROWS: usize = 32;
+/// The maximum number of rows whose inputs are checked concurrently.
+const MAX_CHECKS_IN_FLIGHT: usize = 16;
+/// How often a batch continues after it has lost a race for a receipt or a folder.
+const MAX_CONFLICTS: u32 = 8;
+
+/// What a relay must do with a row.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RowFate {
+    /// Delete it, because this call has written its receipt.
+    Submitted,
+    /// Delete it, because it was found to have a receipt.
+    Found,
+    /// Keep it for a later attempt.
+    Waits,
+    /// Keep it with this error, because it can never be submitted.
+    Failed(String),
+}
+
+/// The outcome of [`TaskQueue::submit_rows`].
+#[derive(Debug)]
+pub struct RowOutcomes {
+    /// The fate of each row.
+    pub fates: Vec<RowFate>,
+    /// The reason why rows wait, unless that is their `max_waiting`.
+    pub error: Option<Error>,
+}
+
+/// A valid row that has no fate yet.
+struct Candidate {
+    /// The position of the row.
+    index: usize,
+    id: RowId,
+    max_waiting: u64,
+    job: RowJob,
+}
+
+struct RowBatch<'a> {
+    queue: &'a Inner,
+    /// The candidates, in the order of the rows.
+    pending: VecDeque<Candidate>,
+    outcomes: RowOutcomes,
+}
+
+impl TaskQueue {
+    /// Submits each row that has no receipt. Rows with the same key take effect in their order.
+    #[doc(hidden)]
+    pub async fn submit_rows(&self, rows: &[Row]) -> RowOutcomes {
+        let queue = &*self.inner();
+        let outcomes = RowOutcomes { fates: vec![RowFate::Waits; rows.len()], error: None };
+        let mut batch = RowBatch { queue, pending: VecDeque::new(), outcomes };
+        if let Err(error) = Box::pin(batch.run(rows)).await {
+            batch.outcomes.error = Some(error);
+        }
+        batch.outcomes
+    }
+
+    /// Deletes the receipts of rows that were written more than `lifetime` ago.
+    ///
+    /// # Errors
+    /// Returns an error if a request fails.
+    #[doc(hidden)]
+    pub async fn expire_row_receipts(&self, lifetime: Duration) -> Result<(), Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        expire(client, layout, lifetime).await
+    }
+}
+
+impl RowBatch<'_> {
+    async fn run(&mut self, rows: &[Row]) -> Result<(), Error> {
+        let Inner { client, layout, .. } = self.queue;
+        ensure_server_time(client, layout).await;
+        self.decode(client, rows);
+        let mut receipts = self.drop_stored().await?;
+        self.drop_without_inputs().await?;
+        let (mut max_tasks, mut conflicts) = (usize::MAX, 0);
+        loop {
+            let tasks = self.next_tasks(count_waiting(client, layout).await?, max_tasks);
+            if tasks.is_empty() {
+                return Ok(());
+            }
+            let submitted = self.submit(&tasks, receipts).await;
+            let fate = match submitted {
+                Ok(()) => Some(RowFate::Submitted),
+                Err(error) if is_receipt_conflict(layout, &error) && conflicts < MAX_CONFLICTS => {
+                    conflicts += 1;
+                    None
+                }
+                Err(error) if !may_concern_one_task(&error) => {
+                    drop(self.drop_stored().await);
+                    return Err(error);
+                }
+                Err(_) if tasks.len() > 1 => {
+                    max_tasks = 1;
+                    None
+                }
+                Err(error) => {
+                    self.reject(tasks[0][0], error)?;
+                    None
+                }
+            };
+            if let Some(fate) = fate {
+                tasks.iter().flatten().for_each(|at| self.set_fate(*at, fate.clone()));
+                self.drop_decided();
+            }
+            receipts = self.drop_stored().await?;
+        }
+    }
+
+    fn decode(&mut self, client: &Client, rows: &[Row]) {
+        let (now_ms, max_bytes) = (now(client), max_payload(client));
+        for (index, row) in rows.iter().enumerate() {
+            match RowId::parse(&row.id).and_then(|id| Ok((id, row.decode(now_ms, max_bytes)?))) {
+                Ok((id, job)) => {
+                    let max_waiting = row.max_waiting.into();
+                    self.pending.push_back(Candidate { index, id, max_waiting, job });
+                }
+                Err(error) => self.outcomes.fates[index] = failure(&error),
+            }
+        }
+    }
+
+    fn set_fate(&mut self, position: usize, fate: RowFate) {
+        self.outcomes.fates[self.pending[position].index] = fate;
+    }
+
+    fn drop_decided(&mut self) {
+        self.pending.retain(|it| self.outcomes.fates[it.index] == RowFate::Waits);
+    }
+
+    /// Drops the candidates that have a receipt.
+    async fn drop_stored(&mut self) -> Result<RowReceipts, Error> {
+        let Inner { client, layout, .. } = self.queue;
+        let ids: Vec<_> = self.pending.iter().map(|it| &it.id).collect();
+        let (found, receipts) = RowReceipts::look_up(client, layout, ids.into_iter()).await?;
+        for (position, _) in found.into_iter().enumerate().filter(|(_, is_found)| *is_found) {
+            self.set_fate(position, RowFate::Found);
+        }
+        self.drop_decided();
+        Ok(receipts)
+    }
+
+    /// Fails the candidates that depend on a task that does not exist.
+    async fn drop_without_inputs(&mut self) -> Result<(), Error> {
+        let Inner { client, layout, .. } = self.queue;
+        let mut checks = Vec::new();
+        for (position, Candidate { job, .. }) in self.pending.iter_mut().enumerate() {
+            if job.head.options.links.has_dependencies() {
+                checks.push(async move {
+                    let mut task = [(job.head.clone(), job.payload.clone())];
+                    let checked = check_inputs(client, layout, &mut task).await;
+                    [(job.head, _)] = task;
+                    (position, checked)
+                });
+            }
+        }
+        let checks: Vec<_> = stream::iter(checks).buffered(MAX_CHECKS_IN_FLIGHT).collect().await;
+        for (position, checked) in checks {
+            match checked {
+                Err(error) if is_invalid(&error) => self.set_fate(position, failure(&error)),
+                checked => checked?,
+            }
+        }
+        self.drop_decided();
+        Ok(())
+    }
+
+    /// Chooses up to `limit` tasks with distinct keys, given the number of `waiting` tasks. Returns
+    /// the positions of each task's candidates, starting with the one that is submitted.
+    ///
+    /// Successive rows with the same key and policy need only one submission: that of the last if
+    /// they replace, and otherwise that of the first.
+    fn next_tasks(&self, waiting: u64, limit: usize) -> Vec<Vec<usize>> {
+        let mut tasks: Vec<Vec<usize>> = Vec::new();
+        // For each key, the task that its next row may join, or `None` if that row must wait.
+        let mut open: HashMap<&str, Option<usize>> = HashMap::new();
+        for (position, Candidate { job, max_waiting, .. }) in self.pending.iter().enumerate() {
+            let key = job.head.options.key.as_str();
+            if let Some(slot) = open.get_mut(key) {
+                *slot = slot.filter(|task| {
+                    let rows = &tasks[*task];
+                    rows.len() < MAX_MERGED_ROWS && self.pending[rows[0]].job.policy == job.policy
+                });
+                if let Some(rows) = slot.map(|task| &mut tasks[task]) {
+                    rows.insert(if job.policy.replaces { 0 } else { rows.len() }, position);
+                }
+                continue;
+            }
+            let has_room = *max_waiting == 0 || waiting + (tasks.len() as u64) < *max_waiting;
+            let task = (has_room && tasks.len() < limit).then_some(tasks.len());
+            tasks.extend(task.map(|_| vec![position]));
+            open.extend((!key.is_empty()).then_some((key, task)));
+        }
+        tasks
+    }
+
+    async fn submit(&self, tasks: &[Vec<usize>], mut receipts: RowReceipts) -> Result<(), Error> {
+        let Inner { client, layout, sequencer, .. } = self.queue;
+        let (mut records, mut policies) = (Vec::new(), Vec::new());
+        for rows in tasks {
+            let RowJob { head, payload, policy } = &self.pending[rows[0]].job;
+            records.push((head.clone(), payload.clone()));
+            policies.push(*policy);
+            receipts.push(layout, rows.iter().map(|at| &self.pending[*at].id));
+        }
+        let submission = Submission::new((client, layout), sequencer, records)?;
+        submission.with_key_policies(policies).with_row_receipts(receipts).run().await.map(drop)
+    }
+
+    /// Handles the rejection of a single candidate. Returns `error` if it applies to all.
+    fn reject(&mut self, position: usize, error: Error) -> Result<(), Error> {
+        let key = self.pending[position].job.head.options.key.clone();
+        if is_invalid(&error) {
+            self.set_fate(position, failure(&error));
+            self.drop_decided();
+        } else if key.is_empty() {
+            return Err(error);
+        } else {
+            // The ACL of one key or its task may be the cause, and an operator can change it.
+            self.pending.retain(|it| it.job.head.options.key != key);
+            self.outcomes.error = Some(error);
+        }
+        Ok(())
+    }
+}
+
+fn failure(error: &Error) -> RowFate {
+    RowFate::Failed(error.message().to_owned())
+}
+
+fn is_invalid(error: &Error) -> bool {
+    error.kind() == ErrorKind::InvalidArgument || error.is(BadArguments)
+}
+
+/// Returns `true` if the other tasks of a batch that has failed with `error` may be accepted.
+fn may_concern_one_task(error: &Error) -> bool {
+    is_invalid(error) || error.is(NoAuth)
+}
