@@ -159,6 +159,13 @@ impl StateMachine {
         self.acls.lists_in_use().any(|list| list.iter().any(|entry| entry.id == *id))
     }
 
+    /// Returns all permissions that the ACLs of any znodes grant to exactly this identity, or
+    /// `None` if no ACL has an entry for it.
+    pub fn permissions_by_name(&self, id: &Id) -> Option<i32> {
+        let entries = self.acls.lists_in_use().flat_map(|list| list.iter());
+        entries.filter(|entry| entry.id == *id).map(|entry| entry.perms).reduce(|all, it| all | it)
+    }
+
     /// Returns the number of znodes, including the root.
     pub fn node_count(&self) -> usize {
         self.tree.len()

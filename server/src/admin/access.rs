@@ -71,6 +71,22 @@ pub(super) enum AccessError {
     NotAuthorized,
     /// The caller has not authenticated with a scheme that the server requires of its clients.
     SchemeRequired,
+    /// The console admits teams, but the request has no `Authorization` header.
+    MissingLogin,
+    /// The console admits teams, but the server does not know the caller's identity.
+    UnknownUser,
+    /// A team has asked the console about the server or its clients.
+    AdministratorsOnly,
+    /// A team that may only read has asked the console for a change.
+    ReadOnlyUser,
+}
+
+impl AccessError {
+    /// Returns `true` if the caller has sent credentials that may be wrong.
+    pub(super) fn is_failed_login(self) -> bool {
+        use AccessError::{NotAuthenticated, NotAuthorized, SchemeRequired, UnknownUser};
+        matches!(self, NotAuthenticated | NotAuthorized | SchemeRequired | UnknownUser)
+    }
 }
 
 impl Caller {

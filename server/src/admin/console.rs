@@ -1,11 +1,11 @@
 //! The web console, which consists of a page embedded in the binary and a JSON API.
 //!
-//! The page is static and is served without authentication. It loads its data from the API. Reading
-//! from the API requires the same access as the admin commands. Writing requires the same access as
-//! restoring a snapshot. Both are also subject to the ACLs of the znodes.
+//! The page is static and is served without authentication. It loads its data from the API.
+//! [`permissions`] decides who may call an endpoint, and the ACLs of the znodes apply as well.
 
 mod history;
 mod identity;
+mod permissions;
 mod queries;
 mod queues;
 mod writes;
@@ -19,11 +19,12 @@ use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
 use history::History;
+use permissions::{ConsoleUser, Scope};
 use queues::throughput::Throughput;
 pub(super) use queues::{CallerTree, ServeLocal};
 use queues::{QueueQuery, actions};
 
-use super::access::{Access, Caller};
+use super::access::Caller;
 use super::body;
 use super::commands::Query;
 use super::http::{JSON, Reply, denied, reply};
@@ -96,7 +97,7 @@ struct ConsoleRoute {
     /// The path under `/console/api/`.
     name: &'static str,
     method: Method,
-    access: Access,
+    scope: Scope,
     endpoint: ConsoleEndpoint,
 }
 
@@ -115,11 +116,15 @@ enum ConsoleEndpoint {
 
 impl ConsoleRoute {
     const fn read(name: &'static str, endpoint: ConsoleEndpoint) -> ConsoleRoute {
-        ConsoleRoute { name, method: Method::GET, access: Access::Operator, endpoint }
+        ConsoleRoute { name, method: Method::GET, scope: Scope::Read, endpoint }
     }
 
     const fn write(name: &'static str, endpoint: ConsoleEndpoint) -> ConsoleRoute {
-        ConsoleRoute { name, method: Method::POST, access: Access::Full, endpoint }
+        ConsoleRoute { name, method: Method::POST, scope: Scope::Write, endpoint }
+    }
+
+    const fn server(name: &'static str, endpoint: ConsoleEndpoint) -> ConsoleRoute {
+        ConsoleRoute { name, method: Method::GET, scope: Scope::Server, endpoint }
     }
 }
 
@@ -127,9 +132,9 @@ impl ConsoleRoute {
 const ROUTES: &[ConsoleRoute] = &[
     ConsoleRoute::read("znode", ConsoleEndpoint::Znode),
     ConsoleRoute::read("children", ConsoleEndpoint::Children),
-    ConsoleRoute::read("sessions", ConsoleEndpoint::Sessions),
-    ConsoleRoute::read("ensemble", ConsoleEndpoint::Ensemble),
-    ConsoleRoute::read("history", ConsoleEndpoint::History),
+    ConsoleRoute::server("sessions", ConsoleEndpoint::Sessions),
+    ConsoleRoute::server("ensemble", ConsoleEndpoint::Ensemble),
+    ConsoleRoute::server("history", ConsoleEndpoint::History),
     ConsoleRoute::read("identity", ConsoleEndpoint::Identity),
     ConsoleRoute::read("queues", ConsoleEndpoint::Queues(queues::queues)),
     ConsoleRoute::read("queue", ConsoleEndpoint::Queues(queues::queue)),
@@ -214,17 +219,20 @@ impl Console {
         let Some(route) = ROUTES.iter().find(|route| route.name == name) else {
             return json_reply(StatusCode::NOT_FOUND, json!({ "error": "unknown API endpoint" }));
         };
-        if let Err(denial) = caller.authorize(route.access, &self.shared) {
-            let (status, response) = denied(&self.shared, name, denial);
-            return reply(status, JSON, serde_json::to_string(&response).unwrap_or_default());
-        }
+        let user = match ConsoleUser::admit(&self.shared, caller, route.scope) {
+            Ok(user) => user,
+            Err(denial) => {
+                let (status, response) = denied(&self.shared, name, denial);
+                return reply(status, JSON, serde_json::to_string(&response).unwrap_or_default());
+            }
+        };
         if *request.method() != route.method {
             return json_reply(
                 StatusCode::METHOD_NOT_ALLOWED,
                 json!({ "error": format!("method not allowed; use {}", route.method) }),
             );
         }
-        match self.call(route.endpoint, caller, query, request).await {
+        match self.call(route.endpoint, caller, user, query, request).await {
             Ok(value) => json_reply(StatusCode::OK, value),
             Err((status, message)) => json_reply(status, json!({ "error": message })),
         }
@@ -234,33 +242,40 @@ impl Console {
         self: &Arc<Console>,
         endpoint: ConsoleEndpoint,
         caller: &Caller,
+        user: ConsoleUser,
         query: Query,
         request: Request<Incoming>,
     ) -> Result<Value, HttpError> {
         let shared = &*self.shared;
-        let ids = || caller.identities(shared);
+        if let Some(path) = query.get("path") {
+            user.check_path(shared, path)?;
+        }
         match endpoint {
-            ConsoleEndpoint::Znode => queries::znode(shared, &query, &ids()),
-            ConsoleEndpoint::Children => queries::children(shared, &query, &ids()),
+            ConsoleEndpoint::Znode => queries::znode(shared, &query, &user),
+            ConsoleEndpoint::Children => queries::children(shared, &query, &user),
             ConsoleEndpoint::Sessions => Ok(queries::sessions(shared).await),
             ConsoleEndpoint::Ensemble => Ok(queries::ensemble(shared).await),
             ConsoleEndpoint::History => Ok(self.history.to_json()),
-            ConsoleEndpoint::Identity => Ok(identity::describe(shared, caller)),
+            ConsoleEndpoint::Identity => Ok(identity::describe(shared, &query, &user)),
             ConsoleEndpoint::Queues(read) => {
                 // The thread owns the permit, because it continues if the caller disconnects.
                 let permit = self.queue_readers.clone().acquire_owned().await;
-                let (console, ids) = (self.clone(), ids());
+                let console = self.clone();
                 let response = shared.environment.offload(move || {
                     let _permit = permit;
-                    read(&console, &query, &ids)
+                    read(&console, &query, &user.ids)
                 });
                 response
                     .await
                     .map_err(|error| (StatusCode::SERVICE_UNAVAILABLE, error.to_string()))?
             }
-            ConsoleEndpoint::Write => writes::write(shared, caller, request).await,
+            ConsoleEndpoint::Write => writes::write(shared, caller, &user, request).await,
             ConsoleEndpoint::QueueAction => {
                 let body = body::read(shared, request.into_body(), actions::MAX_BODY_BYTES).await?;
+                let target: Value = serde_json::from_slice(&body).unwrap_or_default();
+                if let Some(path) = target["path"].as_str() {
+                    user.check_path(shared, path)?;
+                }
                 actions::act(self, caller, &body).await
             }
         }

@@ -26,7 +26,7 @@ use super::open_connections::{Activity, OpenConnections};
 use super::prometheus::Exporter;
 use super::transfer::{RateLimits, Transfer};
 use super::{health, json};
-use crate::config::Config;
+use crate::config::{ClientAuth, Config, Settings, Tls};
 use crate::connection::{Port, PortKind};
 use crate::environment::{Environment, Listener, Socket};
 use crate::error::ServerError;
@@ -87,7 +87,7 @@ impl HttpPort {
             }
         };
         let admin = config.admin.listen();
-        let tls = config.admin.tls(&config.peer_tls.tls).filter(|_| admin.is_some());
+        let tls = admin_tls(config).filter(|_| admin.is_some());
         let tls = tls.as_ref().map(TlsServer::open).transpose()?.map(Arc::new);
         let help = "change admin.serverPort or set admin.enableServer=false";
         open(HttpService::Admin, admin, tls, help);
@@ -145,6 +145,25 @@ impl HttpPort {
             connections.spawn(serve).await;
         }
     }
+}
+
+/// Returns the TLS settings of the admin port, or `None` if it only accepts plain HTTP.
+///
+/// Teams log in with the certificates of their clients, so the port then verifies an optional
+/// certificate as a client port does. `admin.needClientAuth` keeps its own rule, which is stricter.
+fn admin_tls(config: &Config) -> Option<Tls> {
+    let (mut tls, clients) = (config.admin.tls(&config.peer_tls.tls)?, &config.tls);
+    let has_client_certificates = clients.is_on() && clients.client_auth != ClientAuth::None;
+    let admits_teams = Settings::from(config).console_team_login;
+    if admits_teams && has_client_certificates && !config.admin.need_client_auth {
+        tls.client_auth = ClientAuth::Want;
+        tls.trust_store = clients.trust_store.clone();
+        tls.reload |= clients.reload;
+        tls.verify_client_address = clients.verify_client_address;
+        tls.host_verification = clients.host_verification;
+        tls.resolves_names = clients.resolves_names;
+    }
+    Some(tls)
 }
 
 /// Handles the requests of a single HTTP connection.
@@ -339,13 +358,13 @@ fn query(text: &str) -> Query {
     query
 }
 
-/// Builds the response to a denied request, and counts the failure if the caller sent credentials.
+/// Builds the response to a denied request, and counts it if it may be a failed login.
 pub(super) fn denied(
     shared: &Shared,
     command: &str,
     denial: AccessError,
 ) -> (StatusCode, CommandResponse) {
-    shared.statistics.auth_failed.add(u64::from(denial != AccessError::MissingCredentials));
+    shared.statistics.auth_failed.add(u64::from(denial.is_failed_login()));
     let (status, message) = match denial {
         AccessError::MissingCredentials => (
             StatusCode::UNAUTHORIZED,
@@ -364,6 +383,24 @@ pub(super) fn denied(
             StatusCode::UNAUTHORIZED,
             "Not authenticated: the credentials do not satisfy enforce.auth.schemes or \
              sessionRequireClientSASLAuth",
+        ),
+        AccessError::MissingLogin => (
+            StatusCode::UNAUTHORIZED,
+            "Not logged in: log in at the top of the page, or send the header `Authorization: \
+             digest USER:PASSWORD`",
+        ),
+        AccessError::UnknownUser => (
+            StatusCode::UNAUTHORIZED,
+            "Not authenticated: the password is wrong, or the user is neither a SASL user nor \
+             named in an ACL",
+        ),
+        AccessError::AdministratorsOnly => (
+            StatusCode::FORBIDDEN,
+            "Not authorized: only administrators can see the servers and their sessions",
+        ),
+        AccessError::ReadOnlyUser => (
+            StatusCode::FORBIDDEN,
+            "Not authorized: no ACL that names this user allows it to write, create or delete",
         ),
     };
     (status, CommandResponse::error(command, message))

@@ -42,6 +42,9 @@ pub(crate) struct Settings {
     /// The bearer token with which a caller may read the metrics that contain znode names
     /// (`pinfold.metricsToken`). Unset by default.
     pub(crate) metrics_token: Option<String>,
+    /// Whether identities other than administrators may use the console from any machine
+    /// (`pinfold.consoleTeamLogin`). Defaults to `false`.
+    pub(crate) console_team_login: bool,
 }
 
 impl Settings {
@@ -58,6 +61,7 @@ impl Settings {
             sessionless_timeout: Duration::from_secs(10),
             metrics_queues: 200,
             metrics_token: None,
+            console_team_login: false,
         }
     }
 
@@ -89,6 +93,7 @@ impl Settings {
             "pinfold.metricsToken" => {
                 self.metrics_token = Some(setting.value.to_owned()).filter(|it| !it.is_empty());
             }
+            "pinfold.consoleTeamLogin" => self.console_team_login = setting.strict_bool()?,
             "nio.sessionlessCnxnTimeout" => {
                 self.sessionless_timeout = Duration::from_millis(setting.positive()?.into());
             }

@@ -17,7 +17,7 @@ const SUPER: Option<&str> = Some("super:admin");
 const ANN: Option<&str> = Some("ann:secret");
 const DEADLINE: Duration = Duration::from_secs(60);
 
-fn serve(settings: &[(&str, &str)]) -> Server {
+pub(crate) fn serve(settings: &[(&str, &str)]) -> Server {
     let common = [
         ("admin.enableServer", "true"),
         ("admin.serverPort", "0"),

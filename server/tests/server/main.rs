@@ -3,6 +3,7 @@
 mod admin;
 mod admin_limits;
 mod console;
+mod console_teams;
 mod data_limit;
 mod disk;
 mod ensemble;

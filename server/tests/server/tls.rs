@@ -65,7 +65,7 @@ impl Fixture {
 }
 
 /// Opens a TLS stream without performing the handshake.
-fn tls(
+pub(crate) fn tls(
     address: &str,
     trusted: &str,
     identity: Option<&Issued>,

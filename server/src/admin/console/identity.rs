@@ -1,25 +1,46 @@
 //! The endpoint with which the page checks a login.
 
 use pinfold_proto::Id;
+use pinfold_recipes::TaskState;
+use pinfold_recipes::inspect::Inspector;
+use pinfold_state::acl;
 use serde_json::{Value, json};
 
-use crate::admin::access::{Access, Caller};
+use super::CallerTree;
+use super::permissions::{self, ConsoleUser, Role, WRITE_PERMS};
+use crate::admin::commands::Query;
 use crate::security::authentication;
 use crate::shared::Shared;
 
 /// Reports who the caller is and what the caller may do.
 ///
-/// The `digest` scheme turns any password into an identity. The only sign of a wrong password is
-/// therefore that no ACL names the resulting identity, and `is_known` is then `false`.
-pub(super) fn describe(shared: &Shared, caller: &Caller) -> Value {
-    let ids = caller.identities(shared);
-    let may_write = caller.authorize(Access::Full, shared).is_ok();
-    let is_verified = |id: &Id| match id.scheme.as_str() {
-        "digest" => shared.state().is_named_in_an_acl(id),
-        scheme => scheme != "ip",
+/// If the query has a `path`, a team's `may_write` applies to that znode or queue. The page only
+/// uses it to disable buttons; each write is checked by itself.
+pub(super) fn describe(shared: &Shared, query: &Query, user: &ConsoleUser) -> Value {
+    let ids = &user.ids;
+    let may_write = match user.role {
+        Role::Administrator => true,
+        Role::Team { is_read_only: false } => {
+            query.get("path").is_none_or(|path| may_change(shared, path, ids))
+        }
+        Role::Team { is_read_only: true } | Role::Local => false,
     };
-    let is_known = may_write || ids.iter().any(is_verified);
-    json!({ "user": user_name(&ids), "is_known": is_known, "may_write": may_write })
+    let is_known = user.role != Role::Local || permissions::is_known(&shared.state(), ids);
+    let mut identity =
+        json!({ "user": user_name(ids), "is_known": is_known, "may_write": may_write });
+    if user.is_team() {
+        identity["is_team"] = true.into();
+    }
+    identity
+}
+
+/// Returns `true` if `ids` may change the znode at `path`, or the jobs of the queue there.
+fn may_change(shared: &Shared, path: &str, ids: &[Id]) -> bool {
+    let tree = CallerTree { shared, ids };
+    let jobs = Inspector::open(&tree, path).map(|queue| queue.parent_path(TaskState::Waiting));
+    let state = shared.state();
+    let paths = [path].into_iter().chain(jobs.as_deref().ok());
+    paths.filter_map(|path| state.node_at(path)).any(|it| acl::allows(&it.acl, WRITE_PERMS, ids))
 }
 
 /// Returns the name under which the caller has authenticated, or else the caller's address.

@@ -6,13 +6,14 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyper::StatusCode;
-use pinfold_proto::{Id, Perms, WatcherType};
+use pinfold_proto::{Perms, WatcherType};
 use pinfold_state::{Node, Owner, StateMachine, acl};
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::HttpError;
+use super::permissions::ConsoleUser;
 use crate::admin::commands::Query;
 use crate::admin::four_letter::{clients, data_directories, dump};
 use crate::admin::process;
@@ -33,11 +34,15 @@ fn path(query: &Query) -> &str {
     query.get("path").map_or("/", String::as_str)
 }
 
-/// Returns the znode at `path` if `ids` may read it. This is the same ACL check as for a client.
-fn readable<'a>(state: &'a StateMachine, path: &str, ids: &[Id]) -> Result<&'a Node, HttpError> {
+/// Returns the znode at `path` if `user` may read it. This is the same ACL check as for a client.
+fn readable<'a>(
+    state: &'a StateMachine,
+    path: &str,
+    user: &ConsoleUser,
+) -> Result<&'a Node, HttpError> {
     let missing = || (StatusCode::NOT_FOUND, format!("{path} does not exist"));
     let node = state.node_at(path).ok_or_else(missing)?;
-    match acl::allows(&node.acl, Perms::READ, ids) {
+    match acl::allows(&node.acl, Perms::READ, &user.ids) {
         true => Ok(node),
         false => {
             let message = format!("the ACL of {path} denies read access; log in to read it");
@@ -61,17 +66,22 @@ fn owner(node: &Node) -> Value {
     }
 }
 
-/// Returns the data, `Stat`, ACL, owner and watcher count of a znode.
-pub(super) fn znode(shared: &Shared, query: &Query, ids: &[Id]) -> Result<Value, HttpError> {
+/// Returns the data, `Stat`, ACL, owner and watcher count of a znode. A team does not receive the
+/// count, which includes the clients of other teams.
+pub(super) fn znode(
+    shared: &Shared,
+    query: &Query,
+    user: &ConsoleUser,
+) -> Result<Value, HttpError> {
     let path = path(query);
-    let watchers = {
+    let watchers = (!user.is_team()).then(|| {
         let watches = shared.connections.watches();
         let table = shared.connections.table();
         let ids = table.ids().filter(|id| watches.contains(path, *id, WatcherType::Any));
         ids.count()
-    };
+    });
     let state = shared.state();
-    let node = readable(&state, path, ids)?;
+    let node = readable(&state, path, user)?;
     let stat = node.stat();
     let acl = node.acl.iter().map(|acl| {
         // Strip the password hash, which is as sensitive as the password itself.
@@ -98,24 +108,34 @@ pub(super) fn znode(shared: &Shared, query: &Query, ids: &[Id]) -> Result<Value,
 
 /// Returns one page of a znode's children. The page starts after the child named by the `after`
 /// parameter. If the query has a `data` parameter, the page includes the data of each child.
-pub(super) fn children(shared: &Shared, query: &Query, ids: &[Id]) -> Result<Value, HttpError> {
+///
+/// Like a client, a team learns only the name of a child that it may not read.
+pub(super) fn children(
+    shared: &Shared,
+    query: &Query,
+    user: &ConsoleUser,
+) -> Result<Value, HttpError> {
     let path = path(query);
     let after = query.get("after").map_or("", String::as_str);
     let with_data = query.contains_key("data");
     let state = shared.state();
-    let node = readable(&state, path, ids)?;
+    let node = readable(&state, path, user)?;
     let bound = format!("{}/{after}", path.trim_end_matches('/'));
     let paths = node.children_after(&bound);
     let mut names = paths.map(|child| (child, child.rsplit('/').next().unwrap_or_default()));
     let mut children = Vec::new();
     for (child, name) in names.by_ref().take(PAGE_SIZE) {
         let Some(node) = state.node_at(child) else { continue };
+        if user.is_hidden(&state, child) {
+            children.push(json!({ "name": name }));
+            continue;
+        }
         let mut entry = json!({
             "name": name, "children": node.child_count(), "bytes": node.data_length(),
             "owner": owner(node), "ctime_ms": node.ctime_ms, "mtime_ms": node.mtime_ms,
             "version": node.version, "czxid": format!("{:x}", node.czxid),
         });
-        if with_data && acl::allows(&node.acl, Perms::READ, ids) {
+        if with_data && acl::allows(&node.acl, Perms::READ, &user.ids) {
             entry["data"] = data(node, MAX_LISTED_DATA_BYTES);
         }
         children.push(entry);

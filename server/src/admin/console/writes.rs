@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
 use super::HttpError;
+use super::permissions::ConsoleUser;
 use crate::admin::access::Caller;
 use crate::admin::body;
 use crate::message::{Message, OperatorWrite};
@@ -97,9 +98,22 @@ pub(super) fn check_writable(shared: &Shared) -> Result<(), HttpError> {
     Ok(())
 }
 
+/// The share of the data limit that a write holds until it has completed or its caller has left.
+struct Reservation<'a> {
+    shared: &'a Shared,
+    bytes: i64,
+}
+
+impl Drop for Reservation<'_> {
+    fn drop(&mut self) {
+        self.shared.data_limit.release(self.bytes);
+    }
+}
+
 pub(super) async fn write(
     shared: &Shared,
     caller: &Caller,
+    user: &ConsoleUser,
     request: Request<Incoming>,
 ) -> Result<Value, HttpError> {
     let bad_request = |message: String| (StatusCode::BAD_REQUEST, message);
@@ -114,20 +128,23 @@ pub(super) async fn write(
         .map(|request| request.into_op(shared))
         .collect::<Result<Vec<_>, _>>()
         .map_err(bad_request)?;
+    ops.iter().try_for_each(|op| user.check_path(shared, op.path()))?;
     check_writable(shared)?;
-    let (auth, limit) = (Arc::new(caller.identities(shared)), &shared.data_limit);
+    let (auth, limit) = (Arc::new(user.ids.clone()), &shared.data_limit);
     let Ok(reserved) =
         limit.admit(&ops, &auth, body.len(), shared.clock.now_ms(), || shared.state())
     else {
         let message = "the data has reached pinfold.dataBytes or a quota; delete znodes first";
         return Err((StatusCode::INSUFFICIENT_STORAGE, message.to_owned()));
     };
-    // Operators write too rarely to overshoot the limit, so nothing needs to stay reserved.
-    limit.release(reserved);
+    let _reservation = Reservation { shared, bytes: reserved };
     let (reply_tx, done) = oneshot::channel();
     let write = OperatorWrite { ops, auth, address: caller.address() };
     let _ = shared.pipeline().send(Message::Write(write, reply_tx));
-    let conflict = |error: ErrorCode| (StatusCode::CONFLICT, error.message().to_owned());
+    let refusal = |error: ErrorCode| match error {
+        ErrorCode::NoAuth => (StatusCode::FORBIDDEN, error.message().to_owned()),
+        _ => (StatusCode::CONFLICT, error.message().to_owned()),
+    };
     match tokio::time::timeout(COMMIT_TIMEOUT, done).await {
         Ok(Ok(Outcome::Multi(done))) => {
             let created = done.iter().map(|outcome| match outcome {
@@ -136,7 +153,7 @@ pub(super) async fn write(
             });
             Ok(json!({ "created": created.collect::<Value>() }))
         }
-        Ok(Ok(Outcome::MultiFailed { error, .. } | Outcome::Failed(error))) => Err(conflict(error)),
+        Ok(Ok(Outcome::MultiFailed { error, .. } | Outcome::Failed(error))) => Err(refusal(error)),
         _ => {
             let message = "the outcome of the write is unknown; check the znode before retrying";
             Err((StatusCode::SERVICE_UNAVAILABLE, message.to_owned()))

@@ -386,6 +386,10 @@ const ADMIN: &[SettingDoc] = settings! {
     "pinfold.adminTrustsLocalCallers" = "true";
     /// Whether the admin server offers the web console.
     "pinfold.console" = "true";
+    /// Whether every identity that the server knows may log in to the console from any machine, to
+    /// read and change the znodes and jobs that its ACLs allow. Sessions, servers and `/zookeeper`
+    /// stay with administrators.
+    "pinfold.consoleTeamLogin" = "false";
 };
 
 const MONITORING: &[SettingDoc] = settings! {

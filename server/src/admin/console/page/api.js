@@ -11,24 +11,42 @@ let user = null;
 /** The functions that make each `useLive` hook load its value at once. */
 const reloads = new Set();
 
-/** Returns the `user` name and `may_write` flag of the logged-in user, or `null`. */
+/** Returns the `user` name and the flags `may_write` and `is_team` of the login, or `null`. */
 export const currentUser = () => user;
 
-/** Logs in with `USER:PASSWORD`. Rejects unless the server recognizes the credentials. */
+/**
+ * Logs in with `USER:PASSWORD`, or with the browser's certificate if `credentials` is `null`.
+ * Rejects unless the server recognizes the identity.
+ */
 export async function logIn(credentials) {
-  if (!/^[ -~]*:[ -~]*$/.test(credentials)) {
+  if (credentials !== null && !/^[ -~]*:[ -~]*$/.test(credentials)) {
     throw new Error("Enter the user and the password as USER:PASSWORD, in ASCII characters.");
   }
-  const headers = { Authorization: `digest ${credentials}` };
+  const headers = { Authorization: credentials === null ? "x509" : `digest ${credentials}` };
   const identity = await request("identity", { headers }).catch((error) => {
     if (error.status !== 401 && error.status !== 403) {
       throw error;
     }
   });
   if (!identity?.is_known) {
-    throw new Error("The password is wrong, or this user has no access to the console.");
+    const reason =
+      credentials === null ? "The browser sent no certificate" : "The password is wrong";
+    throw new Error(`${reason}, or this user has no access to the console.`);
   }
   [authorization, user] = [headers.Authorization, identity];
+}
+
+/** Makes a team's `may_write` apply to the znode or queue at `path`, or to any if that is empty. */
+export async function checkWriteAccess(path, signal) {
+  const asked = user;
+  if (asked?.is_team) {
+    const identity = await get("identity", path ? { path } : {}, signal).catch((error) => {
+      if (error.status !== 401 && error.status !== 403) {
+        throw error;
+      }
+    });
+    asked.may_write = identity?.may_write ?? false;
+  }
 }
 
 export function logOut() {

@@ -1,6 +1,6 @@
 // The console's entry point, which renders the navigation, the login form and the selected view.
 
-import { currentUser, link } from "./api.js";
+import { checkWriteAccess, currentUser, link, useLive } from "./api.js";
 import { helpLink, Login, LoginHelp } from "./login.js";
 import { html, render, useEffect, useState } from "./preact.js";
 import { Charts, Servers, Sessions } from "./servers.js";
@@ -14,6 +14,8 @@ const MENU = {
   servers: ["Servers", Servers],
   charts: ["Last hour", Charts],
 };
+/** The views that a team cannot open, because they describe the server and all of its clients. */
+const SERVER_VIEWS = ["sessions", "servers", "charts"];
 const VIEWS = { ...MENU, login: ["Logging in", LoginHelp] };
 
 /** Parses the URL fragment, which has the form `#view/path?query`. The path may be empty. */
@@ -42,7 +44,10 @@ function Page() {
   useEffect(() => {
     document.title = `${title} - Pinfold`;
   }, [title]);
-  const items = Object.entries(MENU).map(
+  const user = currentUser();
+  useLive((signal) => checkWriteAccess(at.path, signal), [at.path, user]);
+  const menu = Object.entries(MENU).filter(([it]) => !(user?.is_team && SERVER_VIEWS.includes(it)));
+  const items = menu.map(
     ([view, [name]]) => html`<li>
       <a href=${link(view)} aria-current=${view === at.view ? "page" : undefined}>${name}</a>
     </li>`,
@@ -58,7 +63,7 @@ function Page() {
     </header>
     <main>
       ${login.failure && refusal} ${View !== Tasks && html`<h1>${title}</h1>`}
-      <div><${View} key=${`${currentUser()?.user}`} path=${at.path} query=${at.query} /></div>
+      <div><${View} key=${`${user?.user}`} path=${at.path} query=${at.query} /></div>
     </main>`;
 }
 

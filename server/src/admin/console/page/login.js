@@ -20,14 +20,19 @@ export function Login({ onChange }) {
       <button onClick=${onLogOut}>Log out</button>
     </div>`;
   }
-  const onLogIn = async (event) => {
+  const onLogIn = async (event, credentials) => {
     event.preventDefault();
     setBusy(true);
-    const failure = await logIn(field.current.value).catch((error) => error);
+    const failure = await logIn(credentials).catch((error) => error);
     setBusy(false);
     onChange(failure);
   };
-  return html`<form class="login" onSubmit=${onLogIn}>
+  const certificate = html`<button
+    type="button"
+    disabled=${isBusy}
+    onClick=${(event) => onLogIn(event, null)}
+  >Use certificate</button>`;
+  return html`<form class="login" onSubmit=${(event) => onLogIn(event, field.current.value)}>
     <input
       ref=${field}
       type="password"
@@ -37,6 +42,7 @@ export function Login({ onChange }) {
       required
     />
     <button disabled=${isBusy}>Log in</button>
+    ${location.protocol === "https:" && certificate}
   </form>`;
 }
 
@@ -44,8 +50,9 @@ export const helpLink = () => html`<a href=${link("login")}>Who can log in?</a>`
 
 /** Tells a user who may not write how to become able to `what`. */
 export function LoginHint({ what }) {
-  const hint = html`<p class="quiet">Log in as an administrator to ${what}. ${helpLink()}</p>`;
-  return currentUser()?.may_write ? null : hint;
+  const user = currentUser();
+  const text = user?.is_team ? `The ACLs do not allow you to ${what}.` : `Log in to ${what}.`;
+  return user?.may_write ? null : html`<p class="quiet">${text} ${helpLink()}</p>`;
 }
 
 export function LoginHelp() {
@@ -65,10 +72,14 @@ export function LoginHelp() {
       </li>
       <li>Enter <code>admin:PASSWORD</code> at the top of this page.</li>
     </ol>
-    <h2>Other users</h2>
+    <h2>Teams</h2>
     <p>
-      On the server's own machine, any user that an ACL names can log in to read what that user's
-      clients can read.
+      If the server has the setting <code>pinfold.consoleTeamLogin=true</code>, you can log in with
+      the user and password of your clients. Their ACLs decide what you see and change. Sessions and
+      servers stay with administrators.
+    </p>
+    <p>
+      Without that setting, you can only log in on the server's own machine, and only to read.
     </p>
     <h2>Logging out</h2>
     <p>Only this tab's memory holds the password. Reloading or closing the tab logs you out.</p>

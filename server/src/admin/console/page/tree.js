@@ -111,7 +111,7 @@ function Znode({ path }) {
     Version: `${stat.version}; children ${stat.cversion}, ACL ${stat.aversion}`,
     Children: `${stat.num_children}, last changed at zxid ${stat.pzxid}`,
     Owner: owner(value.owner ?? undefined) || "none",
-    "Watched by": `${watchers} clients of this server`,
+    ...(watchers !== null && { "Watched by": `${watchers} clients of this server` }),
   };
   return html`<section class="card" aria-label="Znode">
     <h2>${path}</h2>

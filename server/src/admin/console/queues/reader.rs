@@ -22,7 +22,7 @@ pub(in crate::admin) struct CallerTree<'a> {
 
 impl CallerTree<'_> {
     /// Calls `visit` for the queues after the path `after` that the caller could find by browsing,
-    /// until it has succeeded `limit` times.
+    /// or whose ACL names the caller, until it has succeeded `limit` times.
     ///
     /// Returns the last path for which `visit` succeeded, if the limit ended the search. The
     /// position of a search must never be a path that the caller may not see.
@@ -38,7 +38,7 @@ impl CallerTree<'_> {
             if visited == limit {
                 return Some(position);
             }
-            if self.may_list_ancestors(&root)
+            if (self.may_list_ancestors(&root) || self.is_named_at(&root))
                 && Inspector::open(self, &root).and_then(|queue| visit(&root, &queue)).is_ok()
             {
                 visited += 1;
@@ -52,6 +52,11 @@ impl CallerTree<'_> {
         let state = self.shared.state();
         // The first prefix is empty, which is an alias for the root.
         path.match_indices('/').all(|(end, _)| self.readable(&state, &path[..end]).is_ok())
+    }
+
+    fn is_named_at(&self, path: &str) -> bool {
+        let names_caller = |node: &Node| node.acl.iter().any(|entry| self.ids.contains(&entry.id));
+        self.shared.state().node_at(path).is_some_and(names_caller)
     }
 
     fn readable<'a>(&self, state: &'a StateMachine, path: &str) -> Result<Option<&'a Node>, Error> {

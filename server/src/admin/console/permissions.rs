@@ -1,0 +1,124 @@
+//! Decides who may call the console's API, and on which paths.
+//!
+//! These checks come before those of the znodes' ACLs, which every endpoint applies as well.
+
+use hyper::StatusCode;
+use pinfold_proto::{Id, Perms};
+use pinfold_state::initial::SYSTEM;
+use pinfold_state::{StateMachine, acl};
+
+use super::HttpError;
+use crate::admin::access::{Access, AccessError, Caller};
+use crate::shared::Shared;
+
+/// The permissions that the console's writes can need. It never changes an ACL.
+pub(super) const WRITE_PERMS: i32 = Perms::WRITE | Perms::CREATE | Perms::DELETE;
+
+/// What an endpoint reveals or changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Scope {
+    /// Reads only znodes that the caller may read.
+    Read,
+    /// Changes only znodes that the caller may change.
+    Write,
+    /// Describes the server or its clients, which no ACL protects.
+    Server,
+}
+
+/// The reason that a caller may use the console.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    Administrator,
+    /// Any other identity that the server knows, if `pinfold.consoleTeamLogin` is `true`. It is
+    /// read-only if ACLs name it, but none of those entries allows a change.
+    Team {
+        is_read_only: bool,
+    },
+    /// A caller that the server trusts to read because it looks local.
+    Local,
+}
+
+/// A caller that has been admitted to an endpoint.
+#[derive(Clone, Debug)]
+pub(super) struct ConsoleUser {
+    /// The identities for ACL checks.
+    pub(super) ids: Vec<Id>,
+    pub(super) role: Role,
+}
+
+impl ConsoleUser {
+    /// Checks that `caller` may use the endpoints of `scope`.
+    pub(super) fn admit(
+        shared: &Shared,
+        caller: &Caller,
+        scope: Scope,
+    ) -> Result<ConsoleUser, AccessError> {
+        let ids = caller.identities(shared);
+        let Err(denial) = caller.authorize(Access::Full, shared) else {
+            return Ok(ConsoleUser { ids, role: Role::Administrator });
+        };
+        let admits_teams = shared.settings.console_team_login;
+        // A team has the same role on the server's machine, where it may only be behind a proxy.
+        let role = if admits_teams && is_known(&shared.state(), &ids) {
+            let granted = granted_by_name(&shared.state(), &ids);
+            let is_read_only = granted.is_some_and(|perms| perms & WRITE_PERMS == 0);
+            match scope {
+                Scope::Server => return Err(AccessError::AdministratorsOnly),
+                Scope::Write if is_read_only => return Err(AccessError::ReadOnlyUser),
+                _ => Role::Team { is_read_only },
+            }
+        } else if scope != Scope::Write && caller.authorize(Access::Operator, shared).is_ok() {
+            Role::Local
+        } else {
+            return Err(match denial {
+                _ if !admits_teams => denial,
+                AccessError::MissingCredentials => AccessError::MissingLogin,
+                _ => AccessError::UnknownUser,
+            });
+        };
+        Ok(ConsoleUser { ids, role })
+    }
+
+    pub(super) fn is_team(&self) -> bool {
+        matches!(self.role, Role::Team { .. })
+    }
+
+    /// Returns `true` if the user is a team from which `path` is hidden.
+    ///
+    /// A path that does not exist is hidden like its nearest ancestor that does. Otherwise, a team
+    /// could count the jobs of another team by asking for one ID after the other. `/zookeeper` is
+    /// always hidden, because it holds the members of the ensemble and the quotas of all teams.
+    pub(super) fn is_hidden(&self, state: &StateMachine, path: &str) -> bool {
+        if !self.is_team() {
+            return false;
+        }
+        let ancestors = path.rmatch_indices('/').map(|(end, _)| &path[..end]);
+        let nearest = [path].into_iter().chain(ancestors).find_map(|path| state.node_at(path));
+        path.strip_prefix(SYSTEM).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+            || nearest.is_some_and(|node| !acl::allows(&node.acl, Perms::READ, &self.ids))
+    }
+
+    /// Rejects a request that names a hidden path.
+    pub(super) fn check_path(&self, shared: &Shared, path: &str) -> Result<(), HttpError> {
+        match self.is_hidden(&shared.state(), path) {
+            true => Err((StatusCode::FORBIDDEN, format!("this user has no access to {path}"))),
+            false => Ok(()),
+        }
+    }
+}
+
+/// Returns `true` if the server knows one of the identities.
+///
+/// The server has verified a SASL user or a certificate. The `digest` scheme, however, turns any
+/// password into an identity. The only sign of a wrong password is that no ACL names the result.
+pub(super) fn is_known(state: &StateMachine, ids: &[Id]) -> bool {
+    ids.iter().any(|id| match id.scheme.as_str() {
+        "digest" => state.is_named_in_an_acl(id),
+        scheme => scheme != "ip",
+    })
+}
+
+/// Returns all permissions that ACLs grant to the identities by name, or `None` if none names them.
+fn granted_by_name(state: &StateMachine, ids: &[Id]) -> Option<i32> {
+    ids.iter().filter_map(|id| state.permissions_by_name(id)).reduce(|all, perms| all | perms)
+}
