@@ -7,6 +7,7 @@
 
 mod backlog;
 mod excerpt;
+mod functions;
 mod jobs;
 mod keyed;
 mod listing;

@@ -142,6 +142,7 @@ pub use tasks::operations::status::TaskStatus;
 pub use tasks::record::MAX_KEY;
 #[doc(hidden)]
 pub use tasks::record::error_type::error_type_of;
+pub use tasks::record::function_control::{FunctionControl, FunctionLimit};
 pub use tasks::record::key_limit::KeyLimit;
 pub use tasks::record::links::MAX_INPUTS;
 pub use tasks::record::metadata::MAX_METADATA;

@@ -46,6 +46,8 @@ pub(crate) enum Failpoint {
     ForgetRunningTasks,
     /// Lets a new master ignore the recent starts of a limit key.
     ForgetRecentStarts,
+    /// Lets a new master ignore the pauses and limits of functions.
+    ForgetFunctionControls,
     /// Keeps a worker from reporting the limit keys of revoked handlers that are still running.
     HideRevokedHandlers,
     /// Sends a task again if the search after a lost reply has not found it.
@@ -121,6 +123,7 @@ pub(crate) fn is_planted(client: &Client, failpoint: Failpoint) -> bool {
         Failpoint::FreeRevokedSlot => "free-revoked-slot",
         Failpoint::ForgetRunningTasks => "forget-running-tasks",
         Failpoint::ForgetRecentStarts => "forget-recent-starts",
+        Failpoint::ForgetFunctionControls => "forget-function-controls",
         Failpoint::HideRevokedHandlers => "hide-revoked-handlers",
         Failpoint::ResendUnproven => "resend-unproven",
         Failpoint::TrustDanglingKey => "trust-dangling-key",

@@ -12,9 +12,10 @@ use crate::base::payload::decode;
 use crate::tasks::model::state::{Facts, Holder, Inputs, Standing, classify};
 use crate::tasks::model::task::{FoundTask, TaskState};
 use crate::tasks::model::waiting::{
-    LimitUsage, MAX_ASSIGNMENTS_READ, MAX_WORKERS_READ, RegisteredWorker, WaitReason, Workforce,
-    explain,
+    LimitUsage, MAX_ASSIGNMENTS_READ, MAX_WORKERS_READ, RegisteredWorker, Restrictions, WaitReason,
+    Workforce, explain,
 };
+use crate::tasks::operations::controls::Controls;
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::starts::StartRecord;
@@ -28,6 +29,7 @@ const MAX_REASON: usize = 512;
 #[derive(Default)]
 pub(super) struct WaitContext {
     workforce: Workforce,
+    controls: Controls,
     /// The number of running tasks of each limit key. It is read for the first limited task.
     running: OnceCell<HashMap<String, u32>>,
 }
@@ -52,7 +54,8 @@ impl Inspector<'_> {
             registered: registrations.len(),
             workers: workers.collect(),
         };
-        Ok(WaitContext { workforce, running: OnceCell::new() })
+        let controls = self.function_controls().unwrap_or_default().into_iter().collect();
+        Ok(WaitContext { workforce, controls, running: OnceCell::new() })
     }
 
     /// Returns the state of a task.
@@ -99,11 +102,15 @@ impl Inspector<'_> {
         context: &WaitContext,
     ) -> Option<WaitReason> {
         let standing = self.standing(task);
-        let usage = match (standing, &task.head.options.limit) {
-            (Standing::Due { .. }, Some(limit)) => self.limit_usage(limit, context),
-            _ => LimitUsage::default(),
-        };
-        let mut wait = explain(&task.head, standing, &context.workforce, usage)?;
+        let control = context.controls.get(task.head.options.needs.function());
+        let control = control.copied().unwrap_or_default();
+        let usage =
+            Restrictions::limits(&task.head, control).map(|limit| match (standing, limit) {
+                (Standing::Due { .. }, Some(limit)) => self.limit_usage(&limit, context),
+                _ => LimitUsage::default(),
+            });
+        let restrictions = Restrictions { control, usage };
+        let mut wait = explain(&task.head, standing, &context.workforce, restrictions)?;
         wait.reason = shorten(&wait.reason, MAX_REASON);
         Some(wait)
     }
@@ -129,11 +136,11 @@ impl Inspector<'_> {
         });
         let assigned = assignments.take(MAX_ASSIGNMENTS_READ).filter_map(|(_, znode)| {
             let (head, _) = decode::<TaskHead>(&znode?.data).ok()?;
-            Some(head.options.limit?.key.clone())
+            Some(head.limit_keys())
         });
         let lingering = workforce.workers.iter().flat_map(|it| it.head.lingering.iter().cloned());
         let mut running = HashMap::new();
-        for key in assigned.chain(lingering) {
+        for key in assigned.flatten().flatten().chain(lingering) {
             *running.entry(key).or_default() += 1;
         }
         running

@@ -20,6 +20,8 @@
 //! <root>/limits/<period>-<key>   persistent: a limit key's recent starts, under a parent that the
 //!                                first one creates
 //! <root>/paused                  persistent: pauses the queue while it exists
+//! <root>/functions/paused-<name> persistent: pauses one function while it exists
+//! <root>/functions/limit-<name>  persistent: the limit on one function
 //! <root>/resting/<id>            persistent: pauses one worker while it exists
 //! <root>/keep-ids                persistent: makes replays keep IDs once there is a workflow
 //! ```
@@ -37,10 +39,12 @@ pub(crate) mod listing;
 
 use std::sync::Arc;
 
+use percent_encoding::percent_decode_str;
 use pinfold_client::{Client, Error};
 
 use crate::base::znode::{create_path, ensure_znodes};
 use crate::tasks::record::TaskId;
+use crate::tasks::record::function_control::Setting;
 use crate::tasks::record::row_id::RowId;
 
 /// Builds the znode paths of one task queue.
@@ -64,6 +68,8 @@ pub(crate) enum QueueNode {
     Paused,
     /// The marker znode that pauses a worker.
     PausedWorker(String),
+    /// The pause marker or the limit of the function with this name.
+    Function(String),
 }
 
 impl Layout {
@@ -201,6 +207,24 @@ impl Layout {
         append_key(format!("{}/limits/{period_ms}-", self.root), key)
     }
 
+    /// Returns the limit key whose recent starts are stored at `path`.
+    pub(crate) fn parse_window_path(&self, path: &str) -> Option<String> {
+        parse_key(path.strip_prefix(&*self.root)?.strip_prefix("/limits/")?.split_once('-')?.1)
+    }
+
+    pub(crate) fn functions(&self) -> String {
+        self.path(&["functions"])
+    }
+
+    /// Returns the path of a setting of the function `name`.
+    pub(crate) fn function(&self, name: &str, setting: Setting) -> String {
+        let prefix = match setting {
+            Setting::Paused => "paused-",
+            Setting::Limit => "limit-",
+        };
+        append_key(self.path(&["functions", prefix]), name)
+    }
+
     pub(crate) fn schedules(&self) -> String {
         self.path(&["schedules"])
     }
@@ -237,6 +261,7 @@ impl Layout {
         match parent {
             "workers" if !rest.contains('/') => Some(QueueNode::Worker(rest.to_owned())),
             "resting" if !rest.contains('/') => Some(QueueNode::PausedWorker(rest.to_owned())),
+            "functions" => Some(QueueNode::Function(parse_setting_name(rest)?.0)),
             "tasks" => Some(QueueNode::Task(task(rest)?)),
             "results" => Some(QueueNode::Result(task(rest)?)),
             "dead" => Some(QueueNode::Dead(task(rest)?)),
@@ -294,6 +319,21 @@ fn append_key(mut path: String, key: &str) -> String {
     path
 }
 
+/// Reverses [`append_key`]. Returns `None` for a name that it cannot have produced.
+fn parse_key(name: &str) -> Option<String> {
+    let key = percent_decode_str(name).decode_utf8().ok()?.into_owned();
+    (!key.is_empty() && append_key(String::new(), &key) == name).then_some(key)
+}
+
+/// Returns the function and the setting that a child of [`Layout::functions`] stands for.
+pub(crate) fn parse_setting_name(name: &str) -> Option<(String, Setting)> {
+    match name.split_once('-')? {
+        ("paused", function) => Some((parse_key(function)?, Setting::Paused)),
+        ("limit", function) => Some((parse_key(function)?, Setting::Limit)),
+        _ => None,
+    }
+}
+
 /// The kind of record that a finished task has: a result or a dead letter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RecordKind {
@@ -341,6 +381,12 @@ mod tests {
             assert_eq!(node(layout.result(&task)), Some(QueueNode::Result(task.clone())));
             assert_eq!(node(layout.dead_letter(&task)), Some(QueueNode::Dead(task.clone())));
             assert_eq!(node(layout.tasks()), None);
+            let name = "mail.send-100%/\u{1f600}";
+            for setting in [Setting::Paused, Setting::Limit] {
+                let function = QueueNode::Function(name.into());
+                assert_eq!(node(layout.function(name, setting)), Some(function));
+            }
+            assert_eq!(layout.parse_window_path(&layout.window(name, 5)).as_deref(), Some(name));
         }
     }
 

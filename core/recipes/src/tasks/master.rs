@@ -9,6 +9,7 @@ pub(crate) mod backlog;
 pub(crate) mod event;
 pub(crate) mod expiry;
 mod failed_tasks;
+mod functions;
 pub(crate) mod graph;
 pub(crate) mod leader_loop;
 pub(crate) mod limiter;

@@ -3,6 +3,7 @@
 //! The actors and the handles share them.
 
 pub(crate) mod clock;
+pub(crate) mod controls;
 pub(crate) mod dead_letter;
 pub(crate) mod discards;
 pub(crate) mod failure_task;

@@ -11,6 +11,7 @@ pub(crate) mod arguments;
 pub(crate) mod compact;
 pub(crate) mod error_type;
 mod fields;
+pub(crate) mod function_control;
 mod id;
 pub(crate) mod key_limit;
 pub(crate) mod links;
@@ -35,7 +36,7 @@ pub use self::id::TaskId;
 use self::key_limit::KeyLimit;
 use self::links::Links;
 use self::metadata::Metadata;
-use self::needs::Needs;
+use self::needs::{Needs, function_ability};
 use crate::base::payload::{decode, encode};
 use crate::base::znode::create_at_version_ops;
 use crate::tasks::record::compact::CompactId;
@@ -60,6 +61,9 @@ const TRUNCATION_MARKER: &str = "\n[...]\n";
 /// The fields of a header that a later release has added. A header without such fields is decoded
 /// without buffering or extra allocation.
 pub(crate) type UnknownFields = BTreeMap<String, serde_json::Value>;
+
+/// See [`TaskHead::limit_keys`].
+pub(crate) type LimitKeys = [Option<String>; 2];
 
 /// The header of a waiting or assigned task.
 ///
@@ -238,6 +242,12 @@ impl TaskHead {
     /// Returns `true` if the task becomes a dead letter when its current attempt fails.
     pub(crate) fn is_last_attempt(&self) -> bool {
         self.attempt >= self.options.max.unwrap_or(DEFAULT_MAX_ATTEMPTS)
+    }
+
+    /// Returns the keys whose limits the task counts against: its own, and that of its function.
+    pub(crate) fn limit_keys(&self) -> LimitKeys {
+        let function = Some(self.options.needs.function()).filter(|name| !name.is_empty());
+        [self.options.limit.as_ref().map(|limit| limit.key.clone()), function.map(function_ability)]
     }
 
     /// Returns the delay after the current attempt in milliseconds. `seed` determines the jitter.
@@ -559,7 +569,7 @@ pub(crate) struct WorkerHead {
     /// not leave their tasks to it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) failing: bool,
-    /// The limit key of each handler that is still running although its task has been revoked.
+    /// The limit keys of each handler that is still running although its task has been revoked.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) lingering: Vec<String>,
     /// The task of each such handler, whether or not it has a limit.

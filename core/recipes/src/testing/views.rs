@@ -8,7 +8,7 @@ use crate::tasks::handles::results::parse_result;
 use crate::tasks::layout::RecordKind;
 use crate::tasks::model::state::{Facts, Holder, Inputs, Standing, classify};
 use crate::tasks::model::task::FoundTask;
-use crate::tasks::model::waiting::{LimitUsage, WaitReason, Workforce, explain};
+use crate::tasks::model::waiting::{Restrictions, WaitReason, Workforce, explain};
 use crate::tasks::operations::locate::Location;
 use crate::{Cause, DeadLetter, TaskId, TaskProgress, TaskResult, TaskStatus};
 
@@ -109,7 +109,7 @@ impl MemoryQueue {
 
     fn wait_reason(&self, found: &FoundTask, standing: Standing) -> Option<WaitReason> {
         let workforce = Workforce { is_paused: self.is_paused, ..Workforce::default() };
-        let real_reason = |it| explain(&found.head, it, &workforce, LimitUsage::default());
+        let real_reason = |it| explain(&found.head, it, &workforce, Restrictions::default());
         match standing {
             Standing::Delayed { .. } | Standing::Due { .. } => {
                 match self.obstacle(&found.id, &found.head) {

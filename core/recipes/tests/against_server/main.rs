@@ -38,6 +38,7 @@ mod tasks {
     mod claim;
     mod clock;
     mod failures;
+    mod functions;
     mod handler;
     mod idempotence;
     mod limits;

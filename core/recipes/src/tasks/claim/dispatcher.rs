@@ -33,6 +33,7 @@ use crate::tasks::master::requests::decode_task;
 use crate::tasks::master::step::StepRunner;
 use crate::tasks::operations::clock::poller::{ClockPoller, ClockReadings};
 use crate::tasks::operations::clock::refresh_server_time;
+use crate::tasks::operations::controls::read_controls;
 use crate::tasks::operations::identity::is_generated;
 use crate::tasks::operations::settlement::expire_waiting_task;
 use crate::tasks::record::{TaskId, WorkerHead, worker_head};
@@ -104,6 +105,9 @@ pub(super) struct Dispatcher {
     batcher: Batcher,
     clock: ClockReadings,
     is_paused: bool,
+    /// The functions that are paused, or have a limit, which only a master can enforce. This is
+    /// `None` if they must be read again.
+    held_functions: Option<BTreeSet<String>>,
     /// The IDs of paused workers, which receive no tasks, and whether each marker has been checked
     /// for adoption.
     paused_workers: BTreeMap<String, bool>,
@@ -146,6 +150,7 @@ impl Dispatcher {
             batcher: Batcher::start(client),
             clock: ClockPoller::for_claims(client, layout).subscribe(),
             is_paused: false,
+            held_functions: None,
             paused_workers: BTreeMap::new(),
             vanished: BTreeSet::new(),
             spread: 1,
@@ -201,14 +206,17 @@ impl Dispatcher {
                 self.abilities.insert(request.abilities.clone());
             }
         }
-        self.backlog.serve(&self.abilities);
+        self.backlog
+            .serve(&self.abilities, self.held_functions.as_ref().unwrap_or(&BTreeSet::new()));
         // Promote the longest-waiting task first, so that the read below fetches its payload.
         self.backlog.promote(Instant::now());
         // Read the waiting tasks even if the queue is paused. We still have to enforce their start
         // deadlines.
         self.read_ahead().await?;
-        if self.watches.is_empty() {
-            // The next pass follows at once, and also considers the tasks that have inputs.
+        self.has_more_to_read |= self.held_functions.is_none();
+        if self.watches.is_empty() || self.held_functions.is_none() {
+            // The next pass follows at once. It also considers the tasks that have inputs, and the
+            // functions that have been paused meanwhile.
             return Ok(());
         }
         self.policy.begin_pass(&self.backlog, Instant::now());
@@ -294,11 +302,15 @@ impl Dispatcher {
         }
         loop {
             self.handle_queued_events();
-            if !self.stale && !self.watches.is_empty() {
+            if self.stale || self.watches.is_empty() {
+                self.list().await?;
+                (self.stale, self.held_functions) = (false, None);
+            } else if self.held_functions.is_none() {
+                let controls = read_controls(&self.client, &self.layout).await?;
+                self.held_functions = Some(controls.into_keys().collect());
+            } else {
                 return self.reclaim().await;
             }
-            self.list().await?;
-            self.stale = false;
         }
     }
 
@@ -337,8 +349,8 @@ impl Dispatcher {
             if self.follows_results {
                 watches.push(tree(layout.root().to_owned()));
             } else {
-                watches
-                    .extend([layout.tasks(), layout.workers(), layout.paused_workers()].map(tree));
+                watches.extend([layout.tasks(), layout.workers()].map(tree));
+                watches.extend([layout.paused_workers(), layout.functions()].map(tree));
                 watches.push(client.add_watch(&layout.paused(), AddWatchMode::Persistent));
             }
             self.watches.extend(try_join_all(watches).await?);
@@ -381,6 +393,7 @@ impl Dispatcher {
             }
             (Some(QueueNode::Task(task)), EventKind::Deleted) => self.backlog.remove(&task),
             (Some(QueueNode::Paused), kind) => self.is_paused = kind != EventKind::Deleted,
+            (Some(QueueNode::Function(_)), _) => self.held_functions = None,
             (Some(QueueNode::PausedWorker(worker)), EventKind::Deleted) => {
                 self.paused_workers.remove(&worker);
             }

@@ -2,10 +2,12 @@
 
 mod cancellation;
 mod finished;
+mod functions;
 mod once;
 mod pause;
 pub(crate) mod purge;
 pub(crate) mod rows;
+mod run_now;
 mod workflow;
 
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};

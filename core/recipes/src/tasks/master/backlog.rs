@@ -18,7 +18,7 @@ mod ready;
 mod slot;
 pub(crate) mod unknown;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -128,9 +128,10 @@ impl Backlog {
         }
     }
 
-    /// Sets the abilities of the workers. Only the tasks that one of them can run are offered.
-    pub(crate) fn serve(&mut self, abilities: &AbilitySets) {
-        self.bytes -= self.lanes.serve(abilities);
+    /// Offers only the tasks that a worker with one of `abilities` can run, and whose function is
+    /// not `held`.
+    pub(crate) fn serve(&mut self, abilities: &AbilitySets, held: &BTreeSet<String>) {
+        self.bytes -= self.lanes.serve(abilities, held);
     }
 
     /// Returns `true` if a watch event reported this generation of the task and it has not been

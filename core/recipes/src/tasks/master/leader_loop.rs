@@ -24,10 +24,10 @@ use crate::base::events::EventQueue;
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::retry::Backoff;
 use crate::base::session::{ErrorClass, classify};
-use crate::base::znode::parent;
 use crate::lock::election::Leadership;
 use crate::tasks::layout::{Layout, QueueNode, RecordKind};
 use crate::tasks::master::assignment_request::Answer;
+use crate::tasks::master::backlog::Ready;
 use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::expiry::{Expiry, Policy};
 use crate::tasks::master::failed_tasks::FailedTasks;
@@ -328,22 +328,16 @@ impl LeaderLoop<'_> {
                 }
                 Ok(disconnected)
             }
-            Reply::Assigned { worker, ready, outcome: Ok(()) } => {
-                if ready.head.scheduling.ordinary
-                    && is_planted(self.client, Failpoint::WithdrawOrdinary)
-                {
-                    out.push(Action::Withdraw { worker: worker.clone(), task: ready.task.clone() });
-                }
-                scheduler.on_assign_reply(&worker, ready, None, out);
-                Ok(false)
-            }
-            Reply::Assigned { worker, ready, outcome: Err(error) } => {
-                let Some(failure) = self.classify_assign_error(error)? else { return Ok(true) };
-                scheduler.on_assign_reply(&worker, ready, Some(failure), out);
-                Ok(false)
+            Reply::Assigned { worker, ready, outcome } => {
+                self.handle_assigned(scheduler, (&worker, ready), outcome, out)
             }
             Reply::WindowsWritten { writes, outcome } => {
                 self.handle_windows_written(scheduler, writes, outcome)
+            }
+            Reply::ControlsRead(outcome) => {
+                let (controls, _) = self.classify_outcome(outcome, &self.layout.functions())?;
+                // Without the controls, the view of the queue is incomplete, so it is scanned again.
+                Ok(controls.map(|controls| scheduler.on_controls_read(controls)).is_none())
             }
             Reply::WorkerRead { worker, outcome } => {
                 let (head, disconnected) = self.classify_outcome(outcome, &worker)?;
@@ -388,6 +382,26 @@ impl LeaderLoop<'_> {
                 Ok(disconnected)
             }
         }
+    }
+
+    /// Handles the reply to an assignment. Returns `true` if the connection was lost.
+    fn handle_assigned(
+        &self,
+        scheduler: &mut Scheduler,
+        (worker, ready): (&str, Ready),
+        outcome: Result<(), Error>,
+        out: &mut Vec<Action>,
+    ) -> Result<bool, TermEnd> {
+        if let Err(error) = outcome {
+            let Some(failure) = self.classify_assign_error(error)? else { return Ok(true) };
+            scheduler.on_assign_reply(worker, ready, Some(failure), out);
+            return Ok(false);
+        }
+        if ready.head.scheduling.ordinary && is_planted(self.client, Failpoint::WithdrawOrdinary) {
+            out.push(Action::Withdraw { worker: worker.to_owned(), task: ready.task.clone() });
+        }
+        scheduler.on_assign_reply(worker, ready, None, out);
+        Ok(false)
     }
 
     /// Handles the reply to a reclaim or a withdrawal. Returns `true` if the connection was lost.
@@ -482,10 +496,14 @@ impl LeaderLoop<'_> {
             ErrorClass::Rejected if is_deposed(&error) => return Err(deposed()),
             ErrorClass::Rejected => {}
         }
-        let is_window = error.path().is_some_and(|path| parent(path) == self.layout.limits());
+        if let Some(key) = error.path().and_then(|path| self.layout.parse_window_path(path)) {
+            match error.kind() {
+                Protocol(NodeExists) => return Ok(Some(AssignFailure::WindowExists(key))),
+                Protocol(NoNode) => return Ok(Some(AssignFailure::WindowMissing(key))),
+                _ => {}
+            }
+        }
         Ok(Some(match (error.op_index(), error.kind()) {
-            (_, Protocol(NodeExists)) if is_window => AssignFailure::WindowExists,
-            (_, Protocol(NoNode)) if is_window => AssignFailure::WindowMissing,
             (Some(1), Protocol(NoNode)) => AssignFailure::WorkerGone,
             (Some(2), Protocol(NoNode)) => AssignFailure::TaskGone,
             (Some(2), Protocol(BadVersion)) => AssignFailure::TaskChanged,

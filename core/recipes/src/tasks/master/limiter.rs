@@ -1,7 +1,9 @@
 //! Counts what each limit key is using, and tells how many more of its tasks may start. This module
 //! reads no clock.
 //!
-//! A task holds one of its key's slots from the moment the master sends its assignment. If the
+//! A task counts against its own limit and that of its function, each of which has a key.
+//!
+//! A task holds one slot of each key from the moment the master sends its assignment. If the
 //! worker settles the task, the slot is free at once. If the task is cancelled or revoked, its
 //! handler may still be running. The slot then stays taken for `REPORT_DELAY`, and after that for
 //! as long as the worker's registration lists the key.
@@ -21,19 +23,41 @@ use crate::tasks::record::TaskId;
 use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::window::WindowRecord;
 
-/// An assignment of a limited task, which may still be in flight.
+/// What one assignment uses of one limit.
 #[derive(Debug)]
-struct LimitedAssignment {
+struct Charge {
     limit: Arc<KeyLimit>,
-    worker: String,
-    /// The task's generation in the backlog, or 0 if this scheduler did not assign the task.
-    generation: u64,
     /// Whether the assignment counts as an offer in the key's window.
     is_offer: bool,
     /// Whether the assignment's multi creates the znode of that window.
     creates_window: bool,
+}
+
+/// An assignment of a limited task, which may still be in flight.
+#[derive(Debug)]
+struct LimitedAssignment {
+    charges: Vec<Charge>,
+    worker: String,
+    /// The task's generation in the backlog, or 0 if this scheduler did not assign the task.
+    generation: u64,
     /// Whether the master is taking the task away from its worker.
     is_revoked: bool,
+}
+
+impl LimitedAssignment {
+    fn new(worker: &str, generation: u64) -> LimitedAssignment {
+        let worker = worker.to_owned();
+        LimitedAssignment { charges: Vec::new(), worker, generation, is_revoked: false }
+    }
+
+    fn keys(&self) -> impl Iterator<Item = &String> {
+        self.charges.iter().map(|charge| &charge.limit.key)
+    }
+
+    /// Returns the limits in whose windows the assignment counts as an offer.
+    fn offers(&self) -> impl Iterator<Item = &KeyLimit> {
+        self.charges.iter().filter(|charge| charge.is_offer).map(|charge| &*charge.limit)
+    }
 }
 
 /// An assignment that was deleted within the last `REPORT_DELAY`.
@@ -112,30 +136,33 @@ impl Limiter {
         self.unreported.push_back((now + REPORT_DELAY, key.to_owned()));
     }
 
-    /// Counts an assignment that is about to be sent. Returns the write that must be part of its
-    /// multi, if any.
-    pub(crate) fn acquire(
+    /// Counts an assignment that is about to be sent. Returns the writes that must be part of its
+    /// multi.
+    pub(crate) fn acquire<'a>(
         &mut self,
         (task, generation): (&TaskId, u64),
         worker: &str,
-        limit: &Arc<KeyLimit>,
+        limits: impl IntoIterator<Item = &'a Arc<KeyLimit>>,
         now: Instant,
-    ) -> Option<WindowWrite> {
+    ) -> Vec<WindowWrite> {
         // Apache ZooKeeper before 3.6 can report the end of the previous assignment late.
         self.end(task, now);
-        self.take_slot(&limit.key);
-        let is_offer = limit.max_starts > 0;
-        let write = if is_offer { self.windows.offer(limit, generation, now) } else { None };
-        let assignment = LimitedAssignment {
-            limit: Arc::clone(limit),
-            worker: worker.to_owned(),
-            generation,
-            is_offer,
-            creates_window: write.as_ref().is_some_and(|write| write.kind == WriteKind::Create),
-            is_revoked: false,
-        };
-        self.assigned.insert(task.clone(), assignment);
-        write
+        let mut writes = Vec::new();
+        for limit in limits {
+            let is_offer = limit.max_starts > 0;
+            let write = if is_offer { self.windows.offer(limit, generation, now) } else { None };
+            let creates_window = write.as_ref().is_some_and(|it| it.kind == WriteKind::Create);
+            let charge = Charge { limit: Arc::clone(limit), is_offer, creates_window };
+            self.charge((task, generation), worker, charge);
+            writes.extend(write);
+        }
+        writes
+    }
+
+    fn charge(&mut self, (task, generation): (&TaskId, u64), worker: &str, charge: Charge) {
+        self.take_slot(&charge.limit.key);
+        let entry = self.assigned.entry(task.clone());
+        entry.or_insert_with(|| LimitedAssignment::new(worker, generation)).charges.push(charge);
     }
 
     /// Notes that the assignment of the task with the given generation has succeeded.
@@ -145,32 +172,24 @@ impl Limiter {
         }
     }
 
-    /// Counts an assignment that this scheduler did not send. `is_offer` is `false` if the key's
-    /// window already includes its start.
+    /// Counts an assignment that this scheduler did not send, or sent before `limit` was set.
+    /// `is_offer` is `false` if its start must not be added to the key's window.
     pub(crate) fn adopt(
         &mut self,
-        task: &TaskId,
+        (task, generation): (&TaskId, u64),
         worker: &str,
         limit: &Arc<KeyLimit>,
         is_offer: bool,
     ) {
-        if self.assigned.contains_key(task) {
+        if self.assigned.get(task).is_some_and(|it| it.keys().any(|key| *key == limit.key)) {
             return;
         }
-        self.take_slot(&limit.key);
         let is_offer = is_offer && limit.max_starts > 0;
         if is_offer {
             self.windows.adopt_offer(limit);
         }
-        let assignment = LimitedAssignment {
-            limit: Arc::clone(limit),
-            worker: worker.to_owned(),
-            generation: 0,
-            is_offer,
-            creates_window: false,
-            is_revoked: false,
-        };
-        self.assigned.insert(task.clone(), assignment);
+        let charge = Charge { limit: Arc::clone(limit), is_offer, creates_window: false };
+        self.charge((task, generation), worker, charge);
     }
 
     /// Restores the windows after the assignments of a scan have been adopted. `before` is the
@@ -183,27 +202,29 @@ impl Limiter {
         let gone = before.assigned.iter().filter(|(task, _)| !self.assigned.contains_key(*task));
         let ended = before.ended.values().filter(|ended| ended.holds_slot);
         let assignments = gone.map(|(_, it)| it).chain(ended.map(|ended| &ended.assignment));
-        let keys: Vec<&String> = assignments.map(|assignment| &assignment.limit.key).collect();
+        let keys: Vec<&String> = assignments.flat_map(LimitedAssignment::keys).collect();
         for key in keys.into_iter().chain(before.unreported.iter().map(|(_, key)| key)) {
             self.hold_until_reported(key, now);
         }
     }
 
     /// Takes back an assignment that the server rejected. `has_window` tells whether the znode of
-    /// the key's window exists, if the rejection has shown that.
+    /// a key's window exists, if the rejection has shown that.
     pub(crate) fn cancel(
         &mut self,
         (task, generation): (&TaskId, u64),
-        has_window: Option<bool>,
+        has_window: impl Fn(&str) -> Option<bool>,
         now: Instant,
     ) {
         if self.assigned.get(task).is_some_and(|assignment| assignment.generation == generation)
             && let Some(assignment) = self.assigned.remove(task)
         {
-            self.free_slot(&assignment.limit.key);
-            if assignment.is_offer {
-                let has_window = has_window.or(assignment.creates_window.then_some(false));
-                self.windows.cancel(&assignment.limit, has_window, now);
+            for Charge { limit, is_offer, creates_window } in assignment.charges {
+                self.free_slot(&limit.key);
+                if is_offer {
+                    let has_window = has_window(&limit.key).or(creates_window.then_some(false));
+                    self.windows.cancel(&limit, has_window, now);
+                }
             }
         }
     }
@@ -211,15 +232,15 @@ impl Limiter {
     /// Returns how soon the master should find out whether an offer has started, or `None` if no
     /// window depends on it. Most tasks finish earlier, which saves the read.
     pub(crate) fn start_check_delay(&self, task: &TaskId) -> Option<Duration> {
-        let offer = self.assigned.get(task).filter(|assignment| assignment.is_offer)?;
-        Some(Duration::from_millis(offer.limit.period_ms) / 100)
+        let period_ms = self.assigned.get(task)?.offers().map(|limit| limit.period_ms).min()?;
+        Some(Duration::from_millis(period_ms) / 100)
     }
 
     pub(crate) fn on_started(&mut self, task: &TaskId, now: Instant) {
-        if let Some(assignment) = self.assigned.get_mut(task)
-            && std::mem::take(&mut assignment.is_offer)
-        {
-            self.windows.confirm(&assignment.limit, now);
+        for charge in self.assigned.get_mut(task).into_iter().flat_map(|it| &mut it.charges) {
+            if std::mem::take(&mut charge.is_offer) {
+                self.windows.confirm(&charge.limit, now);
+            }
         }
     }
 
@@ -239,14 +260,13 @@ impl Limiter {
     /// Ends an assignment, but keeps its slot until we know that its handler has returned.
     fn end(&mut self, task: &TaskId, now: Instant) {
         let Some(assignment) = self.assigned.remove(task) else { return };
-        if assignment.is_offer {
-            self.windows.confirm(&assignment.limit, now);
-        }
+        assignment.offers().for_each(|limit| self.windows.confirm(limit, now));
         self.endings.push_back((now, task.clone()));
         let ended =
             EndedAssignment { assignment, at: now, holds_slot: true, may_be_cancelled: false };
         if let Some(earlier) = self.ended.insert(task.clone(), ended).filter(|it| it.holds_slot) {
-            self.unreported.push_back((now + REPORT_DELAY, earlier.assignment.limit.key.clone()));
+            let keys = earlier.assignment.keys();
+            self.unreported.extend(keys.map(|key| (now + REPORT_DELAY, key.clone())));
         }
     }
 
@@ -254,7 +274,7 @@ impl Limiter {
     pub(crate) fn on_completed(&mut self, task: &TaskId, now: Instant) {
         self.on_started(task, now);
         match self.assigned.remove(task) {
-            Some(assignment) => self.free_slot(&assignment.limit.key),
+            Some(assignment) => assignment.keys().for_each(|key| self.free_slot(key)),
             None => self.on_returned(task),
         }
     }
@@ -276,8 +296,8 @@ impl Limiter {
             && !(ended.assignment.is_revoked || ended.may_be_cancelled)
             && std::mem::take(&mut ended.holds_slot)
         {
-            let limit = Arc::clone(&ended.assignment.limit);
-            self.free_slot(&limit.key);
+            let keys: Vec<_> = ended.assignment.keys().cloned().collect();
+            keys.iter().for_each(|key| self.free_slot(key));
         }
     }
 
@@ -288,11 +308,11 @@ impl Limiter {
                 self.ended.remove(task)
         {
             if holds_slot {
-                self.free_slot(&assignment.limit.key);
+                assignment.keys().for_each(|key| self.free_slot(key));
             }
-            if assignment.is_offer {
-                self.windows.refund(&assignment.limit, at, now);
-                self.changed.push(assignment.limit.key.clone());
+            for limit in assignment.offers() {
+                self.windows.refund(limit, at, now);
+                self.changed.push(limit.key.clone());
             }
         }
     }
@@ -327,7 +347,7 @@ impl Limiter {
             if self.ended.get(&task).is_some_and(|ended| ended.at == at)
                 && let Some(ended) = self.ended.remove(&task).filter(|ended| ended.holds_slot)
             {
-                self.free_slot(&ended.assignment.limit.key);
+                ended.assignment.keys().for_each(|key| self.free_slot(key));
             }
         }
         while let Some((_, key)) = self.unreported.pop_front_if(|(until, _)| *until <= now) {

@@ -30,6 +30,7 @@ use crate::tasks::master::step::{Finding, Step, StepRunner};
 use crate::tasks::master::workers::AssignmentTerms;
 use crate::tasks::model::deadlines::{FoundStarts, Overdue};
 use crate::tasks::operations::clock::now;
+use crate::tasks::operations::controls::{Controls, read_controls};
 use crate::tasks::operations::dead_letter::unreadable_letter_op;
 use crate::tasks::operations::reclaim::{Keep, Reclaim, Reclaimed, vanished_failure};
 use crate::tasks::operations::settlement::{
@@ -64,6 +65,7 @@ pub(crate) enum Reply {
         writes: Vec<WindowWrite>,
         outcome: Result<(), Error>,
     },
+    ControlsRead(Result<Controls, Error>),
     WorkerRead {
         worker: String,
         outcome: Result<Option<WorkerHead>, Error>,
@@ -171,8 +173,8 @@ impl<'a> Requests<'a> {
     pub(crate) fn send(&self, action: Action, in_flight: &mut InFlight) {
         let request = match action {
             Action::Emit(_) | Action::Fetch(_) => return,
-            Action::Assign { worker, ready, window } => {
-                let pending = self.assign(&worker, &ready, window);
+            Action::Assign { worker, ready, windows } => {
+                let pending = self.assign(&worker, &ready, &windows);
                 let write = OrderedWrite::Assignment { worker, ready };
                 return in_flight.writes.push_back((write, pending));
             }
@@ -181,6 +183,7 @@ impl<'a> Requests<'a> {
                 return in_flight.writes.push_back((OrderedWrite::Windows(writes), pending));
             }
             Action::CreateWindowParent => self.create_parent(&self.layout.limits()),
+            Action::ReadControls => self.read_controls(),
             Action::ReadWorker { worker } => self.read_worker(worker),
             Action::SuspendWorker { worker } => self.suspend_worker(worker),
             Action::ReadStarts { worker, tasks } => self.read_starts(worker, tasks),
@@ -224,7 +227,7 @@ impl<'a> Requests<'a> {
         }
     }
 
-    fn assign(&self, worker: &str, ready: &Ready, window: Option<WindowWrite>) -> PendingWrite {
+    fn assign(&self, worker: &str, ready: &Ready, windows: &[WindowWrite]) -> PendingWrite {
         let mut head = assigned_head(&ready.head, now(self.client));
         head.scheduling.offer = ready.head.scheduling.offer;
         head.scheduling.ordinary = ready.head.scheduling.ordinary;
@@ -238,7 +241,8 @@ impl<'a> Requests<'a> {
             MultiOp::Delete { path: self.layout.task(&ready.task), version: ready.version },
         ];
         let creation = create_assignment_ops(assignment, &head, &ready.payload);
-        let ops = removal.into_iter().chain(creation).chain(window.map(|it| self.window_op(&it)));
+        let ops =
+            removal.into_iter().chain(creation).chain(windows.iter().map(|it| self.window_op(it)));
         bulk::multi_in_order(self.client, ops.collect())
     }
 
@@ -366,6 +370,11 @@ impl<'a> Requests<'a> {
         Box::pin(
             async move { Reply::StepRun { task: step.task, outcome: runner.run(&step).await } },
         )
+    }
+
+    fn read_controls(&self) -> Request {
+        let (client, layout) = (self.client.clone(), self.layout.clone());
+        Box::pin(async move { Reply::ControlsRead(read_controls(&client, &layout).await) })
     }
 
     fn read_worker(&self, worker: String) -> Request {

@@ -26,11 +26,13 @@ use crate::tasks::master::assignment_request::AssignmentRequests;
 use crate::tasks::master::backlog::unknown::UnknownFunctions;
 use crate::tasks::master::backlog::{Backlog, ReadMarks, Ready};
 use crate::tasks::master::event::MasterEvent;
+use crate::tasks::master::functions::Functions;
 use crate::tasks::master::graph::Graph;
 use crate::tasks::master::limiter::{Limiter, WindowWrite};
 use crate::tasks::master::workers::{AssignmentTerms, Workers};
 use crate::tasks::model::deadlines::{Deadlines, FoundStarts, OfferWait, Overdue, TimeLimits};
 use crate::tasks::model::delays::ClockReading;
+use crate::tasks::operations::controls::Controls;
 use crate::tasks::record::{Cause, TaskId, WorkerHead};
 
 /// The maximum number of waiting tasks that are read concurrently.
@@ -53,8 +55,9 @@ pub(crate) struct Scheduler {
     backlog: Backlog,
     pub(crate) graph: Graph,
     workers: Workers,
-    /// Whether the workers' abilities have changed since the last plan.
-    have_abilities_changed: bool,
+    functions: Functions,
+    /// Whether the workers' abilities or the held functions have changed since the last plan.
+    has_service_changed: bool,
     limiter: Limiter,
     deadlines: Deadlines,
     /// The time from which the master has missed events, once it has lost its connection.
@@ -113,7 +116,8 @@ impl Scheduler {
             backlog: Backlog::new(FETCH_WINDOW, READY_BYTES, 0),
             graph: Graph::default(),
             workers: Workers::default(),
-            have_abilities_changed: true,
+            functions: Functions::default(),
+            has_service_changed: true,
             limiter: Limiter::new(now),
             deadlines: Deadlines::default(),
             disconnected_at: None,
@@ -300,6 +304,10 @@ impl Scheduler {
                 self.ranking = None;
             }
             (QueueNode::Paused, EventKind::Deleted) => self.is_paused = false,
+            (QueueNode::Function(name), _) => {
+                self.functions.on_changed(name);
+                self.has_service_changed = true;
+            }
             _ => {}
         }
     }
@@ -355,12 +363,31 @@ impl Scheduler {
         terms: AssignmentTerms,
     ) {
         if self.is_owner(worker, task) {
-            if let Some(limit) = &terms.key_limit {
-                self.limiter.adopt(task, worker, limit, true);
-            }
+            self.adopt(task, worker, &terms, true);
             self.graph.on_assigned(task, &terms.links, self.now);
             self.track(worker, task, &terms, Duration::ZERO);
             self.deadlines.mark_outdated(worker);
+        }
+    }
+
+    /// Counts an assignment that this scheduler did not send against its limits.
+    fn adopt(&mut self, task: &TaskId, worker: &str, terms: &AssignmentTerms, is_offer: bool) {
+        for limit in terms.key_limit.iter().chain(self.functions.limit(&terms.function)) {
+            self.limiter.adopt((task, 0), worker, limit, is_offer);
+        }
+    }
+
+    /// Applies the controls of the functions. The tasks that workers already hold count towards a
+    /// new `max_running`.
+    pub(crate) fn on_controls_read(&mut self, controls: Controls) {
+        self.functions.finish_read(controls);
+        self.has_service_changed = true;
+        for (worker, state) in &self.workers.states {
+            for (task, function) in &state.functions {
+                let Some(limit) = self.functions.limit(function) else { continue };
+                let generation = state.pending.get(task).map_or(0, |terms| terms.generation);
+                self.limiter.adopt((task, generation), worker, limit, false);
+            }
         }
     }
 
@@ -398,7 +425,7 @@ impl Scheduler {
 
     fn worker_left(&mut self, worker: String, out: &mut Vec<Action>) {
         let Some(state) = self.workers.states.remove(&worker) else { return };
-        self.have_abilities_changed = true;
+        self.has_service_changed = true;
         if self.workers.states.is_empty() {
             self.ranking = None;
         }
@@ -446,7 +473,7 @@ impl Scheduler {
         let Some(head) = head else { return };
         self.limiter.set_lingering(worker, &head.lingering);
         let before = state.head.as_ref().map(|before| &before.abilities);
-        self.have_abilities_changed |= before != Some(&head.abilities);
+        self.has_service_changed |= before != Some(&head.abilities);
         if state.head.replace(head).is_none() {
             out.push(Action::Emit(MasterEvent::WorkerJoined { worker: worker.to_owned() }));
         }
@@ -509,17 +536,18 @@ impl Scheduler {
                 state.vacate(&ready.task);
             }
         }
-        match failure {
+        match &failure {
             None => {
                 self.rejections = Rejections::default();
-                if let Some(limit) = &ready.limit {
+                let function = ready.head.options.needs.function();
+                for limit in ready.limit.iter().chain(self.functions.limit(function)) {
                     self.limiter.on_assigned(limit, ready.generation);
                 }
             }
             Some(failure) => {
                 self.limiter.cancel(
                     (&ready.task, ready.generation),
-                    failure.has_window(),
+                    |key| failure.has_window(key),
                     self.now,
                 );
             }
@@ -534,13 +562,13 @@ impl Scheduler {
                 out.push(Action::CreateAssignmentParent { worker: worker.to_owned() });
                 self.backlog.put_back(ready);
             }
-            Some(AssignFailure::WindowMissing) => {
+            Some(AssignFailure::WindowMissing(_)) => {
                 out.push(Action::CreateWindowParent);
                 // The server may also reject the parent, so do not retry in a tight loop.
                 self.rejections.record(self.now);
                 self.backlog.put_back(ready);
             }
-            Some(AssignFailure::WorkerGone | AssignFailure::WindowExists) => {
+            Some(AssignFailure::WorkerGone | AssignFailure::WindowExists(_)) => {
                 self.backlog.put_back(ready);
             }
             Some(AssignFailure::Rejected) => {

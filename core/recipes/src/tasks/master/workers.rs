@@ -25,6 +25,8 @@ pub(crate) struct AssignmentTerms {
     pub(crate) limits: Limits,
     /// The number that distinguishes this assignment from the task's others.
     pub(crate) turn: u32,
+    /// The task's generation in the backlog, or 0 if this scheduler did not assign the task.
+    pub(crate) generation: u64,
     pub(crate) is_offer: bool,
     pub(crate) is_ordinary: bool,
     pub(crate) suspicion: Option<Suspicion>,
@@ -40,6 +42,7 @@ impl From<&TaskHead> for AssignmentTerms {
         AssignmentTerms {
             limits: head.options.limits,
             turn: head.scheduling.turn,
+            generation: 0,
             is_offer: head.scheduling.offer,
             is_ordinary: head.is_ordinary(),
             suspicion: Suspicion::of(head),
@@ -63,6 +66,8 @@ pub(crate) struct WorkerState {
     /// The assignments in flight.
     pub(crate) pending: FxHashMap<TaskId, AssignmentTerms>,
     pub(crate) assigned: FxHashSet<TaskId>,
+    /// The function of each pending and assigned task, in case it gets a limit.
+    pub(super) functions: FxHashMap<TaskId, String>,
     /// The pending and assigned tasks that count against [`WorkerHead::exclusive`].
     pub(super) exclusive: FxHashSet<TaskId>,
     pub(crate) downloads: Downloads,
@@ -78,6 +83,7 @@ impl WorkerState {
     /// Records what a pending or assigned task occupies besides a slot.
     pub(crate) fn occupy(&mut self, task: &TaskId, terms: &AssignmentTerms, now: Instant) {
         self.suspects.insert(task, terms.suspicion, now);
+        self.functions.entry(task.clone()).or_insert_with(|| terms.function.clone());
         if self.exclusive_capacity(&terms.function, terms.needs_own_process).is_some() {
             self.exclusive.insert(task.clone());
         }
@@ -87,6 +93,7 @@ impl WorkerState {
     pub(crate) fn vacate(&mut self, task: &TaskId) {
         self.suspects.remove(task);
         if !self.pending.contains_key(task) {
+            self.functions.remove(task);
             self.exclusive.remove(task);
             self.downloads.remove(task);
         }

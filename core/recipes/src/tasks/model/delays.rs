@@ -65,6 +65,18 @@ impl DueTime {
     }
 }
 
+/// Makes a waiting task due at `now_ms`. Returns `false` if it is already due.
+pub(crate) fn end_delay(head: &mut TaskHead, stat: &Stat, now_ms: i64) -> bool {
+    if DueTime::of(head, stat).is_none_or(|due| due.remaining(now_ms).is_zero()) {
+        return false;
+    }
+    // The start deadline counts from `not_before`.
+    (head.scheduling.not_before, head.scheduling.delay) = (now_ms, 0);
+    // The master reads the task again, and must not count its last failure a second time.
+    head.scheduling.from.clear();
+    true
+}
+
 fn span(from_ms: i64, to_ms: i64) -> Duration {
     Duration::from_millis(u64::try_from(to_ms.saturating_sub(from_ms)).unwrap_or(0))
 }

@@ -30,6 +30,16 @@ const MAX_NAME: usize = 255;
 /// The maximum combined length of a task's needs, in bytes.
 const MAX_NEEDS: usize = 2_048;
 
+/// Checks the name of a function.
+pub(crate) fn check_name(name: &str) -> Result<(), Error> {
+    match name.len() {
+        1..=MAX_NAME => Ok(()),
+        len => {
+            Err(invalid_argument(format!("name has {len} bytes, but must have 1 to {MAX_NAME}")))
+        }
+    }
+}
+
 /// The options of a task, for [`crate::TaskQueue::submit_with`] and for schedules.
 ///
 /// The leading master enforces the deadlines. If there is no master, the workers that claim tasks
@@ -586,14 +596,7 @@ impl TaskOptions {
         if self.not_before_ms.is_some_and(|at| at < 0) {
             return Err(invalid_argument("not_before_ms must not be negative"));
         }
-        if let Some(name) = &self.name
-            && (name.is_empty() || name.len() > MAX_NAME)
-        {
-            let len = name.len();
-            return Err(invalid_argument(format!(
-                "name has {len} bytes, but must have 1 to {MAX_NAME}"
-            )));
-        }
+        self.name.as_deref().map_or(Ok(()), check_name)?;
         if self.on_failure.len() > MAX_NAME {
             let len = self.on_failure.len();
             return Err(invalid_argument(format!(

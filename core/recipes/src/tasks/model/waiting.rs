@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use crate::tasks::model::state::Standing;
+use crate::tasks::record::function_control::FunctionControl;
 use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::needs::Needs;
 use crate::tasks::record::{TaskHead, WorkerHead};
@@ -87,22 +88,50 @@ pub(crate) struct LimitUsage {
 }
 
 impl LimitUsage {
-    /// Returns why a task with `limit` has to wait, or `None` if the limit has room.
-    pub(crate) fn explain(self, limit: &KeyLimit) -> Option<String> {
+    /// Returns `true` if `limit` has no room for another task.
+    pub(crate) fn exhausts(self, limit: &KeyLimit) -> bool {
         let is_reached = |used: u32, max: u32| max > 0 && used >= max;
-        (is_reached(self.running, limit.max_running) || is_reached(self.starts, limit.max_starts))
-            .then(|| format!("the task waits for its limit of {limit}"))
+        is_reached(self.running, limit.max_running) || is_reached(self.starts, limit.max_starts)
+    }
+}
+
+/// The pause and the limits that apply to one task.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Restrictions {
+    /// The control of the task's function.
+    pub(crate) control: FunctionControl,
+    /// The usage of the task's own limit, and that of its function's limit.
+    pub(crate) usage: [LimitUsage; 2],
+}
+
+impl Restrictions {
+    /// Returns the limits of a task, in the order of `usage`.
+    pub(crate) fn limits(head: &TaskHead, control: FunctionControl) -> [Option<KeyLimit>; 2] {
+        let of_function = Some(control.limit()).filter(|limit| !limit.is_empty());
+        let of_function = of_function.map(|it| it.for_function(head.options.needs.function()));
+        [head.options.limit.as_deref().cloned(), of_function]
+    }
+
+    /// Returns why a task has to wait, or `None` if its limits have room.
+    fn explain_limits(&self, head: &TaskHead) -> Option<String> {
+        let [own, of_function] = Restrictions::limits(head, self.control);
+        if of_function.is_some_and(|limit| self.usage[1].exhausts(&limit)) {
+            let (name, limit) = (head.options.needs.function(), self.control.limit());
+            return Some(format!("{name} has reached its limit of {limit}"));
+        }
+        let own = own.filter(|limit| self.usage[0].exhausts(limit));
+        own.map(|limit| format!("the task waits for its limit of {limit}"))
     }
 }
 
 /// Returns why a task is not running, or `None` if it is running or has finished.
 ///
-/// `workforce` and `usage`, which is that of the task's limit, matter only for a due task.
+/// `workforce` and `restrictions` matter only for a due task.
 pub(crate) fn explain(
     head: &TaskHead,
     standing: Standing,
     workforce: &Workforce,
-    usage: LimitUsage,
+    restrictions: Restrictions,
 ) -> Option<WaitReason> {
     Some(match standing {
         Standing::Blocked { input, done } => {
@@ -116,7 +145,7 @@ pub(crate) fn explain(
             })
         }
         Standing::Delayed { .. } => WaitReason::expected("the task is not due yet"),
-        Standing::Due { .. } => explain_due(head, workforce, usage),
+        Standing::Due { .. } => explain_due(head, workforce, restrictions),
         Standing::Offered => WaitReason::expected("the worker has not started the task yet"),
         Standing::Orphaned { .. } => {
             WaitReason::expected("the worker has vanished, and the task has not been reclaimed yet")
@@ -125,7 +154,7 @@ pub(crate) fn explain(
     })
 }
 
-fn explain_due(head: &TaskHead, workforce: &Workforce, usage: LimitUsage) -> WaitReason {
+fn explain_due(head: &TaskHead, workforce: &Workforce, restrictions: Restrictions) -> WaitReason {
     let Workforce { is_paused, has_master, registered, workers } = workforce;
     let can_run =
         |worker: &&RegisteredWorker| head.options.needs.are_met_by(&worker.head.abilities);
@@ -135,10 +164,13 @@ fn explain_due(head: &TaskHead, workforce: &Workforce, usage: LimitUsage) -> Wai
     let all = |test: fn(&RegisteredWorker) -> bool| {
         !capable.is_empty() && capable.iter().all(|worker| test(worker))
     };
-    let (knows_all, limit) = (*registered <= MAX_WORKERS_READ, head.options.limit.as_deref());
-    let reached_limit = limit.and_then(|limit| usage.explain(limit));
+    let knows_all = *registered <= MAX_WORKERS_READ;
+    let has_limit = head.options.limit.is_some() || !restrictions.control.limit().is_empty();
+    let reached_limit = restrictions.explain_limits(head);
     if *is_paused {
         WaitReason::expected("the queue is paused")
+    } else if restrictions.control.is_paused() {
+        WaitReason::expected(format!("{} is paused", head.options.needs.function()))
     } else if *registered == 0 {
         WaitReason::unserved("no worker is registered")
     } else if knows_all && capable.is_empty() {
@@ -148,9 +180,9 @@ fn explain_due(head: &TaskHead, workforce: &Workforce, usage: LimitUsage) -> Wai
     } else if !has_master && all(|worker| worker.head.capacity > 0) {
         // A worker that claims its own tasks has capacity 0 and needs no master.
         WaitReason::unserved("no master is running to assign the task")
-    } else if !has_master && limit.is_some() {
+    } else if !has_master && has_limit {
         WaitReason::unserved(NO_MASTER_FOR_LIMIT)
-    } else if limit.is_some() && reached_limit.is_none() && all(|it| it.head.capacity == 0) {
+    } else if has_limit && reached_limit.is_none() && all(|it| it.head.capacity == 0) {
         WaitReason::unserved(NO_WORKER_FOR_LIMIT)
     } else if knows_all && lacks_links {
         WaitReason::unserved(NO_WORKER_FOR_LINKS)

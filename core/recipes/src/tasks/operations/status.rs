@@ -24,9 +24,10 @@ use crate::tasks::model::offers::RECORD_DELAY;
 use crate::tasks::model::state::{Facts, Holder, Inputs, Standing, classify};
 use crate::tasks::model::task::{FoundTask, TaskState};
 use crate::tasks::model::waiting::{
-    LimitUsage, MAX_WORKERS_READ, RegisteredWorker, WaitReason, Workforce, explain,
+    MAX_WORKERS_READ, RegisteredWorker, Restrictions, WaitReason, Workforce, explain,
 };
 use crate::tasks::operations::clock::now;
+use crate::tasks::operations::controls::read_control;
 use crate::tasks::operations::locate::locate;
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::starts::StartRecord;
@@ -141,13 +142,13 @@ impl StateReader {
         task: &FoundTask,
     ) -> Result<(Standing, Option<WaitReason>), Error> {
         let standing = self.standing(task).await?;
-        let (workforce, usage) = match standing {
+        let (workforce, restrictions) = match standing {
             Standing::Due { .. } => {
                 retry_on_disconnect(&self.client, || self.read_workforce(task)).await?
             }
             _ => Default::default(),
         };
-        Ok((standing, explain(&task.head, standing, &workforce, usage)))
+        Ok((standing, explain(&task.head, standing, &workforce, restrictions)))
     }
 
     /// Reads the results that a waiting task awaits, until one is missing. The batches start with
@@ -260,7 +261,7 @@ impl StateReader {
         }
     }
 
-    async fn read_workforce(&self, task: &FoundTask) -> Result<(Workforce, LimitUsage), Error> {
+    async fn read_workforce(&self, task: &FoundTask) -> Result<(Workforce, Restrictions), Error> {
         let StateReader { client, layout, .. } = self;
         let paused = client.exists(&layout.paused());
         let masters = client.get_children(&layout.master());
@@ -274,11 +275,15 @@ impl StateReader {
                 workers.extend(read?);
             }
         }
-        let usage = match &task.head.options.limit {
-            Some(limit) => limit::read_usage(client, layout, limit, &workers).await?,
-            None => LimitUsage::default(),
-        };
-        Ok((Workforce { is_paused, has_master, registered: ids.len(), workers }, usage))
+        let control = read_control(client, layout, task.head.options.needs.function()).await?;
+        let mut restrictions = Restrictions { control, ..Restrictions::default() };
+        let limits = Restrictions::limits(&task.head, control);
+        for (usage, limit) in restrictions.usage.iter_mut().zip(limits) {
+            if let Some(limit) = limit {
+                *usage = limit::read_usage(client, layout, &limit, &workers).await?;
+            }
+        }
+        Ok((Workforce { is_paused, has_master, registered: ids.len(), workers }, restrictions))
     }
 }
 

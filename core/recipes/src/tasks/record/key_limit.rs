@@ -7,6 +7,7 @@ use pinfold_client::Error;
 use serde::{Deserialize, Serialize};
 
 use crate::base::session::invalid_argument;
+use crate::tasks::record::function_control::FunctionLimit;
 use crate::tasks::record::{MAX_KEY, is_default};
 
 /// The longest period, in milliseconds: 366 days.
@@ -79,14 +80,7 @@ impl fmt::Display for KeyLimit {
     /// Formats the limit as in `3 running and 10 starts per 60000 ms for key "acme"`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let &KeyLimit { ref key, max_running, max_starts, period_ms } = self;
-        if max_running > 0 {
-            write!(f, "{max_running} running {}", if max_starts > 0 { "and " } else { "" })?;
-        }
-        if max_starts > 0 {
-            let starts = if max_starts == 1 { "start" } else { "starts" };
-            write!(f, "{max_starts} {starts} per {period_ms} ms ")?;
-        }
-        write!(f, "for key {key:?}")
+        write!(f, "{} for key {key:?}", FunctionLimit { max_running, max_starts, period_ms })
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::tasks::record::TaskId;
+use crate::tasks::record::{LimitKeys, TaskId};
 
 /// The time that the handler of a revoked task has to return, before the worker logs a warning and
 /// advertises less capacity.
@@ -34,8 +34,8 @@ enum Occupant {
 pub(crate) struct Slots {
     capacity: usize,
     taken: BTreeMap<AssignmentKey, Occupant>,
-    /// The limit key of each revoked handler that has one.
-    limit_keys: BTreeMap<AssignmentKey, String>,
+    /// The limit keys of each revoked handler.
+    limit_keys: BTreeMap<AssignmentKey, LimitKeys>,
     /// For each revoked handler, the time since which a later attempt of its task has waited.
     awaited_since: BTreeMap<AssignmentKey, Option<Instant>>,
     lingering_handlers: usize,
@@ -123,11 +123,11 @@ impl Slots {
     }
 
     /// Records that a running handler has lost its task.
-    pub(crate) fn revoke(&mut self, key: &AssignmentKey, limit_key: Option<String>, now: Instant) {
+    pub(crate) fn revoke(&mut self, key: &AssignmentKey, limit_keys: LimitKeys, now: Instant) {
         if let Some(occupant @ Occupant::Handler) = self.taken.get_mut(key) {
             *occupant = Occupant::RevokedHandler(now);
             self.awaited_since.insert(key.clone(), None);
-            self.limit_keys.extend(limit_key.map(|limit_key| (key.clone(), limit_key)));
+            self.limit_keys.insert(key.clone(), limit_keys);
         }
     }
 
@@ -146,10 +146,13 @@ impl Slots {
         Some(now.duration_since(*since.get_or_insert(now)))
     }
 
-    /// Returns the limit keys of the lingering handlers.
+    /// Returns the limit keys of the lingering handlers. The keys of their functions come last,
+    /// because a registration may not have room for all, and most functions have no limit.
     pub(crate) fn lingering_keys(&self) -> impl Iterator<Item = &String> {
         let lingers = |key| self.taken.get(key) == Some(&Occupant::LingeringHandler);
-        self.limit_keys.iter().filter(move |(key, _)| lingers(*key)).map(|(_, limit_key)| limit_key)
+        let keys = self.limit_keys.iter().filter(move |(key, _)| lingers(*key));
+        let own = keys.clone().flat_map(|(_, [own, _])| own);
+        own.chain(keys.flat_map(|(_, [_, function])| function))
     }
 
     /// Returns the tasks of the lingering handlers.

@@ -355,9 +355,9 @@ impl TaskTable {
         self.refuse(task);
         let entry = self.entries.remove(task)?;
         let Stage::Running = entry.stage else { return None };
-        let limit_key = entry.held_task.head.options.limit.as_ref().map(|it| it.key.clone());
         let is_hidden = is_planted(&entry.client, Failpoint::HideRevokedHandlers);
-        self.slots.revoke(&entry.key(), limit_key.filter(|_| !is_hidden), Instant::now());
+        let limit_keys = entry.held_task.head.limit_keys().map(|key| key.filter(|_| !is_hidden));
+        self.slots.revoke(&entry.key(), limit_keys, Instant::now());
         if is_planted(&entry.client, Failpoint::FreeRevokedSlot) {
             self.slots.free(&entry.key());
         }

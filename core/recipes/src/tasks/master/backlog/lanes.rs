@@ -1,7 +1,7 @@
 //! The lanes of a backlog, each of which holds the due tasks of one kind with the same needs.
 //!
-//! Lanes that no worker can run are stored separately, so they add nothing to the cost of choosing
-//! the next task.
+//! Lanes that no worker can run, and those of paused functions, are stored separately, so they add
+//! nothing to the cost of choosing the next task.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -159,10 +159,12 @@ pub(crate) type AbilitySets = BTreeSet<Vec<String>>;
 /// All non-empty lanes.
 #[derive(Debug, Default)]
 pub(super) struct Lanes {
-    /// The lanes that at least one worker can run.
+    /// The lanes that at least one worker can run, unless their function is held.
     pub(super) served: BTreeMap<LaneId, Lane>,
     pub(super) unserved: BTreeMap<LaneId, Lane>,
     pub(super) abilities: AbilitySets,
+    /// The functions whose tasks must not be assigned.
+    held: BTreeSet<String>,
 }
 
 fn is_runnable<'a>(lane: &LaneId, abilities: impl IntoIterator<Item = &'a Vec<String>>) -> bool {
@@ -177,7 +179,9 @@ impl Lanes {
     /// Returns a lane and whether it is served. The lane is created if it does not exist.
     pub(super) fn entry(&mut self, id: &LaneId) -> (&mut Lane, bool) {
         let is_served = self.served.contains_key(id)
-            || (!self.unserved.contains_key(id) && is_runnable(id, &self.abilities));
+            || (!self.unserved.contains_key(id)
+                && !self.held.contains(id.needs.function())
+                && is_runnable(id, &self.abilities));
         let lanes = if is_served { &mut self.served } else { &mut self.unserved };
         (lanes.entry(Arc::clone(id)).or_default(), is_served)
     }
@@ -187,25 +191,31 @@ impl Lanes {
         self.unserved.remove(id);
     }
 
-    /// Sets the abilities of the workers. Evicts the payloads of the lanes that have lost their
-    /// last worker, and returns their size in bytes.
-    pub(super) fn serve(&mut self, abilities: &AbilitySets) -> usize {
-        if self.abilities == *abilities {
+    /// Sets the abilities of the workers and the functions that are held. Evicts the payloads of
+    /// the lanes that are no longer served, and returns their size in bytes.
+    pub(super) fn serve(&mut self, abilities: &AbilitySets, held: &BTreeSet<String>) -> usize {
+        if self.abilities == *abilities && self.held == *held {
             return 0;
         }
         let before = std::mem::replace(&mut self.abilities, abilities.clone());
+        let held_before = std::mem::replace(&mut self.held, held.clone());
         let added: Vec<_> = abilities.difference(&before).collect();
         let removed: Vec<_> = before.difference(abilities).collect();
-        let is_deserted = |id: &LaneId, _: &mut Lane| {
-            is_runnable(id, removed.iter().copied()) && !is_runnable(id, abilities)
+        let leaves = |id: &LaneId, _: &mut Lane| {
+            held.contains(id.needs.function())
+                || (is_runnable(id, removed.iter().copied()) && !is_runnable(id, abilities))
         };
         let mut freed = 0;
-        for (id, mut lane) in self.served.extract_if(.., is_deserted) {
+        for (id, mut lane) in self.served.extract_if(.., leaves) {
             freed += lane.evict_beyond(0, 0);
             self.unserved.insert(id, lane);
         }
-        let gains_worker = |id: &LaneId, _: &mut Lane| is_runnable(id, added.iter().copied());
-        self.served.extend(self.unserved.extract_if(.., gains_worker));
+        let enters = |id: &LaneId, _: &mut Lane| match id.needs.function() {
+            name if held.contains(name) => false,
+            name if held_before.contains(name) => is_runnable(id, abilities),
+            _ => is_runnable(id, added.iter().copied()),
+        };
+        self.served.extend(self.unserved.extract_if(.., enters));
         freed
     }
 }

@@ -75,9 +75,10 @@ mod tests {
         }
         let start = Instant::now();
         assert!(unknown.check(&backlog, start).is_empty() && unknown.next_timer().is_none());
-        backlog.serve(&[vec!["add()".to_owned()]].into());
+        backlog.serve(&[vec!["add()".to_owned()]].into(), &BTreeSet::new());
         assert!(unknown.check(&backlog, start).is_empty());
-        backlog.serve(&[vec!["add()".to_owned()], vec!["late()".to_owned()]].into());
+        backlog
+            .serve(&[vec!["add()".to_owned()], vec!["late()".to_owned()]].into(), &BTreeSet::new());
         assert_eq!(unknown.check(&backlog, start + CHECK_INTERVAL), ["typo"]);
         assert!(unknown.check(&backlog, start + 2 * CHECK_INTERVAL).is_empty());
     }

@@ -14,7 +14,9 @@ use crate::base::payload::decode;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::master::requests::assignment_terms;
 use crate::tasks::master::scheduler::{FoundAssignment, Scan};
+use crate::tasks::master::workers::AssignmentTerms;
 use crate::tasks::operations::clock::now;
+use crate::tasks::operations::controls::{Controls, read_controls};
 use crate::tasks::record::starts::StartRecord;
 use crate::tasks::record::window::WindowRecord;
 use crate::tasks::record::{TaskId, worker_head};
@@ -49,7 +51,10 @@ impl LeaderLoop<'_> {
         scan.is_paused = paused.await?.is_some();
         scan.parents.clone_from(&parents);
         scan.assignments = self.read_assignments(parents).await?;
-        self.mark_started(&mut scan.assignments).await?;
+        if !is_planted(self.client, Failpoint::ForgetFunctionControls) {
+            scan.controls = read_controls(self.client, self.layout).await?;
+        }
+        self.mark_started(&mut scan.assignments, &scan.controls).await?;
         if !is_planted(self.client, Failpoint::ForgetRecentStarts) {
             scan.windows = self.read_windows().await?;
         }
@@ -117,11 +122,16 @@ impl LeaderLoop<'_> {
     async fn mark_started(
         &self,
         assignments: &mut [(String, TaskId, Option<FoundAssignment>)],
+        controls: &Controls,
     ) -> Result<(), Error> {
+        let has_rate = |terms: &AssignmentTerms| {
+            terms.key_limit.as_ref().is_some_and(|limit| limit.max_starts > 0)
+                || controls.get(&terms.function).is_some_and(|it| it.limit().max_starts > 0)
+        };
         let mut by_worker = BTreeMap::<String, Vec<_>>::new();
         for (worker, task, found) in assignments {
             if let Some(found) = found
-                && found.terms.key_limit.as_ref().is_some_and(|limit| limit.max_starts > 0)
+                && has_rate(&found.terms)
             {
                 by_worker.entry(worker.clone()).or_default().push((&*task, found));
             }

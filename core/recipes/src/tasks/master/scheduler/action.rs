@@ -15,13 +15,15 @@ pub(crate) enum Action {
     Assign {
         worker: String,
         ready: Ready,
-        /// The write that records the assignment in the window of a rate limit.
-        window: Option<WindowWrite>,
+        /// The writes that record the assignment in the windows of its rate limits.
+        windows: Vec<WindowWrite>,
     },
     /// Updates or deletes the znodes of windows in one multi.
     WriteWindows(Vec<WindowWrite>),
     /// Creates the parent znode of all windows.
     CreateWindowParent,
+    /// Reads the pauses and limits of all functions.
+    ReadControls,
     ReadWorker {
         worker: String,
     },
@@ -79,16 +81,16 @@ pub(crate) enum Action {
 }
 
 /// The reason why an assignment failed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum AssignFailure {
     /// The worker is not registered.
     WorkerGone,
     /// The worker's `assign/<id>` znode is missing. The scheduler creates it and retries.
     ParentMissing,
-    /// The znode of the task's window was to be created but exists.
-    WindowExists,
-    /// The znode of the task's window or its parent is missing.
-    WindowMissing,
+    /// The znode of this key's window was to be created but exists.
+    WindowExists(String),
+    /// The znode of this key's window or its parent is missing.
+    WindowMissing(String),
     /// The task was modified and must be read again.
     TaskChanged,
     /// The task is no longer waiting.
@@ -99,11 +101,11 @@ pub(crate) enum AssignFailure {
 }
 
 impl AssignFailure {
-    /// Returns whether the znode of the task's window exists, if the failure shows that.
-    pub(super) fn has_window(self) -> Option<bool> {
+    /// Returns whether the znode of the window of `key` exists, if the failure shows that.
+    pub(super) fn has_window(&self, key: &str) -> Option<bool> {
         match self {
-            AssignFailure::WindowExists => Some(true),
-            AssignFailure::WindowMissing => Some(false),
+            AssignFailure::WindowExists(of) if of == key => Some(true),
+            AssignFailure::WindowMissing(of) if of == key => Some(false),
             _ => None,
         }
     }

@@ -37,8 +37,9 @@ impl Scheduler {
     /// Assigns ready tasks to eligible workers in backlog order, and prefetches further tasks.
     /// Without a strategy, it asks the application to choose each worker.
     pub(crate) fn plan(&mut self, strategy: Option<&dyn Strategy>, out: &mut Vec<Action>) {
-        if std::mem::take(&mut self.have_abilities_changed) {
-            self.backlog.serve(&self.workers.abilities());
+        if std::mem::take(&mut self.has_service_changed) {
+            self.backlog.serve(&self.workers.abilities(), &self.functions.held());
+            out.extend(self.functions.begin_read().then_some(Action::ReadControls));
         }
         let is_assigned = |task: &TaskId| self.owners.current(task).is_some();
         let steps = self.graph.next_steps(&mut self.backlog, is_assigned, self.now);
@@ -98,6 +99,11 @@ impl Scheduler {
             if !(has_capacity || lane.is_isolated())
                 || self.backlog.rank(&lane, position) != Some(&rank)
             {
+                continue;
+            }
+            let function_limit = self.functions.limit(lane.needs.function());
+            if function_limit.is_some_and(|limit| self.limiter.room(limit) == 0) {
+                self.workers.reservations.remove(&lane);
                 continue;
             }
             // While a task's payload is fetched, later tasks must not use up the room of its key.
@@ -181,20 +187,21 @@ impl Scheduler {
         let Some(state) = self.workers.states.get_mut(&worker) else { return };
         let Some(mut ready) = self.backlog.take(lane, position) else { return };
         let supports = |flag: fn(&WorkerHead) -> bool| state.head.as_ref().is_some_and(flag);
-        let is_ordinary =
-            supports(|head| head.runs_ordinary) && ready.head.may_be_ordinary(ready.payload.len());
+        let function_limit = self.functions.limit(lane.needs.function());
+        let is_ordinary = function_limit.is_none()
+            && supports(|head| head.runs_ordinary)
+            && ready.head.may_be_ordinary(ready.payload.len());
         ready.head.scheduling.ordinary = is_ordinary;
         ready.head.scheduling.offer = !is_ordinary && supports(|head| head.records_starts);
-        let turn = ready.head.scheduling.next_turn();
-        let terms = AssignmentTerms { turn, ..AssignmentTerms::from(&*ready.head) };
+        let (turn, generation) = (ready.head.scheduling.next_turn(), ready.generation);
+        let terms = AssignmentTerms { turn, generation, ..AssignmentTerms::from(&*ready.head) };
         if terms.is_offer {
             state.downloads.insert(&ready.task, ready.payload.len());
         }
         state.occupy(&ready.task, &terms, self.now);
         state.pending.insert(ready.task.clone(), terms);
-        let window = ready.limit.as_ref().and_then(|limit| {
-            self.limiter.acquire((&ready.task, ready.generation), &worker, limit, self.now)
-        });
-        out.push(Action::Assign { worker, ready, window });
+        let limits = ready.limit.iter().chain(function_limit);
+        let windows = self.limiter.acquire((&ready.task, generation), &worker, limits, self.now);
+        out.push(Action::Assign { worker, ready, windows });
     }
 }

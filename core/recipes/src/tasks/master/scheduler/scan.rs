@@ -8,8 +8,10 @@ use tokio::time::Instant;
 use super::{Action, FETCH_WINDOW, READY_BYTES, Scheduler};
 use crate::tasks::master::backlog::Backlog;
 use crate::tasks::master::event::MasterEvent;
+use crate::tasks::master::functions::Functions;
 use crate::tasks::master::graph::Graph;
 use crate::tasks::master::workers::{AssignmentTerms, WorkerState};
+use crate::tasks::operations::controls::Controls;
 use crate::tasks::record::window::WindowRecord;
 use crate::tasks::record::{TaskId, WorkerHead};
 
@@ -39,6 +41,7 @@ pub(crate) struct Scan {
     pub(crate) assignments: Vec<(String, TaskId, Option<FoundAssignment>)>,
     /// The recent starts of the keys that have a rate limit.
     pub(crate) windows: Vec<WindowRecord>,
+    pub(crate) controls: Controls,
     pub(crate) is_paused: bool,
 }
 
@@ -50,6 +53,7 @@ impl Default for Scan {
             parents: Vec::new(),
             assignments: Vec::new(),
             windows: Vec::new(),
+            controls: Controls::new(),
             is_paused: false,
         }
     }
@@ -84,8 +88,12 @@ impl Scheduler {
         now: Instant,
         out: &mut Vec<Action>,
     ) -> Scheduler {
-        let mut scheduler =
-            Scheduler { backlog: scan.backlog, is_paused: scan.is_paused, ..Scheduler::new(now) };
+        let mut scheduler = Scheduler {
+            backlog: scan.backlog,
+            functions: Functions::new(scan.controls),
+            is_paused: scan.is_paused,
+            ..Scheduler::new(now)
+        };
         scheduler.backlog.resume(&before.backlog);
         scheduler.backlog.forget_unlisted();
         let gap = before.disconnected_at.map(|since| now.duration_since(since));
@@ -93,9 +101,7 @@ impl Scheduler {
         for (worker, task, found) in &scan.assignments {
             let Some(FoundAssignment { terms, .. }) = found else { continue };
             scheduler.graph.on_assigned(task, &terms.links, now);
-            if let Some(limit) = &terms.key_limit {
-                scheduler.limiter.adopt(task, worker, limit, terms.is_offer);
-            }
+            scheduler.adopt(task, worker, terms, terms.is_offer);
         }
         scheduler.limiter.restore(&scan.windows, &before.limiter, now);
         for (worker, (_, head)) in &scan.workers {

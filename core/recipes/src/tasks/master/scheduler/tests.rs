@@ -3,6 +3,7 @@
 mod attempts;
 mod backlog;
 mod dependents;
+mod functions;
 mod limits;
 mod old_zookeeper;
 mod questions;
@@ -563,7 +564,7 @@ fn large_tasks_are_read_at_most_twice() {
     let large = Bytes::from(vec![0; 1_000_000]);
     let (now, count) = (Instant::now(), 200);
     let mut backlog = Backlog::new(FETCH_WINDOW, READY_BYTES, 0);
-    backlog.serve(&[Vec::new()].into());
+    backlog.serve(&[Vec::new()].into(), &BTreeSet::new());
     (1..=count).for_each(|n| backlog.insert(task(n), None));
     let mut reads = 0;
     for n in 1..=count {

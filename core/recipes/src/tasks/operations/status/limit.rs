@@ -40,13 +40,13 @@ pub(super) async fn read_usage(
         usage.running += u32::from(*key == limit.key);
     }
     for paths in list_assignments(client, layout).await?.chunks(ASSIGNMENTS_PER_BATCH) {
-        if usage.explain(limit).is_some() {
+        if usage.exhausts(limit) {
             break;
         }
         for read in join_all(paths.iter().map(|path| bulk::get(client, path))).await {
             let record = none_if_unreadable(read)?.and_then(|(data, _)| decode(&data).ok());
-            let other = record.and_then(|(head, _): (TaskHead, _)| head.options.limit);
-            usage.running += u32::from(other.is_some_and(|other| other.key == limit.key));
+            let keys = record.map(|(head, _): (TaskHead, _)| head.limit_keys()).unwrap_or_default();
+            usage.running += u32::from(keys.iter().flatten().any(|key| *key == limit.key));
         }
     }
     Ok(usage)

@@ -22,8 +22,7 @@ impl TaskTable {
             let Some(entry) = self.entries.get_mut(&task) else { continue };
             let Some(settlement) = settle(&entry.held_task.head) else { continue };
             entry.stage = Stage::Interrupted(Box::new(settlement));
-            let limit_key = entry.held_task.head.options.limit.as_ref().map(|it| it.key.clone());
-            self.slots.revoke(&entry.key(), limit_key, Instant::now());
+            self.slots.revoke(&entry.key(), entry.held_task.head.limit_keys(), Instant::now());
             self.interrupted.insert(entry.key());
             interrupted.push((task, entry.held_task.czxid));
         }

@@ -26,7 +26,7 @@ fn with(limit: &Arc<KeyLimit>) -> impl Fn(&mut Ready) {
 
 impl Scheduler {
     /// Deletes an assignment of worker `a` without a result.
-    fn delete_assignment(&mut self, n: u32) {
+    pub(super) fn delete_assignment(&mut self, n: u32) {
         let assignment = QueueNode::Assignment("a".into(), task(n));
         self.on_event(assignment, EventKind::Deleted, &mut Vec::new());
     }
@@ -200,7 +200,7 @@ fn assignment_that_never_starts_does_not_count() {
     let (mut scheduler, limit) = (scheduler_with_offers(), per_minute(1));
     scheduler.add(1..=2, with(&limit));
     let (_, worker, rejected) = scheduler.assignments().remove(0);
-    let failure = Some(AssignFailure::WindowExists);
+    let failure = Some(AssignFailure::WindowExists("k".to_owned()));
     scheduler.on_assign_reply(&worker, rejected, failure, &mut Vec::new());
     assert_eq!(scheduler.step(), "1a");
     // The master withdraws the offer.
@@ -225,10 +225,10 @@ fn assignment_that_never_starts_does_not_count() {
 fn window_is_stored_with_its_offer_and_deleted_when_idle() {
     let mut scheduler = scheduler_with_offers();
     scheduler.add([1], with(&per_minute(1)));
-    let Some(Action::Assign { ready, window: Some(write), .. }) = scheduler.planned().pop() else {
+    let Some(Action::Assign { ready, windows, .. }) = scheduler.planned().pop() else {
         panic!("the assignment should write its window");
     };
-    assert_eq!(write, WindowWrite { kind: WriteKind::Create, record: record(&[], 1) });
+    assert_eq!(windows, [WindowWrite { kind: WriteKind::Create, record: record(&[], 1) }]);
     scheduler.on_assign_reply("a", ready, None, &mut Vec::new());
     scheduler.complete("a", 1);
     let write = |kind, record| [Action::WriteWindows(vec![WindowWrite { kind, record }])];
@@ -259,13 +259,13 @@ fn reserved_offers_need_no_write_once_their_reservation_is_stored() {
     let (mut scheduler, limit) = (scheduler_with_offers(), per_minute(32));
     let mut offer = |n, is_answered| {
         scheduler.add([n], with(&limit));
-        let Some(Action::Assign { ready, window, .. }) = scheduler.planned().pop() else {
+        let Some(Action::Assign { ready, windows, .. }) = scheduler.planned().pop() else {
             panic!("task {n} should be assigned");
         };
         if is_answered {
             scheduler.on_assign_reply("a", ready, None, &mut Vec::new());
         }
-        window.map(|write| write.record.offers)
+        windows.first().map(|write| write.record.offers)
     };
     assert_eq!(offer(1, false), Some(3));
     assert_eq!(offer(2, true), Some(4), "the first write may still fail");

@@ -1,0 +1,23 @@
+//! Reads the pauses and limits of a queue's functions from a server's tree.
+
+use pinfold_client::Error;
+
+use super::Inspector;
+use crate::tasks::layout::parse_setting_name;
+use crate::tasks::operations::controls::Controls;
+use crate::tasks::record::function_control::FunctionControl;
+
+impl Inspector<'_> {
+    /// Returns the functions that are paused or limited, ordered by name.
+    ///
+    /// # Errors
+    /// Returns `NO_AUTH` if the user may not list them.
+    pub fn function_controls(&self) -> Result<Vec<(String, FunctionControl)>, Error> {
+        let mut controls = Controls::new();
+        for (child, znode) in self.all_children(&self.layout.functions())? {
+            let Some((name, setting)) = parse_setting_name(&child) else { continue };
+            controls.entry(name).or_default().add(setting, znode.as_ref().map(|it| &it.data));
+        }
+        Ok(controls.into_iter().filter(|(_, it)| *it != FunctionControl::default()).collect())
+    }
+}

@@ -1,0 +1,103 @@
+//! Pauses and limits all tasks of one function.
+
+use pinfold_client::ErrorCode::{NoNode, NodeExists};
+use pinfold_client::{CreateMode, Error};
+
+use super::{Inner, TaskQueue};
+use crate::base::payload::encode;
+use crate::base::retry::retry_on_disconnect;
+use crate::base::znode::{create_path, create_with_parents, none_if_missing};
+use crate::tasks::model::options::check_name;
+use crate::tasks::operations::controls::{read_control, read_controls};
+use crate::tasks::record::function_control::{FunctionControl, FunctionLimit, Setting};
+
+impl TaskQueue {
+    /// Pauses the function `name`, so that none of its tasks is assigned or claimed until
+    /// [`TaskQueue::resume_function`] is called. Other functions are not affected.
+    ///
+    /// As with [`TaskQueue::pause`], tasks can still be submitted, assigned tasks keep running, and
+    /// deadlines still apply. The pause outlives this session and any master.
+    ///
+    /// # Errors
+    /// Returns `INVALID_ARGUMENT` if `name` is empty or longer than 255 bytes, and otherwise the
+    /// same errors as [`TaskQueue::pause`].
+    pub async fn pause_function(&self, name: &str) -> Result<(), Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        check_name(name)?;
+        let path = layout.function(name, Setting::Paused);
+        retry_on_disconnect(client, || layout.prepare(client)).await?;
+        retry_on_disconnect(client, || async {
+            // A server that lags could still have the znode of an earlier pause.
+            client.sync(layout.root()).await?;
+            create_path(client, &path).await
+        })
+        .await
+    }
+
+    /// Resumes the function `name`, and keeps its limit. Does nothing if it is not paused.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::pause_function`].
+    pub async fn resume_function(&self, name: &str) -> Result<(), Error> {
+        self.remove_setting(name, Setting::Paused).await
+    }
+
+    /// Replaces the limit on the function `name`. An empty limit removes it.
+    ///
+    /// The leading master applies the limit to all tasks of the function, including those that are
+    /// already waiting, in addition to any limit that a task was submitted with. Assigned tasks
+    /// count towards `max_running`, and are not stopped. Workers that claim their tasks receive
+    /// none of a limited function. The limit outlives this session and any master.
+    ///
+    /// # Errors
+    /// Returns `INVALID_ARGUMENT` if `max_starts` has no valid period, and otherwise the same
+    /// errors as [`TaskQueue::pause_function`].
+    pub async fn limit_function(&self, name: &str, limit: FunctionLimit) -> Result<(), Error> {
+        if limit.is_empty() {
+            return self.remove_setting(name, Setting::Limit).await;
+        }
+        let Inner { client, layout, .. } = &*self.inner();
+        check_name(name).and_then(|()| limit.check())?;
+        let (path, data) = (layout.function(name, Setting::Limit), encode(&limit, b""));
+        retry_on_disconnect(client, || layout.prepare(client)).await?;
+        retry_on_disconnect(client, || async {
+            loop {
+                match client.set(&path, data.clone(), -1).await {
+                    Err(error) if error.is(NoNode) => {}
+                    outcome => return outcome.map(drop),
+                }
+                match create_with_parents(client, &path, &data, CreateMode::Persistent).await {
+                    Err(error) if error.is(NodeExists) => {}
+                    outcome => return outcome.map(drop),
+                }
+            }
+        })
+        .await
+    }
+
+    /// Returns the pause and the limit of the function `name`.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::pause_function`].
+    pub async fn function_control(&self, name: &str) -> Result<FunctionControl, Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        check_name(name)?;
+        retry_on_disconnect(client, || read_control(client, layout, name)).await
+    }
+
+    /// Returns the functions that are paused or limited, ordered by name.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::pause`].
+    pub async fn function_controls(&self) -> Result<Vec<(String, FunctionControl)>, Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        retry_on_disconnect(client, || read_controls(client, layout)).await.map(Vec::from_iter)
+    }
+
+    async fn remove_setting(&self, name: &str, setting: Setting) -> Result<(), Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        check_name(name)?;
+        let path = layout.function(name, setting);
+        none_if_missing(retry_on_disconnect(client, || client.delete(&path, -1)).await).map(drop)
+    }
+}

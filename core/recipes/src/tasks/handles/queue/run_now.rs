@@ -1,0 +1,65 @@
+//! Ends the delay or the backoff of a waiting task.
+
+use pinfold_client::ErrorCode::{BadVersion, NoNode};
+use pinfold_client::{Client, Error, MultiOp};
+
+use super::{Inner, TaskQueue};
+use crate::base::bulk;
+use crate::base::payload::{decode, encode};
+use crate::base::retry::Backoff;
+use crate::base::znode::none_if_missing;
+use crate::tasks::layout::Layout;
+use crate::tasks::model::delays::end_delay;
+use crate::tasks::operations::clock::{ensure_server_time, now};
+use crate::tasks::record::{TaskHead, TaskId};
+
+impl TaskQueue {
+    /// Makes a delayed task due, whether it was submitted with a delay or waits for its next
+    /// attempt. Returns `false` if the task is not delayed or does not exist.
+    ///
+    /// The task keeps its attempts and its priority. It still waits for its inputs, its limits and
+    /// the end of a pause. The call retries after a disconnect, and returns `true` if a write whose
+    /// reply was lost may have ended the delay.
+    ///
+    /// # Errors
+    /// Returns an error if the session ends or the server rejects a request.
+    pub async fn run_now(&self, task: &TaskId) -> Result<bool, Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        ensure_server_time(client, layout).await;
+        let (mut backoff, mut may_have_written) = (Backoff::new(), false);
+        loop {
+            let write = match delay_ending_op(client, layout, task).await {
+                Ok(Some(write)) => write,
+                Ok(None) => return Ok(may_have_written),
+                Err(error) => {
+                    backoff.retry_on_disconnect(client, error).await?;
+                    continue;
+                }
+            };
+            match bulk::multi(client, vec![write]).await {
+                Ok(_) => return Ok(true),
+                Err(error) if error.is(NoNode) || error.is(BadVersion) => {}
+                Err(error) => {
+                    backoff.retry_on_disconnect(client, error).await?;
+                    may_have_written = true;
+                }
+            }
+        }
+    }
+}
+
+/// Returns the write that makes `task` due, or `None` unless it is waiting and delayed.
+async fn delay_ending_op(
+    client: &Client,
+    layout: &Layout,
+    task: &TaskId,
+) -> Result<Option<MultiOp>, Error> {
+    let path = layout.task(task);
+    // The task may have been submitted, or may have failed, through another server.
+    let (synced, read) = (client.sync(layout.root()), bulk::get(client, &path));
+    none_if_missing(synced.await)?;
+    let Some((data, stat)) = none_if_missing(read.await)? else { return Ok(None) };
+    let Ok((mut head, payload)) = decode::<TaskHead>(&data) else { return Ok(None) };
+    let is_changed = end_delay(&mut head, &stat, now(client));
+    Ok(is_changed.then(|| MultiOp::set(path, encode(&head, &payload), stat.version)))
+}

@@ -1,0 +1,62 @@
+//! The master's view of the functions that an operator has paused or limited.
+//!
+//! A watch event only tells that a function's control has changed. The function is held until the
+//! controls have been read again, so a task that was submitted after a pause never starts.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::tasks::operations::controls::Controls;
+use crate::tasks::record::key_limit::KeyLimit;
+
+#[derive(Debug, Default)]
+pub(crate) struct Functions {
+    paused: BTreeSet<String>,
+    limits: BTreeMap<String, Arc<KeyLimit>>,
+    /// The functions whose controls have changed since the last read began.
+    changed: BTreeSet<String>,
+    /// The functions whose changes the read in flight will reveal.
+    reading: BTreeSet<String>,
+}
+
+impl Functions {
+    pub(crate) fn new(controls: Controls) -> Functions {
+        let mut functions = Functions::default();
+        for (name, control) in controls {
+            if !control.limit().is_empty() {
+                let limit = Arc::new(control.limit().for_function(&name));
+                functions.limits.insert(name.clone(), limit);
+            }
+            functions.paused.extend(control.is_paused().then_some(name));
+        }
+        functions
+    }
+
+    /// Returns the limit of the function `name`, if it has one.
+    pub(crate) fn limit(&self, name: &str) -> Option<&Arc<KeyLimit>> {
+        self.limits.get(name)
+    }
+
+    /// Returns the functions whose tasks must not be assigned.
+    pub(crate) fn held(&self) -> BTreeSet<String> {
+        self.paused.iter().chain(&self.changed).chain(&self.reading).cloned().collect()
+    }
+
+    pub(crate) fn on_changed(&mut self, name: String) {
+        self.changed.insert(name);
+    }
+
+    /// Returns `true` if the caller must read the controls now. At most one read is in flight.
+    pub(crate) fn begin_read(&mut self) -> bool {
+        let is_due = self.reading.is_empty() && !self.changed.is_empty();
+        if is_due {
+            self.reading = std::mem::take(&mut self.changed);
+        }
+        is_due
+    }
+
+    pub(crate) fn finish_read(&mut self, controls: Controls) {
+        *self =
+            Functions { changed: std::mem::take(&mut self.changed), ..Functions::new(controls) };
+    }
+}

@@ -1,0 +1,125 @@
+//! Tests of paused and limited functions.
+
+use std::sync::Arc;
+
+use super::*;
+use crate::tasks::master::limiter::WriteKind;
+use crate::tasks::model::offers::REPORT_DELAY;
+use crate::tasks::record::function_control::{FunctionControl, FunctionLimit};
+use crate::tasks::record::key_limit::KeyLimit;
+use crate::tasks::record::needs::Needs;
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+fn of(function: &str) -> impl Fn(&mut Ready) {
+    |ready| {
+        ready.head.options.needs = Needs::new(function, &[]);
+        ready.head.options.limits.close = 0;
+    }
+}
+
+fn worker() -> WorkerHead {
+    let abilities = vec!["hook()".to_owned(), "mail()".to_owned()];
+    WorkerHead { capacity: 9, abilities, records_starts: true, ..WorkerHead::default() }
+}
+
+fn scheduler_with_functions() -> Scheduler {
+    let mut scheduler = scheduler(&[("a", 9)], 0);
+    scheduler.on_worker_read("a", Some(worker()), &mut Vec::new());
+    scheduler
+}
+
+fn controls(is_paused: bool, limit: FunctionLimit) -> Controls {
+    [("hook".to_owned(), FunctionControl::new(is_paused, limit))].into()
+}
+
+impl Scheduler {
+    fn announce_change(&mut self) {
+        self.on_event(QueueNode::Function("hook".into()), EventKind::Created, &mut Vec::new());
+    }
+
+    /// Changes the control of `hook`, and fetches the tasks that were evicted meanwhile.
+    fn control(&mut self, is_paused: bool, limit: FunctionLimit) {
+        self.announce_change();
+        assert_eq!(self.planned(), [Action::ReadControls]);
+        self.on_controls_read(controls(is_paused, limit));
+        self.is_paused = true;
+        self.fetch_all(of("hook"));
+        self.is_paused = false;
+    }
+}
+
+#[test]
+fn paused_function_leaves_the_lanes_and_the_workers_to_others() {
+    let mut scheduler = scheduler_with_functions();
+    scheduler.control(true, FunctionLimit::new());
+    scheduler.add(1..=1_000, of("hook"));
+    scheduler.add([1_001], of("mail"));
+    assert_eq!(scheduler.step(), "1001a");
+    assert_eq!(scheduler.backlog.fronts().count(), 0, "paused tasks should cost nothing per pass");
+    scheduler.control(false, FunctionLimit::new().max_running(2));
+    assert_eq!(scheduler.step(), "1a 2a");
+}
+
+#[test]
+fn function_is_held_until_its_latest_change_has_been_read() {
+    let mut scheduler = scheduler_with_functions();
+    scheduler.announce_change();
+    assert_eq!(scheduler.planned(), [Action::ReadControls]);
+    scheduler.announce_change();
+    scheduler.add([1], of("hook"));
+    scheduler.on_controls_read(Controls::new());
+    assert_eq!(scheduler.planned(), [Action::ReadControls]);
+    scheduler.on_controls_read(Controls::new());
+    assert_eq!(scheduler.step(), "1a");
+}
+
+#[test]
+fn new_limit_counts_running_tasks_and_assignments_in_flight() {
+    let mut scheduler = scheduler_with_functions();
+    scheduler.add([1], of("hook"));
+    assert_eq!(scheduler.step(), "1a");
+    scheduler.add([2], of("hook"));
+    let (_, worker, in_flight) = scheduler.assignments().remove(0);
+    scheduler.add(3..=5, of("hook"));
+    scheduler.control(false, FunctionLimit::new().max_running(2));
+    assert_eq!(scheduler.step(), "");
+    scheduler.on_assign_reply(&worker, in_flight, Some(AssignFailure::TaskGone), &mut Vec::new());
+    assert_eq!(scheduler.step(), "3a");
+    scheduler.complete("a", 1);
+    assert_eq!(scheduler.step(), "4a");
+    // The handler of a cancelled task may still be running.
+    scheduler.delete_assignment(3);
+    assert_eq!(scheduler.step(), "");
+    scheduler.wait(REPORT_DELAY);
+    assert_eq!(scheduler.step(), "5a");
+}
+
+#[test]
+fn task_obeys_its_own_limit_and_that_of_its_function() {
+    let mut scheduler = scheduler_with_functions();
+    scheduler.control(false, FunctionLimit::new().max_starts(2, MINUTE));
+    for (tasks, key) in [(1..=2, "x"), (3..=3, "y"), (4..=4, "z")] {
+        let (key, max_starts, period_ms) = (key.to_owned(), 1, 1_000);
+        let limit = Arc::new(KeyLimit { key, max_running: 0, max_starts, period_ms });
+        scheduler.add(tasks, |ready| {
+            of("hook")(ready);
+            ready.limit = Some(Arc::clone(&limit));
+        });
+    }
+    let writes = |action| match action {
+        Action::Assign { ready, windows, .. } => {
+            let windows: Vec<_> = windows.into_iter().map(|it| (it.kind, it.record.key)).collect();
+            Some((ready.task.sequence(), windows))
+        }
+        _ => None,
+    };
+    let (create, set) = (WriteKind::Create, WriteKind::Set);
+    assert_eq!(
+        scheduler.planned().into_iter().filter_map(writes).collect::<Vec<_>>(),
+        [
+            (1, vec![(create, "x".to_owned()), (create, "hook()".to_owned())]),
+            (3, vec![(create, "y".to_owned()), (set, "hook()".to_owned())]),
+        ]
+    );
+}

@@ -1,0 +1,136 @@
+//! The pause and the limit that an operator sets for all tasks of one function.
+
+use std::fmt;
+use std::time::Duration;
+
+use bytes::Bytes;
+use pinfold_client::Error;
+use serde::{Deserialize, Serialize};
+
+use super::is_default;
+use super::key_limit::KeyLimit;
+use super::needs::function_ability;
+use crate::base::payload::decode;
+
+/// A limit on all tasks of one function, across all workers. The default limits nothing.
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use pinfold_recipes::FunctionLimit;
+///
+/// let limit = FunctionLimit::new().max_running(5).max_starts(100, Duration::from_secs(60));
+/// assert_eq!(limit.to_string(), "5 running and 100 starts per 60000 ms");
+/// ```
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct FunctionLimit {
+    /// The maximum number of tasks that run at once. 0 means no limit.
+    #[serde(skip_serializing_if = "is_default")]
+    pub max_running: u32,
+    /// The maximum number of attempts that start within any `period_ms`. 0 means no limit.
+    #[serde(skip_serializing_if = "is_default")]
+    pub max_starts: u32,
+    /// The period of `max_starts` in milliseconds, at most 366 days. 0 if there is no such limit.
+    #[serde(skip_serializing_if = "is_default")]
+    pub period_ms: u64,
+}
+
+impl FunctionLimit {
+    /// Returns a limit without any terms.
+    pub fn new() -> FunctionLimit {
+        FunctionLimit::default()
+    }
+
+    /// Sets the maximum number of tasks that run at once.
+    #[must_use]
+    pub fn max_running(self, max_running: u32) -> FunctionLimit {
+        FunctionLimit { max_running, ..self }
+    }
+
+    /// Sets the maximum number of attempts that start within any `period`.
+    #[must_use]
+    pub fn max_starts(self, max_starts: u32, period: Duration) -> FunctionLimit {
+        let period_ms = u64::try_from(period.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX);
+        FunctionLimit { max_starts, period_ms, ..self }
+    }
+
+    /// Returns `true` if the limit has no terms.
+    pub fn is_empty(&self) -> bool {
+        is_default(self)
+    }
+
+    /// Checks that `max_starts` has a valid period.
+    pub(crate) fn check(&self) -> Result<(), Error> {
+        if self.is_empty() { Ok(()) } else { self.for_function("").check() }
+    }
+
+    /// Returns the limit as one on a key. [`TaskHead::limit_keys`](super::TaskHead::limit_keys)
+    /// gives that key to every task of the function `name`.
+    pub(crate) fn for_function(&self, name: &str) -> KeyLimit {
+        let &FunctionLimit { max_running, max_starts, period_ms } = self;
+        KeyLimit { key: function_ability(name), max_running, max_starts, period_ms }
+    }
+}
+
+impl fmt::Display for FunctionLimit {
+    /// Formats the limit as in `3 running and 10 starts per 60000 ms`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let &FunctionLimit { max_running, max_starts, period_ms } = self;
+        if self.is_empty() {
+            return f.write_str("no limit");
+        }
+        if max_running > 0 {
+            write!(f, "{max_running} running{}", if max_starts > 0 { " and " } else { "" })?;
+        }
+        if max_starts > 0 {
+            let starts = if max_starts == 1 { "start" } else { "starts" };
+            write!(f, "{max_starts} {starts} per {period_ms} ms")?;
+        }
+        Ok(())
+    }
+}
+
+/// The two settings of a function. Each has its own znode, so a write needs no read before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Setting {
+    Paused,
+    Limit,
+}
+
+/// The pause and the limit of one function.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct FunctionControl {
+    is_paused: bool,
+    limit: FunctionLimit,
+}
+
+impl FunctionControl {
+    pub(crate) fn new(is_paused: bool, limit: FunctionLimit) -> FunctionControl {
+        FunctionControl { is_paused, limit }
+    }
+
+    /// Returns `true` if the function is paused.
+    pub fn is_paused(&self) -> bool {
+        self.is_paused
+    }
+
+    /// Returns the limit of the function, which is empty if it has none.
+    pub fn limit(&self) -> FunctionLimit {
+        self.limit
+    }
+
+    /// Adds a setting whose znode exists. `data` is `None` if the reader may not read it. A limit
+    /// that is unreadable or invalid is ignored.
+    pub(crate) fn add(&mut self, setting: Setting, data: Option<&Bytes>) {
+        *self = match setting {
+            Setting::Paused => FunctionControl::new(true, self.limit),
+            Setting::Limit => {
+                let limit = data.and_then(|data| decode::<FunctionLimit>(data).ok());
+                let limit = limit.map(|(limit, _)| limit).filter(|limit| limit.check().is_ok());
+                FunctionControl::new(self.is_paused, limit.unwrap_or_default())
+            }
+        };
+    }
+}

@@ -1,0 +1,217 @@
+//! Tests of paused and limited functions, and of `run_now`, against a real server.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use pinfold_client::Client;
+use pinfold_recipes::{
+    FunctionLimit, Master, TaskId, TaskOptions, TaskQueue, Worker, WorkerEvent, WorkerOptions,
+};
+
+use crate::fixture::{Fixture, MULTI, connect, next_assignment, start_master, wait_until_elected};
+
+const DAY: Duration = Duration::from_secs(86_400);
+/// A name that is not a valid znode name.
+const HOOK: &str = "web/hook.v2";
+
+fn abilities() -> Vec<String> {
+    vec![format!("{HOOK}()"), "mail()".to_owned()]
+}
+
+async fn submit(queue: &TaskQueue, name: &str) -> TaskId {
+    queue.submit_with(Bytes::new(), TaskOptions::new().name(name)).await.expect("submit")
+}
+
+async fn waits_for(queue: &TaskQueue, task: &TaskId) -> String {
+    queue.status(task).await.expect("get the status").expect("find the task").waits_for
+}
+
+/// A queue with a master and a worker that has eight slots.
+struct Setup {
+    client: Client,
+    root: String,
+    queue: TaskQueue,
+    master: Master,
+    worker: Worker,
+}
+
+impl Setup {
+    async fn new(fixture: &Fixture) -> Setup {
+        let (client, root) = (fixture.client().await, fixture.root("functions"));
+        let master = start_master(&client, &root, "m").await;
+        wait_until_elected(&master).await;
+        let options = WorkerOptions { abilities: abilities(), ..WorkerOptions::new("w", 8) };
+        let worker = Worker::start(&client, &root, options).await.expect("start the worker");
+        Setup { queue: TaskQueue::new(client.clone(), &root), client, root, master, worker }
+    }
+
+    async fn replace_master(&mut self) {
+        let next = start_master(&self.client, &self.root, "next").await;
+        std::mem::replace(&mut self.master, next).stop().await.expect("stop the master");
+        wait_until_elected(&self.master).await;
+    }
+
+    async fn limit(&self, limit: FunctionLimit) {
+        self.queue.limit_function(HOOK, limit).await.expect("set the limit");
+    }
+
+    async fn expect_start(&self, task: &TaskId) {
+        assert_eq!(next_assignment(&self.worker).await.task, *task);
+    }
+
+    async fn complete(&self, task: &TaskId) {
+        self.worker.complete(task, Bytes::new()).await.expect("commit the result");
+    }
+
+    /// Asserts that `task` waits for `reason`. A later task of another function runs first, which
+    /// shows that the master has passed over `task`.
+    async fn assert_held(&self, task: &TaskId, reason: &str) {
+        let later = submit(&self.queue, "mail").await;
+        self.expect_start(&later).await;
+        self.complete(&later).await;
+        assert_eq!(waits_for(&self.queue, task).await, format!("{HOOK} {reason}"));
+    }
+}
+
+#[tokio::test]
+async fn pause_survives_a_failover_and_spares_other_functions() {
+    let fixture = Fixture::start();
+    let mut setup = Setup::new(&fixture).await;
+    for _ in 0..2 {
+        setup.queue.pause_function(HOOK).await.expect("pause");
+    }
+    let task = submit(&setup.queue, HOOK).await;
+    setup.assert_held(&task, "is paused").await;
+    setup.replace_master().await;
+    setup.assert_held(&task, "is paused").await;
+    let controls = setup.queue.function_controls().await.expect("list the controls");
+    assert!(matches!(&controls[..], [(name, control)] if name == HOOK && control.is_paused()));
+    for _ in 0..2 {
+        setup.queue.resume_function(HOOK).await.expect("resume");
+    }
+    setup.expect_start(&task).await;
+    assert_eq!(setup.queue.function_controls().await.expect("list the controls"), []);
+}
+
+#[tokio::test]
+async fn limit_counts_running_tasks_and_applies_to_waiting_ones() {
+    let fixture = Fixture::start();
+    let mut setup = Setup::new(&fixture).await;
+    let running = submit(&setup.queue, HOOK).await;
+    setup.expect_start(&running).await;
+    setup.queue.pause_function(HOOK).await.expect("pause");
+    let [first, second] = [submit(&setup.queue, HOOK).await, submit(&setup.queue, HOOK).await];
+    setup.limit(FunctionLimit::new().max_running(1)).await;
+    setup.queue.resume_function(HOOK).await.expect("resume");
+    setup.assert_held(&first, "has reached its limit of 1 running").await;
+    setup.replace_master().await;
+    setup.assert_held(&first, "has reached its limit of 1 running").await;
+    setup.complete(&running).await;
+    setup.expect_start(&first).await;
+    setup.assert_held(&second, "has reached its limit of 1 running").await;
+    setup.limit(FunctionLimit::new()).await;
+    setup.expect_start(&second).await;
+}
+
+#[tokio::test]
+async fn rate_counts_the_starts_under_an_earlier_master() {
+    let fixture = Fixture::start();
+    let mut setup = Setup::new(&fixture).await;
+    setup.limit(FunctionLimit::new().max_starts(2, DAY)).await;
+    for _ in 0..2 {
+        let task = submit(&setup.queue, HOOK).await;
+        setup.expect_start(&task).await;
+        setup.complete(&task).await;
+        setup.replace_master().await;
+    }
+    let third = submit(&setup.queue, HOOK).await;
+    setup.assert_held(&third, "has reached its limit of 2 starts per 86400000 ms").await;
+    setup.limit(FunctionLimit::new().max_starts(5, DAY)).await;
+    setup.expect_start(&third).await;
+}
+
+#[tokio::test]
+async fn worker_reports_a_cancelled_handler_under_the_key_of_its_function() {
+    let fixture = Fixture::start();
+    let mut setup = Setup::new(&fixture).await;
+    let cancelled = submit(&setup.queue, HOOK).await;
+    let Some(WorkerEvent::Assigned(handler)) = setup.worker.next_offer().await else {
+        panic!("expected an assignment");
+    };
+    setup.worker.begin(&handler).await.expect("start the handler");
+    assert!(setup.queue.cancel(&cancelled, "").await.expect("cancel"));
+    let registration = format!("{}/workers/w", setup.root);
+    loop {
+        let (data, _, mut watch) = setup.client.get_watch(&registration).await.expect("read");
+        if String::from_utf8_lossy(&data).contains("lingering") {
+            break;
+        }
+        watch.next().await;
+    }
+    setup.limit(FunctionLimit::new().max_running(1)).await;
+    setup.replace_master().await;
+    let (task, later) = (submit(&setup.queue, HOOK).await, submit(&setup.queue, "mail").await);
+    let next_offer = async || loop {
+        if let Some(WorkerEvent::Assigned(offer)) = setup.worker.next_offer().await {
+            setup.worker.begin(&offer).await.expect("start the handler");
+            return offer.task;
+        }
+    };
+    assert_eq!(next_offer().await, later);
+    assert!(waits_for(&setup.queue, &task).await.contains("limit of 1 running"));
+    setup.worker.free_slot(&handler);
+    assert_eq!(next_offer().await, task);
+}
+
+#[tokio::test]
+async fn paused_or_limited_function_is_not_claimed() {
+    let fixture = Fixture::start();
+    let queue = TaskQueue::new(fixture.client().await, &fixture.root("functions"));
+    let abilities = abilities();
+    let expect_claim = async |task: TaskId| {
+        let claim = queue.claim_able("w", &abilities).await.expect("claim a task");
+        assert_eq!(claim.task, task);
+        claim.complete(Bytes::new()).await.expect("commit the result");
+    };
+    expect_claim(submit(&queue, HOOK).await).await;
+    queue.pause_function(HOOK).await.expect("pause");
+    let task = submit(&queue, HOOK).await;
+    expect_claim(submit(&queue, "mail").await).await;
+    queue.limit_function(HOOK, FunctionLimit::new().max_running(9)).await.expect("set a limit");
+    queue.resume_function(HOOK).await.expect("resume");
+    expect_claim(submit(&queue, "mail").await).await;
+    queue.limit_function(HOOK, FunctionLimit::new()).await.expect("remove the limit");
+    expect_claim(task).await;
+}
+
+#[tokio::test]
+async fn invalid_name_or_limit_is_rejected() {
+    let fixture = Fixture::start();
+    let queue = TaskQueue::new(fixture.client().await, &fixture.root("functions"));
+    let no_period = FunctionLimit::new().max_starts(1, Duration::ZERO);
+    for (outcome, expected) in [
+        (queue.pause_function("").await, "name has 0 bytes"),
+        (queue.resume_function(&"a".repeat(256)).await, "name has 256 bytes"),
+        (queue.limit_function(HOOK, no_period).await, "no period is set"),
+    ] {
+        let error = outcome.expect_err("invalid arguments");
+        assert!(error.message().contains(expected), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn run_now_ends_a_delay_and_a_backoff_even_if_its_reply_is_lost() {
+    let fixture = Fixture::start();
+    let (setup, proxy) = (Setup::new(&fixture).await, fixture.proxy());
+    let options = TaskOptions::new().name(HOOK).delay(DAY).initial_backoff(DAY).max_backoff(DAY);
+    let task = setup.queue.submit_with(Bytes::new(), options).await.expect("submit");
+    let operator = TaskQueue::new(connect(proxy.address()).await, &setup.root);
+    assert!(operator.run_now(&task).await.expect("end the delay"));
+    setup.expect_start(&task).await;
+    assert!(!operator.run_now(&task).await.expect("skip a running task"));
+    setup.worker.fail(&task, "broken").await.expect("fail the attempt");
+    proxy.cut_after(MULTI);
+    assert!(operator.run_now(&task).await.expect("end the backoff"));
+    assert!(proxy.was_cut());
+    assert_eq!(next_assignment(&setup.worker).await.attempt, 2);
+}
