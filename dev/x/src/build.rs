@@ -11,6 +11,7 @@ pub mod capi;
 pub(crate) mod console;
 pub mod debian;
 pub(crate) mod docs;
+pub(crate) mod installation;
 pub mod kotlin;
 pub mod languages;
 pub mod maven;

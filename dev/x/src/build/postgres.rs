@@ -1,39 +1,33 @@
-//! Downloads and runs PostgreSQL, on which the benchmarks run other task queues.
+//! Downloads and runs PostgreSQL, for the benchmarks and the tests of the outbox.
 
-use crate::build::{cache, debian};
+use crate::build::debian;
+use crate::build::installation::Installation;
 use crate::step;
 use anyhow::{Context, Result};
 use pinfold_process::ServerProcess;
 use rustix::process::Signal;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use tempfile::TempDir;
 
 const PACKAGE: &str = "postgresql=18.6";
 
 /// An installation of PostgreSQL in the cache.
-pub struct Postgres {
-    /// The directory with the programs.
-    programs: PathBuf,
-    /// The directory with the programs' shared libraries.
-    libraries: PathBuf,
-}
+pub struct Postgres(Installation);
 
 impl Postgres {
     /// Fetches the newest release from conda-forge if micromamba is on the `PATH`, and Debian's
     /// release otherwise.
     pub fn newest() -> Result<Postgres> {
-        if !step::is_on_path("micromamba") {
-            eprintln!("micromamba is not on the PATH; using Debian's release instead of {PACKAGE}");
-            return Postgres::debian();
-        }
-        let entry = cache::get_or_create("conda-postgresql", PACKAGE, |dir| {
-            cache::conda_forge(dir, &[PACKAGE]).map(drop)
-        })?;
-        Ok(Postgres { programs: entry.join("root/bin"), libraries: entry.join("root/lib") })
+        Installation::newest("postgresql", PACKAGE, Postgres::debian).map(Postgres)
     }
 
-    fn debian() -> Result<Postgres> {
+    /// Returns the directory with the programs.
+    pub(crate) fn programs(&self) -> &Path {
+        &self.0.programs
+    }
+
+    fn debian() -> Result<Installation> {
         // The package `postgresql` only depends on the one with the release's number in its name.
         let listing = step::output(Command::new("apt-cache").args(["depends", "postgresql"]))?;
         let server = listing.split_whitespace().find(|word| word.starts_with("postgresql-"));
@@ -43,18 +37,18 @@ impl Postgres {
             let file = debian::find_file(&lib, name).map(|file| file.with_file_name(""));
             file.with_context(|| format!("the Debian packages have no {name}"))
         };
-        Ok(Postgres { programs: dir_of("initdb")?, libraries: dir_of("libpq.so.5")? })
+        Ok(Installation { programs: dir_of("initdb")?, libraries: dir_of("libpq.so.5")? })
     }
 
     fn command(&self, name: &str) -> Command {
-        let mut command = Command::new(self.programs.join(name));
+        let mut command = Command::new(self.programs().join(name));
         if rustix::process::getuid().is_root() {
             // PostgreSQL does not run with the user ID 0, and another user could not enter root's
             // cache. In a user namespace, it has no capabilities but can read root's files.
             command = Command::new("unshare");
-            command.args(["--map-user=65534", "--map-group=65534"]).arg(self.programs.join(name));
+            command.args(["--map-user=65534", "--map-group=65534"]).arg(self.programs().join(name));
         }
-        command.env("LD_LIBRARY_PATH", &self.libraries);
+        command.env("LD_LIBRARY_PATH", &self.0.libraries);
         command
     }
 

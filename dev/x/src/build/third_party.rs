@@ -1,5 +1,6 @@
 //! Downloads third-party clients and servers, and builds programs that use them.
 
+use crate::build::installation::Installation;
 use crate::build::{cache, debian, maven, node, workspace, zookeeper};
 use crate::step;
 use anyhow::{Context, Result};
@@ -68,40 +69,27 @@ pub fn node_modules(name: &str, packages: &[&str]) -> Result<PathBuf> {
 }
 
 /// A Redis server program in the cache.
-pub struct Redis {
-    program: PathBuf,
-    /// The directory with the program's shared libraries.
-    libraries: PathBuf,
-}
+pub struct Redis(Installation);
 
 impl Redis {
     /// Fetches the newest release from conda-forge if micromamba is on the `PATH`, and Debian's
     /// release otherwise.
     pub fn newest() -> Result<Redis> {
-        const PACKAGE: &str = "redis-server=8.8.0";
-        if !step::is_on_path("micromamba") {
-            eprintln!("micromamba is not on the PATH; using Debian's Redis instead of {PACKAGE}");
-            return Redis::debian();
-        }
-        let entry = cache::get_or_create("conda-redis", PACKAGE, |dir| {
-            cache::conda_forge(dir, &[PACKAGE]).map(drop)
-        })?;
-        let root = entry.join("root");
-        Ok(Redis { program: root.join("bin/redis-server"), libraries: root.join("lib") })
+        Installation::newest("redis", "redis-server=8.8.0", Redis::debian).map(Redis)
     }
 
-    fn debian() -> Result<Redis> {
+    fn debian() -> Result<Installation> {
         // `redis-server` is a link to a program in redis-tools. The other two are its libraries.
         let packages = ["redis-server", "redis-tools", "libjemalloc2", "liblzf1"];
         let usr = debian::unpack("redis", &packages)?.join("usr");
         let library = debian::find_file(&usr.join("lib"), "libjemalloc.so.2")
             .context("the Debian package has no libjemalloc.so.2")?;
-        Ok(Redis { program: usr.join("bin/redis-server"), libraries: library.with_file_name("") })
+        Ok(Installation { programs: usr.join("bin"), libraries: library.with_file_name("") })
     }
 
     fn command(&self) -> Command {
-        let mut command = Command::new(&self.program);
-        command.env("LD_LIBRARY_PATH", &self.libraries);
+        let mut command = Command::new(self.0.programs.join("redis-server"));
+        command.env("LD_LIBRARY_PATH", &self.0.libraries);
         command
     }
 
@@ -127,7 +115,7 @@ impl Redis {
 
 /// Starts Debian's Redis with its default settings. See [`Redis::start`].
 pub fn start_redis(dir: &Path) -> Result<ServerProcess> {
-    Redis::debian()?.start(dir, &[])
+    Redis(Redis::debian()?).start(dir, &[])
 }
 
 /// Starts nginx on a free loopback port with `directives` in its only `location` block, and waits
