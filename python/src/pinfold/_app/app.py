@@ -22,6 +22,8 @@ from .json_form.signature import Signature, any_call
 from .local_worker import LocalWorker
 from .management import Management
 from .options import TaskOptions, timeout_seconds
+from .outbox.libraries import database_of
+from .outbox.outbox import DEFAULT_TABLE, Outbox, add_outbox
 from .retention import DEFAULT_KEEP_RESULTS, Retention
 from .task import AsyncTask, DefinedTask, RemoteTask, Task
 
@@ -116,6 +118,7 @@ class App(Management):
         self._warnings: set[str] = set()
         self._schedules: dict[str, tuple[DefinedTask[..., Any], dict[str, Any]]] = {}
         self._hooks = Hooks()
+        self._outboxes: list[Outbox] = []
         # Functions that define further tasks. Only a process that runs a worker calls them.
         self._loaders: list[Callable[[], None]] = []
         self._test_queue: RecordingQueue | None = None
@@ -238,6 +241,18 @@ class App(Management):
         self._hooks.add_on_submit(function)
         return function
 
+    def outbox(self, database: object, /, *, table: str = DEFAULT_TABLE) -> Outbox:
+        """Declares the table that ``task.submit_in`` writes to, and whose rows the workers relay.
+
+        Call it where the application is defined, once for each database. It opens no connection.
+
+        :param database: An SQLAlchemy ``Engine`` or ``AsyncEngine``, a connection of Django, or a
+            function that opens a new DB-API connection. Pinfold's threads open and close their own
+            connections with it.
+        :param table: The name of the table, which can have the form ``schema.table``.
+        """
+        return add_outbox(self, database_of(database), table)
+
     def job(self, id: str) -> Job[JsonData]:
         """Returns the job with this ID. Raises :class:`InvalidArgumentError` if it is malformed.
 
@@ -277,6 +292,8 @@ class App(Management):
 
         A program need not call this method before it exits.
         """
+        for outbox in self._outboxes:
+            outbox._close()
         self._connection.close()
 
     @property

@@ -43,6 +43,7 @@ from .event_loop import loop_of_thread, run_in_this_thread, run_loop_until
 from .exiting import prepare_exit
 from .interruption import Interrupter
 from .loader import LoadError, load_app
+from .outbox.relay import Answerer
 from .task import AsyncTask
 
 _SOCKET = 3
@@ -128,6 +129,7 @@ class _Child:
         self._reading = threading.Lock()
         self._app: App | None = None
         self._is_imported = False
+        self._answerers: list[Answerer] = []
         self._running: dict[int, RunningTask] = {}
         # The starts whose handlers have not been called, in order. `None` ends the process.
         self._starts: deque[Frame | None] = deque()
@@ -177,6 +179,8 @@ class _Child:
                 self._start(frame)
             elif frame["type"] == "cancel" and (running := self._running.get(frame["run"])):
                 self._cancel(running, frame)
+            elif frame["type"] == "query":
+                self._answerers[frame["outbox"]].receive(frame)
             elif frame["type"] == "dead":
                 # A handler may hold the lock of a log handler, and this thread must not wait.
                 start_new_thread(_log_dead, (frame,))
@@ -208,6 +212,7 @@ class _Child:
         self._app, self._context = app, copy_context()
         this_process.attempts = self._running.values()
         this_process.startup_threads = threading.enumerate()
+        self._answerers = [Answerer(outbox, self._channel.send) for outbox in app._outboxes]
         self._channel.send(ready)
         while (start := self._next_start()) is not None:
             self._context.copy().run(self._run, app, start)
@@ -349,6 +354,7 @@ def _ready(app: App) -> Frame:
             for name, task in tasks
         ],
         "schedules": app._describe_schedules(),
+        "outboxes": [outbox._name for outbox in app._outboxes],
     }
 
 

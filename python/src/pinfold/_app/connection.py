@@ -72,6 +72,7 @@ class Connection:
     ) -> None:
         """``first_op`` creates an operation to start on first use. Its outcome is ignored."""
         self._root, self._first_op = root, first_op
+        self.max_request_bytes: int | None = options.get("max_request_bytes")
         self._options = _checked(options) | {"hosts": hosts or ""}
         self.test_hosts: str | None = None
         """The address of a test's server. It replaces the hosts and the client options."""
@@ -109,7 +110,9 @@ class Connection:
             self._memberships[process] = membership
             if self._first_op is not None:
                 client: Any = membership.client
-                client._dispatcher.submit(self._first_op(), lambda *_: None)
+                # An interpreter that is exiting cannot start the thread that takes the outcome.
+                with suppress(RuntimeError):
+                    client._dispatcher.submit(self._first_op(), lambda *_: None)
         return membership.client
 
     def close(self) -> None:

@@ -29,6 +29,7 @@ from .event_loop import (
     run_in_other_thread,
 )
 from .json_form.values import dump
+from .outbox.relay import relaying
 from .task import AsyncTask, DefinedTask
 
 if TYPE_CHECKING:
@@ -72,6 +73,8 @@ class LocalWorker:
             resources.callback(context.run, lifespans.close)
             client = resources.enter_context(app._connection.open())
             worker = context.run(_Runner, client, app, self._concurrency, self._abilities, run)
+            for outbox in app._outboxes:
+                resources.enter_context(relaying(client, outbox))
             worker.start()
             self._worker, self._resources = worker, resources.pop_all()
         return self

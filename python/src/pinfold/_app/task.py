@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import functools
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import ExitStack
 from datetime import tzinfo
-from typing import TYPE_CHECKING, Any, Generic, NamedTuple, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, NamedTuple, ParamSpec, TypeVar, overload
 from weakref import WeakValueDictionary
 
 from .._client.duration import Duration, to_milliseconds
@@ -21,6 +21,8 @@ from .json_form.output import Output
 from .json_form.signature import Signature
 from .json_form.values import dump, warn_of_change
 from .options import TaskOptions, check_definition, queue_options, timeout_seconds, zone_name
+from .outbox.libraries import AsyncConnection, is_async
+from .outbox.writing import submit_in
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -164,6 +166,38 @@ class RemoteTask(Generic[P, R]):
         """Submits jobs like :meth:`submit_many`, without blocking the event loop."""
         return await self._submit_many(self._app._endpoint.submit_async, calls)
 
+    @overload
+    def submit_in(  # type: ignore[overload-overlap]
+        self, connection: AsyncConnection, /, *args: P.args, **kwargs: P.kwargs
+    ) -> Coroutine[Any, Any, None]: ...
+    @overload
+    def submit_in(self, connection: object, /, *args: P.args, **kwargs: P.kwargs) -> None: ...
+
+    def submit_in(self, connection: object, /, *args: P.args, **kwargs: P.kwargs) -> Any:
+        """Submits a call in a database transaction: a commit gives one job, and a rollback none.
+
+        Inserts a row into the table of :meth:`App.outbox`, and does not wait for Pinfold's servers.
+        The job has no ID until it has been relayed. Invalid arguments and options raise here, as
+        for :meth:`submit`, and a missing table raises :class:`RuntimeError`.
+
+        :param connection: A connection of Django, a session or a connection of SQLAlchemy, or a
+            connection of sqlite3, psycopg or PyMySQL. In autocommit mode, the row commits at once.
+            For asyncio, the method returns the coroutine of :meth:`submit_in_async`.
+        """
+        writing = submit_in(self, connection, functools.partial(self._prepare_job, args, kwargs))
+        return writing if is_async(connection) else complete(writing)
+
+    async def submit_in_async(
+        self, connection: AsyncConnection, /, *args: P.args, **kwargs: P.kwargs
+    ) -> None:
+        """Submits a call like :meth:`submit_in`, in an ``AsyncSession`` or ``AsyncConnection``."""
+        if not is_async(connection):
+            raise TypeError(
+                f"task {self.name}: submit_in_async takes an AsyncSession or an AsyncConnection, "
+                f"not {type(connection).__name__}; use submit_in with a blocking connection"
+            )
+        await submit_in(self, connection, functools.partial(self._prepare_job, args, kwargs))
+
     def job(self, id: str) -> Job[R]:
         """Returns the job with this ID. Its result is converted to this task's return type.
 
@@ -282,21 +316,36 @@ class RemoteTask(Generic[P, R]):
         has_inputs = any("inputs" in options for options in each)
         outputs = [options.pop("inputs", {}) for options in each]
         inputs = [_encode_inputs(it) for it in outputs if has_inputs]
-        limit_keys = [options["limit_key"] for options in each if "limit_key" in options]
-        has_hooks = bool(self._app._hooks.on_submit)
-        metadata = [dump(options["metadata"]).decode() for options in each if has_hooks]
-        app_options = dump(found).decode() if (found := self._app_options()) else ""
         with ExitStack() as stack:
             receipts = (
                 stack.enter_context(record.receipts(payloads, each, inputs)) if record else []
             )
-            keys = [key for options in each if (key := options.pop("key", None))]
-            arguments = (payloads, keys, metadata, limit_keys, inputs, False, receipts, app_options)
-            shared = submit_options(each[0])
-            op = Op.recipe("task_queue_submit_each", self._app.root, *arguments, *shared)
+            op = self._op_of_calls(payloads, each, inputs, receipts)
             if (queue := self._app._test_queue) is not None:
                 return await queue.submit(call, op, Batch(self, outputs, submission))
             return [self._own_job(id) for id in await call(op, self._submit_timeout)]
+
+    def _op_of_call(self, payload: bytes, options: Mapping[str, Any]) -> Op:
+        """Returns the operation that submits one call, after :meth:`_link` has seen its options."""
+        own = dict(options)
+        inputs = [_encode_inputs(own.pop("inputs"))] if "inputs" in own else []
+        return self._op_of_calls([payload], [own], inputs, [])
+
+    def _op_of_calls(
+        self,
+        payloads: list[bytes],
+        each: list[dict[str, Any]],
+        inputs: list[str],
+        receipts: list[str],
+    ) -> Op:
+        limit_keys = [options["limit_key"] for options in each if "limit_key" in options]
+        has_hooks = bool(self._app._hooks.on_submit)
+        metadata = [dump(options["metadata"]).decode() for options in each if has_hooks]
+        app_options = dump(found).decode() if (found := self._app_options()) else ""
+        keys = [key for options in each if (key := options.pop("key", None))]
+        arguments = (payloads, keys, metadata, limit_keys, inputs, False, receipts, app_options)
+        shared = submit_options(each[0])
+        return Op.recipe("task_queue_submit_each", self._app.root, *arguments, *shared)
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.name} in {self._app.root}>"

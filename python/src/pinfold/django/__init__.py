@@ -2,6 +2,9 @@
 
 :class:`Backend` is a backend for Django's task framework, and ``pinfold work pinfold.django:app``
 runs its tasks. A project that defines its tasks on a :class:`pinfold.App` calls :func:`setup`.
+
+To commit jobs together with transactions, add ``pinfold.django`` to ``INSTALLED_APPS``, migrate,
+and set ``PINFOLD_OUTBOX`` to ``True`` or to a list of database aliases.
 """
 
 from __future__ import annotations

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import json
 import re
-import secrets
 import sys
 import threading
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from importlib import import_module
 from typing import Any, ParamSpec, TypeVar, cast
 
@@ -30,20 +30,22 @@ from .._app.app import App
 from .._app.connection import complete
 from .._app.options import queue_options
 from .._app.task import DefinedTask
-from .._native import Op
+from .._native import Op, OutboxTable
 from ._handlers import handler_of
+from ._outbox import add_outboxes, find_row, outbox_aliases
 from ._project import ensure_django, manage_connections
 from ._results import (
     AnyResult,
     AnyTask,
     from_job,
+    from_row,
     metadata_of,
     new_result,
     stamp_enqueued,
     to_task_error,
     update,
 )
-from ._transactions import after_commit
+from ._transactions import after_commit, submit_through_outbox
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -58,7 +60,8 @@ _lock = threading.Lock()
 class Backend(BaseTaskBackend):
     """Stores Django's tasks in a Pinfold queue.
 
-    Inside a transaction, ``enqueue`` stores the job only when the transaction commits.
+    Inside a transaction, ``enqueue`` stores the job only when the transaction commits. With the
+    setting ``PINFOLD_OUTBOX``, the job commits together with the transaction.
 
     ``OPTIONS`` takes the arguments of :class:`pinfold.App`, and also:
 
@@ -96,6 +99,7 @@ class Backend(BaseTaskBackend):
             raise ImproperlyConfigured(f"TASKS[{self.alias!r}]['OPTIONS']: {error}") from None
         app._loaders.append(self._load_tasks)
         manage_connections(app)
+        add_outboxes(app)
         return app
 
     @property
@@ -126,7 +130,8 @@ class Backend(BaseTaskBackend):
         """Stores a call of ``task``, now or when the current transaction commits."""
         self.validate_task(task)
         # The ID must be known before the commit, so it is the job's key instead of the job's ID.
-        result = new_result(task, secrets.token_hex(16), args, kwargs)
+        # It is also the ID of the job's row in an outbox.
+        result = new_result(task, OutboxTable.new_id(), args, kwargs)
         defined = self._define(task)
         needs = [_ability(task.queue_name)] if self._is_routed else []
         run_after = task.run_after and task.run_after.astimezone()
@@ -136,20 +141,34 @@ class Backend(BaseTaskBackend):
             needs=[*defined._options.get("needs", ()), *needs],
             metadata={**defined._options.get("metadata", {}), **metadata_of(result)},
         )
+        if outbox_aliases():
+            self._write_row(configured, result)
+        else:
+            self._store_after_commit(configured, result)
+        return cast("TaskResult[P, R]", result)
+
+    def _write_row(self, task: DefinedTask[..., Any], result: AnyResult) -> None:
+        def prepare(submission: ExitStack) -> tuple[bytes, dict[str, Any]]:
+            payload, options = task._prepare_job(tuple(result.args), result.kwargs, submission)
+            return payload, _identified(options, result)
+
+        announce = partial(task_enqueued.send_robust, type(self), task_result=result)
+        submit_through_outbox(task, prepare, result.id, announce)
+
+    def _store_after_commit(self, task: DefinedTask[..., Any], result: AnyResult) -> None:
         with ExitStack() as preparing:
             preparing.enter_context(self._announcing(result))
-            payload, options = configured._prepare_job(tuple(result.args), result.kwargs, preparing)
+            payload, options = task._prepare_job(tuple(result.args), result.kwargs, preparing)
             submission = preparing.pop_all()
 
         def store() -> None:
-            metadata = options["metadata"] | stamp_enqueued(result)
-            stored = options | {"key": result.id, "metadata": metadata}
+            stored = _identified(options, result)
             with submission:
-                call = self.app._endpoint.submit_blocking
-                complete(configured._send(call, payload, stored, submission))
+                complete(
+                    task._send(self.app._endpoint.submit_blocking, payload, stored, submission)
+                )
 
-        after_commit(defined.name, store)
-        return cast("TaskResult[P, R]", result)
+        after_commit(task.name, store)
 
     @contextmanager
     def _announcing(self, result: AnyResult) -> Iterator[None]:
@@ -165,8 +184,12 @@ class Backend(BaseTaskBackend):
 
     def get_result(self, result_id: str) -> AnyResult:
         """Returns the current state of a job, until ``keep_results`` has passed after its end."""
-        is_valid = isinstance(result_id, str) and _ID.fullmatch(result_id)
-        if not is_valid or (found := self._find(result_id)) is None:
+        if not isinstance(result_id, str) or not _ID.fullmatch(result_id):
+            raise TaskResultDoesNotExist(result_id)
+        # A row is deleted after its job has been stored, so this order cannot miss both.
+        if (row := find_row(self.app, result_id)) is not None:
+            return from_row(_import_task(row.task), self.alias, row)
+        if (found := self._find(result_id)) is None:
             raise TaskResultDoesNotExist(result_id)
         job, data = found
         return from_job(_import_task(job["name"]), self.alias, job, data)
@@ -175,6 +198,11 @@ class Backend(BaseTaskBackend):
         op = Op.recipe("task_queue_find", self.app.root, key)
         found = complete(self.app._endpoint.call_blocking(op, None))
         return None if found is None else (json.loads(found[0]), found[1])
+
+
+def _identified(options: Mapping[str, Any], result: AnyResult) -> dict[str, Any]:
+    """Adds the ID of a result to the options of its job, and the present time."""
+    return {**options, "key": result.id, "metadata": options["metadata"] | stamp_enqueued(result)}
 
 
 def _tasks_in(modules: Iterable[object]) -> Iterator[AnyTask]:

@@ -16,6 +16,7 @@ from django.utils.module_loading import autodiscover_modules
 
 from .._app.app import App
 from .._app.attempt import RunningTask
+from ._outbox import add_outboxes
 
 
 def setup(app: App) -> None:
@@ -23,11 +24,13 @@ def setup(app: App) -> None:
 
     Sets Django up if necessary, so the calling module can import models afterwards. A worker then
     imports the ``tasks`` module of each installed application, and replaces broken and expired
-    database connections before each job.
+    database connections before each job. With the setting ``PINFOLD_OUTBOX``, it also relays the
+    rows of the outbox.
     """
     ensure_django()
     app._loaders.append(partial(autodiscover_modules, "tasks"))
     manage_connections(app)
+    add_outboxes(app)
 
 
 def ensure_django() -> None:

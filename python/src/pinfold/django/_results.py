@@ -19,6 +19,8 @@ from django.conf import settings
 from django.tasks import Task, TaskResult, TaskResultStatus
 from django.tasks.base import TaskError
 
+from ._outbox import Row
+
 AnyTask: TypeAlias = "Task[..., Any]"
 AnyResult: TypeAlias = "TaskResult[..., Any]"
 
@@ -118,6 +120,16 @@ def from_job(task: AnyTask, backend: str, job: Mapping[str, Any], data: bytes) -
         path = _exception_path(job["reason"], job["trace"])
         traceback = job["trace"] or job["reason"]
         result.errors.append(TaskError(exception_class_path=path, traceback=traceback))
+    return result
+
+
+def from_row(task: AnyTask, backend: str, row: Row) -> AnyResult:
+    """Returns the result of a call that is still in the outbox."""
+    result = restore(task, backend, row.metadata, 0, row.call)
+    if row.error is not None:
+        update(result, status=TaskResultStatus.FAILED)
+        path = "pinfold.InvalidArgumentError"
+        result.errors.append(TaskError(exception_class_path=path, traceback=row.error))
     return result
 
 

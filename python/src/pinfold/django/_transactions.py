@@ -7,11 +7,14 @@ from contextlib import ExitStack
 from functools import partial
 from typing import Any, ParamSpec
 
+from django.core.exceptions import ImproperlyConfigured
 from django.db import connections
 
 from .._app.connection import complete
+from .._app.outbox.writing import Prepare, submit_in
 from .._app.task import RemoteTask
 from .._dispatcher import logger
+from ._outbox import outbox_aliases
 
 P = ParamSpec("P")
 
@@ -22,7 +25,13 @@ def submit_on_commit(task: RemoteTask[P, Any], /, *args: P.args, **kwargs: P.kwa
     The job is never submitted if the transaction or the enclosing savepoint is rolled back. The
     arguments are checked and copied now, so an invalid one can still abort the transaction. If the
     job is refused after the commit, the error is logged instead of raised.
+
+    With the setting ``PINFOLD_OUTBOX``, the job commits together with the transaction instead, as
+    with ``task.submit_in``.
     """
+    if outbox_aliases():
+        submit_through_outbox(task, partial(task._prepare_job, args, kwargs))
+        return
     with ExitStack() as preparing:
         payload, options = task._prepare_job(args, kwargs, preparing)
         submission = preparing.pop_all()
@@ -32,6 +41,37 @@ def submit_on_commit(task: RemoteTask[P, Any], /, *args: P.args, **kwargs: P.kwa
             complete(task._send(task._app._endpoint.submit_blocking, payload, options, submission))
 
     after_commit(task.name, store)
+
+
+def submit_through_outbox(
+    task: RemoteTask[..., Any],
+    prepare: Prepare,
+    id: str | None = None,
+    on_commit: Callable[[], object] | None = None,
+) -> None:
+    """Writes a job into the first database of ``PINFOLD_OUTBOX`` that has an open transaction."""
+    listed = [connections[alias] for alias in outbox_aliases()]
+    if not task._app._outboxes:
+        raise ImproperlyConfigured(
+            f"PINFOLD_OUTBOX is set, but no worker of the App at {task._app.root} would read the "
+            "outbox; call pinfold.django.setup(app)"
+        )
+    if own := next(filter(_is_in_transaction, listed), None):
+        complete(submit_in(task, own, prepare, id, on_commit))
+        return
+    # No row can be part of the caller's transaction, if it has one, so the row must follow it.
+    with ExitStack() as preparing:
+        prepared = prepare(preparing)
+        submission = preparing.pop_all()
+
+    def store() -> None:
+        with submission:
+            complete(submit_in(task, listed[0], lambda _: prepared, id, on_commit))
+
+    if any(map(_is_in_transaction, connections.all(initialized_only=True))):
+        after_commit(task.name, store)
+    else:
+        store()
 
 
 def after_commit(task: str, store: Callable[[], object]) -> None:
@@ -64,6 +104,12 @@ class _Pending:
         except Exception:
             # Django would discard the transaction's remaining callbacks.
             logger.exception("cannot submit task %s after its transaction committed", self._task)
+
+
+def _is_in_transaction(connection: Any) -> bool:
+    if connection.in_atomic_block:
+        return not _is_only_in_test_case(connection)
+    return connection.connection is not None and not connection.get_autocommit()
 
 
 def _is_only_in_test_case(connection: Any) -> bool:

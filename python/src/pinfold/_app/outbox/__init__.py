@@ -1,0 +1,1 @@
+"""Jobs that commit together with a database transaction."""
