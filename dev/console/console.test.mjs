@@ -3,6 +3,7 @@
 import { after, before, describe } from "node:test";
 import { start, stop } from "./harness.mjs";
 import { taskTests } from "./tasks.mjs";
+import { teamTests } from "./teams.mjs";
 import { znodeTests } from "./znodes.mjs";
 
 before(start);
@@ -10,3 +11,4 @@ after(stop);
 
 describe("tasks", taskTests);
 describe("znodes and servers", znodeTests);
+describe("teams", teamTests);

@@ -61,6 +61,7 @@ export async function start() {
   const settings = [
     "-Dadmin.enableServer=true",
     "-Dadmin.serverPort=0",
+    "-Dpinfold.consoleTeamLogin=true",
     `-DDigestAuthenticationProvider.superDigest=admin:${digest}`,
   ];
   const args = ["serve", "--listen", "127.0.0.1:0", "--data-dir", `${pictures}/data`, ...settings];
