@@ -2,6 +2,7 @@
 
 pub(crate) mod applications;
 mod moving;
+mod nestjs;
 pub(crate) mod observability;
 mod operations;
 mod programs;
@@ -28,6 +29,7 @@ pub(crate) fn run(args: Args) -> Result<()> {
     let mut failures = Vec::new();
     programs::run(&args, &mut failures);
     applications::run(&args, &mut failures);
+    nestjs::run(&args, &mut failures);
     observability::run(&args, &mut failures);
     operations::run(&args, &mut failures);
     moving::run(&args, &mut failures)?;

@@ -1,7 +1,7 @@
 //! Runs the programs in `examples/guides` as a reader would, with a new server for each scenario.
 
 use super::{Args, start_server};
-use crate::build::{cache, python, workspace};
+use crate::build::{cache, node, python, workspace};
 use crate::processes::Process;
 use crate::step::{self, Steps};
 use anyhow::{Context, Result, ensure};
@@ -36,6 +36,12 @@ const SCENARIOS: &[Scenario] = &[
         programs: &["jobs/test_store.py", "jobs/store.test.mjs"],
         reactions: &[],
     },
+    Scenario {
+        background: None,
+        programs: &["jobs/test_payloads.py", "jobs/payloads.test.mjs"],
+        reactions: &[],
+    },
+    Scenario { background: None, programs: &["jobs/test_batches.py"], reactions: &[] },
     Scenario {
         background: Some("follow.py"),
         programs: &["paint.py", "paint.mjs"],
@@ -160,14 +166,16 @@ fn command(name: &str, server: &ServerProcess) -> Result<Command> {
     Ok(command)
 }
 
-/// Returns a command that runs a pytest file with the package's fixtures.
+/// Returns a command that runs a pytest file with the package's fixtures. The tests may also start
+/// workers in Node.
 fn pytest(name: &str) -> Result<Command> {
     python::interpreter()?;
+    node::prepare()?;
     let mut command = Command::new(cache::venv("pytest", &[python::PYTEST])?);
     command.env("PYTHONPATH", workspace::root().join("python/src"));
     // pytest discovers the plugin by itself only if the package is installed.
     command.args(["-m", "pytest", "-q", "-p", "no:cacheprovider", "-p", "pinfold.pytest_plugin"]);
-    command.arg(path(name));
+    step::prepend_path(command.arg(path(name)), &workspace::debug_dir()?);
     Ok(command)
 }
 
