@@ -192,6 +192,11 @@ fn planted_workflow_bugs_are_caught() {
 }
 
 #[test]
+fn master_that_forgets_a_paused_function_is_caught() {
+    assert_caught(JOBS, 200, "forget-function-controls", "was assigned although its function");
+}
+
+#[test]
 fn planted_retry_bugs_are_caught() {
     for (name, expected) in [
         ("rerun-returned-handler", "which had returned the output"),

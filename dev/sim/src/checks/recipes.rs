@@ -9,6 +9,7 @@ pub(crate) mod caches;
 pub(crate) mod counter;
 mod exactly_once;
 pub(crate) mod exclusion;
+pub(crate) mod functions;
 pub(crate) mod jobs;
 pub(crate) mod limits;
 mod queue_items;
@@ -25,6 +26,7 @@ use crate::checks::payload::last_u64;
 use barriers::Barriers;
 use counter::{Additions, COUNTER};
 use exclusion::Exclusion;
+use functions::FunctionChecks;
 use jobs::JobChecks;
 use limits::LimitChecks;
 use queue_items::QueueItems;
@@ -71,6 +73,7 @@ pub(crate) struct RecipeChecks {
     pub(crate) schedules: Schedules,
     pub(crate) workers: WorkerChecks,
     pub(crate) limits: LimitChecks,
+    functions: FunctionChecks,
     pub(crate) jobs: JobChecks,
     /// The number of blocked callers for each awaited event. The key is a description of the event.
     pub(crate) waiting: BTreeMap<&'static str, u64>,
@@ -89,6 +92,7 @@ impl RecipeChecks {
             self.barriers.on_change(event, state)?;
             self.workers.on_change(event, state)?;
             self.limits.on_change(event, entry.time_ms, state)?;
+            self.functions.on_change(event, (applied.zxid, entry.time_ms), state)?;
             match event.kind {
                 TreeEventKind::Deleted => {
                     let claim = self.claims.remove(path);

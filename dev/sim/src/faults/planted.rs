@@ -27,7 +27,7 @@ enum Planted {
 
 impl Bug {
     /// All available bugs, each with its command-line name and a description.
-    pub const ALL: [(&'static str, Bug, &'static str); 70] = [
+    pub const ALL: [(&'static str, Bug, &'static str); 71] = [
         (
             "ack-before-fsync",
             server(Fault::AckBeforeFsync),
@@ -347,6 +347,11 @@ impl Bug {
             "retry-ignores-overlap",
             jobs("retry-ignores-overlap"),
             "a retry revives a task beside another run of its schedule",
+        ),
+        (
+            "forget-function-controls",
+            jobs("forget-function-controls"),
+            "a new master ignores the pause and the limit of a function",
         ),
         ("retry-drops-limit", jobs("retry-drops-limit"), "a retry drops the limit of its task"),
         (

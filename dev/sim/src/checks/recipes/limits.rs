@@ -46,10 +46,17 @@ fn key_of(header: &[u8]) -> Option<usize> {
 
 /// The header of a worker's `assign/<id>` znode.
 #[derive(Deserialize)]
-struct StartRecord {
+pub(super) struct StartRecord {
     through: i64,
     #[serde(default)]
     except: BTreeSet<String>,
+}
+
+impl StartRecord {
+    /// Returns `true` if the assignment of `task` that was created at `czxid` has started.
+    pub(super) fn covers(&self, task: &str, czxid: i64) -> bool {
+        czxid <= self.through && !self.except.contains(task)
+    }
 }
 
 struct LimitedAssignment {
@@ -167,9 +174,7 @@ impl LimitChecks {
     fn on_starts(&mut self, parent: &str, record: &StartRecord, now_ms: i64) -> Result<(), String> {
         for (path, assignment) in &mut self.assignments {
             let is_covered = path.rsplit_once('/').is_some_and(|(worker, task)| {
-                worker == parent
-                    && assignment.czxid <= record.through
-                    && !record.except.contains(task)
+                worker == parent && record.covers(task, assignment.czxid)
             });
             if !is_covered || std::mem::replace(&mut assignment.is_started, true) {
                 continue;

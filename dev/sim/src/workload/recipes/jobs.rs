@@ -1,9 +1,9 @@
 //! The workload of the `jobs` scenario, in which tasks have random combinations of all options.
 //!
 //! Client 0 submits the tasks, and the other clients are workers. Two clients are also operators,
-//! who cancel, retry, replay, forget and purge at the same time. In most runs every client is a
-//! master candidate with a short retention that resigns after a few seconds. In the others there is
-//! no master, and the workers claim their tasks.
+//! who cancel, retry, replay, forget, purge, pause, limit and end delays at the same time. In most
+//! runs every client is a master candidate with a short retention that resigns after a few seconds.
+//! In the others there is no master, and the workers claim their tasks.
 
 mod operator;
 mod submitter;

@@ -1,13 +1,15 @@
-//! Cancels, retries, replays, forgets and purges tasks at random, singly and in bulk.
+//! Cancels, retries, replays, forgets and purges tasks at random, singly and in bulk. Also ends
+//! delays, and pauses and limits a function.
 
 use std::time::Duration;
 
 use pinfold_client::{Error, ErrorCode};
-use pinfold_recipes::{Cause, PurgeOptions, TaskId, TaskState};
+use pinfold_recipes::{Cause, FunctionLimit, PurgeOptions, TaskId, TaskState};
 use tokio::time::sleep;
 
 use super::{Script, pick};
 use crate::Random;
+use crate::checks::recipes::functions::HOOK;
 use crate::checks::recipes::jobs::SCRAP;
 use crate::workload::recipes::{User, Waiting};
 
@@ -31,14 +33,29 @@ pub(super) async fn run((mut user, mut random): (User, Random), script: Script) 
             Err(error) => user.recover("operating the queue", error).await,
             Ok(()) => {}
         }
-        sleep(Duration::from_millis(random.below(700))).await;
+        sleep(Duration::from_millis(random.below(500))).await;
     }
+    while let Err(error) = release_function(&user).await {
+        user.recover("releasing a function", error).await;
+    }
+}
+
+/// Lets the remaining tasks of the function finish.
+async fn release_function(user: &User) -> Result<(), Error> {
+    user.job_queue().resume_function(HOOK).await?;
+    user.job_queue().limit_function(HOOK, FunctionLimit::new()).await
+}
+
+fn new_limit(random: &mut Random) -> FunctionLimit {
+    let (running, period) = (FunctionLimit::new().max_running(1), Duration::from_secs(1));
+    let rate = FunctionLimit::new().max_starts(2, period);
+    *random.pick(&[running, rate, running.max_starts(3, period), FunctionLimit::new()])
 }
 
 async fn act(user: &User, script: Script, random: &mut Random) -> Result<(), Error> {
     let (queue, way) = (user.job_queue(), *random.pick(&[Repair::Retry, Repair::Replay]));
     let Some(recent) = user.pick_recent(random) else { return Ok(()) };
-    match random.below(16) {
+    match random.below(22) {
         0..=2 => queue.cancel(&recent, "").await.map(drop),
         3 => queue.cancel_workflow(&recent, "").await.map(drop),
         4 | 5 => {
@@ -58,6 +75,10 @@ async fn act(user: &User, script: Script, random: &mut Random) -> Result<(), Err
             tasks.sort_by_cached_key(|_| random.next_u64());
             repair(user, script, way, tasks).await
         }
+        9 => queue.pause_function(HOOK).await,
+        10 | 11 => queue.resume_function(HOOK).await,
+        12 => queue.limit_function(HOOK, new_limit(random)).await,
+        13 | 14 => queue.run_now(&recent).await.map(drop),
         _ => {
             let only_dependents = random.one_in(2);
             let task = pick(&user.with_jobs(|jobs| jobs.dead(only_dependents)), random);

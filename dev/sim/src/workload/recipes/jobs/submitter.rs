@@ -12,6 +12,7 @@ use tokio::time::sleep;
 
 use super::{RECENT, Script, pick};
 use crate::Random;
+use crate::checks::recipes::functions::HOOK;
 use crate::checks::recipes::jobs::{ALERT_KEY, Call, Handling, JOBS, SCHEDULE, SCRAP};
 use crate::checks::recipes::limits::{KEYS, LimitedKey};
 use crate::workload::recipes::{User, Waiting};
@@ -174,6 +175,8 @@ fn new_task(user: &User, has_inputs: bool, random: &mut Random) -> (Bytes, TaskO
     }
     if random.one_in(10) {
         options = options.name(SCRAP);
+    } else if random.one_in(6) {
+        options = options.name(HOOK);
     }
     (to_json(&call).unwrap_or_default(), options)
 }

@@ -16,6 +16,7 @@ use tokio::time::sleep;
 use super::Script;
 use super::operator::{Repair, repair};
 use crate::Random;
+use crate::checks::recipes::functions::HOOK;
 use crate::checks::recipes::jobs::{Call, Handling, JOBS, SCRAP};
 use crate::workload::recipes::{User, Waiting};
 use crate::world::phase::Phase;
@@ -40,7 +41,7 @@ pub(super) async fn run((mut user, mut random): (User, Random), script: Script) 
 
 fn options(user: &User) -> WorkerOptions {
     let id = format!("w{}-{}", user.number, user.host.id);
-    WorkerOptions::new(id, CAPACITY).with_functions(["", "alert", SCRAP])
+    WorkerOptions::new(id, CAPACITY).with_functions(["", "alert", SCRAP, HOOK])
 }
 
 /// Checks a task's payload, and returns its result after a while.
