@@ -45,6 +45,7 @@ mod tasks {
     mod master_worker;
     mod memory_queue;
     mod options;
+    mod outbox;
     mod pause;
     mod progress;
     mod queue;
