@@ -23,6 +23,8 @@ export {
 } from "./app/job";
 export { JobFailure } from "./app/job-failure";
 export type { CallOptions, JobOptions, TaskKey } from "./app/options";
+export type { QueryClient, SqlClient, SqlDialect, SynchronousClient } from "./app/outbox/driver";
+export type { Outbox, OutboxOptions, OutboxStats } from "./app/outbox/outbox";
 export type { ScheduleTiming, TaskSchedule } from "./app/schedule";
 export type { Serializer, TypeConversion } from "./app/serializer";
 export type { JobResult, RemoteTask, Task } from "./app/task";

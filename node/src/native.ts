@@ -184,6 +184,25 @@ export interface NativeReceipts {
   giveBack(names: string[]): void;
 }
 
+/** @internal SQL text and the values of its parameters. */
+export interface NativeStatement {
+  readonly sql: string;
+  readonly parameters: (string | number | null)[];
+}
+
+/** @internal Generates the statements of one App's outbox table for one kind of database. */
+export interface NativeOutboxTable {
+  schema(): string;
+  /** Takes the arguments of `task_queue_submit_each` for one job. */
+  insert(args: unknown[], maxRequestBytes: number | undefined): NativeStatement | NativeError;
+  /** Returns the statement for a request of the relay. */
+  statement(request: string): NativeStatement | NativeError;
+  statsStatement(): NativeStatement;
+  stats(answer: string): { rows: number; failed: number; oldestAgeMs?: number };
+  /** Returns a message with the remedy if `error` says that the table does not exist. */
+  explain(error: string): string | null;
+}
+
 interface NativeModule {
   /** `options` are in the order of the API table. `env` fills in those that an App leaves out. */
   open(options: unknown[], env: object | null, wake: () => void): NativeClient | NativeError;
@@ -193,6 +212,12 @@ interface NativeModule {
   /** Returns the key under which the queue stores a job of the task `name`. */
   jobKey(name: string, key: string): string;
   NativeMemoryQueue: new (root: string, isEager: boolean) => NativeMemoryQueue;
+  NativeOutboxTable: new (
+    root: string,
+    table: string,
+    dialect: string,
+    paramstyle: string,
+  ) => NativeOutboxTable;
   NativeReceipts: new (parent: string) => NativeReceipts;
   /** Returns the fields `hosts` and `client` that a child reports to `pinfold work`, as JSON. */
   describeOptions(options: unknown[], env: object): string | NativeError;

@@ -21,6 +21,8 @@ import {
 import { checkId, Job } from "./job";
 import { onAppCreated, refuseWhileLoading } from "./loading";
 import { checkJobOptions, checkSubmitTimeout, type JobOptions } from "./options";
+import type { SqlClient } from "./outbox/driver";
+import { type Outbox, Outboxes, type OutboxOptions } from "./outbox/outbox";
 import type { IfUntyped, Open } from "./parameters";
 import {
   checkRetention,
@@ -134,6 +136,7 @@ export class App {
   readonly #templates = new Map<string, Template>();
   readonly #conversions: Conversions;
   readonly #hooks = new Hooks();
+  readonly #outboxes: Outboxes;
   readonly #workers = new Set<Promise<AppWorker>>();
 
   /** Creates an App whose queue is stored under `root`, such as `/shop`. */
@@ -156,6 +159,7 @@ export class App {
       submitTimeoutMs: checkSubmitTimeout("options.submitTimeoutMs", submitTimeoutMs),
     };
     this.#conversions = toConversions("options.serializer", serializer);
+    this.#outboxes = new Outboxes(root, client.maxRequestBytes);
     onAppCreated(this);
   }
 
@@ -250,6 +254,15 @@ export class App {
    */
   onSubmit(hook: SubmitHook): void {
     this.#hooks.addOnSubmit(hook);
+  }
+
+  /**
+   * Declares the table through which `submitIn` commits jobs together with your own rows. The App's
+   * workers relay its rows through `database`, which must not be inside your transactions: pass a
+   * pool, or a connection of its own. A database of better-sqlite3 can be shared.
+   */
+  outbox(database: SqlClient, options?: OutboxOptions): Outbox {
+    return this.#outboxes.add(database, options);
   }
 
   /** Returns the job with this ID, without contacting the servers. Throws if `id` is malformed. */
@@ -370,7 +383,8 @@ export class App {
       throw new PinfoldError("INVALID_STATE", message);
     }
     const settings = { retention: this.#retention, abilities: this.#abilities };
-    return { root: this.root, ...settings, definitions, hooks: this.#hooks };
+    const outboxes = [...this.#outboxes.all];
+    return { root: this.root, ...settings, definitions, hooks: this.#hooks, outboxes };
   }
 
   #toPage({ state, task, after, limit = PAGE, newestFirst = false }: JobQuery): Page {
@@ -394,6 +408,7 @@ export class App {
       connection: this.connection,
       hooks: this.#hooks,
       conversions: this.#conversions,
+      outboxes: this.#outboxes,
       names,
       lookUp: (name) => this.#templates.get(name),
     };

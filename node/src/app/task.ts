@@ -3,7 +3,7 @@
 import * as argument from "../argument";
 import type { Client } from "../client";
 import { PinfoldError } from "../error";
-import { SIGNAL } from "../inbox";
+import { cancelled, SIGNAL } from "../inbox";
 import { submitOptions, TaskQueue } from "../recipes/tasks/queue";
 import * as record from "../record";
 import type { SubmitOptions } from "../vocabulary";
@@ -18,6 +18,8 @@ import {
   type DatedCallOptions,
   toSubmitOptions,
 } from "./options";
+import { checkClient, isInSynchronousTransaction, type SqlClient } from "./outbox/driver";
+import type { Outboxes } from "./outbox/outbox";
 import { encodeInputs, type Input } from "./output";
 import type { Conversions } from "./serializer";
 import { appOptions, failureHandler, type Template, templates } from "./template";
@@ -44,6 +46,13 @@ export interface RemoteTask<Args extends unknown[] = unknown[], Result = unknown
    * stored, unless its `outcome` is `maybe_applied`.
    */
   submitMany(calls: readonly Readonly<Args>[]): Promise<Job<Result>[]>;
+  /**
+   * Inserts a job into the App's outbox, inside the transaction that `client` is in. A commit gives
+   * one job, and a rollback none. This needs no server: a worker submits the job later.
+   *
+   * In a transaction of better-sqlite3, the row is inserted during the call, and an error is thrown.
+   */
+  submitIn(client: SqlClient, ...args: Args): Promise<void>;
   /**
    * Returns the job with this ID like `App.job`, with the task's result type. If the job belongs to
    * another task, its methods reject with NO_NODE. IDs can be guessed, so check who owns a job
@@ -73,6 +82,7 @@ export interface Route {
   readonly connection: Connection;
   readonly hooks: Hooks;
   readonly conversions: Conversions;
+  readonly outboxes: Outboxes;
   /** The name of the task, followed by its aliases. */
   readonly names: readonly [string, ...string[]];
   readonly lookUp: Template["lookUp"];
@@ -132,10 +142,14 @@ export function submitter<Args extends unknown[], Result>(
       return rethrow(error);
     }
   };
-  const send = async (batch: Batch): Promise<Job<Result>[]> => {
+  const awaitedBy = (batch: Batch): Set<Job> => {
     const awaited = new Set(after);
     for (const { inputs } of batch.calls) for (const { job } of inputs) awaited.add(job);
     for (const job of awaited) checkOrigin(subject, job, connection);
+    return awaited;
+  };
+  const send = async (batch: Batch): Promise<Job<Result>[]> => {
+    const awaited = awaitedBy(batch);
     const { testQueue } = connection;
     if (testQueue) {
       return testQueue.submit<Result>({ ...batch, given: defaults, conversions }).catch(rethrow);
@@ -157,10 +171,47 @@ export function submitter<Args extends unknown[], Result>(
     });
   const submit = async (...args: Args): Promise<Job<Result>> =>
     (await submitAll([args]))[0] as Job<Result>;
+  /** Inserts a row. Unless it has to ask a server first, it throws during the call. */
+  const insert = (client: SqlClient, call: Call): unknown => {
+    const batch = { calls: [call], receipts: [], appOptions: appOptions(template) };
+    const { signal } = defaults;
+    if (signal?.aborted) throw cancelled(signal, "aborted before it was submitted");
+    if (connection.testQueue) return send(batch);
+    const write = (): unknown => {
+      try {
+        return route.outboxes.insert(client, batchArguments(connection.root, batch));
+      } catch (error) {
+        return rethrow(error);
+      }
+    };
+    const unchecked = [...awaitedBy(batch)].filter((job) => job.isUnchecked);
+    if (unchecked.length === 0) return write();
+    if (isInSynchronousTransaction(client)) {
+      const problem =
+        "a job from task.job(id) must be read before a synchronous transaction uses it";
+      throw argument.invalid(`cannot submit ${subject}: ${problem}`);
+    }
+    return Promise.all(unchecked.map((job) => job.checkTask({ signal }))).then(write);
+  };
   templates.set(submit, template);
   return {
     name,
     submit,
+    submitIn(client, ...args) {
+      const [mustThrow, errors] = [isInSynchronousTransaction(client), [] as unknown[]];
+      const inserted = hooks.reportSubmit(async (listeners) => {
+        try {
+          await insert(checkClient(`${subject}: client`, client), prepare(args, listeners));
+        } catch (error) {
+          errors.push(error);
+          throw error;
+        }
+      });
+      if (!mustThrow || errors.length === 0) return inserted;
+      // The transaction would commit before a rejection could reach it.
+      inserted.catch(() => {});
+      throw errors[0];
+    },
     async submitMany(calls) {
       const list = Array.from(argument.list(`${subject}: calls`, calls), (args, index) =>
         Array.isArray(args) ? args : argument.list(`${subject}: calls[${index}]`, args),

@@ -9,6 +9,8 @@ import { runAttempt } from "./attempt";
 import { withDetails } from "./current";
 import type { Definition } from "./definition";
 import { type Hooks, stopper } from "./hooks";
+import type { Database } from "./outbox/outbox";
+import { startRelay } from "./outbox/relay";
 import type { Retention } from "./retention";
 
 /** The settings and tasks of an App that its workers use. */
@@ -18,6 +20,7 @@ export interface Manifest {
   readonly abilities: readonly string[];
   readonly definitions: readonly Definition[];
   readonly hooks: Hooks;
+  readonly outboxes: readonly Database[];
 }
 
 type Options = { readonly id: string | undefined; readonly capacity: number };
@@ -34,7 +37,10 @@ export async function startWorker(
   const leave = await (handlesSignals ? enterUntilSignal(hooks) : hooks.enterLifespans());
   try {
     const worker = await register(client, manifest, options);
-    return { worker, ended: worker.ended.finally(leave) };
+    const relays = manifest.outboxes.map((outbox) => startRelay(client, manifest.root, outbox));
+    // A lifespan may close the database, so the relays stop first.
+    const stopRelays = (): Promise<unknown> => Promise.all(relays.map((stop) => stop()));
+    return { worker, ended: worker.ended.finally(stopRelays).finally(leave) };
   } catch (error) {
     await leave();
     throw error;

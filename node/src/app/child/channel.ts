@@ -32,6 +32,17 @@ export interface CancelFrame {
   readonly timed_out?: boolean;
 }
 
+/** A request of an outbox's relay, which runs in the supervisor. */
+export interface QueryFrame {
+  readonly type: "query";
+  readonly query: number;
+  /** The position of the outbox in the `ready` frame. */
+  readonly outbox: number;
+  readonly request: string;
+}
+
+type IncomingFrame = StartFrame | CancelFrame | QueryFrame;
+
 type Frame = { readonly type: string; readonly [field: string]: unknown };
 
 export class Channel {
@@ -44,7 +55,7 @@ export class Channel {
     this.#socket.on("error", () => {}).on("close", onClose);
   }
 
-  listen(onFrame: (frame: StartFrame | CancelFrame) => void): void {
+  listen(onFrame: (frame: IncomingFrame) => void): void {
     let partial = "";
     // `node:readline` would also split at U+2028 and U+2029, which JSON does not escape.
     this.#socket.setEncoding("utf8").on("data", (text: string) => {
@@ -81,7 +92,7 @@ export class Channel {
   }
 }
 
-function parseFrame(line: string): StartFrame | CancelFrame {
+function parseFrame(line: string): IncomingFrame {
   const frame = JSON.parse(line);
   // A token has 64 bits, which `JSON.parse` would round. The pattern cannot match inside a string,
   // where quotes are escaped.

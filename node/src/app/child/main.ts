@@ -5,7 +5,8 @@ import { LONGEST_MS } from "../../anchor";
 import { reportUncaught, setTimeout } from "../../host/timers";
 import type { App } from "../app";
 import { stopper } from "../hooks";
-import { Channel } from "./channel";
+import type { Database } from "../outbox/outbox";
+import { Channel, type QueryFrame } from "./channel";
 import { describeLoadError, loadApp, settleImport } from "./load";
 import { Runner } from "./runner";
 
@@ -26,6 +27,7 @@ async function main(target: string): Promise<void> {
   keepContextOfMicrotaskErrors();
   let runner: Runner | undefined;
   let leaveLifespans = (): Promise<void> => Promise.resolve();
+  let outboxes: readonly Database[] = [];
   let isImported = false;
   const [stopped, stop] = stopper();
   const channel = new Channel(() => {
@@ -33,7 +35,13 @@ async function main(target: string): Promise<void> {
     if (runner ? !runner.isIdle : !isImported) exit(0);
     shutdown(leaveLifespans);
   });
-  channel.listen((frame) => runner?.receive(frame));
+  const answer = async ({ query, outbox, request }: QueryFrame): Promise<void> =>
+    channel.send({
+      type: "answer",
+      query,
+      answer: (await outboxes[outbox]?.answer(request)) ?? "",
+    });
+  channel.listen((frame) => (frame.type === "query" ? void answer(frame) : runner?.receive(frame)));
   interceptExit(() => runner);
   try {
     const [ready, manifest] = await rejectOnUncaughtError(async () => {
@@ -54,6 +62,7 @@ async function main(target: string): Promise<void> {
       return loaded;
     });
     runner = new Runner(channel, manifest);
+    outboxes = manifest.outboxes;
     chargeUncaughtErrors(runner);
     await channel.send({ type: "ready", protocol: PROTOCOL, ...ready });
   } catch (error) {
@@ -114,7 +123,7 @@ function rejectOnUncaughtError<Result>(step: () => Promise<Result>): Promise<Res
 
 /** Returns the fields of the `ready` frame. */
 function describeApp(app: App): Record<string, unknown> {
-  const { root, retention, abilities, definitions } = app.manifest();
+  const { root, retention, abilities, definitions, outboxes } = app.manifest();
   return {
     confirms_starts: true,
     queues_starts: true,
@@ -130,6 +139,7 @@ function describeApp(app: App): Record<string, unknown> {
       alias_of: aliasOf,
     })),
     schedules: definitions.flatMap(({ schedules }) => schedules),
+    outboxes: outboxes.map(({ name }) => name),
   };
 }
 

@@ -23,6 +23,12 @@ enum Dialect {
 }
 
 impl Dialect {
+    /// Returns a condition that selects nothing in a transaction that has written. If an
+    /// application shares its connection with the relay, that transaction may still roll back.
+    fn only_committed(self) -> &'static str {
+        if self == Dialect::Postgresql { " AND txid_current_if_assigned() IS NULL" } else { "" }
+    }
+
     /// Returns an expression for the current time, in milliseconds since the Unix epoch.
     fn now_ms(self) -> &'static str {
         match self {
@@ -185,8 +191,9 @@ impl OutboxTable {
             }
             Query::Read(ids) => format!(
                 "SELECT id, task, payload, options, max_waiting, {now} - created_ms AS age_ms \
-                 FROM {table} WHERE id IN ({}) ORDER BY seq",
-                binder.ids(ids)
+                 FROM {table} WHERE id IN ({}){} ORDER BY seq",
+                binder.ids(ids),
+                self.dialect.only_committed()
             ),
             Query::Find(ids) => {
                 let ids = binder.ids(ids);

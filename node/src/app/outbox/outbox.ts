@@ -1,0 +1,209 @@
+// The tables through which jobs commit together with the application's own rows.
+
+import * as argument from "../../argument";
+import { PinfoldError } from "../../error";
+import { setTimeout } from "../../host/timers";
+import {
+  type NativeError,
+  type NativeOutboxTable,
+  type NativeStatement,
+  native,
+} from "../../native";
+import {
+  checkClient,
+  dialectOf,
+  execute,
+  hasMethod,
+  isInSynchronousTransaction,
+  probeDialect,
+  type SqlClient,
+  type SqlDialect,
+  toAnswer,
+} from "./driver";
+
+/** Options for `App.outbox`. */
+export interface OutboxOptions {
+  /** The name of the table, or `schema.name`. Default: `pinfold_outbox`. */
+  readonly table?: string | undefined;
+  /**
+   * The kind of database. Default: detected. For a driver other than node-postgres and
+   * better-sqlite3, `Outbox.schema` assumes PostgreSQL until a statement has run.
+   */
+  readonly dialect?: SqlDialect | undefined;
+}
+
+/** The committed rows of an App in an outbox. */
+export interface OutboxStats {
+  /** The number of rows that wait to become jobs. */
+  readonly rows: number;
+  /** The number of rows that are kept with an error, because they can never be submitted. */
+  readonly failed: number;
+  /** The age of the oldest waiting row, or `null` if no row waits. */
+  readonly oldestAgeMs: number | null;
+}
+
+/** A table that holds the jobs of `submitIn` until a worker has submitted them. */
+export interface Outbox {
+  /** The statement that creates the table unless it exists, for your own migration. */
+  readonly schema: string;
+  /** Creates the table unless it exists. */
+  createTable(): Promise<void>;
+  /** Counts the App's rows in the table. */
+  stats(): Promise<OutboxStats>;
+}
+
+const DEFAULT_TABLE = "pinfold_outbox";
+const PARAMSTYLES = { postgresql: "numeric_dollar", sqlite: "qmark" };
+/** How often the relay checks whether the application's transaction on its connection has ended. */
+const TRANSACTION_POLL_MS = 5;
+
+type Tables = Readonly<Record<SqlDialect, NativeOutboxTable>>;
+
+/** @internal The outboxes of one App. They have the same table, each in its own database. */
+export class Outboxes {
+  readonly all: Database[] = [];
+  readonly #root: string;
+  readonly #maxRequest: number | undefined;
+
+  constructor(root: string, maxRequest: number | undefined) {
+    this.#root = root;
+    this.#maxRequest = maxRequest;
+  }
+
+  add(client: SqlClient, options: OutboxOptions | undefined): Outbox {
+    const given = argument.options("options", options, { table: 1, dialect: 1 });
+    const { table = DEFAULT_TABLE, dialect = dialectOf(checkClient("database", client)) } = given;
+    if (dialect !== undefined && !Object.hasOwn(PARAMSTYLES, dialect)) {
+      throw argument.invalid(
+        `options.dialect must be postgresql or sqlite, not ${String(dialect)}`,
+      );
+    }
+    const tables = describeTables(this.#root, argument.text("options.table", table));
+    const first = this.all[0]?.name;
+    if (first !== undefined && first !== table) {
+      throw argument.invalid(
+        `the App already has the outbox ${JSON.stringify(first)}; further ones must have the same ` +
+          "table, because submitIn cannot tell which database a client belongs to",
+      );
+    }
+    const name = first === undefined ? table : `${table} (${this.all.length + 1})`;
+    const database = new Database(name, checkClient("database", client), tables, dialect);
+    this.all.push(database);
+    return {
+      get schema() {
+        return tables[database.dialect ?? "postgresql"].schema();
+      },
+      createTable: async () => {
+        await database.run((it) => ({ sql: it.schema(), parameters: [] }));
+      },
+      stats: async () => {
+        const stats = tables.sqlite.stats(await database.run((it) => it.statsStatement()));
+        return { rows: stats.rows, failed: stats.failed, oldestAgeMs: stats.oldestAgeMs ?? null };
+      },
+    };
+  }
+
+  /**
+   * Inserts a row, given the arguments of `task_queue_submit_each`. With a synchronous driver, this
+   * happens during the call, and an error is thrown.
+   */
+  insert(client: SqlClient, submission: unknown[]): unknown {
+    const [first] = this.all;
+    if (!first) {
+      const message = `the App ${this.#root} has no outbox; call app.outbox(database) first`;
+      throw new PinfoldError("INVALID_STATE", message);
+    }
+    const insertIn = (dialect: SqlDialect): unknown => {
+      const table = first.tables[dialect];
+      return explained(table, client, unwrap(table.insert(submission, this.#maxRequest)));
+    };
+    const isUniform = this.all.every((it) => it.dialect === first.dialect);
+    const dialect = dialectOf(client) ?? (isUniform ? first.dialect : undefined);
+    if (dialect) return insertIn(dialect);
+    return probeDialect(client).then((found) => {
+      if (this.all.length === 1) first.dialect = found;
+      return insertIn(found);
+    });
+  }
+}
+
+/** @internal The database of one outbox, as its relay reaches it. */
+export class Database {
+  /** The name of the outbox among those of its App. */
+  readonly name: string;
+  readonly tables: Tables;
+  dialect: SqlDialect | undefined;
+  readonly #client: SqlClient;
+  #isRelayed = false;
+
+  constructor(name: string, client: SqlClient, tables: Tables, dialect: SqlDialect | undefined) {
+    this.name = name;
+    this.tables = tables;
+    this.dialect = dialect;
+    this.#client = client;
+  }
+
+  /** Runs a statement, and resolves to its answer. */
+  async run(statement: (table: NativeOutboxTable) => NativeStatement): Promise<string> {
+    this.dialect ??= await probeDialect(this.#client);
+    const table = this.tables[this.dialect];
+    return toAnswer(await explained(table, this.#client, statement(table)));
+  }
+
+  /** Answers a request of the relay. It never rejects. */
+  async answer(request: string): Promise<string> {
+    try {
+      this.#survivePoolErrors();
+      // The relay would see rows that the application may still roll back.
+      while (isInSynchronousTransaction(this.#client)) {
+        await new Promise((resolve) => setTimeout(resolve, TRANSACTION_POLL_MS).unref());
+      }
+      return await this.run((table) => unwrap(table.statement(request)));
+    } catch (error) {
+      return JSON.stringify({ error: Buffer.from(argument.reason(error)).toString() });
+    }
+  }
+
+  /**
+   * A pool of node-postgres emits an error when the database drops an idle connection, and the
+   * relay always leaves one. Without a listener, a restart of the database would end the process.
+   */
+  #survivePoolErrors(): void {
+    if (this.#isRelayed) return;
+    this.#isRelayed = true;
+    if (hasMethod(this.#client, "on")) Object(this.#client).on("error", () => {});
+  }
+}
+
+function describeTables(root: string, name: string): Tables {
+  const describe = (dialect: SqlDialect): NativeOutboxTable =>
+    new native.NativeOutboxTable(root, name, dialect, PARAMSTYLES[dialect]);
+  try {
+    return { postgresql: describe("postgresql"), sqlite: describe("sqlite") };
+  } catch (error) {
+    throw argument.invalid((error as Error).message);
+  }
+}
+
+/** Runs a statement like `execute`, and adds the remedy to the error for a missing table. */
+function explained(
+  table: NativeOutboxTable,
+  client: SqlClient,
+  statement: NativeStatement,
+): unknown {
+  const rethrow = (cause: unknown): never => {
+    const message = table.explain(`${Object(cause).code} ${argument.reason(cause)}`);
+    throw message === null ? cause : new PinfoldError("INVALID_STATE", message, {}, { cause });
+  };
+  try {
+    const result = execute(client, statement);
+    return hasMethod(result, "then") ? Promise.resolve(result).catch(rethrow) : result;
+  } catch (error) {
+    return rethrow(error);
+  }
+}
+
+function unwrap(reply: NativeStatement | NativeError): NativeStatement {
+  if (Array.isArray(reply)) throw PinfoldError.fromNative(reply);
+  return reply;
+}
