@@ -222,3 +222,29 @@ groups:
         annotations:
           summary: Processes of worker {{ $labels.instance }} keep crashing or being killed.
           runbook_url: docs/servers/alerts.md#failed-jobs
+
+  - name: pinfold-outboxes
+    rules:
+      - alert: PinfoldOutboxBacklog
+        expr: max by (queue, table) (pinfold_outbox_oldest_age_seconds) > 300
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: A job of {{ $labels.queue }} has waited in {{ $labels.table }} for over 5 minutes.
+          runbook_url: docs/servers/alerts.md#a-stuck-outbox
+      # This also fires if all workers have stopped, when nothing reports the age of the rows.
+      - alert: PinfoldOutboxNotRelayed
+        expr: >-
+          max by (queue, table) (max_over_time(pinfold_outbox_up[1d]))
+          unless on (queue, table) pinfold_outbox_up == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: No worker of {{ $labels.queue }} can read {{ $labels.table }}.
+          runbook_url: docs/servers/alerts.md#a-stuck-outbox
+      - alert: PinfoldOutboxRowsFailed
+        expr: max by (queue, table) (pinfold_outbox_failed_rows) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Rows in {{ $labels.table }} cannot become jobs of {{ $labels.queue }}.
+          runbook_url: docs/servers/alerts.md#a-stuck-outbox

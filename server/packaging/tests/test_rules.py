@@ -59,6 +59,9 @@ CASES: dict[str, dict[str, tuple[object, object]]] = {
     "QueuesOmitted": {"pinfold_queues_omitted": (0, 1)},
     "WorkerNotReady": {"pinfold_worker_ready": (1, 0)},
     "WorkerCrashing": {"pinfold_worker_child_restarts_total": (9, "0+1")},
+    "OutboxBacklog": {"pinfold_outbox_oldest_age_seconds": (200, 400)},
+    "OutboxNotRelayed": {"pinfold_outbox_up": (1, 0)},
+    "OutboxRowsFailed": {"pinfold_outbox_failed_rows": (0, 1)},
 }
 
 # For the alerts that depend on missing series or on several servers, lists of series and of the
@@ -108,6 +111,17 @@ TIMELINES: dict[str, list[tuple[dict[str, str], dict[str, list[str]]]]] = {
             },
             {"25h": [], "1600m": ["BackupOld"], "1625m": []},
         )
+    ],
+    "OutboxNotRelayed": [
+        # One worker loses the database, and later the other one stops.
+        (
+            {
+                "pinfold_outbox_up a": "1+0x4 0+0x35",
+                "pinfold_outbox_up b": "1+0x19 stale _x9 1+0x9",
+            },
+            {"19m": [], "28m": ["OutboxNotRelayed"], "35m": []},
+        ),
+        ({"pinfold_outbox_up": "1+0x9 stale"}, {"9m": [], "20m": ["OutboxNotRelayed"]}),
     ],
     "BackupMissing": [
         (
