@@ -8,6 +8,7 @@ export const orders = pgTable("orders", {
   email: text().notNull(),
 });
 
+// [readme outbox
 export const pool = new pg.Pool();
 export const app = new App("/shop");
 export const outbox = app.outbox(pool);
@@ -27,3 +28,4 @@ export async function placeOrder(id: number, email: string): Promise<void> {
     client.release();
   }
 }
+// readme]
