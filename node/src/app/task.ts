@@ -50,7 +50,7 @@ export interface RemoteTask<Args extends unknown[] = unknown[], Result = unknown
    * Inserts a job into the App's outbox, inside the transaction that `client` is in. A commit gives
    * one job, and a rollback none. This needs no server: a worker submits the job later.
    *
-   * In a transaction of better-sqlite3, the row is inserted during the call, and an error is thrown.
+   * In a transaction of better-sqlite3, it inserts the row during the call, and throws any error.
    */
   submitIn(client: SqlClient, ...args: Args): Promise<void>;
   /**

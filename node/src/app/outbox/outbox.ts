@@ -82,8 +82,8 @@ export class Outboxes {
     const first = this.all[0]?.name;
     if (first !== undefined && first !== table) {
       throw argument.invalid(
-        `the App already has the outbox ${JSON.stringify(first)}; further ones must have the same ` +
-          "table, because submitIn cannot tell which database a client belongs to",
+        `the App already has the outbox ${JSON.stringify(first)}; further ones must have the ` +
+          "same table, because submitIn cannot tell which database a client belongs to",
       );
     }
     const name = first === undefined ? table : `${table} (${this.all.length + 1})`;

@@ -119,7 +119,7 @@ static TASK_QUEUE: &[Operation] = &[
     },
     Operation {
         name: "task_queue_relay_next",
-        doc: "Waits for a relay's next query, and returns it as text. Returns null if it has ended.",
+        doc: "Waits for a relay's next query. Returns it as text, or null after the relay's end.",
         args: &[RECIPE, arg("answer", Kind::Text, "The answer to the previous query, if any.")],
         result: "task",
         errors: &["INVALID_HANDLE"],

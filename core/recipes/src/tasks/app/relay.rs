@@ -2,7 +2,7 @@
 //!
 //! A relay lists the committed rows, submits them with receipts, and deletes them. It keeps no
 //! position in the table, because rows commit out of order. Any number of relays can work on one
-//! table, and each can be killed at any point. An election only keeps all but one from polling fast.
+//! table, and each can be killed at any point. An election only saves polling.
 
 mod role;
 
@@ -24,7 +24,7 @@ use crate::tasks::model::outbox::query::{Columns, OutboxStats, Query, parse_answ
 use crate::tasks::model::outbox::row::Row;
 use crate::tasks::operations::submission::count_waiting;
 
-/// The maximum number of rows that are submitted together. SQLite before 3.32 allows 999 parameters.
+/// The maximum number of rows in a batch. SQLite before 3.32 allows only 999 parameters.
 pub const MAX_RELAYED_ROWS: usize = 500;
 /// The size at which a batch takes no further rows, in bytes.
 const MAX_BATCH_BYTES: u64 = 4 << 20;
