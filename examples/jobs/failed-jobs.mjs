@@ -13,14 +13,26 @@ function chargeCard(order) {
 const alert = app.task("alert", ({ name, id, reason }) => console.log(`${name} ${id}: ${reason}`));
 export const charge = app.task("charge", chargeCard, { maxAttempts: 1, onFailure: alert });
 
-export async function retryAfterOutage() {
+export async function printFailures() {
   const query = { state: "failed", task: charge };
   let page = await app.jobs(query);
   while (page.length > 0) {
-    for (const info of page) {
-      if (info.errorType === "GatewayError") await app.job(info.id).retry();
-    }
+    for (const info of page) console.log(info.id, info.args, info.errorType);
     page = await app.jobs({ ...query, after: page.at(-1).id });
   }
+}
+// readme]
+
+// [readme incident
+export async function beginOutage() {
+  await charge.pause();
+  console.log(`${(await charge.counts()).failed} jobs have failed`);
+}
+
+export async function retryAfterOutage() {
+  await charge.setLimit({ maxRunning: 5 });
+  await charge.retryFailed({ errorType: "GatewayError" });
+  await charge.runDelayed({ errorType: "GatewayError" });
+  await charge.resume();
 }
 // readme]

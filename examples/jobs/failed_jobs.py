@@ -18,11 +18,24 @@ def charge(order: int) -> None:
         raise ConnectionError("the gateway is down")
 
 
-def retry_after_outage() -> None:
+def print_failures() -> None:
     after = None
     while page := app.jobs("failed", charge, after=after):
         for info in page:
-            if info.error_type == "ConnectionError":
-                app.job(info.id).retry()
+            print(info.id, info.args, info.error_type)
         after = page[-1].id
+
+
+# readme]
+# [readme incident
+def begin_outage() -> None:
+    charge.pause()
+    print(f"{charge.counts().failed} jobs have failed")
+
+
+def retry_after_outage() -> None:
+    charge.set_limit(max_running=5)
+    charge.retry_failed(error_type="ConnectionError")
+    charge.run_delayed(error_type="ConnectionError")
+    charge.resume()
     # readme]

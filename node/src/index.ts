@@ -28,6 +28,7 @@ export type { Outbox, OutboxOptions, OutboxStats } from "./app/outbox/outbox";
 export type { ScheduleTiming, TaskSchedule } from "./app/schedule";
 export type { Serializer, TypeConversion } from "./app/serializer";
 export type { JobResult, RemoteTask, Task } from "./app/task";
+export type { BulkOptions, TaskLimitOptions, TaskManagement } from "./app/task-management";
 export type { DataLike } from "./argument";
 export { Client, type ClientEvents, type CreateOptions } from "./client";
 export { PinfoldError } from "./error";

@@ -22,6 +22,7 @@ mod workers;
 use bytes::Bytes;
 use pinfold_client::{Error, ErrorCode, Stat, path};
 
+pub use crate::tasks::model::selection::JobSelection;
 pub use crate::tasks::model::state::JobState;
 pub use backlog::{BacklogCount, BacklogView};
 pub use jobs::{JobCounts, JobFilter, JobReader, JobView};

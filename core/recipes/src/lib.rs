@@ -139,6 +139,7 @@ pub use tasks::operations::retry::RetryOutcome;
 pub use tasks::operations::settlement::FAILED_ATTEMPT;
 pub use tasks::operations::settlement::Failure;
 pub use tasks::operations::status::TaskStatus;
+pub use tasks::operations::submission::SubmittedTask;
 pub use tasks::record::MAX_KEY;
 #[doc(hidden)]
 pub use tasks::record::error_type::error_type_of;

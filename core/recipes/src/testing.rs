@@ -15,6 +15,7 @@
 mod agenda;
 mod attempts;
 mod dependencies;
+mod functions;
 mod queue;
 mod retry;
 mod submission;

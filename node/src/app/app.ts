@@ -16,6 +16,7 @@ import {
   type JobInfo,
   type JobQuery,
   type Page,
+  toJobCounts,
   toJobInfo,
 } from "./info";
 import { checkId, Job } from "./job";
@@ -282,11 +283,7 @@ export class App {
 
   /** Resolves to the number of jobs in each state. This reads the unfinished and failed jobs. */
   async counts(options?: WaitOptions): Promise<JobCounts> {
-    const decode = (value: NativeValue): JobCounts => {
-      const { is_paused, is_estimate, ...counts } = JSON.parse(value[1] as string);
-      return { ...counts, isPaused: is_paused, isEstimate: is_estimate };
-    };
-    return this.connection.endpoint.request("task_queue_job_counts", [], decode, options);
+    return this.connection.endpoint.request("task_queue_job_counts", [], toJobCounts, options);
   }
 
   /** Stops giving jobs to all workers. Running jobs continue, and new jobs are accepted. */

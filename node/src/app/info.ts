@@ -1,5 +1,6 @@
 // The records that describe an App's jobs.
 
+import type { NativeValue } from "../native";
 import type { WaitOptions } from "../recipes/hold";
 import type { DeadLetter } from "../vocabulary";
 import type { Conversions } from "./serializer";
@@ -61,6 +62,7 @@ export interface JobInfo {
 export interface JobCounts extends Readonly<Record<JobState, number>> {
   /** The number of registered workers. */
   readonly workers: number;
+  /** Whether the App is paused or, in the counts of a task, whether that task is. */
   readonly isPaused: boolean;
   /** Whether the queue is so long that jobs were divided among states according to a sample. */
   readonly isEstimate: boolean;
@@ -85,6 +87,12 @@ export interface JobQuery extends WaitOptions {
 
 /** @internal The arguments of `task_queue_jobs` after the root. */
 export type Page = [state: string, names: string[], after: string, limit: number, newest: boolean];
+
+/** @internal Converts the counts that the core returns. */
+export function toJobCounts(value: NativeValue): JobCounts {
+  const { is_paused, is_estimate, ...counts } = JSON.parse(value[1] as string);
+  return { ...counts, isPaused: is_paused, isEstimate: is_estimate };
+}
 
 /** @internal Converts the description and the payload that the core returns for a job. */
 export function toJobInfo(

@@ -67,6 +67,7 @@ export class Job<Result = unknown> {
   readonly id: string;
   readonly #connection: Endpoint;
   readonly #conversions: Conversions;
+  readonly #existed: boolean;
   /** The name and aliases of the task that the job must belong to, until that is verified. */
   #uncheckedNames: readonly string[];
   #output: unknown;
@@ -78,11 +79,21 @@ export class Job<Result = unknown> {
     id: string,
     conversions: Conversions,
     names: readonly string[] = [],
+    existed = false,
   ) {
     this.id = checkId(id);
     this.#connection = connection;
     this.#conversions = conversions;
     this.#uncheckedNames = names;
+    this.#existed = existed;
+  }
+
+  /**
+   * Whether `submit` has found or replaced the job, by its `key` or through `submitOnce`, instead
+   * of creating it. It is `false` if no submit returned this object.
+   */
+  get existed(): boolean {
+    return this.#existed;
   }
 
   /**
@@ -231,6 +242,14 @@ export class Job<Result = unknown> {
    */
   retry(options?: WaitOptions): Promise<boolean> {
     return this.#change("task_queue_retry", [], options);
+  }
+
+  /**
+   * Ends the job's delay or backoff. Resolves to `false` if it has none. The job still waits for
+   * its inputs, its limits and the end of a pause.
+   */
+  runNow(options?: WaitOptions): Promise<boolean> {
+    return this.#change("task_queue_run_now", [], options);
   }
 
   /** Deletes a finished job and frees its key. Resolves to `false` if the job is unfinished. */

@@ -4,8 +4,8 @@ import * as argument from "../argument";
 import type { Client } from "../client";
 import { PinfoldError } from "../error";
 import { cancelled, SIGNAL } from "../inbox";
+import type { NativeValue } from "../native";
 import { submitOptions, TaskQueue } from "../recipes/tasks/queue";
-import * as record from "../record";
 import type { SubmitOptions } from "../vocabulary";
 import type { Connection } from "./connection";
 import type { Definition } from "./definition";
@@ -22,6 +22,7 @@ import { checkClient, isInSynchronousTransaction, type SqlClient } from "./outbo
 import type { Outboxes } from "./outbox/outbox";
 import { encodeInputs, type Input } from "./output";
 import type { Conversions } from "./serializer";
+import { management, type TaskManagement } from "./task-management";
 import { appOptions, failureHandler, type Template, templates } from "./template";
 import { within } from "./timeout";
 import { encodeCall } from "./values";
@@ -32,7 +33,8 @@ export type JobResult<Returned> = NullForUndefined<Awaited<Returned>>;
 type NullForUndefined<Value> = Value extends undefined ? null : Value;
 
 /** A task that can be submitted. Its handler may be in another program. */
-export interface RemoteTask<Args extends unknown[] = unknown[], Result = unknown> {
+export interface RemoteTask<Args extends unknown[] = unknown[], Result = unknown>
+  extends TaskManagement<Result> {
   /** The name of the task. */
   readonly name: string;
   /**
@@ -96,6 +98,9 @@ export interface Batch {
   readonly appOptions: object | undefined;
 }
 
+/** @internal The job of one call, and whether it existed before the call. */
+export type Submitted = readonly [id: string, existed: boolean];
+
 /** @internal Returns a task that submits jobs. Its methods do not depend on `this`. */
 export function submitter<Args extends unknown[], Result>(
   route: Route,
@@ -134,10 +139,10 @@ export function submitter<Args extends unknown[], Result>(
   ): Promise<Job<Result>[]> => {
     for (const job of awaited) if (job.isUnchecked) await job.checkTask({ signal });
     try {
-      const ids = await connection.use((client) =>
+      const jobs = await connection.use((client) =>
         submitBatch(client, connection.root, batch, signal),
       );
-      return ids.map((id) => new Job(connection, id, conversions));
+      return jobs.map(([id, existed]) => new Job(connection, id, conversions, [], existed));
     } catch (error) {
       return rethrow(error);
     }
@@ -194,7 +199,11 @@ export function submitter<Args extends unknown[], Result>(
     return Promise.all(unchecked.map((job) => job.checkTask({ signal }))).then(write);
   };
   templates.set(submit, template);
+  const job = (id: string): Job<Result> =>
+    connection.testQueue?.job(id, conversions, names) ??
+    new Job(connection, id, conversions, names);
   return {
+    ...management(route, job),
     name,
     submit,
     submitIn(client, ...args) {
@@ -218,9 +227,7 @@ export function submitter<Args extends unknown[], Result>(
       );
       return list.length === 0 ? [] : submitAll(list as Args[]);
     },
-    job: (id) =>
-      connection.testQueue?.job(id, conversions, names) ??
-      new Job(connection, id, conversions, names),
+    job,
     options(options) {
       // The check converts a `Date`.
       const given = options as typeof defaults;
@@ -231,20 +238,22 @@ export function submitter<Args extends unknown[], Result>(
   };
 }
 
-/** Stores a batch, and resolves to the ID of each call's job. */
+/** Stores a batch, and resolves to each call's job. */
 async function submitBatch(
   client: Client,
   root: string,
   batch: Batch,
   signal: AbortSignal | undefined,
-): Promise<string[]> {
+): Promise<Submitted[]> {
   const { payload, inputs, options } = batch.calls[0] as Call;
   const isPlain = inputs.length === 0 && batch.receipts.length === 0 && !batch.appOptions;
-  if (batch.calls.length === 1 && isPlain) {
-    return [await new TaskQueue(client, root).submit(payload, { ...options, signal })];
+  if (batch.calls.length === 1 && isPlain && !options.key) {
+    return [[await new TaskQueue(client, root).submit(payload, { ...options, signal }), false]];
   }
   const args = (): unknown[] => batchArguments(root, batch);
-  return client.inbox.recipe("task_queue_submit_each", args, record.paths, { signal }, SIGNAL);
+  const decode = (value: NativeValue): Submitted[] =>
+    (value[1] as NativeValue[]).map((job) => [job[1] as string, job[2] as boolean]);
+  return client.inbox.recipe("task_queue_submit_each", args, decode, { signal }, SIGNAL);
 }
 
 /** @internal Returns the arguments of `task_queue_submit_each`. */

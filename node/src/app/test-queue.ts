@@ -14,7 +14,7 @@ import { checkId, Job } from "./job";
 import type { CallOptions, JobOptions } from "./options";
 import { putAt } from "./output";
 import type { Conversions } from "./serializer";
-import { type Batch, batchArguments } from "./task";
+import { type Batch, batchArguments, type Submitted } from "./task";
 import { revive } from "./values";
 
 /** One job that an App has submitted during a test. */
@@ -42,7 +42,7 @@ type Step =
   | Stored
   | Dead
   | { step: "ready"; task: string; name: string }
-  | { step: "submitted"; tasks: string[] };
+  | { step: "submitted"; tasks: string[]; existed: boolean[] };
 
 interface Stored {
   step: "stored";
@@ -103,8 +103,8 @@ export class TestQueue implements Endpoint {
     if (given.signal?.aborted) throw cancelled(given.signal, "aborted before it was submitted");
     const caller = this.#native.forCaller();
     call(caller, "task_queue_submit_each", batchArguments(this.root, batch));
-    const ids = await this.#takeSteps(caller, batch);
-    return ids.map((id) => new Job(this, id, conversions));
+    const jobs = await this.#takeSteps(caller, batch);
+    return jobs.map(([id, existed]) => new Job(this, id, conversions, [], existed));
   }
 
   /** Returns a job of this test, which must have one of `names` if they are given. */
@@ -125,23 +125,23 @@ export class TestQueue implements Endpoint {
     while (this.#calls.size > 0) await Promise.allSettled(this.#calls);
   }
 
-  /** Takes the steps that follow from a call, and resolves to the IDs that it has submitted. */
-  #takeSteps(caller: NativeMemoryQueue, batch?: Submission): Promise<string[]> {
+  /** Takes the steps that follow from a call, and resolves to the jobs that it has submitted. */
+  #takeSteps(caller: NativeMemoryQueue, batch?: Submission): Promise<Submitted[]> {
     const steps = this.#follow(caller, batch);
     this.#calls.add(steps);
     return steps.finally(() => this.#calls.delete(steps));
   }
 
-  async #follow(caller: NativeMemoryQueue, batch?: Submission): Promise<string[]> {
-    for (let ids: string[] = []; ; ) {
+  async #follow(caller: NativeMemoryQueue, batch?: Submission): Promise<Submitted[]> {
+    for (let jobs: Submitted[] = []; ; ) {
       const [, description, payload] = unwrap(caller.nextStep(nowMs()));
-      if (description === null) return ids;
+      if (description === null) return jobs;
       const step: Step = JSON.parse(description as string);
       if (step.step === "stored") this.#record(step, String(payload), batch);
       else if (step.step === "dead") this.#onDead(step);
-      else if (step.step === "submitted") ids = step.tasks;
       // Eager jobs may share the caller's transaction, so they must not overlap.
-      else await this.#run(caller, step.task, step.name);
+      else if (step.step === "ready") await this.#run(caller, step.task, step.name);
+      else jobs = step.tasks.map((id, call) => [id, step.existed[call] === true]);
     }
   }
 

@@ -65,6 +65,8 @@ test(
     assert.equal(JobFailedError, TaskFailedError);
     await eventually(async () => (await billing.app.jobs({ state: "done", task: "alert" }))[0]);
     billing.gateway.isUp = true;
+    await billing.printFailures();
+    await billing.beginOutage();
     await billing.retryAfterOutage();
     assert.equal(await job.result(), null);
   }),

@@ -46,6 +46,12 @@ export const resize = app.remote<(path: string) => Promise<{ width: number }>>("
 export const total = app.task("total", async (numbers: number[]): Promise<number> => {
   return (await add.submit(numbers.length, 1)).output;
 });
+export async function repair(): Promise<number | undefined> {
+  await add.setLimit({ maxRunning: 5, maxStarts: null });
+  // @ts-expect-error: a job is never in the state "dead"
+  await resize.purge("dead");
+  return (await add.find("key"))?.result();
+}
 export const alert = app.task("alert", (failure: JobFailure) => failure.reason);
 export const adds = withApp(app, ({ worker }) => worker.stop());
 

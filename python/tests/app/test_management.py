@@ -161,6 +161,8 @@ def test_examples(hosts: str, running: Mode, monkeypatch: pytest.MonkeyPatch) ->
         job = billing["charge"].submit(1)
         assert failure(job).error_type == "ConnectionError"
         eventually(lambda: billing["app"].jobs("done", "alert"))
+        billing["print_failures"]()
+        billing["begin_outage"]()
         billing["gateway"]["is_up"] = True
         billing["retry_after_outage"]()
         assert job.result() is None

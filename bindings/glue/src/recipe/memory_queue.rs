@@ -14,7 +14,7 @@ use serde_json::json;
 
 use super::retention::dead_letter;
 use super::task_queue::subscription::progress_event;
-use super::task_queue::{job_batch, jobs, keyed_task, result, status, task_id};
+use super::task_queue::{functions, job_batch, jobs, keyed_task, result, status, task_id};
 use super::worker::outcome;
 use super::{lock, not_implemented};
 use crate::argument::RecipeCall;
@@ -124,6 +124,9 @@ fn run(
             }
             return Ok(Value::Records(letters));
         }
+        name if name.starts_with("task_queue_function_") => {
+            return functions::run_in_memory(queue, agenda, call);
+        }
         _ => return run_on_task(queue, agenda, &task_id(&call.text("task"))?, call),
     }
     Ok(Value::Done)
@@ -143,6 +146,7 @@ fn run_on_task(
         }
         "task_queue_workflow" => queue.workflow(task).as_ref().map_or(Value::Null, jobs::counts),
         "task_queue_retry" => Value::Bool(queue.retry(agenda, task)),
+        "task_queue_run_now" => Value::Bool(queue.run_now(agenda, task)),
         "task_queue_forget" => Value::Bool(queue.forget(task)),
         "task_queue_name_of" => queue.name_of(task).map_or(Value::Null, Value::Task),
         "task_queue_status" => optional(queue.status(task).map(status)),

@@ -1,5 +1,6 @@
 //! Operations for submitting, inspecting and administering the tasks of a task queue.
 
+pub(super) mod functions;
 pub(super) mod jobs;
 mod relay;
 pub(super) mod subscription;
@@ -10,8 +11,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use pinfold_recipes::inspect::KeyedTask;
 use pinfold_recipes::{
-    Cause, JobBatch, Latency, QueueCounts, QueueReport, TaskId, TaskOptions, TaskQueue, TaskResult,
-    TaskStatus,
+    Cause, JobBatch, Latency, QueueCounts, QueueReport, SubmittedTask, TaskId, TaskOptions,
+    TaskQueue, TaskResult, TaskStatus,
 };
 use rustc_hash::FxHashMap;
 use serde::Deserialize;
@@ -48,7 +49,11 @@ impl Recipes {
             }
             "submit_each" => {
                 let queue = self.task_queue(&mut call);
-                Ok(task_ids(&job_batch(&mut call)?.submit(&queue).await?))
+                let tasks = job_batch(&mut call)?.find_or_submit(&queue).await?;
+                Ok(Value::Records(tasks.into_iter().map(submitted_task).collect()))
+            }
+            _ if verb.starts_with("function_") => {
+                Box::pin(functions::run(&self.task_queue(&mut call), call)).await
             }
             "results" => {
                 let results = self.task_queue(&mut call).results();
@@ -127,6 +132,9 @@ impl Recipes {
                 retention_period(call.milliseconds("keep_failed_ms")?),
             ),
             "retry" => return Ok(Value::Bool(queue.retry(&task_id(&call.text("task"))?).await?)),
+            "run_now" => {
+                return Ok(Value::Bool(queue.run_now(&task_id(&call.text("task"))?).await?));
+            }
             "cancel" => {
                 let task = task_id(&call.text("task"))?;
                 return Ok(Value::Bool(queue.cancel(&task, &call.text("reason")).await?));
@@ -261,6 +269,10 @@ pub(super) fn result(
             Err(Error { path, task_cause: cause.map(Cause::as_str), ..error })
         }
     }
+}
+
+fn submitted_task(SubmittedTask { id, existed, .. }: SubmittedTask) -> Record {
+    Record::new([("task", Field::Text(id.to_string())), ("existed", Field::Bool(existed))])
 }
 
 pub(super) fn keyed_task(task: KeyedTask) -> Value {

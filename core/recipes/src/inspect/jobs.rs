@@ -13,6 +13,7 @@ use crate::base::session::invalid_argument;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::handles::queue::TaskQueue;
 use crate::tasks::layout::listing::Listing;
+use crate::tasks::model::selection::JobSelection;
 use crate::tasks::model::state::{JobState, STATES, Standing};
 use crate::tasks::model::task::{FoundTask, TaskState};
 use crate::tasks::model::waiting::WaitReason;
@@ -221,6 +222,38 @@ impl JobReader {
         let StateCounts { mut states, is_estimate, .. } = counts;
         states.insert(JobState::Done, totals.done);
         Ok(JobCounts { states, workers: totals.workers, is_paused: paused.is_some(), is_estimate })
+    }
+
+    /// Counts the jobs of one task, whose `names` include its aliases. The counts are exact, so
+    /// this reads every record of the queue.
+    ///
+    /// # Errors
+    /// See [`JobReader`].
+    pub async fn counts_of(queue: &TaskQueue, names: &[String]) -> Result<JobCounts, Error> {
+        let (client, layout) = &queue.session();
+        let jobs =
+            StateReader::new(client, layout).select(&JobSelection::all().names(names)).await?;
+        let workers = retry_on_disconnect(client, || counts(client, layout)).await?.workers;
+        let mut is_paused = false;
+        for name in names {
+            is_paused |= queue.function_control(name).await?.is_paused();
+        }
+        Ok(JobCounts { workers, ..JobCounts::of(jobs.into_values().map(|it| it.1), is_paused) })
+    }
+
+    /// Counts the selected jobs of each function by state. A count of 0 is left out.
+    ///
+    /// # Errors
+    /// See [`JobReader`].
+    pub async fn counts_by_function(
+        self,
+        selection: &JobSelection,
+    ) -> Result<BTreeMap<String, BTreeMap<JobState, u64>>, Error> {
+        let mut counts = BTreeMap::<_, BTreeMap<_, _>>::new();
+        for (name, state) in self.0.select(selection).await?.into_values() {
+            *counts.entry(name).or_default().entry(state).or_default() += 1;
+        }
+        Ok(counts)
     }
 
     /// Returns the next [`MAX_PAGE`] IDs that can match `filter`, with the place of each.

@@ -11,6 +11,7 @@ pub(crate) mod options;
 pub(crate) mod outbox;
 pub(crate) mod placement;
 pub(crate) mod schedule;
+pub(crate) mod selection;
 pub(crate) mod state;
 pub(crate) mod task;
 pub(crate) mod waiting;

@@ -47,7 +47,8 @@ pub enum Step {
         /// The name of its function.
         name: String,
     },
-    /// A task has become a dead letter. The caller must notify its handler if it is running.
+    /// A task has become a dead letter, or was purged during an attempt. The caller must notify its
+    /// handler if it is running.
     Dead {
         /// The ID of the task.
         task: String,
@@ -66,6 +67,8 @@ pub enum Step {
     Submitted {
         /// The task of each call in the batch.
         tasks: Vec<String>,
+        /// For each call, whether its task existed.
+        existed: Vec<bool>,
     },
 }
 

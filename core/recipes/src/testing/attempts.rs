@@ -130,7 +130,9 @@ impl MemoryQueue {
 
     pub(super) fn can_start(&mut self, task: &TaskId) -> bool {
         let Some((head, _)) = self.waiting_task(task) else { return false };
-        !self.is_paused && self.obstacle(task, &head).is_none() && self.track(task)
+        let is_paused =
+            self.is_paused || self.paused_functions.contains(head.options.needs.function());
+        !is_paused && self.obstacle(task, &head).is_none() && self.track(task)
     }
 
     /// Returns why a waiting task does not start although a real queue would assign it.

@@ -23,6 +23,7 @@ pub struct MemoryQueue {
     pub(super) layout: Layout,
     pub(super) is_eager: bool,
     pub(super) is_paused: bool,
+    pub(super) paused_functions: HashSet<String>,
     pub(super) now_ms: i64,
     pub(super) tasks: BTreeMap<TaskId, Entry>,
     /// The last task that was stored with each key. The key is free if that task was forgotten.
@@ -64,6 +65,7 @@ impl MemoryQueue {
             layout: Layout::new(root),
             is_eager,
             is_paused: false,
+            paused_functions: HashSet::new(),
             now_ms: 0,
             tasks: BTreeMap::new(),
             keys: HashMap::new(),

@@ -1,6 +1,6 @@
 //! Retries the tasks of a queue in memory.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 
 use super::{Agenda, MemoryQueue};
 use crate::tasks::operations::retry::causes::{Causes, Fate};
@@ -10,7 +10,12 @@ use crate::tasks::record::compact::CompactId;
 impl MemoryQueue {
     /// Retries a task like [`crate::TaskQueue::retry`].
     pub fn retry(&mut self, agenda: &mut Agenda, task: &TaskId) -> bool {
-        let mut causes = Causes::of(CompactId::of(task));
+        self.retry_many(agenda, std::slice::from_ref(task)).contains(task)
+    }
+
+    /// Retries `tasks` together, and returns all tasks that it has revived.
+    pub(super) fn retry_many(&mut self, agenda: &mut Agenda, tasks: &[TaskId]) -> HashSet<TaskId> {
+        let mut causes = Causes::of(tasks.iter().filter_map(CompactId::of));
         while let Some(next) = causes.next_reads(1).pop() {
             causes.add(next, self.fate(&next.expand()));
         }
@@ -21,7 +26,7 @@ impl MemoryQueue {
         let origins = causes.origins().into_iter();
         let mut todo: VecDeque<_> =
             origins.map(|(id, it)| (id.expand(), it.drops_output)).collect();
-        let mut is_revived = false;
+        let mut revived = HashSet::new();
         while let Some((next, drops_output)) = todo.pop_front() {
             let Some(letter) = self.dead_task(&next) else { continue };
             let head = letter.retry_head(drops_output, self.now_ms);
@@ -29,12 +34,12 @@ impl MemoryQueue {
                 continue;
             }
             self.write(agenda, &next, letter.retry_ops(&self.layout, &head));
-            is_revived |= next == *task;
             let dependents = failed_by.remove(&CompactId::of(&next)).unwrap_or_default();
             todo.extend(dependents.into_iter().map(|dependent| (dependent, false)));
+            revived.insert(next);
         }
         self.follow_dependencies(agenda);
-        is_revived
+        revived
     }
 
     fn fate(&self, task: &TaskId) -> Fate {

@@ -11,7 +11,9 @@ use crate::base::session::invalid_argument;
 use crate::tasks::handles::batch::{CallOrder, JobBatch};
 use crate::tasks::model::options::key_policy::{HolderStage, KeyDecision, KeyPolicy};
 use crate::tasks::operations::inputs::missing_input;
-use crate::tasks::operations::submission::{check_payload_of_batch, is_first_attempt};
+use crate::tasks::operations::submission::{
+    SubmittedTask, check_payload_of_batch, is_first_attempt,
+};
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::{TaskHead, TaskId, create_task_ops};
 
@@ -19,7 +21,7 @@ use crate::tasks::record::{TaskHead, TaskId, create_task_ops};
 #[derive(Debug)]
 pub(super) struct PendingBatch {
     unstored: VecDeque<NewTask>,
-    stored: Vec<TaskId>,
+    stored: Vec<SubmittedTask>,
     order: CallOrder,
 }
 
@@ -65,14 +67,15 @@ impl MemoryQueue {
     /// Submits the next task of `batch`, or reports the IDs if none is left.
     pub(super) fn continue_batch(&mut self, agenda: &mut Agenda, mut batch: PendingBatch) {
         let Some(new) = batch.unstored.pop_front() else {
-            let tasks = batch.order.task_of_each_call(&batch.stored).map(ToString::to_string);
-            return agenda.changes.push_back(Step::Submitted { tasks: tasks.collect() });
+            let tasks = batch.order.task_of_each_call(batch.stored).into_iter();
+            let (tasks, existed) = tasks.map(|it| (it.id.to_string(), it.existed)).unzip();
+            return agenda.changes.push_back(Step::Submitted { tasks, existed });
         };
         let call = batch.order.call_of(batch.stored.len());
         let receipt = new.head.id.clone();
-        let known = self.receipts.get(&receipt).cloned();
+        let known = self.receipts.get(&receipt).cloned().map(SubmittedTask::found);
         let task = known.unwrap_or_else(|| self.submit_one(agenda, new, Some(call)));
-        self.receipts.extend((!receipt.is_empty()).then(|| (receipt, task.clone())));
+        self.receipts.extend((!receipt.is_empty()).then(|| (receipt, task.id.clone())));
         self.follow_dependencies(agenda);
         batch.stored.push(task);
         agenda.batch = Some(batch);
@@ -84,18 +87,18 @@ impl MemoryQueue {
         agenda: &mut Agenda,
         new: NewTask,
         call: Option<usize>,
-    ) -> TaskId {
+    ) -> SubmittedTask {
         let NewTask { mut head, payload, policy } = new;
         let key = Some(head.options.key.clone()).filter(|key| !key.is_empty());
         head.history.submitted = self.now_ms;
         let holder = key.as_ref().and_then(|key| self.holder(key)).cloned();
         let task = match holder.map(|task| (policy.decide(self.stage_of(&task)), task)) {
-            Some((KeyDecision::Keep, task)) => return task,
-            Some((KeyDecision::Replace, task)) => task,
-            Some((KeyDecision::TakeOver, _)) | None => self.new_id(),
+            Some((KeyDecision::Keep, task)) => return SubmittedTask::found(task),
+            Some((KeyDecision::Replace, task)) => SubmittedTask::found(task),
+            Some((KeyDecision::TakeOver, _)) | None => SubmittedTask::created(self.new_id()),
         };
-        self.keys.extend(key.map(|key| (key, task.clone())));
-        self.store(agenda, &task, (&head, &payload), call);
+        self.keys.extend(key.map(|key| (key, task.id.clone())));
+        self.store(agenda, &task.id, (&head, &payload), call);
         task
     }
 

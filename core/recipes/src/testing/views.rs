@@ -10,7 +10,9 @@ use crate::tasks::model::state::{Facts, Holder, Inputs, Standing, classify};
 use crate::tasks::model::task::FoundTask;
 use crate::tasks::model::waiting::{Restrictions, WaitReason, Workforce, explain};
 use crate::tasks::operations::locate::Location;
-use crate::{Cause, DeadLetter, TaskId, TaskProgress, TaskResult, TaskStatus};
+use crate::{
+    Cause, DeadLetter, FunctionControl, FunctionLimit, TaskId, TaskProgress, TaskResult, TaskStatus,
+};
 
 impl MemoryQueue {
     /// Returns the name of a task's function, or `None` if the task does not exist.
@@ -109,8 +111,14 @@ impl MemoryQueue {
 
     fn wait_reason(&self, found: &FoundTask, standing: Standing) -> Option<WaitReason> {
         let workforce = Workforce { is_paused: self.is_paused, ..Workforce::default() };
-        let real_reason = |it| explain(&found.head, it, &workforce, Restrictions::default());
+        let is_paused = self.paused_functions.contains(found.function());
+        let control = FunctionControl::new(is_paused, FunctionLimit::new());
+        let restrictions = Restrictions { control, ..Restrictions::default() };
+        let real_reason = |it| explain(&found.head, it, &workforce, restrictions);
         match standing {
+            Standing::Delayed { .. } | Standing::Due { .. } if is_paused => {
+                real_reason(Standing::Due { since_ms: self.now_ms })
+            }
             Standing::Delayed { .. } | Standing::Due { .. } => {
                 match self.obstacle(&found.id, &found.head) {
                     Some(obstacle) => Some(WaitReason::expected(obstacle)),

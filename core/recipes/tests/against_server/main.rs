@@ -52,6 +52,7 @@ mod tasks {
     mod retention;
     mod schedule;
     mod schedules;
+    mod selection;
     mod slow_link;
     mod status;
     mod submission;

@@ -77,6 +77,7 @@ class Job(Generic[R_co]):
         id: str,
         signature: Signature,
         names: tuple[str, ...] = (),
+        existed: bool = False,
     ) -> None:
         self._connection, self._root, self._signature = connection, root, signature
         # The name and aliases of the task that the job must belong to, until that is verified.
@@ -87,6 +88,10 @@ class Job(Generic[R_co]):
 
         IDs are consecutive, so an ID does not prove that a user may see or cancel the job.
         """
+        self.existed = existed
+        """Whether ``submit`` has found or replaced the job, by its ``key`` or through
+        ``submit_once``, instead of creating it. It is ``False`` if no submit returned this
+        object."""
 
     @property
     def output(self) -> R_co:
@@ -167,6 +172,17 @@ class Job(Generic[R_co]):
     async def retry_async(self, timeout: float | None = None) -> bool:
         """Runs a failed or cancelled job again. See :meth:`retry`."""
         return await self._change(self._connection.call_async, timeout, "retry")
+
+    def run_now(self, timeout: float | None = None) -> bool:
+        """Ends the job's delay or backoff. Returns ``False`` if it has none.
+
+        The job still waits for its inputs, its limits and the end of a pause.
+        """
+        return complete(self._change(self._connection.call_blocking, timeout, "run_now"))
+
+    async def run_now_async(self, timeout: float | None = None) -> bool:
+        """Ends the job's delay or backoff. See :meth:`run_now`."""
+        return await self._change(self._connection.call_async, timeout, "run_now")
 
     def forget(self, timeout: float | None = None) -> bool:
         """Deletes a finished job and frees its key. Returns ``False`` if the job is unfinished."""

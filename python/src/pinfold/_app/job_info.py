@@ -118,7 +118,7 @@ class JobCounts:
     workers: int
     """The number of registered workers."""
     is_paused: bool
-    """Whether the application is paused."""
+    """Whether the application is paused or, in the counts of a task, whether that task is."""
     is_estimate: bool
     """Whether the queue is so long that jobs were divided among states according to a sample."""
 

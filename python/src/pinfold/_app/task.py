@@ -23,6 +23,7 @@ from .json_form.values import dump, warn_of_change
 from .options import TaskOptions, check_definition, queue_options, timeout_seconds, zone_name
 from .outbox.libraries import AsyncConnection, is_async
 from .outbox.writing import submit_in
+from .task_management import TaskManagement
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -32,8 +33,8 @@ if TYPE_CHECKING:
 P = ParamSpec("P")
 R = TypeVar("R")
 
-_NOT_PLAIN = ("inputs", "after", "on_failure")
-"""The options that only ``task_queue_submit_each`` takes, or that need to be linked."""
+_NOT_PLAIN = ("inputs", "after", "on_failure", "key")
+"""The options that need the arguments or the reply of ``task_queue_submit_each``, or a link."""
 
 _DEPENDENT_OPTIONS = {
     "key": ("key_until", "replace"),
@@ -53,7 +54,7 @@ class Batch(NamedTuple):
     submission: ExitStack
 
 
-class RemoteTask(Generic[P, R]):
+class RemoteTask(TaskManagement[R], Generic[P, R]):
     """A task that this program can submit. :meth:`App.remote` returns one."""
 
     def __init__(
@@ -208,8 +209,8 @@ class RemoteTask(Generic[P, R]):
             return queue.job(id, self._signature, self._names)
         return Job(self._app._connection, self._app.root, id, self._signature, self._names)
 
-    def _own_job(self, id: str) -> Job[R]:
-        return Job(self._app._connection, self._app.root, id, self._signature)
+    def _own_job(self, id: str, existed: bool = False) -> Job[R]:
+        return Job(self._app._connection, self._app.root, id, self._signature, existed=existed)
 
     def _prepare(
         self, args: tuple[Any, ...], kwargs: Mapping[str, Any]
@@ -289,8 +290,6 @@ class RemoteTask(Generic[P, R]):
         is_plain = options.keys().isdisjoint(_NOT_PLAIN) and "submit_once" not in self._options
         if not is_plain or self._app._test_queue is not None or find_record(self._app):
             return (await self._send_many(call, [payload], [dict(options)], submission))[0]
-        if "key" in options:
-            await self._link_in_order(call, [options])
         op = Op.recipe("task_queue_submit", self._app.root, payload, *submit_options(options))
         return self._own_job(await call(op, self._submit_timeout))
 
@@ -323,7 +322,7 @@ class RemoteTask(Generic[P, R]):
             op = self._op_of_calls(payloads, each, inputs, receipts)
             if (queue := self._app._test_queue) is not None:
                 return await queue.submit(call, op, Batch(self, outputs, submission))
-            return [self._own_job(id) for id in await call(op, self._submit_timeout)]
+            return [self._own_job(*job) for job in await call(op, self._submit_timeout)]
 
     def _op_of_call(self, payload: bytes, options: Mapping[str, Any]) -> Op:
         """Returns the operation that submits one call, after :meth:`_link` has seen its options."""

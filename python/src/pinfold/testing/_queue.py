@@ -88,8 +88,8 @@ class RecordingQueue:
 
     async def submit(self, call: Call, op: Op, batch: Batch) -> list[Job[Any]]:
         """Runs a submission, and returns its jobs."""
-        ids = await self._call(op, call == self.call_async, batch)
-        return [_MemoryJob(self, id, batch.task._signature) for id in ids]
+        jobs = await self._call(op, call == self.call_async, batch)
+        return [_MemoryJob(self, id, batch.task._signature, existed) for id, existed in jobs]
 
     def raise_first_failure(self) -> None:
         """Raises :class:`JobFailedError` if a job has failed, and has not been retried since."""
@@ -131,7 +131,7 @@ class RecordingQueue:
                     if step["input"] in self.errors:
                         self.errors[step["task"]] = self.errors[step["input"]]
                 case "submitted":
-                    reply = step["tasks"]
+                    reply = zip(step["tasks"], step["existed"], strict=True)
         return reply
 
     async def _run(self, caller: MemoryQueue, id: str, name: str, may_suspend: bool) -> None:
@@ -174,8 +174,10 @@ class RecordingQueue:
 class _MemoryJob(Job[Any]):
     """A job whose methods never wait, because no worker can change its state later."""
 
-    def __init__(self, queue: RecordingQueue, id: str, signature: Signature) -> None:
-        super().__init__(queue, queue.app.root, id, signature)
+    def __init__(
+        self, queue: RecordingQueue, id: str, signature: Signature, existed: bool = False
+    ) -> None:
+        super().__init__(queue, queue.app.root, id, signature, existed=existed)
         self._errors = queue.errors
 
     async def _result(self, call: Call, timeout: float | None) -> Any:

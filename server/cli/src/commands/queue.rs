@@ -6,7 +6,8 @@ use bytes::Bytes;
 use clap::{Args, Subcommand};
 use pinfold_client::Client;
 use pinfold_recipes::{
-    Cause, QueueCounts, TaskId, TaskOptions, TaskQueue, TaskResult, TaskStatus, max_payload,
+    Cause, QueueCounts, SubmittedTask, TaskId, TaskOptions, TaskQueue, TaskResult, TaskStatus,
+    max_payload,
 };
 
 use super::Failure;
@@ -15,13 +16,16 @@ use super::session::{Session, add_path_context, parse_path};
 use super::text::write_failure;
 use crate::output::{self, escape};
 
+mod counts;
 mod limit;
 mod log;
 mod metadata;
 mod operator;
 mod purge;
 mod retry;
+mod run_now;
 mod schedule;
+mod selection;
 mod stdin;
 mod worker;
 
@@ -47,6 +51,12 @@ pub(crate) enum QueueCommand {
     Work(Work),
     /// Prints the number of tasks in each state, the number of workers, and the master.
     Ls(ListArgs),
+    /// Prints the number of tasks in each state for each name, with its pause and its limit.
+    ///
+    /// The command reads every task, result and dead letter of the queue.
+    Counts(counts::Counts),
+    /// Prints the ID of the task that has an idempotency key. Exits with status 1 if there is none.
+    Find(Find),
     /// Waits for a task to finish and prints its result.
     Show(TaskArgs),
     /// Prints a task's state and the outcome of its last attempt. Exits with status 1 if the task
@@ -54,11 +64,21 @@ pub(crate) enum QueueCommand {
     Status(TaskArgs),
     /// Prints task counts, waiting times and processing times.
     Metrics(ReportArgs),
-    /// Pauses task assignment for the whole queue or for one worker, until `resume`. Running tasks
-    /// continue.
+    /// Pauses task assignment for the whole queue, for one worker or for the tasks with a name,
+    /// until `resume`. Running tasks continue.
     Pause(PauseArgs),
-    /// Resumes task assignment for the whole queue or for one worker.
+    /// Resumes task assignment for the whole queue, for one worker or for the tasks with a name.
     Resume(PauseArgs),
+    /// Limits the tasks with a name across all workers, including those that are already waiting.
+    ///
+    /// The limit replaces that of an earlier command. The limits that were submitted with each task
+    /// apply as well.
+    Limit(limit::Limit),
+    /// Ends the delay or the backoff of waiting tasks, and prints their number.
+    ///
+    /// The tasks still wait for their inputs, their limits and the end of a pause. Exits with
+    /// status 1 if a task that is given by its ID has no delay.
+    RunNow(run_now::RunNow),
     /// Waits until the queue has no waiting or running tasks. With --worker, waits until that
     /// worker has no tasks left.
     Drain(Drain),
@@ -71,7 +91,7 @@ pub(crate) enum QueueCommand {
     Dead(DeadArgs),
     /// Runs failed tasks again under their IDs, and prints the IDs.
     ///
-    /// Without task IDs or --cause, selects all dead letters except the cancelled ones. Finished
+    /// Without task IDs or a filter, selects all dead letters except the cancelled ones. Finished
     /// work is not repeated: for a task that failed because of other tasks, the command retries
     /// those, and the task waits for them again. Exits with status 1 if a task that is given by its
     /// ID is not retried.
@@ -155,7 +175,7 @@ pub(crate) struct Submit {
     #[command(flatten)]
     milliseconds: MillisecondOptions,
     /// Sets an idempotency key. If the queue still has a record of a task with this key, that task
-    /// is returned and no new task is submitted.
+    /// is returned and no new task is submitted. With --json, the field `existed` reports that.
     #[arg(long)]
     key: Option<String>,
     /// Names the function that handles the task. Only a worker with a function of this name
@@ -230,17 +250,38 @@ pub(crate) struct TaskArgs {
     session: QueueSession,
 }
 
+/// Arguments of `queue find`.
+#[derive(Debug, Args)]
+pub(crate) struct Find {
+    /// Names the queue's root znode.
+    root: String,
+    /// Sets the key, as it was submitted.
+    key: String,
+    /// Finds only a task with this name. An App's job can only be found with its name.
+    #[arg(long, visible_alias = "task", value_name = "NAME")]
+    name: Option<String>,
+    /// Prints a JSON object.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    session: QueueSession,
+}
+
 /// Runs a `queue` subcommand and returns its exit status.
 pub(crate) async fn run(command: &QueueCommand) -> Result<u8, Failure> {
     match command {
         QueueCommand::Submit(submit) => self::submit(submit).await,
         QueueCommand::Work(work) => worker::work(work).await,
         QueueCommand::Ls(show) => ls(show).await,
+        QueueCommand::Counts(args) => counts::run(args).await,
+        QueueCommand::Find(args) => find(args).await,
         QueueCommand::Show(show) => self::show(show).await,
         QueueCommand::Status(args) => status(args).await,
         QueueCommand::Metrics(args) => operator::metrics(args).await,
         QueueCommand::Pause(args) => operator::set_paused(args, true).await,
         QueueCommand::Resume(args) => operator::set_paused(args, false).await,
+        QueueCommand::Limit(args) => limit::run(args).await,
+        QueueCommand::RunNow(args) => run_now::run(args).await,
         QueueCommand::Drain(drain) => operator::drain(drain).await,
         QueueCommand::Cancel(cancel) => operator::cancel(cancel).await,
         QueueCommand::Dead(args) => operator::dead(args).await,
@@ -264,11 +305,11 @@ async fn submit(arguments: &Submit) -> Result<u8, Failure> {
             Some(payload) => Bytes::from(payload.clone()),
             None => stdin::read_payload(limit).await?,
         };
-        let task = queue.submit_with(payload, options).await?;
+        let task = queue.find_or_submit(vec![(payload, options)]).await?.remove(0);
         if arguments.wait {
-            return print_result(&queue.result_with_cause(&task).await?, arguments.json);
+            return print_result(&queue.result_with_cause(&task.id).await?, arguments.json);
         }
-        print(&id_line(&task, arguments.json))?;
+        print(&submitted_line(&task, arguments.key.is_some(), arguments.json))?;
         Ok(0)
     })
     .await
@@ -305,6 +346,17 @@ async fn with_client(
 }
 
 /// Formats the output line for a submitted task.
+fn submitted_line(
+    SubmittedTask { id, existed, .. }: &SubmittedTask,
+    has_key: bool,
+    json: bool,
+) -> String {
+    match json && has_key {
+        true => format!("{}\n", serde_json::json!({ "task": id.as_str(), "existed": existed })),
+        false => id_line(id, json),
+    }
+}
+
 fn id_line(task: &TaskId, json: bool) -> String {
     match json {
         true => format!("{}\n", serde_json::json!({ "task": task.as_str() })),
@@ -378,6 +430,25 @@ async fn show(arguments: &TaskArgs) -> Result<u8, Failure> {
     let task = parse_task_id(&arguments.task)?;
     with_queue(&arguments.session, &arguments.root, async |queue| {
         print_result(&queue.result_with_cause(&task).await?, arguments.json)
+    })
+    .await
+}
+
+async fn find(Find { root, key, name, json, session }: &Find) -> Result<u8, Failure> {
+    with_queue(session, root, async |queue| {
+        // An App stores the name in the key, and `queue submit` does not.
+        let mut found = queue.find_job(name.as_slice(), key).await?;
+        if found.is_none() {
+            let holder = queue.holder_of(key).await?;
+            found = holder.filter(|it| name.iter().all(|name| *name == it.1)).map(|it| it.0);
+        }
+        let Some(task) = found else {
+            let hint = if name.is_none() { "; for the job of an App, pass --name" } else { "" };
+            crate::print_error(format_args!("no task has the key {key:?}{hint}"));
+            return Ok(1);
+        };
+        print(&id_line(&task, *json))?;
+        Ok(0)
     })
     .await
 }

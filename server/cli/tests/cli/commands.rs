@@ -10,6 +10,7 @@ mod credentials;
 mod discovery;
 mod inspection;
 mod limits;
+mod named_tasks;
 mod options;
 mod screen;
 mod submission;

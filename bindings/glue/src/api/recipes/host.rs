@@ -16,6 +16,10 @@ pub(in crate::api) fn operations(recipe: &str) -> &'static [Operation] {
     }
 }
 
+const NAMES: Arg = arg("names", Kind::TextList, "The name of an App's task, and its aliases.");
+const ERROR_TYPES: Arg =
+    arg("error_types", Kind::TextList, "The types of the jobs' last errors, or empty for all.");
+
 static TASK_QUEUE: &[Operation] = &[
     Operation {
         name: "task_queue_find",
@@ -132,8 +136,78 @@ static TASK_QUEUE: &[Operation] = &[
         errors: &["INVALID_HANDLE"],
     },
     Operation {
+        name: "task_queue_run_now",
+        doc: "Ends the delay or the backoff of a task. Returns false if it has none.",
+        args: &[ROOT, TASK],
+        result: "truth",
+        errors: &["INVALID_ARGUMENT"],
+    },
+    Operation {
+        name: "task_queue_function_pause",
+        doc: "Keeps the jobs of an App's task from starting.",
+        args: &[ROOT, NAMES],
+        result: "done",
+        errors: &["INVALID_ARGUMENT"],
+    },
+    Operation {
+        name: "task_queue_function_resume",
+        doc: "Ends the pause of an App's task.",
+        args: &[ROOT, NAMES],
+        result: "done",
+        errors: &["INVALID_ARGUMENT"],
+    },
+    Operation {
+        name: "task_queue_function_limit",
+        doc: "Replaces the limit of an App's task. A limit whose terms are all 0 is removed.",
+        args: &[
+            ROOT,
+            NAMES,
+            arg("max_running", Kind::U32, "The maximum number of running jobs, or 0."),
+            arg("max_starts", Kind::U32, "The maximum number of starts per period, or 0."),
+            arg("period_ms", Kind::I64, "The period of `max_starts`, or 0."),
+        ],
+        result: "done",
+        errors: &["INVALID_ARGUMENT"],
+    },
+    Operation {
+        name: "task_queue_function_counts",
+        doc: "Counts the jobs of an App's task like `task_queue_job_counts`.",
+        args: &[ROOT, NAMES],
+        result: "record",
+        errors: &["INVALID_ARGUMENT"],
+    },
+    Operation {
+        name: "task_queue_function_find",
+        doc: "Returns the ID of the job of an App's task that has a key, or null.",
+        args: &[ROOT, NAMES, arg("key", Kind::Text, "The key, as the submitter has given it.")],
+        result: "task",
+        errors: &[],
+    },
+    Operation {
+        name: "task_queue_function_purge",
+        doc: "Deletes the jobs of an App's task that are in one state, and returns their number.",
+        args: &[ROOT, NAMES, arg("state", Kind::Text, "The state of the jobs."), ERROR_TYPES],
+        result: "number",
+        errors: &["INVALID_ARGUMENT"],
+    },
+    Operation {
+        name: "task_queue_function_retry",
+        doc: "Retries the failed jobs of an App's task, and returns how many are waiting again.",
+        args: &[ROOT, NAMES, ERROR_TYPES],
+        result: "number",
+        errors: &[],
+    },
+    Operation {
+        name: "task_queue_function_run_delayed",
+        doc: "Ends the delays of the jobs of an App's task, and returns their number.",
+        args: &[ROOT, NAMES, ERROR_TYPES],
+        result: "number",
+        errors: &[],
+    },
+    Operation {
         name: "task_queue_submit_each",
-        doc: "Submits tasks like `task_queue_submit_many_keyed`, with options for each task.",
+        doc: "Submits tasks like `task_queue_submit_many_keyed`, with options for each task. \
+              Returns the ID of each task, and whether it existed.",
         args: &with_options::<9, { 9 + SUBMIT_OPTIONS.len() }>([
             ROOT,
             arg("payloads", Kind::BytesList, "The payloads of the tasks."),
@@ -163,7 +237,7 @@ static TASK_QUEUE: &[Operation] = &[
                 "A JSON object with `submit_once` and `on_failure_options`, or an empty string.",
             ),
         ]),
-        result: "paths",
+        result: "records",
         errors: &["INVALID_ARGUMENT"],
     },
 ];

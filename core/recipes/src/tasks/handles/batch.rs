@@ -8,7 +8,7 @@ use pinfold_client::Error;
 use crate::base::session::invalid_argument;
 use crate::tasks::handles::queue::TaskQueue;
 use crate::tasks::model::options::TaskOptions;
-use crate::tasks::operations::submission::check_distinct_keys;
+use crate::tasks::operations::submission::{SubmittedTask, check_distinct_keys};
 use crate::tasks::record::TaskId;
 use crate::tasks::record::receipt::parent_of;
 
@@ -89,11 +89,19 @@ impl JobBatch {
     /// Returns the same errors as [`TaskQueue::submit_batch_with`]. With receipts, it returns
     /// `CLAIM_LOST` if the submitting task has ended.
     pub async fn submit(self, queue: &TaskQueue) -> Result<Vec<TaskId>, Error> {
+        self.find_or_submit(queue).await.map(SubmittedTask::ids)
+    }
+
+    /// Submits the batch like [`JobBatch::submit`], and also returns whether each task existed.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`JobBatch::submit`].
+    pub async fn find_or_submit(self, queue: &TaskQueue) -> Result<Vec<SubmittedTask>, Error> {
         let tasks = match self.tasks.first().and_then(|(_, options)| parent_of(&options.receipt)) {
             Some(parent) => Box::pin(queue.submit_once(&parent, &self.tasks)).await?,
-            None => queue.submit_batch_with(self.tasks).await?,
+            None => queue.find_or_submit(self.tasks).await?,
         };
-        Ok(self.order.task_of_each_call(&tasks).cloned().collect())
+        Ok(self.order.task_of_each_call(tasks))
     }
 }
 
@@ -102,10 +110,12 @@ impl CallOrder {
         self.call_of_task[task]
     }
 
-    pub(crate) fn task_of_each_call<'a>(
-        &self,
-        tasks: &'a [TaskId],
-    ) -> impl Iterator<Item = &'a TaskId> {
-        self.task_of_call.iter().map(|task| &tasks[*task])
+    /// Returns the task of each call. It has existed for every call but the first with its key.
+    pub(crate) fn task_of_each_call(&self, mut tasks: Vec<SubmittedTask>) -> Vec<SubmittedTask> {
+        let next_call = |task: &usize| {
+            let later = SubmittedTask::found(tasks[*task].id.clone());
+            std::mem::replace(&mut tasks[*task], later)
+        };
+        self.task_of_call.iter().map(next_call).collect()
     }
 }

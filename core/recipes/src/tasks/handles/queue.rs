@@ -3,6 +3,7 @@
 mod cancellation;
 mod finished;
 mod functions;
+mod jobs;
 mod once;
 mod pause;
 pub(crate) mod purge;
@@ -42,7 +43,9 @@ use crate::tasks::operations::metrics::{
     QueueCounts, QueueMetrics, QueueReport, counts, dead_bytes, latencies,
 };
 use crate::tasks::operations::status::{StateCounts, StateReader, TaskStatus};
-use crate::tasks::operations::submission::{Key, Sequencer, Submission, check_distinct_keys};
+use crate::tasks::operations::submission::{
+    Key, Sequencer, Submission, SubmittedTask, check_distinct_keys,
+};
 use crate::tasks::record::{Cause, TaskHead, TaskId};
 
 /// The size of the waiting tasks after which a report stops reading them, in bytes.
@@ -174,6 +177,18 @@ impl TaskQueue {
         &self,
         batch: Vec<(Bytes, TaskOptions)>,
     ) -> Result<Vec<TaskId>, Error> {
+        self.find_or_submit(batch).await.map(SubmittedTask::ids)
+    }
+
+    /// Submits several tasks like [`TaskQueue::submit_batch_with`], and also returns for each
+    /// whether its key belonged to an existing task.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::submit_batch_with`].
+    pub async fn find_or_submit(
+        &self,
+        batch: Vec<(Bytes, TaskOptions)>,
+    ) -> Result<Vec<SubmittedTask>, Error> {
         let Inner { client, layout, sequencer, .. } = &*self.inner();
         check_distinct_keys(&batch)?;
         let policies = batch.iter().map(|(_, options)| options.key_policy());
@@ -195,7 +210,7 @@ impl TaskQueue {
         check_inputs(client, layout, &mut records).await?;
         let submission = Submission::new((client, layout), sequencer, records)?;
         if let Some(task) = place.wait().await {
-            return Ok(vec![task]);
+            return Ok(vec![SubmittedTask::found(task)]);
         }
         let submission = submission.with_max_waiting(max_waiting.into());
         let tasks = self.run_submission(submission.with_key_policies(policies)).await?;
@@ -221,12 +236,16 @@ impl TaskQueue {
         records: Vec<(TaskHead, Bytes)>,
     ) -> Result<Vec<TaskId>, Error> {
         let Inner { client, layout, sequencer, .. } = &*self.inner();
-        self.run_submission(Submission::new((client, layout), sequencer, records)?).await
+        let submission = Submission::new((client, layout), sequencer, records)?;
+        self.run_submission(submission).await.map(SubmittedTask::ids)
     }
 
-    async fn run_submission(&self, submission: Submission<'_>) -> Result<Vec<TaskId>, Error> {
+    async fn run_submission(
+        &self,
+        submission: Submission<'_>,
+    ) -> Result<Vec<SubmittedTask>, Error> {
         let tasks = submission.run().await?;
-        tasks.last().into_iter().for_each(|task| self.warn_if_unserved(task));
+        tasks.last().into_iter().for_each(|task| self.warn_if_unserved(&task.id));
         Ok(tasks)
     }
 

@@ -56,6 +56,11 @@ impl FromStr for JobState {
 }
 
 impl JobState {
+    /// Returns all states with their names, in the order in which reports show them.
+    pub fn all() -> impl Iterator<Item = (JobState, &'static str)> {
+        STATES.into_iter()
+    }
+
     /// Returns `true` if a job in this state can be stored in `place`.
     pub(crate) fn can_be_in(self, place: TaskState) -> bool {
         match self {

@@ -3,6 +3,7 @@
 
 mod counts;
 mod limit;
+mod selection;
 mod workflow;
 
 use std::collections::{BTreeSet, HashMap, HashSet};

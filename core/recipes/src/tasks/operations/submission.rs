@@ -67,6 +67,30 @@ const MAX_KEYS_PER_STEP: usize = 512;
 /// The approximate number of requests in flight while one key is examined.
 const REQUESTS_PER_KEY: usize = 8;
 
+/// The task that a submission has returned.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SubmittedTask {
+    /// The ID of the task.
+    pub id: TaskId,
+    /// Whether the submission has found or replaced the task, instead of creating it.
+    pub existed: bool,
+}
+
+impl SubmittedTask {
+    pub(crate) fn created(id: TaskId) -> SubmittedTask {
+        SubmittedTask { id, existed: false }
+    }
+
+    pub(crate) fn found(id: TaskId) -> SubmittedTask {
+        SubmittedTask { id, existed: true }
+    }
+
+    pub(crate) fn ids(tasks: Vec<SubmittedTask>) -> Vec<TaskId> {
+        tasks.into_iter().map(|task| task.id).collect()
+    }
+}
+
 /// The state of one batch of tasks that is being submitted. Tasks are named by their index.
 pub(crate) struct Submission<'a> {
     client: Client,
@@ -76,7 +100,7 @@ pub(crate) struct Submission<'a> {
     items: Vec<(TaskHead, Bytes)>,
     /// The key policy of each task. If it is empty, all tasks have the default policy.
     policies: Vec<KeyPolicy>,
-    tasks: Vec<Option<TaskId>>,
+    tasks: Vec<Option<SubmittedTask>>,
     /// The tasks that still have to be created.
     todo: BTreeSet<usize>,
     /// Those of them whose key has to be read first.
@@ -186,12 +210,13 @@ impl<'a> Submission<'a> {
         Submission { row_receipts, ..self }
     }
 
-    /// Submits the batch and returns the task IDs in the order of the payloads.
-    pub(crate) async fn run(mut self) -> Result<Vec<TaskId>, Error> {
+    /// Submits the batch and returns the tasks in the order of the payloads.
+    pub(crate) async fn run(mut self) -> Result<Vec<SubmittedTask>, Error> {
         match self.submit_all().await {
             Ok(()) => {
                 for (index, first) in self.repeats {
-                    self.tasks[index] = self.tasks[first].clone();
+                    self.tasks[index] =
+                        self.tasks[first].clone().map(|it| SubmittedTask::found(it.id));
                 }
                 Ok(self.tasks.into_iter().flatten().collect())
             }
@@ -352,7 +377,7 @@ impl<'a> Submission<'a> {
                 self.adopted.push(index);
             }
             match resolution {
-                Resolution::Existing(task) => self.tasks[index] = Some(task),
+                Resolution::Existing(task) => self.tasks[index] = Some(SubmittedTask::found(task)),
                 Resolution::Unused => _ = self.todo.insert(index),
                 Resolution::Expired(key) => {
                     self.takeovers.insert(index, key);

@@ -64,8 +64,11 @@ async fn lost_reply_does_not_duplicate_a_keyed_task() {
     let proxy = fixture.proxy();
     let queue = TaskQueue::new(connect(proxy.address()).await, &root);
     proxy.cut_after(MULTI);
-    let task = queue.submit(Bytes::new(), keyed("k")).await.expect("submit");
+    let call = (Bytes::new(), keyed("k").into());
+    let submitted = queue.find_or_submit(vec![call]).await.expect("submit").remove(0);
     assert!(proxy.was_cut());
+    assert!(!submitted.existed, "the call has found its own task");
+    let task = submitted.id;
     let other = TaskQueue::new(direct.clone(), &root);
     assert_eq!(other.submit(Bytes::new(), keyed("k")).await.expect("resubmit"), task);
     assert_eq!(children(&direct, &format!("{root}/tasks")).await.len(), 2);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Client, Error};
-use pinfold_recipes::inspect::{JobFilter, JobReader, JobView};
+use pinfold_recipes::inspect::{JobFilter, JobReader, JobSelection, JobView};
 use pinfold_recipes::testing::{Agenda, MemoryQueue, Step};
 use pinfold_recipes::{
     Assignment, Failure, HandlerOutcome, JobBatch, KeyUntil, MAX_PAYLOAD, Master, TaskId,
@@ -19,6 +19,9 @@ use crate::fixture::{Fixture, next_assignment, start_master, wait_until_elected}
 
 /// A job, as its position in the order of creation. The two queues give it different IDs.
 type Job = usize;
+
+/// The ID that a submission has returned, and whether the job existed.
+type Submitted = (String, bool);
 
 #[derive(Clone, Debug, Default)]
 struct Submit {
@@ -51,6 +54,9 @@ enum Call {
     Cancel(Job),
     Retry(Job),
     Forget(Job),
+    /// Purges the jobs that have the function and the state of this one.
+    Purge(Job),
+    RetryFailed,
 }
 
 /// The IDs that one queue has given to the jobs.
@@ -72,9 +78,9 @@ impl Ids {
         self.0.iter().enumerate().fold(text.to_owned(), replace)
     }
 
-    fn reply(&mut self, reply: Result<Vec<String>, Error>) -> Result<Vec<Job>, String> {
+    fn reply(&mut self, reply: Result<Vec<Submitted>, Error>) -> Result<Vec<(Job, bool)>, String> {
         match reply {
-            Ok(ids) => Ok(ids.iter().map(|id| self.job(id)).collect()),
+            Ok(jobs) => Ok(jobs.iter().map(|(id, existed)| (self.job(id), *existed)).collect()),
             Err(error) => Err(format!("{:?}: {}", error.kind(), self.anonymize(error.message()))),
         }
     }
@@ -185,6 +191,18 @@ impl Queues {
             Call::Submit(submit) => return self.submit(&submit).await,
             Call::Start(job) => return self.start_attempt(job).await,
             Call::End(job, ending) => return self.end_attempt(job, ending).await,
+            Call::Purge(job) => {
+                let field = |name: &str| self.jobs[&job][name].as_str().expect("a string");
+                let jobs = JobSelection::new(field("state").parse()).names([field("name")]);
+                let model = self.model.purge_jobs(agenda, &jobs);
+                self.ready.retain(|it| self.model.status(&self.model_ids.0[*it]).is_some());
+                (self.real.purge_jobs(jobs).await.map(|real| real == model), true)
+            }
+            Call::RetryFailed => {
+                let jobs = JobSelection::new("failed".parse());
+                let model = self.model.retry_jobs(agenda, &jobs);
+                (self.real.retry_jobs(&jobs).await.map(|real| real == model), true)
+            }
             Call::Cancel(job) => {
                 let (real, model) = ids(job);
                 (self.real.cancel(&real, "no").await, self.model.cancel(agenda, &model, "no"))
@@ -205,8 +223,9 @@ impl Queues {
 
     async fn submit(&mut self, submit: &Submit) {
         let (number, agenda) = (self.history.len(), &mut Agenda::default());
-        let real = async { self.real_ids.batch(submit, number)?.submit(&self.real).await }.await;
-        let real = real.map(|ids| ids.iter().map(ToString::to_string).collect());
+        let real = async { self.real_ids.batch(submit, number)?.find_or_submit(&self.real).await };
+        let real =
+            real.await.map(|jobs| jobs.iter().map(|it| (it.id.to_string(), it.existed)).collect());
         let model =
             self.model_ids.batch(submit, number).and_then(|it| self.model.submit(agenda, it));
         let model = model.map(|()| self.take_steps(agenda));
@@ -253,18 +272,20 @@ impl Queues {
         self.compare().await;
     }
 
-    /// Takes the model's steps without running a job, and returns the IDs of a submission.
-    fn take_steps(&mut self, agenda: &mut Agenda) -> Vec<String> {
-        let mut ids = Vec::new();
+    /// Takes the model's steps without running a job, and returns the jobs of a submission.
+    fn take_steps(&mut self, agenda: &mut Agenda) -> Vec<Submitted> {
+        let mut jobs = Vec::new();
         while let Some(step) = self.model.next_step(agenda) {
             match step {
                 Step::Stored { task, .. } => _ = self.model_ids.job(&task),
                 Step::Ready { task, .. } => _ = self.ready.insert(self.model_ids.job(&task)),
                 Step::Dead { task, .. } => _ = self.ready.remove(&self.model_ids.job(&task)),
-                Step::Submitted { tasks } => ids = tasks,
+                Step::Submitted { tasks, existed } => {
+                    jobs = tasks.into_iter().zip(existed).collect()
+                }
             }
         }
-        ids
+        jobs
     }
 
     /// Waits until the master has brought the real queue into the state of the model.
@@ -438,6 +459,32 @@ async fn outcomes_block_and_release_alike() {
         Call::End(2, Ending::Return),
     ]);
     assert_eq!(jobs.await[2], "done");
+}
+
+#[tokio::test]
+async fn purges_and_bulk_retries_affect_dependents_alike() {
+    let after = |job| submit(Submit { after: vec![job], ..Submit::default() });
+    let keyed = || submit(Submit { keys: vec!["a"], ..Submit::default() });
+    let jobs = run([
+        keyed(),
+        after(0),
+        after(1),
+        Call::Start(0),
+        Call::End(0, Ending::FailFatally),
+        Call::RetryFailed,
+        Call::Purge(1),
+        Call::Start(0),
+        Call::Purge(0),
+        Call::End(0, Ending::Return),
+        keyed(),
+        after(3),
+        Call::Purge(3),
+        Call::Purge(2),
+        keyed(),
+    ]);
+    let jobs = jobs.await;
+    assert!(jobs[0].starts_with("failed input #3"), "{jobs:?}");
+    assert_eq!(jobs[1..], ["waiting"]);
 }
 
 #[tokio::test]

@@ -1,11 +1,13 @@
-//! The flags that limit the tasks that share a key.
+//! The flags that limit the tasks that share a key, and `pinfold queue limit`.
 
 use std::time::Duration;
 
-use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use pinfold_recipes::KeyLimit;
+use clap::{ArgGroup, Args};
+use pinfold_recipes::{FunctionLimit, KeyLimit};
 
+use super::{QueueSession, with_queue};
+use crate::commands::Failure;
 use crate::commands::duration::parse_duration;
 
 /// The limit of `queue submit` and `queue schedule add`.
@@ -38,4 +40,43 @@ impl LimitArgs {
             period_ms: self.period.unwrap_or_default().as_millis().try_into().unwrap_or(u64::MAX),
         }
     }
+}
+
+/// Arguments of `queue limit`.
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("terms").required(true).multiple(true)
+    .args(["max_running", "max_starts", "remove"]))]
+pub(crate) struct Limit {
+    /// Names the queue's root znode.
+    root: String,
+    /// Selects the tasks with this name.
+    #[arg(long, visible_alias = "task", value_name = "NAME")]
+    name: String,
+    /// Limits how many of the tasks run at once [default: no limit].
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..))]
+    max_running: Option<u32>,
+    /// Limits how many attempts start within any --period [default: no limit].
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(requires = "period")]
+    max_starts: Option<u32>,
+    /// Sets the period of --max-starts, such as 500ms, 1m or 24h.
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, requires = "max_starts")]
+    period: Option<Duration>,
+    /// Removes the limit.
+    #[arg(long, conflicts_with_all = ["max_running", "max_starts", "period"])]
+    remove: bool,
+    #[command(flatten)]
+    session: QueueSession,
+}
+
+/// Sets or removes the limit of the tasks with one name.
+pub(crate) async fn run(arguments: &Limit) -> Result<u8, Failure> {
+    let limit = FunctionLimit::new()
+        .max_running(arguments.max_running.unwrap_or(0))
+        .max_starts(arguments.max_starts.unwrap_or(0), arguments.period.unwrap_or_default());
+    with_queue(&arguments.session, &arguments.root, async |queue| {
+        queue.limit_function(&arguments.name, limit).await?;
+        Ok(0)
+    })
+    .await
 }

@@ -38,6 +38,9 @@ pub(crate) struct PauseArgs {
     /// the whole queue].
     #[arg(long, value_name = "ID")]
     worker: Option<String>,
+    /// Applies only to the tasks with this name. May be repeated [default: the whole queue].
+    #[arg(long = "name", visible_alias = "task", value_name = "NAME", conflicts_with = "worker")]
+    names: Vec<String>,
 }
 
 /// Arguments of `queue drain`.
@@ -136,10 +139,18 @@ impl QueueArgs {
     }
 }
 
-/// Pauses or resumes the queue, or a single worker if `--worker` is given.
+/// Pauses or resumes the queue, a single worker, or the tasks with some names.
 pub(crate) async fn set_paused(arguments: &PauseArgs, paused: bool) -> Result<u8, Failure> {
     let work = async |queue: TaskQueue| {
         match (paused, &arguments.worker) {
+            _ if !arguments.names.is_empty() => {
+                for name in &arguments.names {
+                    match paused {
+                        true => queue.pause_function(name).await?,
+                        false => queue.resume_function(name).await?,
+                    }
+                }
+            }
             (true, None) => queue.pause().await?,
             (false, None) => queue.resume().await?,
             (true, Some(worker)) => queue.pause_worker(worker).await?,

@@ -1,28 +1,47 @@
 //! `pinfold queue purge`, which deletes tasks in bulk.
 
 use clap::Args;
+use pinfold_recipes::inspect::JobState;
 use pinfold_recipes::{PurgeOptions, TaskState};
 
+use super::selection::Filters;
 use super::{QueueSession, print, with_queue};
 use crate::commands::Failure;
 use crate::output::Progress;
 
-const STATES: [TaskState; 4] =
-    [TaskState::Waiting, TaskState::Assigned, TaskState::Done, TaskState::Dead];
+/// A value of `--state`: a kind of record, or a part of one that an App distinguishes.
+#[derive(Clone, Copy, Debug)]
+enum State {
+    Task(TaskState),
+    Job(JobState),
+}
+
+const STATES: [(&str, State); 10] = [
+    ("waiting", State::Task(TaskState::Waiting)),
+    ("due", State::Job(JobState::Waiting)),
+    ("delayed", State::Job(JobState::Delayed)),
+    ("blocked", State::Job(JobState::Blocked)),
+    ("assigned", State::Task(TaskState::Assigned)),
+    ("running", State::Job(JobState::Running)),
+    ("done", State::Task(TaskState::Done)),
+    ("dead", State::Task(TaskState::Dead)),
+    ("failed", State::Job(JobState::Failed)),
+    ("cancelled", State::Job(JobState::Cancelled)),
+];
 
 /// Arguments of `queue purge`.
 #[derive(Debug, Args)]
 pub(crate) struct Purge {
     /// Names the queue's root znode.
     root: String,
-    /// Selects the tasks in one of these states: waiting (including delayed tasks), assigned, done
-    /// or dead. Separate several states with commas.
+    /// Selects the tasks in one of these states: due, delayed, blocked, running, done, failed or
+    /// cancelled. `waiting` selects the first three, `assigned` all tasks that workers hold, and
+    /// `dead` the last two. Separate several states with commas.
     #[arg(long = "state", value_name = "STATE", value_delimiter = ',', value_parser = parse_state)]
     #[arg(default_value = "waiting")]
-    states: Vec<TaskState>,
-    /// Selects only the tasks with this name. May be repeated [default: any name].
-    #[arg(long = "name", value_name = "NAME")]
-    names: Vec<String>,
+    states: Vec<State>,
+    #[command(flatten)]
+    filters: Filters,
     /// Counts the selected tasks without deleting them.
     #[arg(long)]
     dry_run: bool,
@@ -35,11 +54,16 @@ pub(crate) struct Purge {
 
 /// Deletes the selected tasks and prints their number.
 pub(crate) async fn purge(arguments: &Purge) -> Result<u8, Failure> {
-    let Purge { root, states, names, dry_run, json, session } = arguments;
-    let mut options = PurgeOptions::new().states(states.iter().copied()).dry_run(*dry_run);
-    if !names.is_empty() {
-        options = options.names(names);
+    let Purge { root, states, filters, dry_run, json, session } = arguments;
+    let (mut task_states, mut job_states) = (Vec::new(), Vec::new());
+    for state in states {
+        match *state {
+            State::Task(state) => task_states.push(state),
+            State::Job(state) => job_states.push(state),
+        }
     }
+    let options = PurgeOptions::from(filters.select(job_states));
+    let options = options.states(task_states).dry_run(*dry_run);
     with_queue(session, root, async |queue| {
         let progress = Progress::timing(if *dry_run { "counting tasks" } else { "purging tasks" });
         let count = queue.purge(&options).await?;
@@ -55,9 +79,9 @@ pub(crate) async fn purge(arguments: &Purge) -> Result<u8, Failure> {
     .await
 }
 
-fn parse_state(name: &str) -> Result<TaskState, String> {
-    STATES.into_iter().find(|state| state.as_str() == name).ok_or_else(|| {
-        let names = STATES.map(TaskState::as_str).join(", ");
+fn parse_state(name: &str) -> Result<State, String> {
+    STATES.into_iter().find(|(known, _)| *known == name).map(|(_, state)| state).ok_or_else(|| {
+        let names = STATES.map(|(name, _)| name).join(", ");
         format!("unknown state {name:?}: it must be one of {names}")
     })
 }

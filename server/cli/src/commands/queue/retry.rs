@@ -1,9 +1,11 @@
 //! The `queue retry` subcommand.
 
 use clap::Args;
+use pinfold_recipes::inspect::JobState;
 use pinfold_recipes::{Cause, RetryOutcome};
 
 use super::operator::{parse_cause, parse_task_ids};
+use super::selection::Filters;
 use super::{QueueSession, id_line, print, with_queue};
 use crate::commands::Failure;
 use crate::output::Progress;
@@ -17,6 +19,7 @@ pub(crate) struct Retry {
     /// Names the queue's root znode.
     root: String,
     /// Selects the tasks by their IDs, even if they were cancelled.
+    #[arg(conflicts_with_all = ["names", "error_types"])]
     tasks: Vec<String>,
     /// Selects all dead letters except the cancelled ones, which is the default.
     #[arg(long, alias = "all-dead", conflicts_with = "tasks")]
@@ -26,6 +29,8 @@ pub(crate) struct Retry {
     #[arg(long = "cause", value_name = "CAUSE", value_delimiter = ',', value_parser = parse_cause)]
     #[arg(conflicts_with = "tasks")]
     causes: Vec<Cause>,
+    #[command(flatten)]
+    filters: Filters,
     /// Prints JSON, one object per retried task.
     #[arg(long)]
     json: bool,
@@ -43,6 +48,11 @@ pub(crate) async fn run(arguments: &Retry) -> Result<u8, Failure> {
             let causes =
                 if arguments.causes.is_empty() { &FAILURES } else { &arguments.causes[..] };
             tasks = queue.dead_tasks(causes).await?;
+        }
+        if !arguments.filters.is_empty() {
+            let selection = arguments.filters.select([JobState::Failed, JobState::Cancelled]);
+            let selected = queue.select_jobs(&selection).await?;
+            tasks.retain(|task| selected.binary_search(task).is_ok());
         }
         let outcomes = queue.retry_many(&tasks).await;
         drop(progress);

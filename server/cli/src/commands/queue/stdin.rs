@@ -9,7 +9,7 @@ use bytes::Bytes;
 use pinfold_recipes::{MAX_KEY, TaskOptions, TaskQueue};
 use tokio::task::spawn_blocking;
 
-use super::{id_line, print};
+use super::{print, submitted_line};
 use crate::commands::Failure;
 use crate::commands::session::{RAISE_LIMIT, input_failure};
 use crate::input::{read_all, read_line};
@@ -62,9 +62,11 @@ pub(super) async fn submit_lines(
             if batch.is_empty() {
                 break Ok(());
             }
-            progress.add(match queue.submit_batch_with(batch).await {
+            progress.add(match queue.find_or_submit(batch).await {
                 Ok(created) => {
-                    ids.extend(created.iter().map(|task| id_line(task, json)));
+                    ids.extend(
+                        created.iter().map(|task| submitted_line(task, reader.is_keyed, json)),
+                    );
                     created.len()
                 }
                 Err(error) => break Err(error),

@@ -9,15 +9,16 @@ use crate::base::retry::Backoff;
 use crate::base::session::after_partial_write;
 use crate::tasks::model::options::TaskOptions;
 use crate::tasks::operations::receipts::{ReceiptStore, is_receipt_conflict};
+use crate::tasks::operations::submission::SubmittedTask;
 use crate::tasks::record::TaskId;
 
 impl TaskQueue {
-    /// Submits those of `tasks` whose receipts do not exist yet, and returns the IDs of all.
+    /// Submits those of `tasks` whose receipts do not exist yet, and returns all of them.
     pub(crate) async fn submit_once(
         &self,
         parent: &TaskId,
         tasks: &[(Bytes, TaskOptions)],
-    ) -> Result<Vec<TaskId>, Error> {
+    ) -> Result<Vec<SubmittedTask>, Error> {
         let Inner { client, layout, sequencer, .. } = &*self.inner();
         // Reading the receipts must not reorder the parent's calls that share a key.
         let keys =
@@ -26,6 +27,8 @@ impl TaskQueue {
         place.wait().await;
         let names: Vec<_> = tasks.iter().map(|(_, options)| options.receipt.as_str()).collect();
         let (mut client, mut backoff, mut has_written) = (client.clone(), Backoff::new(), false);
+        // A receipt that appears later may be the result of this call's own lost request.
+        let mut existed: Option<Vec<bool>> = None;
         loop {
             let store = ReceiptStore { client: &client, layout, parent };
             let known = match store.look_up(&names).await {
@@ -36,9 +39,11 @@ impl TaskQueue {
                     continue;
                 }
             };
+            let existed =
+                existed.get_or_insert_with(|| known.iter().map(Option::is_some).collect());
             let new: Vec<_> = (0..tasks.len()).filter(|index| known[*index].is_none()).collect();
             let batch = new.iter().map(|index| tasks[*index].clone()).collect();
-            let created = match self.submit_batch_with(batch).await {
+            let created = match self.find_or_submit(batch).await {
                 Ok(created) => created,
                 // The receipts show what a lost request or a rival attempt has created.
                 Err(error) if error.is(ConnectionLoss) || is_receipt_conflict(layout, &error) => {
@@ -50,9 +55,12 @@ impl TaskQueue {
             };
             let names = new.iter().map(|index| names[*index].to_owned());
             let store = ReceiptStore { client: &client.living(), ..store };
-            store.record(names.zip(created.clone()).collect()).await;
+            store.record(names.zip(SubmittedTask::ids(created.clone())).collect()).await;
             let mut created = created.into_iter();
-            return Ok(known.into_iter().filter_map(|it| it.or_else(|| created.next())).collect());
+            let known = known.into_iter().zip(existed).map(|(id, existed)| {
+                id.map(|id| SubmittedTask { id, existed: *existed || !has_written })
+            });
+            return Ok(known.filter_map(|it| it.or_else(|| created.next())).collect());
         }
     }
 }

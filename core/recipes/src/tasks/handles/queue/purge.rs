@@ -1,8 +1,9 @@
 //! Deletion of tasks in bulk.
 //!
-//! A purge creates no znode, so it works however full the queue or the servers are. Each task is
+//! A purge needs no new znode, so it works however full the queue or the servers are. Each task is
 //! deleted in the same multi as its idempotence key and its progress report.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use futures::stream::{self, StreamExt};
@@ -15,14 +16,17 @@ use crate::base::bulk::{self, Batcher, window};
 use crate::base::payload::decode;
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, after_partial_write, classify};
-use crate::base::znode::{none_if_missing, parent};
+use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::{FULL_PAGE, Listing};
-use crate::tasks::model::task::TaskState;
+use crate::tasks::model::selection::JobSelection;
+use crate::tasks::model::task::{FoundTask, TaskState};
+use crate::tasks::operations::clock::ensure_server_time;
 use crate::tasks::operations::dead_letter::delete_progress;
 use crate::tasks::operations::discards::DiscardLog;
 use crate::tasks::operations::receipts::receipt_deletion;
 use crate::tasks::operations::retention::{Deletion, is_conflict};
+use crate::tasks::operations::status::{Place, StateReader};
 use crate::tasks::operations::submission::{GuardedKey, Key};
 use crate::tasks::record::TaskId;
 use crate::tasks::record::needs::Needs;
@@ -41,13 +45,22 @@ const MAX_IN_FLIGHT: usize = 128;
 #[must_use]
 pub struct PurgeOptions {
     states: Vec<TaskState>,
-    names: Option<Vec<String>>,
+    /// The filters for all tasks, and the App's states that are selected in addition to `states`.
+    jobs: JobSelection,
+    only: Option<BTreeSet<TaskId>>,
     is_dry_run: bool,
 }
 
 impl Default for PurgeOptions {
     fn default() -> PurgeOptions {
-        PurgeOptions { states: vec![TaskState::Waiting], names: None, is_dry_run: false }
+        PurgeOptions::from(JobSelection::new([])).states([TaskState::Waiting])
+    }
+}
+
+#[doc(hidden)]
+impl From<JobSelection> for PurgeOptions {
+    fn from(jobs: JobSelection) -> PurgeOptions {
+        PurgeOptions { states: Vec::new(), jobs, only: None, is_dry_run: false }
     }
 }
 
@@ -64,7 +77,12 @@ impl PurgeOptions {
 
     /// Selects only the tasks with one of these names. An empty name selects unnamed tasks.
     pub fn names(self, names: impl IntoIterator<Item = impl Into<String>>) -> PurgeOptions {
-        PurgeOptions { names: Some(names.into_iter().map(Into::into).collect()), ..self }
+        PurgeOptions { jobs: self.jobs.names(names), ..self }
+    }
+
+    /// Selects only among these tasks, so that the purge reads no others.
+    pub fn only(self, tasks: impl IntoIterator<Item = TaskId>) -> PurgeOptions {
+        PurgeOptions { only: Some(tasks.into_iter().collect()), ..self }
     }
 
     /// Sets whether the selected tasks are only counted.
@@ -89,7 +107,8 @@ impl TaskQueue {
     pub async fn purge(&self, options: &PurgeOptions) -> Result<u64, Error> {
         let Inner { client, layout, discards, .. } = &*self.inner();
         let (batcher, count) = (Batcher::start(client), AtomicU64::new(0));
-        let purge = Purge { client, layout, discards, options, batcher, count };
+        let reader = StateReader::new(client, layout);
+        let purge = Purge { client, layout, discards, options, reader, batcher, count };
         let outcome = purge.run().await;
         let count = purge.count.into_inner();
         let has_deleted = count > 0 && !options.is_dry_run;
@@ -118,6 +137,7 @@ struct Purge<'a> {
     layout: &'a Layout,
     discards: &'a DiscardLog,
     options: &'a PurgeOptions,
+    reader: StateReader,
     batcher: Batcher,
     count: AtomicU64,
 }
@@ -125,55 +145,84 @@ struct Purge<'a> {
 impl Purge<'_> {
     async fn run(&self) -> Result<(), Error> {
         let mut rejection = None;
-        for parent in retry_on_disconnect(self.client, || self.parents()).await? {
+        let places = retry_on_disconnect(self.client, || self.places()).await?;
+        if self.options.jobs.can_be_in(TaskState::Waiting) && !self.options.is_dry_run {
+            // Whether a job is delayed must not depend on this machine's clock.
+            ensure_server_time(self.client, self.layout).await;
+        }
+        for place in places {
+            let only = self.options.only.as_ref();
+            // A worker has few tasks, so listing them takes fewer requests than trying each ID.
+            if let Some(tasks) = only.filter(|_| place.0 != TaskState::Assigned) {
+                self.delete_all(&place, tasks.iter().rev().cloned().collect(), &mut rejection)
+                    .await?;
+                continue;
+            }
             // The workers take the oldest tasks, so start at the other end.
-            let mut listing = Listing::descending(parent.clone(), FULL_PAGE);
-            while let Some(tasks) = listing.next_ids(self.client).await? {
-                let mut deletions = stream::iter(tasks)
-                    .map(|task| self.delete(format!("{parent}/{task}"), task))
-                    .buffer_unordered(window(self.client, MAX_IN_FLIGHT));
-                while let Some(deleted) = deletions.next().await {
-                    match deleted {
-                        Err(error) if classify(&error) == ErrorClass::Rejected => {
-                            rejection.get_or_insert(error);
-                        }
-                        deleted => deleted?,
-                    }
-                }
+            let mut listing = Listing::descending(self.parent(&place), FULL_PAGE);
+            while let Some(mut tasks) = listing.next_ids(self.client).await? {
+                tasks.retain(|task| only.is_none_or(|only| only.contains(task)));
+                self.delete_all(&place, tasks, &mut rejection).await?;
             }
         }
         rejection.map_or(Ok(()), Err)
     }
 
-    /// Returns the parent znodes of the selected states, in the order in which tasks pass them.
-    async fn parents(&self) -> Result<Vec<String>, Error> {
+    /// Deletes `tasks` concurrently, and keeps the first request that the server rejects.
+    async fn delete_all(
+        &self,
+        place: &Place,
+        tasks: Vec<TaskId>,
+        rejection: &mut Option<Error>,
+    ) -> Result<(), Error> {
+        let mut deletions = stream::iter(tasks)
+            .map(|task| self.delete(place, task))
+            .buffer_unordered(window(self.client, MAX_IN_FLIGHT));
+        while let Some(deleted) = deletions.next().await {
+            match deleted {
+                Err(error) if classify(&error) == ErrorClass::Rejected => {
+                    rejection.get_or_insert(error);
+                }
+                deleted => deleted?,
+            }
+        }
+        Ok(())
+    }
+
+    fn parent(&self, (state, worker): &Place) -> String {
+        match state {
+            TaskState::Assigned => self.layout.assignments(worker),
+            _ => state.parent(self.layout),
+        }
+    }
+
+    /// Returns the places of the selected states, in the order in which tasks pass them.
+    async fn places(&self) -> Result<Vec<Place>, Error> {
         let (client, layout) = (self.client, self.layout);
-        let is_selected = |state| self.options.states.contains(&state);
         let (synced, workers) = (client.sync(layout.root()), client.get_children(&layout.assign()));
         none_if_missing(synced.await)?;
         let Some((workers, _)) = none_if_missing(workers.await)? else {
             return Err(Error::new(NoNode, "no task queue has this root").with_path(layout.root()));
         };
-        let mut parents = Vec::from_iter(is_selected(TaskState::Waiting).then(|| layout.tasks()));
-        if is_selected(TaskState::Assigned) {
-            parents.extend(workers.iter().map(|worker| layout.assignments(worker)));
-        }
-        parents.extend(is_selected(TaskState::Done).then(|| layout.results()));
-        parents.extend(is_selected(TaskState::Dead).then(|| layout.dead()));
-        Ok(parents)
+        let mut places = vec![(TaskState::Waiting, String::new())];
+        places.extend(workers.into_iter().map(|worker| (TaskState::Assigned, worker)));
+        places.extend([TaskState::Done, TaskState::Dead].map(|state| (state, String::new())));
+        let PurgeOptions { states, jobs, .. } = self.options;
+        places.retain(|(state, _)| states.contains(state) || jobs.can_be_in(*state));
+        Ok(places)
     }
 
-    /// Deletes and counts the task at `path`, unless it is not selected or has moved.
-    async fn delete(&self, path: String, task: TaskId) -> Result<(), Error> {
+    /// Deletes and counts a listed task, unless it is not selected or has moved.
+    async fn delete(&self, place: &Place, task: TaskId) -> Result<(), Error> {
         let (mut backoff, mut is_reply_lost) = (Backoff::new(), false);
         loop {
             let Some((ops, key)) =
-                retry_on_disconnect(self.client, || self.ops(&path, &task)).await?
+                retry_on_disconnect(self.client, || self.ops(place, &task)).await?
             else {
                 self.count.fetch_add(u64::from(is_reply_lost), Ordering::Relaxed);
                 return Ok(());
             };
-            if !self.options.is_dry_run && path != self.layout.result(&task) {
+            if !self.options.is_dry_run && place.0 != TaskState::Done {
                 self.discards.record(self.client, self.layout, std::slice::from_ref(&task)).await?;
             }
             let len = ops.len();
@@ -196,24 +245,26 @@ impl Purge<'_> {
         Ok(())
     }
 
-    /// Returns the operations that delete the task at `path`, or `None` if it is missing or is not
+    /// Returns the operations that delete a listed task, or `None` if it is missing or is not
     /// selected. A znode that is not a valid record counts as an unnamed task.
-    async fn ops(&self, path: &str, task: &TaskId) -> Result<Option<Deletion>, Error> {
+    async fn ops(&self, place: &Place, task: &TaskId) -> Result<Option<Deletion>, Error> {
         let (client, layout) = (self.client, self.layout);
-        let Some((data, stat)) = none_if_missing(bulk::get(client, path).await)? else {
+        let path = FoundTask::path_of(layout, task, place.0, &place.1);
+        let Some((data, stat)) = none_if_missing(bulk::get(client, &path).await)? else {
             return Ok(None);
         };
         let outer = decode::<PurgedHead>(&data).map(|(head, _)| head).unwrap_or_default();
         let head = outer.task.as_deref().unwrap_or(&outer);
         let name = if head.name.is_empty() { head.needs.function() } else { &head.name };
-        if self.options.names.as_ref().is_some_and(|names| names.iter().all(|it| it != name)) {
+        let found = || FoundTask::new(task.clone(), place.0, place.1.clone(), data, stat);
+        if !self.options.jobs.has_name(name) || !self.is_selected(found()).await? {
             return Ok(None);
         }
-        let mut ops = vec![MultiOp::Delete { path: path.to_owned(), version: stat.version }];
+        let mut ops = vec![MultiOp::Delete { path, version: stat.version }];
         if head.progress && client.exists(&layout.progress_of(task)).await?.is_some() {
             ops.push(delete_progress(layout, task));
         }
-        if parent(path) != layout.results() {
+        if place.0 != TaskState::Done {
             ops.extend(receipt_deletion(client, layout, &head.id).await?);
         }
         // Guarding a key is a write, which a dry run must not make.
@@ -221,5 +272,20 @@ impl Purge<'_> {
         let key = Key::guard_own((client, layout), key, task, &head.id).await?;
         ops.extend(key.iter().flat_map(GuardedKey::deletion_ops));
         Ok(Some((ops, key)))
+    }
+
+    /// Returns `true` if the state and the last error of a task are selected.
+    async fn is_selected(&self, task: FoundTask) -> Result<bool, Error> {
+        let PurgeOptions { states, jobs, .. } = self.options;
+        if !jobs.has_error_of(&task) {
+            return Ok(false);
+        }
+        Ok(states.contains(&task.place)
+            || self
+                .reader
+                .classify(vec![task])
+                .await?
+                .iter()
+                .any(|it| jobs.has_state(it.1.state())))
     }
 }

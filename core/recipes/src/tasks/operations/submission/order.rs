@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use tokio::sync::Notify;
 
+use super::SubmittedTask;
 use crate::tasks::model::options::key_policy::KeyPolicy;
 use crate::tasks::record::TaskId;
 
@@ -97,12 +98,12 @@ impl Place<'_> {
     }
 
     /// Answers the calls that were merged into this one, which has returned `tasks`.
-    pub(crate) fn finish(self, tasks: &[TaskId]) {
+    pub(crate) fn finish(self, tasks: &[SubmittedTask]) {
         let ([key], [task]) = (&self.keys[..], tasks) else { return };
         let mut lines = self.order.lines();
         let Some(line) = lines.get_mut(key) else { return };
         for call in line.calls.drain(1..=std::mem::take(&mut line.merged)) {
-            let _ = call.answer.set(task.clone());
+            let _ = call.answer.set(task.id.clone());
             call.wake.notify_one();
         }
     }
@@ -145,10 +146,10 @@ mod tests {
     fn call_is_only_answered_by_a_submission_that_began_after_it() {
         let order = KeyOrder::default();
         let [first, second, third] = [false; 3].map(|replaces| join(&order, replaces));
-        first.finish(&[task()]);
+        first.finish(&[SubmittedTask::created(task())]);
         let late = join(&order, false);
         assert_eq!(second.wait().now_or_never(), Some(None));
-        second.finish(&[task()]);
+        second.finish(&[SubmittedTask::found(task())]);
         assert_eq!(third.wait().now_or_never(), Some(Some(task())));
         assert_eq!(late.wait().now_or_never(), Some(None));
         drop((third, late));
@@ -166,7 +167,7 @@ mod tests {
         drop(fourth);
         assert_eq!(third.wait().now_or_never(), Some(None));
         assert_eq!(batch.wait().now_or_never(), None);
-        third.finish(&[task()]);
+        third.finish(&[SubmittedTask::found(task())]);
         assert_eq!(second.wait().now_or_never(), Some(Some(task())));
         assert_eq!(batch.wait().now_or_never(), Some(None));
     }

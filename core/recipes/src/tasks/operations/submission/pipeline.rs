@@ -16,7 +16,7 @@ use super::marker::Marker;
 use super::numbering::numbers_exhausted;
 use super::request::{Contents, Draft, Request};
 use super::reuse::Replacement;
-use super::{Submission, new_task_op};
+use super::{Submission, SubmittedTask, new_task_op};
 use crate::base::bulk::{batch_limit, window};
 use crate::base::session::{ErrorClass, classify};
 use crate::tasks::layout::Layout;
@@ -121,7 +121,7 @@ impl Submission<'_> {
                 Some(key) => keys.push((key, self.items[index].0.id.clone(), task.clone())),
                 None => {}
             }
-            self.tasks[index] = Some(task);
+            self.tasks[index] = Some(SubmittedTask { id: task, existed: replaced.is_some() });
         }
         if replaced.is_none() {
             self.sequencer.record(&self.checkpoint, last);

@@ -1,0 +1,77 @@
+//! Tests of the operations on a selection of jobs.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use pinfold_client::{Acl, ErrorCode, Outcome, Perms};
+use pinfold_recipes::inspect::{JobSelection, JobState};
+use pinfold_recipes::{PurgeOptions, TaskId, TaskOptions, TaskQueue};
+
+use crate::fixture::{Fixture, MULTI, connect};
+
+async fn submit_delayed(queue: &TaskQueue, names: &[&str]) -> Vec<TaskId> {
+    let options = TaskOptions::new().delay(Duration::from_secs(3_600));
+    let batch = names.iter().map(|name| (Bytes::new(), options.clone().name(*name)));
+    queue.submit_batch_with(batch.collect()).await.unwrap()
+}
+
+fn of_f(state: JobState) -> JobSelection {
+    JobSelection::new([state]).names(["f"])
+}
+
+#[tokio::test]
+async fn selection_spans_pages_and_purge_can_be_restricted_to_ids() {
+    let fixture = Fixture::start();
+    let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
+    let mut names = ["other"; 4_200];
+    (names[0], names[4_198], names[4_199]) = ("f", "f", "f");
+    let tasks = submit_delayed(&queue, &names).await;
+    let [first, second, last] = [0, 4_198, 4_199].map(|index| tasks[index].clone());
+    assert!(queue.run_now(&last).await.unwrap());
+    let delayed = of_f(JobState::Delayed);
+    assert_eq!(queue.select_jobs(&delayed).await.unwrap(), [first.clone(), second.clone()]);
+    let options = PurgeOptions::from(delayed).only([first, tasks[1].clone(), last.clone()]);
+    assert_eq!(queue.purge(&options).await.unwrap(), 1);
+    assert_eq!(queue.select_jobs(&JobSelection::all().names(["f"])).await.unwrap(), [second, last]);
+}
+
+#[tokio::test]
+async fn protected_job_does_not_hold_back_the_others() {
+    let fixture = Fixture::start();
+    let (client, root) = (fixture.client().await, fixture.root("queue"));
+    let queue = TaskQueue::new(client.clone(), &root);
+    let tasks = submit_delayed(&queue, &["f"; 3]).await;
+    for (task, perms) in tasks.iter().zip([Perms::ADMIN, Perms::READ]) {
+        let acl = [Acl::new(perms, "world", "anyone")];
+        client.set_acl(&format!("{root}/tasks/{task}"), &acl, -1).await.unwrap();
+    }
+    let readable = queue.select_jobs(&of_f(JobState::Delayed)).await.unwrap();
+    assert_eq!(readable, tasks[1..]);
+    let errors = [
+        queue.run_now_many(&readable).await.unwrap_err(),
+        queue.purge_jobs(of_f(JobState::Waiting)).await.unwrap_err(),
+    ];
+    for error in errors {
+        assert!(error.is(ErrorCode::NoAuth) && error.outcome() == Outcome::MaybeApplied, "{error}");
+    }
+    assert_eq!(queue.select_jobs(&JobSelection::all()).await.unwrap(), tasks[1..2]);
+}
+
+#[tokio::test]
+async fn lost_replies_do_not_change_the_counts() {
+    let fixture = Fixture::start();
+    let proxy = fixture.proxy();
+    let queue = TaskQueue::new(connect(proxy.address()).await, &fixture.root("queue"));
+    let tasks = submit_delayed(&queue, &["f"; 20]).await;
+    proxy.cut_after(MULTI);
+    assert_eq!(queue.run_now_many(&tasks).await.unwrap(), 20);
+    assert!(proxy.was_cut());
+    for task in &tasks {
+        queue.cancel(task, "").await.unwrap();
+    }
+    proxy.cut_after(MULTI);
+    assert_eq!(queue.retry_jobs(&of_f(JobState::Cancelled)).await.unwrap(), 20);
+    proxy.cut_after(MULTI);
+    assert_eq!(queue.purge_jobs(of_f(JobState::Waiting)).await.unwrap(), 20);
+    assert_eq!(queue.counts().await.unwrap().waiting, 0);
+}

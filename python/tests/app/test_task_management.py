@@ -1,0 +1,215 @@
+"""Tests of the methods that manage the jobs of one task."""
+
+from __future__ import annotations
+
+import asyncio
+import dataclasses
+import threading
+from collections.abc import Iterator
+from contextlib import nullcontext
+from typing import Any
+
+import pytest
+from test_app import eventually
+from test_workflows import Mode, echo, failure
+
+import pinfold
+from pinfold import testing
+
+
+@pytest.fixture
+def app(hosts: str) -> Iterator[pinfold.App]:
+    app = pinfold.App("/by-task", hosts)
+    yield app
+    app.close()
+
+
+@pytest.fixture(params=["server", "eager"])
+def running(request: pytest.FixtureRequest) -> Mode:
+    return testing.eager if request.param == "eager" else pinfold.App.worker
+
+
+@pytest.fixture(params=["server", "recording"])
+def idle(request: pytest.FixtureRequest) -> Mode:
+    """Keeps the jobs of an application without running them."""
+    return testing.recording if request.param == "recording" else nullcontext
+
+
+def states(task: pinfold.RemoteTask[..., Any]) -> dict[str, int]:
+    counts = dataclasses.asdict(task.counts())
+    return {name: count for name, count in counts.items() if count and name != "workers"}
+
+
+def test_pause_holds_one_task_and_its_aliases(app: pinfold.App, running: Mode) -> None:
+    held, other = app.task(echo, name="held", aliases=["former"]), app.task(echo)
+    with running(app):
+        held.pause()
+        jobs = [held.submit(1), app.remote("former").submit(2)]
+        assert other.submit(3).result() == 3
+        assert [it.info().waits_for for it in jobs] == ["held is paused", "former is paused"]
+        assert (states(held), states(other)) == ({"waiting": 2, "is_paused": True}, {"done": 1})
+        assert not app.counts().is_paused
+        held.resume()
+        assert [it.result() for it in jobs] == [1, 2]
+        assert states(held) == {"done": 2}
+
+
+def test_limit_applies_to_waiting_jobs_until_it_is_removed(app: pinfold.App) -> None:
+    may_end = threading.Event()
+    hold = app.task(lambda: may_end.wait(), name="hold")
+    jobs = hold.submit_many([()] * 3)
+    hold.set_limit(max_running=1)
+    with app.worker():
+        try:
+            eventually(lambda: "limit of 1 running" in jobs[2].info().waits_for)
+            eventually(lambda: states(hold) == {"waiting": 2, "running": 1})
+            hold.set_limit(None)
+            eventually(lambda: states(hold) == {"running": 3})
+            assert hold.purge("waiting") == 0
+            assert hold.purge("running") == 3
+        finally:
+            may_end.set()
+    assert states(hold) == {}
+
+
+def test_submit_reports_an_existing_job_and_find_returns_it(app: pinfold.App, idle: Mode) -> None:
+    task = app.task(echo, key=lambda value: value, aliases=["former"])
+    with idle(app):
+        assert task.find(1) is None
+        jobs = [task.submit(1), task.submit(1), *task.submit_many([(2,), (1,), (2,)])]
+        assert [it.existed for it in jobs] == [False, True, False, True, True]
+        replacing = task.options(replace=True)
+        assert [replacing.submit(it).existed for it in (1, 3)] == [True, False]
+        assert not task.options(key=None).submit(1).existed
+        former = app.remote("former", key="old").submit()
+        app.remote("echo:a", key="b").submit()
+        found = [task.find(key) for key in ("1", 2, "old", "a:b")]
+        assert [it and it.id for it in found] == [jobs[0].id, jobs[2].id, former.id, None]
+        jobs[0].cancel()
+        assert not task.options(key_until="finished").submit(1).existed
+
+
+def test_one_of_many_concurrent_submits_creates_the_job(app: pinfold.App, hosts: str) -> None:
+    rival = pinfold.App(app.root, hosts, session_timeout_ms=20_000)
+    tasks = [it.remote("once", key="k") for it in (app, rival)]
+
+    async def submit() -> list[pinfold.Job[Any]]:
+        return await asyncio.gather(*(it.submit_async() for it in tasks * 10))
+
+    assert [it.existed for it in asyncio.run(submit())].count(False) == 1
+    rival.close()
+
+
+def test_later_attempt_learns_that_its_job_existed(app: pinfold.App, running: Mode) -> None:
+    part, seen = app.task(echo), []
+
+    @app.task(submit_once=True, initial_backoff=0)
+    def parent() -> None:
+        seen.append(part.submit(1).existed)
+        if len(seen) == 1:
+            raise ConnectionError
+
+    with running(app):
+        parent.submit().result()
+    assert seen == [False, True]
+
+
+def test_purge_deletes_one_state_of_one_task(app: pinfold.App, idle: Mode) -> None:
+    task, other = app.task(echo, name="task", key=str), app.task(echo)
+    with idle(app):
+        assert (task.purge("failed"), states(task)) == (0, {})
+        task.submit("waiting")
+        task.options(delay=3600).submit("delayed")
+        task.options(after=[other.submit(0)]).submit("blocked")
+        task.submit("cancelled").cancel()
+        left = dict.fromkeys(["cancelled", "waiting", "delayed", "blocked"], 1)
+        assert (task.purge("failed"), task.purge("done"), states(task)) == (0, 0, left)
+        for state in [*left]:
+            assert task.purge(state) == left.pop(state)
+            assert (task.find(state), states(task)) == (None, left)
+        assert states(other) == {"waiting": 1}
+        assert not task.submit("waiting").existed
+
+
+def test_purge_fails_the_jobs_that_wait_for_its_jobs(app: pinfold.App, running: Mode) -> None:
+    first, second = app.task(echo, name="first"), app.task(echo)
+    with running(app):
+        first.pause()
+        dependent = second.submit((purged := first.submit(1)).output)
+        assert first.purge("waiting") == 1
+        assert purged.id in failure(dependent).reason
+
+
+def test_failed_jobs_are_retried_and_purged_by_error(app: pinfold.App, running: Mode) -> None:
+    errors = {"down": ConnectionError, "bad": ValueError, "odd": KeyError}
+
+    def call(kind: str) -> None:
+        if kind in errors:
+            raise errors[kind]
+
+    task, other = (app.task(call, name=name, max_attempts=1) for name in ("task", "other"))
+    with running(app):
+        jobs = task.submit_many([("down",), ("down",), ("bad",), ("odd",)])
+        for job in [*jobs, other.submit("down")]:
+            failure(job)
+        errors.clear()
+        assert task.retry_failed(error_type="ConnectionError") == 2
+        assert [it.result() for it in jobs[:2]] == [None, None]
+        assert task.purge("failed", error_type="ValueError") == 1
+        assert (task.retry_failed(), jobs[3].result(), task.retry_failed()) == (1, None, 0)
+        assert (task.purge("done"), states(task), states(other)) == (3, {}, {"failed": 1})
+
+
+def test_run_now_ends_a_delay(app: pinfold.App, idle: Mode) -> None:
+    task, other = (app.task(echo, name=name, delay=3600) for name in ("task", "other"))
+    with idle(app):
+        job, *_ = task.submit_many([(1,), (2,), (3,)])
+        other.submit(4)
+        assert (job.run_now(), job.info().state, job.run_now()) == (True, "waiting", False)
+        assert (task.run_delayed(error_type="ValueError"), task.run_delayed()) == (0, 2)
+        assert (states(task), states(other)) == ({"waiting": 3}, {"delayed": 1})
+        task.purge("waiting")
+        with pytest.raises(pinfold.NoNodeError):
+            job.run_now()
+
+
+def test_asyncio_forms_end_a_backoff(app: pinfold.App) -> None:
+    @app.task(initial_backoff=3600, key="k")
+    def flaky() -> int:
+        if (attempt := pinfold.current_task().attempt) < 3:
+            raise ConnectionError
+        return attempt
+
+    async def main() -> None:
+        job = await flaky.submit_async()
+        await asyncio.to_thread(eventually, lambda: flaky.counts().delayed)
+        await flaky.pause_async()
+        await flaky.set_limit_async(max_starts=10, period=60)
+        assert await job.run_now_async()
+        assert (await flaky.counts_async()).is_paused
+        await flaky.resume_async()
+        await asyncio.to_thread(eventually, lambda: flaky.counts().delayed)
+        assert await flaky.run_delayed_async(error_type="ConnectionError") == 1
+        found = await flaky.find_async("k")
+        assert found is not None
+        assert await found.result_async() == 3
+        assert (await flaky.retry_failed_async(), await flaky.purge_async("done")) == (0, 1)
+
+    with app.worker():
+        asyncio.run(main())
+
+
+def test_invalid_arguments_are_rejected(app: pinfold.App, idle: Mode) -> None:
+    task: Any = app.task(echo)
+    with idle(app):
+        for call, message in [
+            (lambda: task.purge("dead"), "state is 'dead', but must be one of waiting"),
+            (lambda: task.set_limit(0), "max_running is 0"),
+            (lambda: task.set_limit(max_starts=5), "must be set together"),
+            (lambda: task.set_limit(period=5), "must be set together"),
+            (lambda: task.find(None), "must not be None"),
+        ]:
+            with pytest.raises(ValueError, match=message):
+                call()
+        with pytest.raises(TypeError, match="error_type must be the name of a class"):
+            task.retry_failed(error_type=ValueError)

@@ -1,0 +1,87 @@
+//! `pinfold queue counts`, which counts the tasks of each name by state.
+
+use std::collections::BTreeMap;
+
+use clap::Args;
+use pinfold_recipes::FunctionControl;
+use pinfold_recipes::inspect::{JobReader, JobSelection, JobState};
+use serde_json::json;
+
+use super::{QueueSession, print, with_queue};
+use crate::commands::Failure;
+use crate::output::{Progress, escape};
+
+/// Arguments of `queue counts`.
+#[derive(Debug, Args)]
+pub(crate) struct Counts {
+    /// Names the queue's root znode.
+    root: String,
+    /// Counts only the tasks with this name. May be repeated [default: any name].
+    #[arg(long = "name", visible_alias = "task", value_name = "NAME")]
+    names: Vec<String>,
+    /// Prints JSON, one object per name.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    session: QueueSession,
+}
+
+/// The tasks with one name.
+#[derive(Default)]
+struct Row {
+    states: BTreeMap<JobState, u64>,
+    control: FunctionControl,
+}
+
+/// Prints a row for each name that has tasks, a pause or a limit, or that was asked for.
+pub(crate) async fn run(Counts { root, names, json, session }: &Counts) -> Result<u8, Failure> {
+    with_queue(session, root, async |queue| {
+        let progress = Progress::timing("counting tasks");
+        let all = JobSelection::all();
+        let selection = if names.is_empty() { all } else { all.names(names) };
+        let mut rows: BTreeMap<_, _> =
+            names.iter().map(|it| (it.clone(), Row::default())).collect();
+        for (name, states) in JobReader::open(&queue).await?.counts_by_function(&selection).await? {
+            rows.entry(name).or_default().states = states;
+        }
+        for (name, control) in queue.function_controls().await? {
+            if names.is_empty() || names.contains(&name) {
+                rows.entry(name).or_default().control = control;
+            }
+        }
+        drop(progress);
+        print(&if *json { rows.iter().map(json_line).collect() } else { table(&rows) })?;
+        Ok(0)
+    })
+    .await
+}
+
+impl Row {
+    fn count(&self, state: JobState) -> u64 {
+        self.states.get(&state).copied().unwrap_or(0)
+    }
+}
+
+fn json_line((name, row): (&String, &Row)) -> String {
+    let limit = Some(row.control.limit()).filter(|limit| !limit.is_empty());
+    let mut line = json!({ "name": name, "paused": row.control.is_paused(), "limit": limit });
+    for (state, field) in JobState::all() {
+        line[field] = row.count(state).into();
+    }
+    format!("{line}\n")
+}
+
+fn table(rows: &BTreeMap<String, Row>) -> String {
+    let label = |name: &String| escape::line(if name.is_empty() { "-" } else { name });
+    let width = rows.keys().map(|name| label(name).chars().count()).fold("name".len(), usize::max);
+    let headings: String = JobState::all().map(|(_, heading)| format!("  {heading:>9}")).collect();
+    let mut table = format!("{:width$}{headings}  paused  limit\n", "name");
+    for (name, row) in rows {
+        let counts: String =
+            JobState::all().map(|it| format!("  {:>9}", row.count(it.0))).collect();
+        let paused = if row.control.is_paused() { "yes" } else { "no" };
+        let limit = row.control.limit();
+        table.push_str(&format!("{:width$}{counts}  {paused:6}  {limit}\n", label(name)));
+    }
+    table
+}

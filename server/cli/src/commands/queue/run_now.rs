@@ -1,0 +1,63 @@
+//! `pinfold queue run-now`, which ends the delays of tasks.
+
+use clap::{ArgGroup, Args};
+use pinfold_recipes::inspect::JobState;
+
+use super::operator::parse_task_ids;
+use super::selection::Filters;
+use super::{QueueSession, print, with_queue};
+use crate::commands::Failure;
+use crate::output::Progress;
+
+/// Arguments of `queue run-now`.
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("selection").required(true).multiple(true)
+    .args(["tasks", "all", "names", "error_types"]))]
+pub(crate) struct RunNow {
+    /// Names the queue's root znode.
+    root: String,
+    /// Selects the tasks by their IDs.
+    #[arg(conflicts_with_all = ["all", "names", "error_types"])]
+    tasks: Vec<String>,
+    /// Selects all delayed tasks.
+    #[arg(long)]
+    all: bool,
+    #[command(flatten)]
+    filters: Filters,
+    /// Prints the number of tasks as a JSON object.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    session: QueueSession,
+}
+
+/// Ends the delays of the selected tasks, and prints their number.
+pub(crate) async fn run(arguments: &RunNow) -> Result<u8, Failure> {
+    let mut named = parse_task_ids(&arguments.tasks)?;
+    named.sort();
+    named.dedup();
+    with_queue(&arguments.session, &arguments.root, async |queue| {
+        let progress = Progress::timing("ending delays");
+        let tasks = match named.is_empty() {
+            true => queue.select_jobs(&arguments.filters.select([JobState::Delayed])).await?,
+            false => named.clone(),
+        };
+        let count = queue.run_now_many(&tasks).await?;
+        drop(progress);
+        let line = match (arguments.json, count) {
+            (true, _) => serde_json::json!({ "run_now": count }).to_string(),
+            (false, 1) => "ended the delay of 1 task".to_owned(),
+            (false, _) => format!("ended the delays of {count} tasks"),
+        };
+        print(&format!("{line}\n"))?;
+        let others = (named.len() as u64).saturating_sub(count);
+        if others > 0 {
+            let given = named.len();
+            crate::print_error(format_args!(
+                "{others} of {given} tasks had no delay, or did not exist"
+            ));
+        }
+        Ok(u8::from(others > 0))
+    })
+    .await
+}
