@@ -157,6 +157,7 @@ fn late_and_lost_replies_neither_duplicate_nor_drop_a_submission() {
 fn planted_submission_bugs_are_caught() {
     assert_caught(SUBMITS, 200, "resend-unproven", "was submitted twice");
     assert_caught(SUBMITS, 200, "trust-dangling-key", "a submission was dropped");
+    assert_caught_by(SUBMITS, (1..200).step_by(2), "skip-row-receipts", "was submitted twice");
     // Only these seeds have a key that is often deleted and created again.
     assert_caught_by(SUBMITS, (14..200).step_by(4), "unguarded-key", "still held their key");
 }

@@ -27,7 +27,7 @@ enum Planted {
 
 impl Bug {
     /// All available bugs, each with its command-line name and a description.
-    pub const ALL: [(&'static str, Bug, &'static str); 71] = [
+    pub const ALL: [(&'static str, Bug, &'static str); 72] = [
         (
             "ack-before-fsync",
             server(Fault::AckBeforeFsync),
@@ -277,6 +277,11 @@ impl Bug {
             "unguarded-key",
             Bug(Planted::Submits("unguarded-key")),
             "a late takeover, update or deletion of a key matches a key that was created again",
+        ),
+        (
+            "skip-row-receipts",
+            Bug(Planted::Submits("skip-row-receipts")),
+            "a relay submits the rows of an outbox without receipts",
         ),
         (
             "fill-quota",

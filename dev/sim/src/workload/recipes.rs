@@ -10,6 +10,7 @@ pub(crate) mod jobs;
 mod locks;
 mod partitions;
 mod queues;
+mod relay;
 mod schedules;
 pub(crate) mod submits;
 mod tasks;

@@ -19,6 +19,15 @@ pub(crate) const SUBMITS: &str = "/submits";
 /// The number that stands for no key.
 pub(crate) const NO_KEY: u64 = 0;
 
+/// Added to the number of a key in the payload of an outbox row, which must be text.
+const ROW_KEY_OFFSET: u64 = u64::from_be_bytes(*b"row key0");
+
+/// Returns the payload of an outbox row and its serial number, which is made of random letters.
+pub(crate) fn row_payload(key: u64, random: u64) -> (Vec<u8>, Serial) {
+    let letters = random.to_be_bytes().map(|byte| b'a' + byte % 26);
+    ([(ROW_KEY_OFFSET + key).to_be_bytes(), letters].concat(), u64::from_be_bytes(letters))
+}
+
 /// Returns the lifetime of a key. The keys that last until the start also replace their tasks.
 pub(crate) fn lifetime(key: u64) -> KeyUntil {
     [KeyUntil::Deleted, KeyUntil::Finished, KeyUntil::Started][key as usize % 3]
@@ -109,6 +118,7 @@ impl SubmitChecks {
     /// Checks the payload of a waiting task, which is new, has returned or has been replaced.
     fn on_payload(&mut self, name: &str, data: &[u8]) -> Result<(), String> {
         let [serial, key] = [0, 1].map(|skip| last_u64(data, skip).unwrap_or_default());
+        let key = key.checked_sub(ROW_KEY_OFFSET).unwrap_or(key);
         verify!(!self.refused.contains(&serial), "{name} comes from a refused submission")?;
         if !self.tasks.contains_key(name) && key != NO_KEY {
             self.check_key_is_free(name, key)?;
@@ -155,6 +165,11 @@ impl SubmitChecks {
             task.released_ms().is_none_or(|released_ms| released_ms >= began_ms),
             "a submission was dropped for {id}, which had released their key {key} before the call"
         )
+    }
+
+    /// Checks the verdict that an outbox row without a key may be deleted.
+    pub(crate) fn check_relayed(&self, serial: Serial) -> Result<(), String> {
+        verify!(self.by_serial.contains_key(&serial), "an outbox row was dropped without a task")
     }
 
     /// Checks a report that `task` does not exist.

@@ -3,7 +3,7 @@
 //! Client 0 runs the master and a worker, whose handler often gives a task back. Retention deletes
 //! most results at once. In some runs, the other clients may not read what client 0 creates. They
 //! submit single tasks and batches, half of them with one of a few keys, and also ask for the
-//! status of tasks and delete results.
+//! status of tasks and delete results. In some runs, they also relay the rows of an outbox.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,14 +19,14 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::tasks::run_master;
-use super::{User, Waiting, options};
+use super::{User, Waiting, options, relay};
 use crate::checks::recipes::submits::{Call, NO_KEY, SUBMITS, lifetime};
 use crate::world::client::{ClientWorld, Distance};
 use crate::world::network::Host;
 use crate::world::phase::{CurrentPhase, Phase};
 use crate::{Bug, Random};
 
-const KEYS: u64 = 6;
+pub(super) const KEYS: u64 = 6;
 /// The key for which nearby and distant clients compete in some runs. It lasts until its
 /// task has finished.
 const HOT_KEY: u64 = 1;
@@ -62,6 +62,9 @@ pub(crate) async fn run(
         for caller in 1..=CALLERS {
             let user = User { serial: user.serial + (caller << 24), ..user.clone() };
             tokio::spawn(submit(user, queue.clone(), has_hot_key, Random::new(random.next_u64())));
+        }
+        if run_seed % 2 == 1 {
+            tokio::spawn(relay::run(user.clone(), queue, Random::new(random.next_u64())));
         }
         return user.write_heartbeats().await;
     }
@@ -147,7 +150,7 @@ impl User {
     }
 }
 
-fn task_options(key: u64, has_hot_key: bool, random: &mut Random) -> TaskOptions {
+pub(super) fn task_options(key: u64, has_hot_key: bool, random: &mut Random) -> TaskOptions {
     let options = TaskOptions::new();
     let is_kept = has_hot_key || random.one_in(4);
     let options = if is_kept { options } else { options.keep_result(Duration::ZERO) };
