@@ -165,7 +165,7 @@ fn compare(series: &[Series], (baseline, metric, bound): Target) -> Option<Ratio
         min,
         max,
         target: (bound != Bound::Any).then(|| bound.to_string()),
-        is_met: bound.is_met_by(ratio),
+        is_met: bound.is_met_by(ratio, ours.median(metric)),
     })
 }
 

@@ -14,7 +14,9 @@ const DRAMATIQ: &[&str] = &["dramatiq[redis]==2.2.1", "hiredis==3.5.0"];
 /// The npm packages for BullMQ.
 const BULLMQ: &[&str] = &["bullmq@6.9.0", "ioredis@6.2.0"];
 /// The npm packages for the last release of Graphile Worker that runs on Node 20.
-const GRAPHILE_WORKER: &[&str] = &["graphile-worker@0.17.3", "pg@8.23.1"];
+const GRAPHILE_WORKER: &[&str] = &["graphile-worker@0.17.3", PG];
+/// The npm package of PostgreSQL's driver.
+const PG: &str = "pg@8.23.1";
 /// The commit of [`Library::ReleasedNodeTasks`].
 const RELEASE: &str = "4478510d";
 
@@ -26,6 +28,8 @@ pub(super) enum Library {
     /// `NodeTasks` with an unoptimised build of the last release that recorded every start before
     /// it ran the task.
     ReleasedNodeTasks,
+    /// The relay of an outbox in PostgreSQL, inside `app.worker()`.
+    NodeOutbox,
     CTasks,
     PythonTasks,
     BullMq,
@@ -52,6 +56,7 @@ impl Library {
             Library::NodeTasks | Library::Workflow(_) => "Pinfold, Node, App",
             Library::NodeWork => "Pinfold, Node, pinfold work",
             Library::ReleasedNodeTasks => "Release 4478510d",
+            Library::NodeOutbox => "Pinfold, Node, outbox",
             Library::CTasks => "Pinfold, C, App",
             Library::PythonTasks => "Pinfold, Python, pinfold work",
             Library::BullMq => "BullMQ, Redis in memory",
@@ -84,6 +89,10 @@ impl Library {
             Library::NodeWork => with_program(Library::NodeTasks.command(harness)?),
             Library::ReleasedNodeTasks => {
                 node_script(node::released_modules(RELEASE)?, "tasks_pinfold.mjs")
+            }
+            Library::NodeOutbox => {
+                let modules = [our_node()?, third_party::node_modules("bench-pg", &[PG])?];
+                node_script(std::env::join_paths(modules)?.into(), "outbox_pinfold.mjs")
             }
             Library::CTasks => {
                 let compile = if *quick { capi::compile } else { capi::compile_optimised };

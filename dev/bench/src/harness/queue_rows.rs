@@ -69,9 +69,10 @@ struct Contestant {
 impl Contestant {
     /// Returns `true` if a row compares the time of this contestant's single tasks.
     fn times_singles(&self) -> bool {
-        use Library::{BullMq, CTasks, DurableBullMq, NodeTasks};
+        use Library::{BullMq, CTasks, DurableBullMq, NodeOutbox, NodeTasks};
         let is_standard = (self.servers, self.slots) == (1, Row::QUEUE.window);
-        is_standard && matches!(self.library, NodeTasks | CTasks | BullMq | DurableBullMq)
+        is_standard
+            && matches!(self.library, NodeTasks | NodeOutbox | CTasks | BullMq | DurableBullMq)
     }
 }
 
@@ -159,6 +160,11 @@ impl Harness<'_> {
         let mut command = Command::new(program.get_program());
         command.envs(program.get_envs().filter_map(|(name, value)| Some((name, value?))));
         command.args(program.get_args()).arg(store.address()?);
+        let database =
+            (library == Library::NodeOutbox).then(|| self.start_postgres()).transpose()?;
+        if let Some(database) = &database {
+            command.env("PGHOST", database.address()?);
+        }
         if matches!(library, Library::Workflow(_) | Library::BullMqFlow(_)) {
             let seconds = WORKFLOW_SECONDS.min(self.seconds);
             command.args([tasks as f64, bytes as f64, seconds, seconds].map(|it| it.to_string()));

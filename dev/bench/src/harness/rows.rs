@@ -8,7 +8,7 @@ use super::cluster::Kind;
 use super::library::Library::{self, *};
 use super::library::Shape::{Chain, FanIn, Independent};
 use super::target::Baseline::{self, *};
-use super::target::Bound::{Any, AtLeast, AtMost, MaxOverhead};
+use super::target::Bound::{Any, AtLeast, AtLeastOr, AtMost, MaxOverhead};
 use super::target::Metric::*;
 use super::target::Target;
 
@@ -184,6 +184,17 @@ pub(super) const ROWS: &[Row] = &[
         description: "C, a backlog of 30,000 tasks, `pinfold_app_work` with 100 threads",
         method: Method::Queue(CTasks),
         targets: &[(Client(NodeTasks), Throughput, AtLeast(1.0)), (Client(NodeTasks), Median, Any)],
+        ..Row::QUEUE
+    },
+    Row {
+        name: "outbox",
+        description: "Node, relaying 30,000 rows from PostgreSQL; time from a commit to the start",
+        method: Method::Queue(NodeOutbox),
+        targets: &[
+            (Client(NodeTasks), SubmitRate, AtLeastOr(0.5, 5_000.0)),
+            (Client(NodeTasks), Median, Any),
+            (Client(NodeTasks), P99, Any),
+        ],
         ..Row::QUEUE
     },
     Row {

@@ -32,12 +32,14 @@ impl Harness<'_> {
             Library::DurableBullMq | Library::BullMqFlow(_) => {
                 redis(&["--appendonly", "yes", "--appendfsync", "always"])
             }
-            Library::River | Library::GraphileWorker => {
-                let data = tempfile::tempdir_in(self.dir)?;
-                Ok(Store::Postgres { server: Postgres::newest()?.start(data.path())?, _data: data })
-            }
+            Library::River | Library::GraphileWorker => self.start_postgres(),
             _ => self.start(Kind::Pinfold, row, "").map(Store::Pinfold),
         }
+    }
+
+    pub(super) fn start_postgres(&self) -> Result<Store> {
+        let data = tempfile::tempdir_in(self.dir)?;
+        Ok(Store::Postgres { server: Postgres::newest()?.start(data.path())?, _data: data })
     }
 }
 

@@ -125,6 +125,8 @@ pub(super) fn significant(value: f64, digits: usize) -> String {
 pub(super) enum Bound {
     /// The minimum ratio of Pinfold's value to the baseline's value.
     AtLeast(f64),
+    /// The minimum ratio, unless Pinfold's value reaches the second number.
+    AtLeastOr(f64, f64),
     /// The maximum ratio of Pinfold's value to the baseline's value.
     AtMost(f64),
     /// The maximum number of microseconds by which Pinfold may exceed the baseline.
@@ -134,8 +136,10 @@ pub(super) enum Bound {
 }
 
 impl Bound {
-    pub(super) fn is_met_by(self, value: f64) -> bool {
+    /// Checks `value`, which compares Pinfold's own value `ours` with the baseline's.
+    pub(super) fn is_met_by(self, value: f64, ours: f64) -> bool {
         match self {
+            Bound::AtLeastOr(bound, enough) => value >= bound || ours >= enough,
             Bound::AtLeast(bound) => value >= bound,
             Bound::AtMost(bound) | Bound::MaxOverhead(bound) => value <= bound,
             Bound::Any => true,
@@ -147,6 +151,9 @@ impl fmt::Display for Bound {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Bound::AtLeast(bound) => write!(f, ">= {bound}"),
+            Bound::AtLeastOr(bound, enough) => {
+                write!(f, ">= {bound}, or {}/s", significant(*enough, 3))
+            }
             Bound::AtMost(bound) if *bound > 0.5 => write!(f, "<= {bound}"),
             Bound::AtMost(bound) => write!(f, "<= 1/{:.0}", 1.0 / bound),
             Bound::MaxOverhead(bound) => write!(f, "<= {bound} us more"),
