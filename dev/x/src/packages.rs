@@ -16,6 +16,7 @@ mod kotlin;
 mod manifest;
 mod mixed;
 mod node;
+mod node_outbox;
 mod program;
 mod python;
 mod rust;

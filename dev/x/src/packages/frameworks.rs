@@ -1,7 +1,7 @@
 //! Tests the integrations and the guides for web frameworks, with the real frameworks.
 
 use super::toolchain::PythonAbi;
-use super::{Job, Kind, Step, wheel};
+use super::{Job, Kind, Step, node_outbox, wheel};
 use crate::build::{cache, node, python, third_party, workspace};
 use crate::check::FRAMEWORK_SOURCES;
 use crate::{files, step};
@@ -13,6 +13,7 @@ use std::process::Command;
 pub(super) const STEPS: &[Step] = &[
     Step { description: "testing Django and FastAPI", kind: Kind::Install, run: test_python },
     Step { description: "testing Fastify", kind: Kind::Install, run: test_fastify },
+    Step { description: "testing the outbox in Node", kind: Kind::Install, run: node_outbox::test },
 ];
 
 /// Django 6 needs a newer Python than the package does.
