@@ -16,6 +16,7 @@ __all__ = [
     "MemoryQueue",
     "MultiOp",
     "Op",
+    "OutboxTable",
     "RECIPE",
     "REPLY",
     "ReadOp",

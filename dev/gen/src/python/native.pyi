@@ -15,6 +15,7 @@ __all__ = [
     "MemoryQueue",
     "MultiOp",
     "Op",
+    "OutboxTable",
     "RECIPE",
     "REPLY",
     "ReadOp",
