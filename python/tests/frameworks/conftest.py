@@ -1,7 +1,6 @@
-"""A PostgreSQL server, a Pinfold server and the example projects, for one test session."""
+"""The databases, a Pinfold server and the example projects, for one test session."""
 
 import os
-import shutil
 import signal
 import subprocess
 import sys
@@ -11,56 +10,37 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
+from databases import MySql, Postgres
 
 import pinfold
 
 HERE = Path(__file__).parent
 EXAMPLES = HERE.parents[2] / "examples/frameworks"
-PATHS = [str(HERE), str(EXAMPLES / "django"), str(EXAMPLES / "fastapi")]
-
-
-class Postgres:
-    """A server that listens only on a Unix socket in its own directory."""
-
-    def __init__(self):
-        self.directory = Path(tempfile.mkdtemp(prefix="pinfold-pg-"))
-        self._run("initdb", "--username=postgres", "--auth=trust", "--no-sync")
-        self._start("start")
-
-    def _run(self, *command):
-        # PostgreSQL refuses to run as root.
-        user = ["unshare", "--map-user=65534", "--map-group=65534"] if os.geteuid() == 0 else []
-        variables = os.environ | {"PGDATA": str(self.directory / "data")}
-        subprocess.run([*user, *command], env=variables, check=True, stdout=subprocess.DEVNULL)
-
-    def restart(self):
-        self._start("restart")
-
-    def _start(self, verb):
-        options = f"-c listen_addresses= -c fsync=off -k {self.directory}"
-        self._run("pg_ctl", verb, "-m", "fast", "-o", options, "-l", self.directory / "log")
-
-    def stop(self):
-        self._run("pg_ctl", "stop", "-m", "immediate")
-        shutil.rmtree(self.directory)
+PATHS = [str(HERE), *(str(EXAMPLES / name) for name in ("django", "fastapi", "sqlalchemy"))]
 
 
 def pytest_configure(config):
     """Starts the servers before the test modules import the projects."""
     config.postgres = Postgres()
     config.add_cleanup(config.postgres.stop)
+    config.mysql = MySql()
+    config.add_cleanup(config.mysql.stop)
+    files = tempfile.TemporaryDirectory(prefix="pinfold-sqlite-")
+    config.add_cleanup(files.cleanup)
     server = pinfold.Server().start()
     config.add_cleanup(server.stop)
     sys.path[:0] = PATHS
     os.environ.update(
         DATABASE_URL="postgresql+psycopg://",
         DJANGO_SETTINGS_MODULE="project_settings",
+        MYSQL_UNIX_PORT=str(config.mysql.socket),
         PGDATABASE="postgres",
         PGHOST=str(config.postgres.directory),
         PGUSER="postgres",
         PINFOLD_HOSTS=server.address,
         PINFOLD_PYTHON=sys.executable,
         PYTHONPATH=os.pathsep.join([*PATHS, os.environ.get("PYTHONPATH", "")]),
+        SQLITE_FILE=str(Path(files.name) / "shop.db"),
     )
     import django
     from django.core.management import call_command
@@ -72,6 +52,12 @@ def pytest_configure(config):
 @pytest.fixture
 def postgres(request):
     return request.config.postgres
+
+
+@pytest.fixture(scope="session")
+def mysql(request: pytest.FixtureRequest) -> MySql:
+    request.config.mysql.start()
+    return request.config.mysql
 
 
 @pytest.fixture(scope="session")

@@ -2,6 +2,7 @@
 
 import os
 
+import pymysql
 from settings import DATABASES, INSTALLED_APPS, TASKS
 
 __all__ = ["DATABASES", "INSTALLED_APPS", "TASKS"]
@@ -13,3 +14,20 @@ TASKS["default"]["OPTIONS"] |= {
 TASKS["immediate"] = {"BACKEND": "django.tasks.backends.immediate.ImmediateBackend"}
 TASKS["small"] = {"BACKEND": "pinfold.django.Backend", "OPTIONS": {"max_waiting": 1}}
 DATABASES["other"] = dict(DATABASES["default"])
+
+# Unlike mysqlclient, PyMySQL needs no compiler.
+pymysql.install_as_MySQLdb()
+DATABASES["mysql"] = {
+    "ENGINE": "django.db.backends.mysql",
+    "HOST": os.environ["MYSQL_UNIX_PORT"],
+    "NAME": "shop",
+    "USER": "root",
+}
+DATABASES["sqlite"] = {
+    "ENGINE": "django.db.backends.sqlite3",
+    "NAME": os.environ["SQLITE_FILE"],
+    "OPTIONS": {"transaction_mode": "IMMEDIATE"},
+}
+INSTALLED_APPS += ["pinfold.django"]
+if PINFOLD_OUTBOX := "OUTBOX_ROOT" in os.environ:
+    TASKS["default"]["OPTIONS"]["root"] = os.environ["OUTBOX_ROOT"]

@@ -2,6 +2,8 @@
 
 use super::toolchain::PythonAbi;
 use super::{Job, Kind, Step, node_outbox, wheel};
+use crate::build::installation::Installation;
+use crate::build::postgres::Postgres;
 use crate::build::{cache, node, python, third_party, workspace};
 use crate::check::FRAMEWORK_SOURCES;
 use crate::{files, step};
@@ -17,14 +19,22 @@ pub(super) const STEPS: &[Step] = &[
 ];
 
 /// Django 6 needs a newer Python than the package does.
-const PROGRAMS: &[&str] = &["python=3.12", "pip", "postgresql=17"];
+const PROGRAMS: &[&str] = &["python=3.12", "pip"];
+
+const PG: &str = "pg@8.23.1";
+const MYSQL: &str = "mysql-server=9.6.0";
 
 const REQUIREMENTS: &[&str] = &[
+    "aiomysql==0.3.2",
+    "aiosqlite==0.22.1",
+    "asyncpg==0.32.0",
     "django==6.1.4",
     "django-stubs==6.1.4",
     "fastapi==0.168.5",
     "httpx2==2.18.2",
     "psycopg[binary]==3.3.11",
+    "psycopg2-binary==2.9.13",
+    "pymysql==1.2.4",
     "sqlalchemy[asyncio]==2.1.10",
     python::MYPY,
     python::PYTEST,
@@ -33,7 +43,7 @@ const REQUIREMENTS: &[&str] = &[
 
 const FASTIFY: &str = "fastify@5.12.10";
 
-/// Installs the wheel beside the frameworks, checks the types, and runs the tests on PostgreSQL.
+/// Installs the wheel beside the frameworks, checks the types, and tests on real databases.
 fn test_python(job: &Job) -> Result<()> {
     if step::skip_without(&["micromamba"], "the tests with Django and FastAPI") {
         return Ok(());
@@ -55,11 +65,19 @@ fn test_python(job: &Job) -> Result<()> {
         pip_install(&interpreter).arg("--no-index").arg(wheel::file(job, PythonAbi::Stable)),
     )?;
 
+    // The tests of the outbox also run producers and relays in Node.
+    node::prepare()?;
+    let modules = third_party::node_modules("pg", &[PG])?;
+    let (postgres, mysql) = (Postgres::newest()?, Installation::conda_forge("mysql", MYSQL)?);
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let databases = [postgres.programs().to_owned(), mysql.programs];
+    let path = std::env::join_paths(databases.into_iter().chain(std::env::split_paths(&path)))?;
     let bytecode = job.dir("bytecode")?;
     let module = |arguments: &[&str]| {
         let mut command = Command::new(&interpreter);
         command.current_dir(workspace::root()).arg("-m").args(arguments);
-        step::run(step::prepend_path(&mut command, &bin).env("PYTHONPYCACHEPREFIX", &bytecode))
+        command.env("PATH", &path).env("NODE_PATH", &modules);
+        step::run(command.env("PYTHONPYCACHEPREFIX", &bytecode))
     };
     let mypy = ["mypy", "--strict", "--cache-dir", "target/mypy-frameworks"];
     module(&[&mypy[..], &FRAMEWORK_SOURCES].concat())?;

@@ -191,7 +191,7 @@ const COMPUTE_LANE: &[Part] = &[
     Part::new("sim-lifecycle", "Simulate staggered starts, lost disks and membership changes")
         .runs("sim --scenario lifecycle")
         .options("--quick-build --seeds 4..6", "--seeds 0..1000"),
-    Part::new("frameworks", "Test Django and FastAPI on PostgreSQL, and Fastify")
+    Part::new("frameworks", "Test Django, FastAPI, Fastify and the outbox on real databases")
         .runs("packages --debug frameworks"),
     Part::new("packages", "Install and test the packages outside of the checkout")
         .runs("packages --debug"),
