@@ -112,6 +112,8 @@ pub use tasks::handles::queue::{TaskQueue, submit};
 pub use tasks::handles::results::{Results, TaskResult};
 pub use tasks::handles::schedules::Schedules;
 pub use tasks::handles::schedules::declared::DeclaredSchedule;
+#[doc(hidden)]
+pub use tasks::handles::schedules::undeclared::ScheduleInfo;
 pub use tasks::master::assignment_request::{FreeWorker, Question};
 pub use tasks::master::event::MasterEvent;
 pub use tasks::master::master::{Master, MasterBuilder, MasterOptions};
@@ -151,6 +153,7 @@ pub use tasks::record::metadata::MAX_METADATA;
 pub use tasks::record::receipt::Receipts;
 pub use tasks::record::{
     Cause, DEFAULT_MAX_ATTEMPTS, DEFAULT_START_TO_CLOSE_MS, MAX_PROGRESS, TaskId,
+    UNLIMITED_ATTEMPTS,
 };
 #[doc(hidden)]
 pub use tasks::worker::assignment::InHand;

@@ -18,6 +18,7 @@ mod dependencies;
 mod functions;
 mod queue;
 mod retry;
+mod schedules;
 mod submission;
 mod views;
 mod workflow;

@@ -13,6 +13,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::retention::dead_letter;
+use super::schedule::{descriptions, json_definition};
 use super::task_queue::subscription::progress_event;
 use super::task_queue::{functions, job_batch, jobs, keyed_task, result, status, task_id};
 use super::worker::outcome;
@@ -106,6 +107,11 @@ fn run(
     mut call: RecipeCall,
 ) -> Result<Value, Error> {
     match call.operation().name {
+        "schedule_add_undeclared" => queue.add_schedule(&json_definition(&mut call)?)?,
+        "schedule_remove_undeclared" => {
+            return Ok(Value::Bool(queue.remove_schedule(&call.text("schedule"))?));
+        }
+        "schedule_describe" => return Ok(descriptions(&queue.schedules())),
         "task_queue_submit_each" => queue.submit(agenda, job_batch(&mut call)?)?,
         "task_queue_pause" => queue.pause(),
         "task_queue_resume" => queue.resume(agenda),

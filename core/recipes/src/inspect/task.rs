@@ -14,7 +14,7 @@ use crate::base::payload::decode;
 use crate::tasks::model::task::{FoundTask, TaskState};
 use crate::tasks::model::waiting::WaitReason;
 use crate::tasks::record::metadata::{MAX_METADATA, Metadata};
-use crate::tasks::record::{Cause, ProgressHead, TaskId};
+use crate::tasks::record::{Cause, ProgressHead, TaskId, UNLIMITED_ATTEMPTS};
 
 /// How often the locations of a task are searched. A search can miss a task that is moving.
 const SEARCHES: usize = 3;
@@ -122,7 +122,7 @@ impl Inspector<'_> {
             state: found.place.as_str(),
             function: label(found.function()),
             attempt: head.attempt,
-            max_attempts: head.options.max,
+            max_attempts: head.options.max.filter(|max| *max != UNLIMITED_ATTEMPTS),
             priority: found.result.is_none().then_some(head.options.priority),
             worker: label(&found.worker),
             submitted_ms: head.history.submitted,

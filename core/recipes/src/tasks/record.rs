@@ -44,6 +44,10 @@ use crate::tasks::record::compact::CompactId;
 /// The default maximum number of attempts for a task.
 pub const DEFAULT_MAX_ATTEMPTS: u32 = 3;
 
+/// The limit on attempts that stands for no limit. At one attempt per second it lasts for 136
+/// years, so every release can treat it like any other limit.
+pub const UNLIMITED_ATTEMPTS: u32 = u32::MAX;
+
 /// The maximum length of an idempotence key or a limit key, in bytes.
 pub const MAX_KEY: usize = 255;
 

@@ -12,6 +12,7 @@ use crate::base::payload::decode;
 use crate::tasks::handles::progress::TaskProgress;
 use crate::tasks::layout::{Layout, QueueNode};
 use crate::tasks::master::graph::Graph;
+use crate::tasks::model::schedule::record::ScheduleRecord;
 use crate::tasks::operations::dead_letter::{DeadTask, NewDeadLetter, last_trace};
 use crate::tasks::operations::failure_task::FailureTask;
 use crate::tasks::operations::locate::Location;
@@ -34,6 +35,7 @@ pub struct MemoryQueue {
     pub(super) created: u64,
     /// The tasks whose results have been forgotten.
     pub(super) expired: HashSet<TaskId>,
+    pub(super) schedules: BTreeMap<String, ScheduleRecord>,
     /// The number of records that have been written, which stands in for the zxid.
     writes: i64,
     pub(super) graph: Graph,
@@ -72,6 +74,7 @@ impl MemoryQueue {
             receipts: HashMap::new(),
             created: 0,
             expired: HashSet::new(),
+            schedules: BTreeMap::new(),
             writes: 0,
             graph: Graph::default(),
             instant: Instant::now(),

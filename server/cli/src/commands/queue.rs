@@ -16,6 +16,7 @@ use super::session::{Session, add_path_context, parse_path};
 use super::text::write_failure;
 use crate::output::{self, escape};
 
+mod attempts;
 mod counts;
 mod limit;
 mod log;
@@ -29,6 +30,7 @@ mod selection;
 mod stdin;
 mod worker;
 
+use attempts::parse_attempts;
 use operator::{Cancel, DeadArgs, Drain, PauseArgs, Replay, ReportArgs, Selection};
 use worker::Work;
 
@@ -131,9 +133,9 @@ pub(crate) struct Submit {
     root: String,
     /// Sets the task's payload. If omitted, it is read from standard input.
     payload: Option<String>,
-    /// Limits the number of attempts before the task becomes a dead letter [default: the master's
-    /// setting].
-    #[arg(long, value_name = "NUMBER")]
+    /// Limits the number of attempts before the task becomes a dead letter. `unlimited` sets no
+    /// limit [default: the master's setting].
+    #[arg(long, value_name = "NUMBER", value_parser = parse_attempts)]
     max_attempts: Option<u32>,
     /// Sets the task's priority. Tasks with a higher priority are assigned first.
     #[arg(long, default_value_t = 0, value_name = "NUMBER", allow_negative_numbers = true)]

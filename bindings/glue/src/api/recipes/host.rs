@@ -10,6 +10,7 @@ use super::{Arg, Default, Kind, Operation, RECIPE, ROOT, TASK, arg, opt};
 /// Returns the private operations of a recipe.
 pub(in crate::api) fn operations(recipe: &str) -> &'static [Operation] {
     match recipe {
+        "schedule" => SCHEDULE,
         "task_queue" => TASK_QUEUE,
         "worker" => WORKER,
         _ => &[],
@@ -19,6 +20,30 @@ pub(in crate::api) fn operations(recipe: &str) -> &'static [Operation] {
 const NAMES: Arg = arg("names", Kind::TextList, "The name of an App's task, and its aliases.");
 const ERROR_TYPES: Arg =
     arg("error_types", Kind::TextList, "The types of the jobs' last errors, or empty for all.");
+
+static SCHEDULE: &[Operation] = &[
+    Operation {
+        name: "schedule_add_undeclared",
+        doc: "Adds or replaces a schedule, unless a declared schedule has its name.",
+        args: &[ROOT, arg("definition", Kind::Text, "One schedule, as for `schedule_declare`.")],
+        result: "done",
+        errors: &["INVALID_ARGUMENT"],
+    },
+    Operation {
+        name: "schedule_remove_undeclared",
+        doc: "Removes a schedule unless it is declared, and returns whether it existed.",
+        args: &[ROOT, arg("schedule", Kind::Text, "The name of the schedule.")],
+        result: "truth",
+        errors: &["INVALID_ARGUMENT"],
+    },
+    Operation {
+        name: "schedule_describe",
+        doc: "Returns a description in JSON and the payload of each schedule, sorted by name.",
+        args: &[ROOT],
+        result: "records",
+        errors: &[],
+    },
+];
 
 static TASK_QUEUE: &[Operation] = &[
     Operation {

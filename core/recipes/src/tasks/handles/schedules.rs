@@ -1,6 +1,7 @@
 //! The public interface for managing schedules.
 
 pub(crate) mod declared;
+pub(crate) mod undeclared;
 
 use bytes::Bytes;
 use futures::stream::{self, StreamExt, TryStreamExt};
@@ -57,9 +58,19 @@ impl Schedules {
     /// invalid or never due, the time zone is unknown, or an option is invalid. The message names
     /// the field. Also fails if the session ends or the server rejects a request.
     pub async fn add_definition(&self, definition: &ScheduleDefinition) -> Result<(), Error> {
+        self.add_if(definition, |_| Ok(())).await
+    }
+
+    /// Adds a schedule, unless `may_replace` rejects the existing one with its name.
+    async fn add_if(
+        &self,
+        definition: &ScheduleDefinition,
+        may_replace: impl Fn(&ScheduleRecord) -> Result<(), Error>,
+    ) -> Result<(), Error> {
         let wanted = ScheduleRecord::new(definition, now(&self.client))?;
         self.update(&definition.name, |before| {
             let Some(Ok(before)) = before else { return Ok(Some(wanted.clone())) };
+            may_replace(&before)?;
             let next = wanted.clone().replacing(&before);
             Ok((next != before).then_some(next))
         })
@@ -102,7 +113,13 @@ impl Schedules {
     /// # Errors
     /// Returns the same errors as [`Schedules::list`].
     pub async fn list_with_overlap(&self) -> Result<Vec<(ScheduleStatus, Overlap)>, Error> {
-        retry_on_disconnect(&self.client, || self.read_all()).await
+        let records = retry_on_disconnect(&self.client, || self.read_all()).await?;
+        let now_ms = now(&self.client);
+        let describe = |(name, record): (String, ScheduleRecord)| {
+            let overlap = record.overlap();
+            (record.status(name, now_ms), overlap)
+        };
+        Ok(records.into_iter().map(describe).collect())
     }
 
     /// Removes a schedule. Returns `false` if it does not exist. Tasks that it has already
@@ -238,18 +255,14 @@ impl Schedules {
         Ok(names)
     }
 
-    async fn read_all(&self) -> Result<Vec<(ScheduleStatus, Overlap)>, Error> {
+    async fn read_all(&self) -> Result<Vec<(String, ScheduleRecord)>, Error> {
         let names = self.names().await?;
-        let now_ms = now(&self.client);
         let read = async |name: String| {
             let found =
                 none_if_unreadable(bulk::get(&self.client, &self.layout.schedule(&name)).await)?;
             let record = found.map(|(data, stat)| ScheduleRecord::read(&data, &stat));
             Ok::<_, Error>(match record {
-                Some(Ok(record)) => {
-                    let overlap = record.overlap();
-                    Some((record.status(name, now_ms), overlap))
-                }
+                Some(Ok(record)) => Some((name, record)),
                 Some(Err(reason)) => {
                     tracing::warn!(name, reason, "omitting an invalid schedule from the list");
                     None
@@ -263,13 +276,18 @@ impl Schedules {
     }
 
     pub(super) fn path(&self, name: &str) -> Result<String, Error> {
-        let path = self.layout.schedule(name);
-        match pinfold_client::path::validate(&path) {
-            Ok(()) if !name.contains('/') => Ok(path),
-            Ok(()) => Err(invalid_argument(format!("name {name:?} must not contain a slash"))),
-            Err(error) => {
-                Err(invalid_argument(format!("name {name:?} is not a valid znode name: {error}")))
-            }
+        checked_path(&self.layout, name)
+    }
+}
+
+/// Returns the path of the schedule `name`, or `INVALID_ARGUMENT` if no schedule can have the name.
+pub(crate) fn checked_path(layout: &Layout, name: &str) -> Result<String, Error> {
+    let path = layout.schedule(name);
+    match pinfold_client::path::validate(&path) {
+        Ok(()) if !name.contains('/') => Ok(path),
+        Ok(()) => Err(invalid_argument(format!("name {name:?} must not contain a slash"))),
+        Err(error) => {
+            Err(invalid_argument(format!("name {name:?} is not a valid znode name: {error}")))
         }
     }
 }

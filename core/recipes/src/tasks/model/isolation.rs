@@ -9,13 +9,18 @@
 //! letter through a crash of its own. Earlier attempts share a worker with other tasks, because
 //! most suspects are harmless and would otherwise run one at a time. Every wait in this scheme has
 //! a limit, because tasks can run for hours or depend on each other.
+//!
+//! A task with unlimited attempts has no last one. It is isolated after each crash instead, once it
+//! has had as many attempts as a task with the default limit.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::tasks::record::{Limits, TaskHead, TaskId};
+use crate::tasks::record::{
+    Cause, DEFAULT_MAX_ATTEMPTS, Limits, TaskHead, TaskId, UNLIMITED_ATTEMPTS,
+};
 
 /// The longest time for which an isolated attempt waits for a worker to drain, and for which
 /// ordinary tasks wait for an isolated attempt.
@@ -55,6 +60,17 @@ impl TaskHead {
     pub(crate) fn needs_own_process(&self) -> bool {
         self.is_suspect() || (self.is_last_attempt() && !self.options.share_last)
     }
+
+    /// Returns `true` if this attempt of a suspect must run by itself. Without that, a harmless
+    /// task with unlimited attempts could share every one of them with the cause of the crashes.
+    fn needs_isolation(&self) -> bool {
+        if self.options.max != Some(UNLIMITED_ATTEMPTS) {
+            return self.is_last_attempt();
+        }
+        let follows_crash =
+            self.history.last.as_ref().is_some_and(|it| it.cause == Cause::Vanished);
+        follows_crash && self.attempt >= DEFAULT_MAX_ATTEMPTS
+    }
 }
 
 /// The kinds of tasks that differ in the workers that may receive them.
@@ -65,7 +81,7 @@ pub(crate) enum TaskKind {
     Retry,
     /// A suspect that has another attempt after this one.
     Suspect,
-    /// The last attempt of a suspect.
+    /// An attempt of a suspect that runs by itself, which is usually its last.
     Isolated,
 }
 
@@ -93,7 +109,7 @@ impl Suspicion {
     pub(crate) fn of(head: &TaskHead) -> Option<Suspicion> {
         let apart = Duration::from_millis(head.scheduling.apart);
         (head.scheduling.apart > 0)
-            .then(|| Suspicion { apart, is_isolated: head.is_last_attempt() })
+            .then(|| Suspicion { apart, is_isolated: head.needs_isolation() })
     }
 }
 
@@ -128,5 +144,37 @@ impl Suspects {
             };
             now.duration_since(*since) >= wait
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tasks::record::LastFailure;
+
+    fn unlimited_suspect(attempt: u32, cause: Cause) -> TaskHead {
+        let mut head = TaskHead { attempt, ..TaskHead::default() };
+        (head.options.max, head.scheduling.apart) = (Some(UNLIMITED_ATTEMPTS), MIN_APART_MS);
+        let (reason, trace) = (String::new(), String::new());
+        head.history.last = Some(LastFailure { cause, reason, trace });
+        head
+    }
+
+    #[test]
+    fn unlimited_suspect_is_isolated_only_after_a_crash() {
+        let kind = |attempt, cause| TaskKind::of(&unlimited_suspect(attempt, cause));
+        assert_eq!(kind(2, Cause::Vanished), TaskKind::Suspect);
+        assert_eq!(kind(3, Cause::Vanished), TaskKind::Isolated);
+        assert_eq!(kind(4, Cause::Failed), TaskKind::Suspect);
+        assert_eq!(kind(1_000_000, Cause::Vanished), TaskKind::Isolated);
+    }
+
+    #[test]
+    fn backoff_stays_at_its_maximum_after_any_number_of_attempts() {
+        for attempt in [64, 1_025, 1 << 31, UNLIMITED_ATTEMPTS - 1] {
+            let head = unlimited_suspect(attempt, Cause::Failed);
+            assert!(!head.is_last_attempt());
+            assert_eq!(head.retry_delay_ms(0), 60_000);
+        }
     }
 }

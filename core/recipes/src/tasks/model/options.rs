@@ -172,7 +172,7 @@ impl TaskOptions {
     }
 
     /// Sets the maximum number of attempts before the task becomes a dead letter. By default, the
-    /// master's limit applies.
+    /// master's limit applies. [`crate::UNLIMITED_ATTEMPTS`] sets no limit.
     pub fn max_attempts(self, attempts: u32) -> TaskOptions {
         TaskOptions { max_attempts: Some(attempts), ..self }
     }

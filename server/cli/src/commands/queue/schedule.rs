@@ -8,6 +8,7 @@ use pinfold_recipes::{
     MissedTimes, Overlap, ScheduleDefinition, ScheduleStatus, Schedules, TaskOptions, Timing,
 };
 
+use super::attempts::parse_attempts;
 use super::limit::LimitArgs;
 use super::metadata::MetadataArgs;
 use super::print;
@@ -63,9 +64,9 @@ pub(crate) struct Add {
     /// Skips a run while the task of the previous run is waiting, running or waiting for a retry.
     #[arg(long)]
     skip_overlap: bool,
-    /// Limits the number of attempts before a task becomes a dead letter [default: the master's
-    /// setting].
-    #[arg(long, value_name = "NUMBER")]
+    /// Limits the number of attempts before a task becomes a dead letter. `unlimited` sets no
+    /// limit [default: the master's setting].
+    #[arg(long, value_name = "NUMBER", value_parser = parse_attempts)]
     max_attempts: Option<u32>,
     /// Sets the priority of the tasks. Tasks with a higher priority are assigned first.
     #[arg(long, default_value_t = 0, value_name = "NUMBER", allow_negative_numbers = true)]

@@ -59,6 +59,16 @@ fn timeout_ends_a_wait_with_status_124() {
 }
 
 #[test]
+fn unlimited_attempts_are_stored_as_the_largest_limit() {
+    let server = server();
+    let task = stdout(&server, &["queue", "submit", "/q", "x", "--max-attempts", "unlimited"]);
+    let record = stdout(&server, &["get", &format!("/q/tasks/{}", task.trim())]);
+    assert!(record.contains(r#""max":4294967295"#), "{record}");
+    let misspelled = run(&server, &["queue", "submit", "/q", "x", "--max-attempts", "inf"]);
+    assert!(text(&misspelled.stderr).contains("a number or `unlimited`"), "{misspelled:?}");
+}
+
+#[test]
 fn dead_letters_are_selected_by_cause() {
     let server = server();
     let submit = || stdout(&server, &["queue", "submit", "/q", "x", "--max-attempts", "1"]);
