@@ -8,10 +8,17 @@ export {
   App,
   type AppOptions,
   type AppWorker,
+  type TaskDefaults,
   type TaskOptions,
   type WorkOptions,
 } from "./app/app";
-export { type CurrentTask, currentTask, currentTaskOrNull, type RunningTask } from "./app/current";
+export {
+  type CurrentTask,
+  currentTask,
+  currentTaskOrNull,
+  type RunningTask,
+  type TaskAttempt,
+} from "./app/current";
 export type { Lifespan, Middleware, SubmitHook } from "./app/hooks";
 export type { JobCounts, JobInfo, JobQuery, JobState, WorkflowCounts } from "./app/info";
 export {
@@ -25,7 +32,13 @@ export { JobFailure } from "./app/job-failure";
 export type { CallOptions, JobOptions, TaskKey } from "./app/options";
 export type { QueryClient, SqlClient, SqlDialect, SynchronousClient } from "./app/outbox/driver";
 export type { Outbox, OutboxOptions, OutboxStats } from "./app/outbox/outbox";
-export type { ScheduleTiming, TaskSchedule } from "./app/schedule";
+export type { RetryOn } from "./app/retry-on";
+export type {
+  AddScheduleOptions,
+  ScheduleInfo,
+  ScheduleTiming,
+  TaskSchedule,
+} from "./app/schedule";
 export type { Serializer, TypeConversion } from "./app/serializer";
 export type { JobResult, RemoteTask, Task } from "./app/task";
 export type { BulkOptions, TaskLimitOptions, TaskManagement } from "./app/task-management";

@@ -21,6 +21,14 @@ export const charge = app.task(
 );
 // readme]
 
+// [readme retry-on
+export const notify = app.task("notify", async (url) => `notified ${url}`, {
+  retryOn: (error) => error.code === "ECONNRESET", // or an array of error classes
+  maxAttempts: Infinity,
+  timeLimitMs: 30_000,
+});
+// readme]
+
 // [readme progress
 export const countWords = app.task(
   "countWords",
@@ -67,6 +75,15 @@ export let connections;
 app.lifespan(() => {
   connections = new Agent({ keepAlive: true });
   return () => connections.destroy();
+});
+// readme]
+
+// [readme audit
+export const auditLog = [];
+
+app.middleware(async (task, next) => {
+  const result = await next();
+  auditLog.push([task.name, task.args, result]);
 });
 // readme]
 

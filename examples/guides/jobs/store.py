@@ -1,7 +1,8 @@
 """The tasks of a small store. The guides to background jobs show parts of this file."""
 
+import math
 import sqlite3
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from fractions import Fraction
 
 import pinfold
@@ -24,6 +25,13 @@ def charge(card: str) -> str:
     if card == "busy" and pinfold.current_task().attempt == 1:
         raise pinfold.Retry(0.2, "the bank is busy")  # again in 0.2 s
     return "paid"
+
+
+# readme]
+# [readme retry-on
+@app.task(retry_on=(ConnectionError,), max_attempts=math.inf, time_limit=30)
+def notify(url: str) -> str:
+    return f"notified {url}"
 
 
 # readme]
@@ -76,6 +84,17 @@ def database() -> Iterator[None]:
     connections.append(sqlite3.connect(":memory:", check_same_thread=False))
     yield
     connections.pop().close()
+
+
+# readme]
+# [readme audit
+audit_log: list[object] = []
+
+
+@app.middleware
+def audit(task: pinfold.RunningTask) -> Generator[None, object, None]:
+    result = yield
+    audit_log.append((task.name, task.args, task.kwargs, result))
 
 
 # readme]

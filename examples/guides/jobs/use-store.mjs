@@ -2,7 +2,7 @@
 import { Client, Schedules } from "pinfold";
 import * as store from "./store.mjs";
 
-const { app, calendar, charge, total } = store;
+const { app, buildInvoice, calendar, charge, total } = store;
 await Promise.all([app.worker(), calendar.worker()]);
 
 // [readme submit
@@ -35,10 +35,19 @@ try {
 // readme]
 
 console.log(await (await store.countWords.submit(["one two", "three"])).result());
-console.log(await (await store.buildInvoice.submit("ann")).result());
+console.log(await (await buildInvoice.submit("ann")).result());
 console.log(await (await store.sendMail.submit("ann@example.com")).result());
 console.log(await (await app.remote("addVat").submit(100)).result());
 console.log(await (await store.yearOf.submit(new Date(0))).result());
 const client = await Client.connect(process.env.PINFOLD_HOSTS ?? "127.0.0.1:2181");
 console.log(await app.job(await new Schedules(client, "/store").run("cleanUp")).result());
+
+await (await store.notify.submit("shop.example")).result();
+console.log(JSON.stringify(store.auditLog.at(-1)));
+
+// [readme add-schedule
+await app.addSchedule("invoice-ann", buildInvoice, { cron: "0 6 1 * *", args: ["ann"] });
+console.log((await app.schedules()).map((schedule) => schedule.name));
+await app.removeSchedule("invoice-ann");
+// readme]
 await Promise.all([client.close(), app.close(), calendar.close()]);

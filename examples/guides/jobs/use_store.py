@@ -3,7 +3,18 @@
 import os
 from fractions import Fraction
 
-from store import app, build_invoice, charge, count_words, halve, pricing, send_mail, total
+from store import (
+    app,
+    audit_log,
+    build_invoice,
+    charge,
+    count_words,
+    halve,
+    notify,
+    pricing,
+    send_mail,
+    total,
+)
 
 import pinfold
 
@@ -40,3 +51,12 @@ with app.worker(), pricing.worker():
     print(halve.submit(Fraction(1, 3)).result(timeout=30))
     with pinfold.Client(os.environ.get("PINFOLD_HOSTS", "127.0.0.1:2181")) as client:
         print(app.job(pinfold.Schedules(client, "/store").run("clean_up")).result(timeout=30))
+
+    notify.submit("shop.example").result(timeout=30)
+    print(audit_log[-1])
+
+    # [readme add-schedule
+    app.add_schedule("invoice-ann", build_invoice, cron="0 6 1 * *", args=("ann",))
+    print([schedule.name for schedule in app.schedules()])
+    app.remove_schedule("invoice-ann")
+    # readme]

@@ -2,13 +2,14 @@ import * as argument from "../argument";
 import { optionFields } from "../client";
 import { PinfoldError } from "../error";
 import { runUntilSignal } from "../host/signals";
+import { SIGNAL } from "../inbox";
 import type { NativeValue } from "../native";
 import type { WaitOptions } from "../recipes/hold";
 import * as record from "../record";
 import { CLIENT_DEFAULTS, type ClientOptions } from "../vocabulary";
 import { Connection } from "./connection";
 import { runDirectly } from "./current";
-import { Definition, type Handler } from "./definition";
+import { Definition, type Handler, TRAIT_NAMES, toTraits } from "./definition";
 import { Hooks, type Lifespan, type Middleware, StoppedError, type SubmitHook } from "./hooks";
 import {
   JOB_STATES,
@@ -31,10 +32,20 @@ import {
   type Retention,
   type RetentionOptions,
 } from "./retention";
-import { type Declaration, declare, type TaskSchedule } from "./schedule";
+import type { RetryOn } from "./retry-on";
+import {
+  type AddScheduleOptions,
+  checkRecurring,
+  type Declaration,
+  declare,
+  SCHEDULE_NAMES,
+  type ScheduleInfo,
+  type TaskSchedule,
+  toScheduleInfo,
+} from "./schedule";
 import { type Conversions, type Serializer, toConversions } from "./serializer";
 import { type JobResult, type RemoteTask, type Route, submitter, type Task } from "./task";
-import { failureHandler, type Template } from "./template";
+import { failureHandler, type Template, templates } from "./template";
 import { type Manifest, startWorker } from "./worker";
 
 /** Options for `new App`. The inherited options configure the App's client. */
@@ -49,7 +60,12 @@ export interface AppOptions extends Omit<ClientOptions, "renewSession">, Retenti
   readonly serializer?: Serializer | undefined;
   /** The number of waiting jobs at which `submit` rejects with QUEUE_FULL. Default: no limit. */
   readonly maxWaiting?: number | undefined;
+  /** Options for every task, including remote ones. A task's own options override them. */
+  readonly taskDefaults?: TaskDefaults | undefined;
 }
+
+/** The options that an App can set for all of its tasks. */
+export type TaskDefaults = Omit<TaskOptions, "schedule" | "aliases">;
 
 /** Options for `App.task`. The inherited options are the defaults for each job. */
 export interface TaskOptions<Args extends unknown[] = unknown[]> extends JobOptions<Args> {
@@ -71,6 +87,11 @@ export interface TaskOptions<Args extends unknown[] = unknown[]> extends JobOpti
    * is named after the task continues where its predecessor stopped.
    */
   readonly aliases?: readonly string[] | undefined;
+  /**
+   * The errors that lead to another attempt. Any other error fails the job at once. `RetryError`, a
+   * time limit and a crash are always retried. Default: every error.
+   */
+  readonly retryOn?: RetryOn | undefined;
 }
 
 /** Options for `App.work` and `App.worker`. */
@@ -111,6 +132,7 @@ const APP_NAMES = {
   maxWaiting: 1,
   submitTimeoutMs: 1,
   serializer: 1,
+  taskDefaults: 1,
 };
 
 /**
@@ -132,7 +154,10 @@ export class App {
   readonly #retention: Retention;
   readonly #abilities: readonly string[];
   /** The options that apply to each job unless its task overrides them. */
-  readonly #jobDefaults: Pick<JobOptions, "maxWaiting" | "submitTimeoutMs">;
+  readonly #jobDefaults: JobOptions;
+  /** The `taskDefaults` that only apply where a handler runs. */
+  readonly #traitDefaults: Pick<TaskDefaults, keyof typeof TRAIT_NAMES>;
+  readonly #hasTaskDefaults: boolean;
   readonly #definitions = new Map<string, Definition>();
   readonly #templates = new Map<string, Template>();
   readonly #conversions: Conversions;
@@ -146,7 +171,7 @@ export class App {
       throw argument.invalid(`root must be a path such as "/shop", not ${JSON.stringify(root)}`);
     }
     const given = argument.options("options", options, APP_NAMES);
-    const { keepResultsMs, keepFailedMs, maxResults, ...others } = given;
+    const { keepResultsMs, keepFailedMs, maxResults, taskDefaults, ...others } = given;
     const { hosts, abilities, maxWaiting = 0, submitTimeoutMs, serializer, ...client } = others;
     if (hosts !== undefined) argument.text("options.hosts", hosts);
     // A child of `pinfold work` passes these options on without opening a client.
@@ -155,9 +180,15 @@ export class App {
     this.root = root;
     this.connection = new Connection(root, { hosts, client }, expectedPeriods(given));
     this.#abilities = argument.texts("options.abilities", abilities);
+    const defaults = checkJobOptions("options.taskDefaults", taskDefaults, TRAIT_NAMES);
+    const { exclusive, submitOnce, retryOn, ...jobDefaults } = defaults;
+    toTraits("options.taskDefaults", defaults);
+    this.#traitDefaults = { exclusive, submitOnce, retryOn };
+    this.#hasTaskDefaults = Object.keys(jobDefaults).length > 0;
     this.#jobDefaults = {
       maxWaiting: argument.uint32("options.maxWaiting", maxWaiting),
       submitTimeoutMs: checkSubmitTimeout("options.submitTimeoutMs", submitTimeoutMs),
+      ...jobDefaults,
     };
     this.#conversions = toConversions("options.serializer", serializer);
     this.#outboxes = new Outboxes(root, client.maxRequestBytes);
@@ -185,11 +216,10 @@ export class App {
     argument.listener(`${subject}: handler`, handler ?? null);
     const given = checkJobOptions(`${subject}: options`, options, {
       schedule: 1,
-      exclusive: 1,
-      submitOnce: 1,
+      ...TRAIT_NAMES,
       aliases: 1,
     });
-    const { schedule = [], exclusive = false, submitOnce = false, aliases, ...defaults } = given;
+    const { schedule = [], aliases, exclusive: _, submitOnce: _once, retryOn: _on, ...own } = given;
     const names = [name, ...argument.texts(`${subject}: options.aliases`, aliases)] as const;
     for (const one of names) {
       const task = checkName(one);
@@ -197,22 +227,21 @@ export class App {
         throw argument.invalid(`${task} is defined twice in ${this.root}; rename one of them`);
       }
     }
-    const isExclusive = argument.bool(`${subject}: options.exclusive`, exclusive);
-    const submitsOnce = argument.bool(`${subject}: options.submitOnce`, submitOnce);
-    const [route, jobOptions] = [this.#route(names), { ...this.#jobDefaults, ...defaults }];
-    const { connection, lookUp } = route;
+    const traits = toTraits(`${subject}: options`, { ...this.#traitDefaults, ...given });
+    const [route, jobOptions] = [this.#route(names), { ...this.#defaultsFor(names), ...own }];
+    const [{ connection, lookUp }, { submitsOnce }] = [route, traits];
     const template = { name, connection, options: jobOptions, submitsOnce, lookUp };
     failureHandler(template);
     const schedules = ([schedule].flat() as TaskSchedule<Args>[]).map((one) =>
-      declare<Args>(names, one, defaults, template, this.#conversions),
+      declare<Args>(names, one, jobOptions, template, this.#conversions),
     );
     this.#checkScheduleNames(schedules);
     for (const one of names) {
-      const [own, traits] = [one === name ? schedules : [], { isExclusive, submitsOnce }];
-      this.#definitions.set(one, new Definition(one, handler as Handler, own, traits, route));
+      const declared = one === name ? schedules : [];
+      this.#definitions.set(one, new Definition(one, handler as Handler, declared, traits, route));
       this.#templates.set(one, template);
     }
-    const call = (...args: Args): Returned => runDirectly(name, () => handler(...args));
+    const call = (...args: Args): Returned => runDirectly(name, args, () => handler(...args));
     const methods = submitter(route, jobOptions, this.#definitions.get(name));
     const task = Object.defineProperties(call, Object.getOwnPropertyDescriptors(methods));
     return task as Task<Args, Returned>;
@@ -229,7 +258,7 @@ export class App {
     options?: JobOptions<Parameters<Signature>>,
   ): RemoteTask<Parameters<Signature>, JobResult<ReturnType<Signature>>> {
     const defaults = checkJobOptions(`${checkName(name)}: options`, options);
-    return submitter(this.#route([name]), { ...this.#jobDefaults, ...defaults });
+    return submitter(this.#route([name]), { ...this.#defaultsFor([name]), ...defaults });
   }
 
   /**
@@ -294,6 +323,76 @@ export class App {
   /** Gives jobs to workers again after `pause`. */
   resume(options?: WaitOptions): Promise<void> {
     return this.connection.endpoint.request("task_queue_resume", [], record.done, options);
+  }
+
+  /**
+   * Stores a schedule now, or replaces the one that was added under this name. The schedule stays
+   * until it is removed, whichever workers start or stop. It keeps the options that the task has
+   * now, including those of `task.options(...)`. Adding an identical schedule again has no effect.
+   *
+   * Rejects with INVALID_ARGUMENT if a schedule with this name is declared beside a task.
+   */
+  async addSchedule<Args extends unknown[] = unknown[]>(
+    name: string,
+    task: Pick<RemoteTask<Args>, "name" | "submit"> | string,
+    options: NoInfer<
+      AddScheduleOptions<Args> | IfUntyped<Args, AddScheduleOptions<Open<Args>>, never>
+    >,
+  ): Promise<void> {
+    const subject = `schedule ${JSON.stringify(argument.text("name", name))}`;
+    const { signal, ...timing } = argument.options<Omit<AddScheduleOptions, "name">>(
+      `${subject}: options`,
+      options,
+      { ...SCHEDULE_NAMES, ...SIGNAL },
+    );
+    const template =
+      typeof task === "string"
+        ? (this.#templates.get(task) ?? templates.get(this.remote(task).submit))
+        : templates.get(task?.submit);
+    if (!template) throw argument.invalid(`${subject}: task must be a task or its name`);
+    if (template.connection.root !== this.root) {
+      throw argument.invalid(`${subject}: ${template.name} is a task of another App`);
+    }
+    checkRecurring(subject, template);
+    const jobOptions = template.options as JobOptions;
+    const schedule = declare(
+      [template.name],
+      { ...timing, name },
+      jobOptions,
+      template,
+      this.#conversions,
+    );
+    this.#definitions.get(template.name)?.checkCount(timing.args ?? []);
+    this.#checkUndeclared(name);
+    const args = [JSON.stringify(schedule)];
+    return this.connection.endpoint.request("schedule_add_undeclared", args, record.done, {
+      signal,
+    });
+  }
+
+  /**
+   * Removes a schedule, and resolves to whether it existed. Its jobs are not affected. Rejects with
+   * INVALID_ARGUMENT if the schedule is declared beside a task.
+   */
+  async removeSchedule(name: string, options?: WaitOptions): Promise<boolean> {
+    const [{ endpoint }, args] = [this.connection, [argument.text("name", name)]];
+    const existed = await endpoint.request(
+      "schedule_remove_undeclared",
+      args,
+      record.truth,
+      options,
+    );
+    if (!existed) this.#checkUndeclared(name);
+    return existed;
+  }
+
+  /** Resolves to the stored schedules by name, including those that workers have declared. */
+  schedules(options?: WaitOptions): Promise<ScheduleInfo[]> {
+    const decode = (value: NativeValue): ScheduleInfo[] =>
+      (value[1] as NativeValue[]).map((it) =>
+        toScheduleInfo(it[1] as string, it[2], this.#conversions),
+      );
+    return this.connection.endpoint.request("schedule_describe", [], decode, options);
   }
 
   /**
@@ -407,8 +506,34 @@ export class App {
       conversions: this.#conversions,
       outboxes: this.#outboxes,
       names,
-      lookUp: (name) => this.#templates.get(name),
+      lookUp: this.#lookUp,
     };
+  }
+
+  readonly #lookUp = (name: string): Template | undefined => {
+    const defined = this.#templates.get(name);
+    if (defined || !name || !this.#hasTaskDefaults) return defined;
+    const [{ connection }, options] = [this, this.#defaultsFor([name])];
+    return { name, connection, options, submitsOnce: false, lookUp: this.#lookUp };
+  };
+
+  /** Returns the default job options of the task with these names. */
+  #defaultsFor(names: readonly string[]): JobOptions {
+    const { onFailure, ...others } = this.#jobDefaults;
+    const handler = typeof onFailure === "object" ? onFailure.name : onFailure;
+    // The task that handles all failures must not receive its own.
+    return handler !== undefined && names.includes(handler) ? others : this.#jobDefaults;
+  }
+
+  /** Rejects the name of a declaration, which the core only knows once a worker has started. */
+  #checkUndeclared(name: string): void {
+    for (const { subject, schedules } of this.#definitions.values()) {
+      if (!schedules.some((it) => it.name === name)) continue;
+      throw argument.invalid(
+        `schedule ${JSON.stringify(name)} is declared in the code of ${subject}; ` +
+          "change or delete the declaration and restart the workers, or use another name",
+      );
+    }
   }
 
   #checkScheduleNames(added: readonly Declaration[]): void {

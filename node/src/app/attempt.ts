@@ -4,12 +4,13 @@
 import { inspect } from "node:util";
 import * as argument from "../argument";
 import { type Ending, endingOf, errorType, failed, isError } from "../recipes/tasks/failure";
-import { type Attempt, type CurrentTask, runAs } from "./current";
+import { type Attempt, runAs, type TaskAttempt } from "./current";
 import type { Definition } from "./definition";
 import type { Hooks } from "./hooks";
 import { checkOrigin } from "./job";
 import { withReceipts } from "./once";
 import { sourceOf } from "./output";
+import { findUnlisted } from "./retry-on";
 import { decodeCall, encodeValue, MAX_PAYLOAD_BYTES } from "./values";
 
 /** How an attempt ended, with the fields of the frame that reports it to `pinfold work`. */
@@ -35,7 +36,7 @@ export async function runAttempt(
     const isJson = !(error instanceof Error && error.cause instanceof SyntaxError);
     return isJson ? { ...fatal(error), declined: true } : fatal(error);
   }
-  const { handler } = definition;
+  const { handler, retryOn } = definition;
   let outcome: AttemptOutcome = { type: "give_back" };
   let invalid: { readonly error: unknown } | undefined;
   const hasMiddleware = hooks.middleware.length > 0;
@@ -54,14 +55,22 @@ export async function runAttempt(
     if (outcome.type === "forward") await sourceOf(result)?.job.checkTask(undefined);
     return result;
   };
-  const run = hasMiddleware ? (task: CurrentTask) => hooks.around(task, call) : call;
-  const runOnce = (task: CurrentTask): Promise<unknown> =>
+  const run = hasMiddleware ? (task: TaskAttempt) => hooks.around(task, call) : call;
+  const runOnce = (task: TaskAttempt): Promise<unknown> =>
     withReceipts(task, definition.connection, () => run(task));
   try {
-    await runAs(attempt, publish, definition.submitsOnce || attempt.submitOnce ? runOnce : run);
+    await runAs(
+      attempt,
+      args,
+      publish,
+      definition.submitsOnce || attempt.submitOnce ? runOnce : run,
+    );
     return outcome;
   } catch (error) {
-    return invalid ? fatal(invalid.error) : endingOf(error, describeThrown);
+    if (invalid) return fatal(invalid.error);
+    // The reason for an abort decides, not the error with which the handler stops.
+    if (!retryOn || attempt.source.signal.aborted) return endingOf(error, describeThrown);
+    return endingOf(error, describeThrown, (thrown) => findUnlisted(retryOn, thrown));
   }
 }
 

@@ -5,6 +5,7 @@ import * as argument from "../argument";
 import { PinfoldError } from "../error";
 import { setImmediate } from "../host/timers";
 import { MAX_PROGRESS_BYTES } from "../recipes/tasks/progress";
+import { UNLIMITED_ATTEMPTS } from "./options";
 import { encodeValue } from "./values";
 
 /** One attempt of a job, as seen by its handler. */
@@ -29,16 +30,22 @@ export interface RunningTask {
   report(progress: unknown): Promise<void>;
 }
 
-/** The attempt that `currentTask` returns and that middleware receives. */
+/** An attempt with the details of its job. */
 export interface CurrentTask extends RunningTask {
   /** The strings that the `metadata` option and the `onSubmit` hooks have set. */
   readonly metadata: Readonly<Record<string, string>>;
-  /** The number of attempts after which the job fails. */
+  /** The number of attempts after which the job fails, or `Infinity` for no limit. */
   readonly maxAttempts: number;
-  /** Whether the job fails permanently if this attempt fails. */
+  /** Whether the job has no attempt left after this one. */
   readonly isLastAttempt: boolean;
   /** The time of submission on the servers' clock, in milliseconds since the Unix epoch. */
   readonly submittedAtMs: number;
+}
+
+/** The attempt that `currentTask` returns and that middleware receives. */
+export interface TaskAttempt extends CurrentTask {
+  /** The arguments, as the handler receives them. Spreading or logging the task leaves them out. */
+  readonly args: readonly unknown[];
 }
 
 /** @internal What a worker knows about an attempt. */
@@ -78,32 +85,33 @@ export function withDetails(
     token,
     source,
     metadata: details.metadata ?? {},
-    maxAttempts: details.max_attempts,
+    maxAttempts: details.max_attempts === UNLIMITED_ATTEMPTS ? Infinity : details.max_attempts,
     submittedAtMs: details.submitted_at_ms,
     submitOnce: details.submit_once,
     failureType: details.failure_type,
   };
 }
 
-const storage = new AsyncLocalStorage<CurrentTask>();
+const storage = new AsyncLocalStorage<TaskAttempt>();
 
 /** Returns the attempt that the calling code belongs to. Throws outside of a task. */
-export function currentTask(): CurrentTask {
+export function currentTask(): TaskAttempt {
   const task = storage.getStore();
   if (task) return task;
   throw new PinfoldError("INVALID_STATE", "currentTask() was called outside of a task");
 }
 
 /** Returns the attempt that the calling code belongs to, or null outside of a task. */
-export function currentTaskOrNull(): CurrentTask | null {
+export function currentTaskOrNull(): TaskAttempt | null {
   return storage.getStore() ?? null;
 }
 
 /** @internal Calls `handler` with `attempt` as the current task. `publish` receives its reports. */
 export function runAs<Result>(
   attempt: Attempt,
+  args: readonly unknown[],
   publish: (progress: Buffer) => void,
-  handler: (task: CurrentTask) => Result,
+  handler: (task: TaskAttempt) => Result,
 ): Result {
   const report = (progress: unknown): Promise<void> => {
     const subject = `the progress of task ${JSON.stringify(attempt.name)}`;
@@ -116,12 +124,12 @@ export function runAs<Result>(
     publish(data);
     return nextTurn();
   };
-  const task = new Running(attempt, report);
+  const task = new Running(attempt, args, report);
   return storage.run(task, handler, task);
 }
 
-/** The current task. Its members are own properties, so that it can be spread and destructured. */
-class Running implements CurrentTask {
+/** The current task. Its members are own properties, so that it can be spread, except `args`. */
+class Running implements TaskAttempt {
   // All attempts share this getter. One in an object literal makes each object slow to create.
   static readonly #SIGNAL: PropertyDescriptor = {
     enumerable: true,
@@ -141,10 +149,11 @@ class Running implements CurrentTask {
   readonly submittedAtMs: number;
   readonly report: CurrentTask["report"];
   declare readonly signal: AbortSignal;
+  readonly #args: readonly unknown[];
   readonly #source: Attempt["source"];
   #signal: AbortSignal | undefined;
 
-  constructor(attempt: Attempt, report: CurrentTask["report"]) {
+  constructor(attempt: Attempt, args: readonly unknown[], report: CurrentTask["report"]) {
     this.id = attempt.id;
     this.name = attempt.name;
     this.attempt = attempt.attempt;
@@ -154,8 +163,13 @@ class Running implements CurrentTask {
     this.isLastAttempt = attempt.attempt >= attempt.maxAttempts;
     this.submittedAtMs = attempt.submittedAtMs;
     this.report = report;
+    this.#args = args;
     this.#source = attempt.source;
     Object.defineProperty(this, "signal", Running.#SIGNAL);
+  }
+
+  get args(): readonly unknown[] {
+    return Object.freeze(this.#args);
   }
 }
 
@@ -163,7 +177,7 @@ class Running implements CurrentTask {
  * Returns a signal that follows `source`, and whose listeners have `task` as their current task.
  * Node calls a listener in the context of the code that aborts the signal.
  */
-function abortingIn(task: CurrentTask, source: AbortSignal): AbortSignal {
+function abortingIn(task: TaskAttempt, source: AbortSignal): AbortSignal {
   if (source.aborted) return source;
   const follower = new AbortController();
   source.addEventListener("abort", () => storage.run(task, () => follower.abort(source.reason)));
@@ -174,11 +188,20 @@ function abortingIn(task: CurrentTask, source: AbortSignal): AbortSignal {
  * @internal Calls the handler of a task without a job. Inside another task, it shares that task's
  * attempt. Elsewhere, it gets an attempt that is never aborted and whose reports are discarded.
  */
-export function runDirectly<Result>(name: string, handler: () => Result): Result {
+export function runDirectly<Result>(
+  name: string,
+  args: readonly unknown[],
+  handler: () => Result,
+): Result {
   if (storage.getStore()) return handler();
   const source = new AbortController();
   const details = { metadata: {}, maxAttempts: 1, submittedAtMs: Date.now() };
-  return runAs({ id: "", name, attempt: 1, token: 0n, source, ...details }, () => {}, handler);
+  return runAs(
+    { id: "", name, attempt: 1, token: 0n, source, ...details },
+    args,
+    () => {},
+    handler,
+  );
 }
 
 let turn: Promise<void> | undefined;

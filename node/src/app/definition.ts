@@ -3,11 +3,31 @@
 import * as argument from "../argument";
 import type { Connection } from "./connection";
 import { maxArguments } from "./parameters";
+import { type Predicate, toPredicate } from "./retry-on";
 import type { Declaration } from "./schedule";
 import type { Conversions } from "./serializer";
 import type { Route } from "./task";
 
 export type Handler = (...args: unknown[]) => unknown;
+
+/** The options that only apply where a task's handler runs. */
+export type Traits = Pick<Definition, "isExclusive" | "submitsOnce" | "retryOn">;
+
+/** The names of the options that `toTraits` checks. */
+export const TRAIT_NAMES = { exclusive: 1, submitOnce: 1, retryOn: 1 };
+
+/** Checks the options that only apply where a task's handler runs. */
+export function toTraits(
+  subject: string,
+  given: { readonly [Name in keyof typeof TRAIT_NAMES]?: unknown },
+): Traits {
+  const { exclusive = false, submitOnce = false, retryOn } = given;
+  return {
+    isExclusive: argument.bool(`${subject}.exclusive`, exclusive),
+    submitsOnce: argument.bool(`${subject}.submitOnce`, submitOnce),
+    retryOn: toPredicate(`${subject}.retryOn`, retryOn),
+  };
+}
 
 export class Definition {
   readonly name: string;
@@ -21,6 +41,8 @@ export class Definition {
   readonly isExclusive: boolean;
   /** Whether each attempt finds the jobs that an earlier one has submitted. */
   readonly submitsOnce: boolean;
+  /** Returns whether an error leads to another attempt. Without it, every error does. */
+  readonly retryOn: Predicate | undefined;
   readonly conversions: Conversions;
   readonly connection: Connection;
   readonly #maxArguments: number;
@@ -29,7 +51,7 @@ export class Definition {
     name: string,
     handler: Handler,
     schedules: Declaration[],
-    { isExclusive, submitsOnce }: Pick<Definition, "isExclusive" | "submitsOnce">,
+    { isExclusive, submitsOnce, retryOn }: Traits,
     { conversions, connection, names }: Route,
   ) {
     this.name = name;
@@ -39,6 +61,7 @@ export class Definition {
     this.schedules = schedules;
     this.isExclusive = isExclusive;
     this.submitsOnce = submitsOnce;
+    this.retryOn = retryOn;
     this.conversions = conversions;
     this.connection = connection;
     this.#maxArguments = maxArguments(handler);

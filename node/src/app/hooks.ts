@@ -4,7 +4,7 @@ import { types } from "node:util";
 import * as argument from "../argument";
 import { PinfoldError } from "../error";
 import { native } from "../native";
-import type { CurrentTask } from "./current";
+import type { TaskAttempt } from "./current";
 
 /**
  * Prepares a worker process. If it returns a function, or a promise of one, that function runs
@@ -14,9 +14,9 @@ export type Lifespan = () => unknown;
 
 /**
  * Runs around one attempt. It must call `next` once, which resolves to the handler's result or
- * rejects with its error.
+ * rejects with its error. `task.args` has the handler's arguments.
  */
-export type Middleware = (task: CurrentTask, next: () => Promise<unknown>) => unknown;
+export type Middleware = (task: TaskAttempt, next: () => Promise<unknown>) => unknown;
 
 /**
  * Runs in the caller before a job of the task `name` is stored, and may change `metadata`. An entry
@@ -144,7 +144,7 @@ export class Hooks {
    * can neither replace the result nor suppress an error.
    */
   async around<Result>(
-    task: CurrentTask,
+    task: TaskAttempt,
     handler: () => Promise<Result>,
     index = 0,
   ): Promise<Result> {

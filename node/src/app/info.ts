@@ -103,15 +103,9 @@ export function toJobInfo(
   const { submitted_ms, due_ms, started_ms, finished_ms, error_type, waits_for, ...job } =
     JSON.parse(description);
   const time = (ms: number): Date | null => (ms ? new Date(ms) : null);
-  let args: unknown[] | null = null;
-  try {
-    args = payload === null ? null : decodeCall("the job", String(payload), conversions);
-  } catch {
-    // Python and the lower layer can submit other payloads.
-  }
   return {
     ...job,
-    args,
+    args: toArguments(payload, conversions),
     submittedAt: time(submitted_ms),
     dueAt: time(due_ms),
     startedAt: time(started_ms),
@@ -119,4 +113,14 @@ export function toJobInfo(
     errorType: error_type,
     waitsFor: waits_for,
   };
+}
+
+/** @internal Returns the arguments in a payload, or null if a Node task could not receive them. */
+export function toArguments(payload: unknown, conversions: Conversions): unknown[] | null {
+  try {
+    return payload === null ? null : decodeCall("the job", String(payload), conversions);
+  } catch {
+    // Python and the lower layer can submit other payloads.
+    return null;
+  }
 }

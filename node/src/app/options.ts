@@ -20,6 +20,8 @@ export interface JobOptions<Args extends unknown[] = unknown[]>
     SubmitOptions,
     "name" | "startToCloseMs" | "key" | "limitKey" | "keepResultMs" | "after" | "onFailure"
   > {
+  /** The number of attempts before the job fails, or `Infinity` for no limit. Default: 3. */
+  readonly maxAttempts?: number | undefined;
   /**
    * How long `submit` waits for the servers, in milliseconds. It then rejects with TIMEOUT, and the
    * job may exist or not. Default: the App's `submitTimeoutMs`.
@@ -70,6 +72,13 @@ export interface DatedCallOptions<Args extends unknown[] = unknown[]>
 const { name: _name, startToCloseMs: TIME_LIMIT, ...SHARED_OPTIONS } = SUBMIT_OPTIONS;
 const JOB_OPTIONS = { ...SHARED_OPTIONS, timeLimitMs: TIME_LIMIT, submitTimeoutMs: TIME_LIMIT };
 
+/** @internal The limit that the core stores for `maxAttempts: Infinity`. */
+export const UNLIMITED_ATTEMPTS = 2 ** 32 - 1;
+
+function toMaxAttempts({ maxAttempts }: Pick<JobOptions, "maxAttempts">): number | undefined {
+  return maxAttempts === Infinity ? UNLIMITED_ATTEMPTS : maxAttempts;
+}
+
 /** The options whose values are checked where they are given. `submit` checks the others. */
 const CHECKED_EARLY = ["keyUntil", "backoffJitter"] as const;
 
@@ -109,6 +118,11 @@ export function checkJobOptions<Options extends object>(
   otherNames: Readonly<Record<string, unknown>> = {},
 ): Partial<Options> {
   const names = { ...JOB_OPTIONS, ...otherNames };
+  if (!("retryOn" in names) && Object(options).retryOn !== undefined) {
+    throw argument.invalid(
+      `${subject}.retryOn is not stored with a job; set it where the task is defined`,
+    );
+  }
   const given = Object.entries(argument.options<object>(subject, options, names));
   const defined = given.filter(([, value]) => value !== undefined).map(toWhole);
   const isComputedKey = ([name, value]: [string, unknown]): boolean =>
@@ -117,7 +131,7 @@ export function checkJobOptions<Options extends object>(
   const keepResultMs = toKeepResultMs(`${subject}.keepResultMs`, plain.keepResultMs);
   argument.inOrder(
     `${subject}.`,
-    { ...plain, keepResultMs, ...toLinks(`${subject}.`, plain) },
+    { ...plain, keepResultMs, maxAttempts: toMaxAttempts(plain), ...toLinks(`${subject}.`, plain) },
     JOB_OPTIONS,
   );
   for (const name of CHECKED_EARLY) {
@@ -180,7 +194,7 @@ export function toSubmitOptions<Args extends unknown[]>(
   };
   const keepResultMs = toKeepResultMs("keepResultMs", keep);
   const own = { ...keys, ...toLinks("", shared), keepResultMs, name, startToCloseMs: timeLimitMs };
-  return { ...shared, ...own } as SubmitOptions;
+  return { ...shared, ...own, maxAttempts: toMaxAttempts(shared) } as SubmitOptions;
 }
 
 /** @internal Converts options to JSON values under the snake_case names of the API table. */

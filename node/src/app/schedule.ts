@@ -1,7 +1,9 @@
-// The schedules that are declared beside a task.
+// The definition of a schedule, and the record that describes a stored one.
 
 import * as argument from "../argument";
+import type { WaitOptions } from "../recipes/hold";
 import { MISSED_TIMES_VALUES, type MissedTimes } from "../vocabulary";
+import { toArguments } from "./info";
 import { findProblem, type JobOptions, roundUp, toSubmitOptions, toTableNames } from "./options";
 import type { Conversions } from "./serializer";
 import { appOptions, type Template } from "./template";
@@ -27,15 +29,48 @@ export interface ScheduleTiming {
 export type TaskSchedule<Args extends unknown[] = unknown[]> = ScheduleTiming &
   ([] extends Args ? { readonly args?: Args | undefined } : { readonly args: Args });
 
+/** Options for `App.addSchedule`. */
+export type AddScheduleOptions<Args extends unknown[] = unknown[]> = TaskSchedule<Args> &
+  WaitOptions & { readonly name?: undefined };
+
+/** A stored schedule. Times are on the servers' clock. */
+export interface ScheduleInfo {
+  readonly name: string;
+  /** The name of the task that the schedule submits. */
+  readonly task: string;
+  /** The cron expression, or null if the schedule has an interval. */
+  readonly cron: string | null;
+  /** The time zone of `cron`. */
+  readonly zone: string | null;
+  /** The interval in milliseconds, or null if the schedule has a cron expression. */
+  readonly everyMs: number | null;
+  /** The arguments of each job, or null if a Node task could not receive them. */
+  readonly args: readonly unknown[] | null;
+  readonly missed: MissedTimes;
+  readonly skipOverlap: boolean;
+  /** Whether the schedule is declared beside its task, so that the workers manage it. */
+  readonly isDeclared: boolean;
+  readonly isPaused: boolean;
+  /** The last due time for which a job was submitted. */
+  readonly lastAt: Date | null;
+  /** The next due time, or null while the schedule is paused. */
+  readonly nextAt: Date | null;
+}
+
 /** @internal A schedule in the JSON form that the core and `pinfold work` accept. */
 export interface Declaration {
   readonly name: string;
   readonly [field: string]: unknown;
 }
 
-const NAMES = { name: 1, cron: 1, zone: 1, everyMs: 1, missed: 1, skipOverlap: 1, args: 1 };
+/** @internal The options of a schedule, apart from its name. */
+export const SCHEDULE_NAMES = { cron: 1, zone: 1, everyMs: 1, missed: 1, skipOverlap: 1, args: 1 };
+const NAMES = { name: 1, ...SCHEDULE_NAMES };
 
-/** @internal Validates a schedule of `task`. The core checks its timing when a worker starts. */
+/** The options that describe a single submission, and so do not apply to scheduled jobs. */
+const SINGLE_USE = ["key", "keyUntil", "replace", "delayMs", "notBeforeMs"] as const;
+
+/** @internal Validates a schedule of `task`. The core checks its timing when it is stored. */
 export function declare<Args extends unknown[]>(
   [task, ...aliases]: readonly [string, ...string[]],
   schedule: ScheduleTiming & { readonly args?: Args | undefined },
@@ -57,9 +92,8 @@ export function declare<Args extends unknown[]>(
   }
   argument.member(`${subject}.missed`, missed, MISSED_TIMES_VALUES);
   const args = argument.list(`${subject}.args`, given.args ?? []) as Args;
-  // These options describe a single submission, so they do not apply to scheduled jobs.
-  const { key: _key, keyUntil: _until, replace: _replace, ...timed } = options;
-  const { delayMs: _delay, notBeforeMs: _notBefore, ...recurring } = timed;
+  const recurring: JobOptions<Args> & Record<string, unknown> = { ...options };
+  for (const option of ["signal", ...SINGLE_USE] as string[]) delete recurring[option];
   const submitted = toSubmitOptions(task, recurring, args);
   const problem = findProblem({ after: submitted.after }, true);
   if (problem) throw argument.invalid(`${subject}: ${problem}`);
@@ -75,5 +109,39 @@ export function declare<Args extends unknown[]>(
     get options() {
       return { ...toTableNames(submitted), ...appOptions(template) };
     },
+  };
+}
+
+/**
+ * @internal Rejects the options of `Task.options` that a schedule cannot honour. Those of the
+ * definition also serve its other jobs, so `declare` only leaves them out.
+ */
+export function checkRecurring(subject: string, { name, options, lookUp }: Template): void {
+  const defined = lookUp(name)?.options;
+  const option = SINGLE_USE.find((it) => options[it] && options[it] !== defined?.[it]);
+  if (option) throw argument.invalid(`${subject}: the jobs of a schedule cannot have ${option}`);
+}
+
+/** @internal Converts the description and the payload that the core returns for a schedule. */
+export function toScheduleInfo(
+  description: string,
+  payload: unknown,
+  conversions: Conversions,
+): ScheduleInfo {
+  const stored = JSON.parse(description);
+  const time = (ms: number | null): Date | null => (ms ? new Date(ms) : null);
+  return {
+    name: stored.name,
+    task: stored.task,
+    cron: stored.cron ?? null,
+    zone: stored.zone ?? null,
+    everyMs: stored.every_ms ?? null,
+    args: toArguments(payload, conversions),
+    missed: stored.missed,
+    skipOverlap: stored.skip_overlap,
+    isDeclared: stored.is_declared,
+    isPaused: stored.is_paused,
+    lastAt: time(stored.last_ms),
+    nextAt: time(stored.next_ms),
   };
 }

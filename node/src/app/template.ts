@@ -10,7 +10,7 @@ export interface Template {
   readonly connection: Connection;
   readonly options: CallOptions<never>;
   readonly submitsOnce: boolean;
-  /** Returns the task that the App defines under a name. */
+  /** Returns the task that the App defines under a name, or else one with its `taskDefaults`. */
   readonly lookUp: (name: string) => Template | undefined;
 }
 

@@ -113,3 +113,20 @@ export async function units(): Promise<number> {
   await report.cancel({ workflow: true });
   return (await report.workflow()).done;
 }
+
+export async function policies(): Promise<unknown> {
+  const other = new App("/other", {
+    taskDefaults: { maxAttempts: Infinity, retryOn: [TypeError] },
+  });
+  const call = other.task("call", (id: number) => id, { retryOn: (error) => error.code === 1 });
+  other.middleware(async (task, next) => [task.args.length, await next()]);
+  await other.addSchedule("a", call.options({ priority: 1 }), { cron: "@daily", args: [1] });
+  await other.addSchedule("b", "remote", { everyMs: 100 });
+  await app.addSchedule("c", poll, { everyMs: 100 });
+  await app.addSchedule("d", log, { everyMs: 100, args: ["line"] });
+  // @ts-expect-error the schedule must pass the task's arguments
+  await other.addSchedule("e", call, { cron: "@daily", args: ["1"] });
+  // @ts-expect-error the option is only for the definition
+  call.options({ retryOn: [TypeError] });
+  return (await other.schedules())[0]?.nextAt;
+}

@@ -32,6 +32,7 @@ from ._app.job_info import WorkflowCounts as WorkflowCounts
 from ._app.local_worker import LocalWorker as LocalWorker
 from ._app.outbox.outbox import Outbox as Outbox
 from ._app.outbox.outbox import OutboxStats as OutboxStats
+from ._app.schedule import ScheduleInfo as ScheduleInfo
 from ._app.task import AsyncTask as AsyncTask
 from ._app.task import RemoteTask as RemoteTask
 from ._app.task import Task as Task

@@ -65,6 +65,11 @@ def fail():
     raise decimal.DivisionByZero("no rate")
 
 
+@task
+def divide(x, y):
+    return x // y
+
+
 class MineError(Exception):
     pass
 

@@ -2,21 +2,23 @@
 
 import asyncio
 import decimal
+import math
 import os
 import subprocess
 import sys
 from contextlib import suppress
 from datetime import timedelta
 
+import project_settings
 import project_tasks as tasks
 import pytest
 from django.core.exceptions import ImproperlyConfigured
 from django.db import connection, connections, transaction
 from django.db.backends.signals import connection_created
-from django.tasks import TaskResultStatus, default_task_backend
+from django.tasks import TaskResultStatus, default_task_backend, task_backends
 from django.tasks.exceptions import TaskResultDoesNotExist, TaskResultMismatch
 from django.tasks.signals import task_enqueued, task_finished, task_started
-from django.test import TestCase
+from django.test import TestCase, override_settings
 from django.utils import timezone
 from shipping import tasks as shipping
 from shop import tests as shop_tests
@@ -158,12 +160,35 @@ def test_invalid_calls_and_lookups_fail_in_the_caller():
     [
         ({"rot": "/shop"}, "no option 'rot'"),
         ({"task_options": {"max_attempts": 0}}, "max_attempts"),
+        ({"task_defaults": {"submit_once": True}}, "submit_once cannot apply"),
         ({"worker_queues": ["mial"]}, "'mial', which is not in QUEUES"),
     ],
 )
 def test_invalid_option_is_named(options, message):
     with pytest.raises(ImproperlyConfigured, match=rf"TASKS\['other'\].*{message}"):
         pinfold.django.Backend("other", {"OPTIONS": options})
+
+
+@pytest.mark.parametrize("where", ["task_defaults", "task_options"])
+def test_unlisted_exception_finishes_an_unlimited_job(where):
+    options = {where: {"max_attempts": math.inf, "retry_on": OSError}}
+    backend = {"BACKEND": "pinfold.django.Backend", "OPTIONS": options}
+    with override_settings(TASKS=project_settings.TASKS | {where: backend}):
+        app, seen = task_backends[where].app, []
+
+        @app.middleware
+        def audit(task):
+            seen.append((task.args, (yield)))
+
+        def on_finished(task_result, **_):
+            seen.append((task_result.status, task_result.attempts))
+
+        task_finished.connect(on_finished)
+        with eager(app):
+            tasks.divide.using(backend=where).enqueue(6, 3)
+            tasks.divide.using(backend=where).enqueue(6, 0)
+        task_finished.disconnect(on_finished)
+    assert seen == [("SUCCESSFUL", 1), ((6, 3), 2), ("FAILED", 1)]
 
 
 def test_worker_runs_its_own_queues_in_order_of_priority(work, finish):

@@ -70,14 +70,22 @@ export class EndingError extends Error {
   }
 }
 
-/** @internal Returns the ending for any thrown value. `describe` gives its reason. */
-export function endingOf(thrown: unknown, describe: (thrown: unknown) => string): Ending {
+/**
+ * @internal Returns the ending for any thrown value. `describe` gives its reason, and
+ * `findUnlisted` the errors in it for which the task's `retryOn` allows no further attempt.
+ */
+export function endingOf(
+  thrown: unknown,
+  describe: (thrown: unknown) => string,
+  findUnlisted?: (thrown: unknown) => readonly unknown[],
+): Ending {
   try {
     if (thrown instanceof EndingError) return thrown.ending;
-    const cause = decisive(thrown);
+    const unlisted = findUnlisted?.(thrown) ?? [];
+    const cause = decisive(thrown, unlisted);
     if (cause instanceof GiveBackError) return { type: "give_back" };
     return {
-      ...failed(describe(cause), !(cause instanceof FatalError)),
+      ...failed(describe(cause), unlisted.length === 0 && !(cause instanceof FatalError)),
       trace: trace(thrown),
       error_type: isError(cause) ? String(errorType(cause)).toWellFormed() : "",
       delay_ms: cause instanceof RetryError ? cause.delayMs : null,
@@ -90,14 +98,15 @@ export function endingOf(thrown: unknown, describe: (thrown: unknown) => string)
 
 /**
  * Returns the error that decides how an attempt ends, which may be inside an `AggregateError`.
- * `FatalError` comes first, then the `RetryError` with the longest delay. `GiveBackError` counts
- * only if there is no other error.
+ * `FatalError` comes first, then `unlisted`, then the `RetryError` with the longest delay.
+ * `GiveBackError` counts only if there is no other error.
  */
-function decisive(thrown: unknown): unknown {
+function decisive(thrown: unknown, unlisted: readonly unknown[]): unknown {
   const all = leaves(thrown, MAX_CAUSE_DEPTH);
+  const fatal = [...all.filter((error) => error instanceof FatalError), ...unlisted];
+  if (fatal.length > 0) return fatal[0];
   const retries = all.filter((error) => error instanceof RetryError);
   return (
-    all.find((error) => error instanceof FatalError) ??
     retries.sort((first, second) => second.delayMs - first.delayMs)[0] ??
     (all.every((error) => error instanceof GiveBackError) ? (all[0] ?? thrown) : thrown)
   );
@@ -129,8 +138,8 @@ export function failed(reason: string, retryable: boolean): Ending {
   return { type: "failed", reason, trace: "", error_type: "", retryable, delay_ms: null };
 }
 
-/** The maximum number of nested `cause` errors to follow when formatting a stack trace. */
-const MAX_CAUSE_DEPTH = 8;
+/** @internal The maximum number of nested errors to follow. */
+export const MAX_CAUSE_DEPTH = 8;
 
 /**
  * Runs `step` and rethrows any error as a `FatalError`. This prevents a retry of the task, which

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, TypeVar, overload
 
@@ -20,11 +20,17 @@ from .job import Job, JsonData
 from .json_form.serializer import Conversions, Serializer
 from .json_form.signature import Signature, any_call
 from .local_worker import LocalWorker
-from .management import Management
-from .options import TaskOptions, timeout_seconds
+from .options import (
+    DefinitionOptions,
+    TaskOptions,
+    check_defaults,
+    refuse_retry_on,
+    timeout_seconds,
+)
 from .outbox.libraries import database_of
 from .outbox.outbox import DEFAULT_TABLE, Outbox, add_outbox
 from .retention import DEFAULT_KEEP_RESULTS, Retention
+from .scheduling import Scheduling
 from .task import AsyncTask, DefinedTask, RemoteTask, Task
 
 if TYPE_CHECKING:
@@ -53,7 +59,7 @@ class TaskDecorator(Protocol):
     def __call__(self, function: Callable[P, R], /) -> Task[P, R]: ...
 
 
-class App(Management):
+class App(Scheduling):
     """A set of tasks that share the queue at ``root``.
 
     Creating an application opens no connection. It connects on first use, once per process and
@@ -81,6 +87,8 @@ class App(Management):
     :param submit_timeout: The default of the task option ``submit_timeout``. ``None`` is no limit.
     :param serializer: Adds types for arguments and results. It maps each class to two functions,
         which convert an instance to JSON data and back: ``{Fraction: (str, Fraction)}``.
+    :param task_defaults: Options for every task, including remote ones, such as
+        ``{"time_limit": 60}``. A task's own options override them.
     :param client_options: Options of :class:`Client`, such as ``auth`` and ``tls_ca_file``.
     """
 
@@ -96,6 +104,7 @@ class App(Management):
         max_waiting: int | None = None,
         submit_timeout: Duration | None = None,
         serializer: Conversions | None = None,
+        task_defaults: Mapping[str, Any] | None = None,
         **client_options: Unpack[ClientOptions],
     ) -> None:
         if not isinstance(root, str) or not root.startswith("/"):
@@ -112,6 +121,7 @@ class App(Management):
             raise ValueError(f"max_waiting is {max_waiting!r}, but must be a positive int or None")
         self._submit_timeout = timeout_seconds("submit_timeout", submit_timeout)
         self._serializer = Serializer(serializer)
+        self._task_defaults = check_defaults("task_defaults", task_defaults)
         expectation = self._retention.expectation(root, keep_results is not DEFAULT_KEEP_RESULTS)
         self._connection = Connection(root, hosts, client_options, expectation)
         self._tasks: dict[str, DefinedTask[..., Any]] = {}
@@ -133,7 +143,7 @@ class App(Management):
         *,
         name: str | None = None,
         aliases: Sequence[str] = (),
-        **options: Unpack[TaskOptions],
+        **options: Unpack[DefinitionOptions],
     ) -> AsyncTask[P, R]: ...
     @overload
     def task(
@@ -143,7 +153,7 @@ class App(Management):
         *,
         name: str | None = None,
         aliases: Sequence[str] = (),
-        **options: Unpack[TaskOptions],
+        **options: Unpack[DefinitionOptions],
     ) -> Task[P, R]: ...
     @overload
     def task(
@@ -153,7 +163,7 @@ class App(Management):
         *,
         name: str | None = None,
         aliases: Sequence[str] = (),
-        **options: Unpack[TaskOptions],
+        **options: Unpack[DefinitionOptions],
     ) -> TaskDecorator: ...
 
     def task(
@@ -163,7 +173,7 @@ class App(Management):
         *,
         name: str | None = None,
         aliases: Sequence[str] = (),
-        **options: Unpack[TaskOptions],
+        **options: Unpack[DefinitionOptions],
     ) -> Any:
         """A decorator that defines a task. Use it as ``@app.task`` or ``@app.task(...)``.
 
@@ -210,8 +220,10 @@ class App(Management):
         called. With a function, arguments and results are checked and converted.
         """
         if isinstance(task, str):
-            return RemoteTask(self, task, any_call, options)
-        return RemoteTask(self, _name_of(task) if name is None else name, task, options)
+            name, task = task, any_call
+        name = _name_of(task) if name is None else name
+        refuse_retry_on(name, options)
+        return RemoteTask(self, name, task, options)
 
     def lifespan(self, function: Lifespan, /) -> Lifespan:
         """A decorator for a generator that prepares each worker process, yields and cleans up.
@@ -225,9 +237,11 @@ class App(Management):
     def middleware(self, function: Middleware, /) -> Middleware:
         """A decorator for a generator that runs around each attempt and yields once.
 
-        The generator receives :func:`current_task`, and the handler's exception is raised at its
-        ``yield``. It can fail the attempt, but cannot suppress a failure. The first middleware is
-        the outermost. Both ``def`` and ``async def`` work around either kind of handler.
+        The generator receives :func:`current_task`, which has the handler's ``args`` and
+        ``kwargs``. Its ``yield`` returns the handler's result or raises the handler's exception. It
+        can fail the attempt, but can neither replace the result nor suppress a failure. The first
+        middleware is the outermost. Both ``def`` and ``async def`` work around either kind of
+        handler.
         """
         self._hooks.add_middleware(function)
         return function
@@ -305,6 +319,9 @@ class App(Management):
     def _needs_event_loop(self) -> bool:
         has_async_task = any(isinstance(task, AsyncTask) for task in self._tasks.values())
         return has_async_task or self._hooks.need_event_loop
+
+    def _task_named(self, name: str) -> RemoteTask[..., Any]:
+        return self._tasks.get(name) or self.remote(name)
 
     def _load_tasks(self) -> None:
         """Completes the set of tasks before a worker starts. Exceptions are not caught."""

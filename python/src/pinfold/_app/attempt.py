@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import inspect
 import logging
+import math
 import os
 import sys
 import threading
@@ -23,6 +24,8 @@ from .event_loop import RunCoroutine
 from .json_form.output import Output
 from .json_form.signature import Arguments
 from .json_form.values import PLAIN_TYPES, MismatchError, checked, dump, to_plain
+from .options import UNLIMITED_ATTEMPTS
+from .retry_on import Predicate, find_unlisted
 from .stack import current_traceback
 from .submit_once import SubmitOnce
 
@@ -30,6 +33,8 @@ if TYPE_CHECKING:
     from .task import DefinedTask
 
 _MAX_PROGRESS_BYTES = 16_384
+_NO_ARGUMENTS = Arguments((), {})
+_NO_RESULT = object()
 
 _current: ContextVar[RunningTask] = ContextVar("pinfold_running_task")
 
@@ -79,8 +84,12 @@ class RunningTask:
         """The fencing token, which increases each time the job is assigned to a worker."""
         self.metadata: Mapping[str, str] = metadata or {}
         """The strings that the ``metadata`` option and the ``on_submit`` hooks have set."""
-        self.max_attempts = max_attempts
-        """The number of attempts after which the job fails."""
+        limit = math.inf if max_attempts == UNLIMITED_ATTEMPTS else max_attempts
+        # With `float` in the type, programs that use the value as an `int` would not type-check.
+        self.max_attempts: int | Any = limit
+        """The number of attempts after which the job fails, or ``math.inf`` for no limit."""
+        self._arguments, self._result = _NO_ARGUMENTS, _NO_RESULT
+        self._retry_on: Predicate | None = None
         self._submitted_at_ms = submitted_at_ms
         self._has_submit_once, self._failure_type = submit_once, failure_type
         self._submit_once: SubmitOnce | None = None
@@ -93,15 +102,31 @@ class RunningTask:
         self._waiters: list[threading.Event] = []
         self._reason = ""
         self._coroutine: asyncio.Task[Any] | None = None
-        # The thread and the context variables of the handler, or of its middleware.
+        # The thread and the context variables of the handler, or of its middleware. They refer to
+        # this object, so they are dropped after the attempt, which frees its arguments at once.
         self._site: tuple[int, Context] | None = None
         self._timeout: TimeoutError | None = None
         # Each function is called on a thread of its own when the attempt is cancelled.
         self._on_cancel: list[Callable[[], object]] = []
 
     @property
+    def args(self) -> tuple[Any, ...]:
+        """The positional arguments, as the handler receives them."""
+        return self._arguments.args
+
+    @property
+    def kwargs(self) -> dict[str, Any]:
+        """A copy of the keyword arguments, as the handler receives them."""
+        return dict(self._arguments.kwargs)
+
+    @property
+    def result(self) -> Any:
+        """The value that the handler has returned, or ``None`` if it has not returned one."""
+        return None if self._result is _NO_RESULT else self._result
+
+    @property
     def is_last_attempt(self) -> bool:
-        """Whether the job fails permanently if this attempt fails."""
+        """Whether the job has no attempt left after this one."""
         return self.attempt >= self.max_attempts
 
     @property
@@ -147,6 +172,16 @@ class RunningTask:
             size = f"{len(data):,} bytes as JSON, but the limit is {_MAX_PROGRESS_BYTES:,}"
             raise ValueError(f"task {self.name}: the progress takes {size}")
         self._send(data)
+
+    def _keep_result(self, result: object) -> None:
+        """Sets :attr:`result` once, so that a framework can set it before it wraps the value."""
+        if self._result is _NO_RESULT:
+            self._result = result
+
+    def _find_unlisted(self, error: BaseException) -> BaseException | None:
+        """Returns the exception for which the task's ``retry_on`` allows no further attempt."""
+        # The reason for a cancellation decides, not the exception with which the handler stops.
+        return None if self._is_cancelled else find_unlisted(self._retry_on, error)
 
     def _time_out(self, reason: str, logger: logging.Logger) -> TimeoutError:
         """Logs that the attempt has timed out, and returns an error with the handler's stack.
@@ -195,16 +230,20 @@ def run(
             if type(result) not in PLAIN_TYPES and inspect.isawaitable(result):
                 # A decorator has hidden that the function is a coroutine function.
                 result = run_coroutine(cancellable(running, lambda: result))
+        running._keep_result(result)
         if type(result) is Output:
             return complete(_check_output(task, result, task._app._connection.call_blocking))
         return task._signature.encode_result(result)
 
-    if not (hooks := task._app._hooks).middleware:
-        result = call()
-    else:
-        # `call` enters the task again, so that a forked process ends before the middleware does.
-        with _Entered(running), hooks.around(running, run_coroutine):
+    try:
+        if not (hooks := task._app._hooks).middleware:
             result = call()
+        else:
+            # `call` enters the task again, so that a forked process ends before the middleware.
+            with _Entered(running), hooks.around(running, run_coroutine):
+                result = call()
+    finally:
+        running._site = None
     if (submit_once := running._submit_once) is not None:
         running._submit_once = None
         submit_once.wait()
@@ -220,16 +259,20 @@ async def run_async(
     async def call() -> bytes | Output:
         with _Entered(running):
             result = await cancellable(running, lambda: task._function(*args, **kwargs))
+        running._keep_result(result)
         if type(result) is Output:
             return await _check_output(task, result, task._app._connection.call_async)
         return task._signature.encode_result(result)
 
-    if not (hooks := task._app._hooks).middleware:
-        result = await call()
-    else:
-        with _Entered(running):
-            async with hooks.around_async(running):
-                result = await call()
+    try:
+        if not (hooks := task._app._hooks).middleware:
+            result = await call()
+        else:
+            with _Entered(running):
+                async with hooks.around_async(running):
+                    result = await call()
+    finally:
+        running._site = None
     if (submit_once := running._submit_once) is not None:
         running._submit_once = None
         await submit_once.wait_async()
@@ -240,7 +283,9 @@ def _begin(task: DefinedTask[..., Any], running: RunningTask, payload: str | byt
     """Prepares an attempt, and returns the arguments of its handler."""
     if running._has_submit_once or task._options.get("submit_once"):
         running._submit_once = SubmitOnce(task._app, running.id)
-    return task._signature.decode_call(payload, running._failure_type)
+    running._retry_on = task._retry_on
+    running._arguments = task._signature.decode_call(payload, running._failure_type)
+    return running._arguments
 
 
 async def _check_output(task: DefinedTask[..., Any], output: Output, call: Call) -> Output:

@@ -364,12 +364,13 @@ def _done(result: bytes) -> str:
 
 def _failed(task: RunningTask, error: BaseException) -> str:
     """Describes a handler's exception, and passes it to the application's log handlers."""
+    unlisted = task._find_unlisted(error)
     if not (task._is_cancelled and isinstance(error, INTERRUPTIONS)):
         # The outcome must be sent even if a log handler or filter raises.
         with suppress(Exception):
-            where = f"in {task.name}()"
-            log_failure(_failures, error, task.attempt, task.is_last_attempt, task.id, where)
-    return json.dumps(ending_of(error))
+            is_last = task.is_last_attempt or unlisted is not None
+            log_failure(_failures, error, task.attempt, is_last, task.id, f"in {task.name}()")
+    return json.dumps(ending_of(error, unlisted))
 
 
 def _log_dead(job: Frame) -> None:

@@ -167,7 +167,8 @@ def _checked(options: Mapping[str, Any]) -> dict[str, Any]:
     """Returns the options that are set. Raises :class:`TypeError` if one has the wrong type."""
     if unknown := options.keys() - ClientOptions.__optional_keys__:
         own = "hosts, keep_results, keep_failed, max_results, abilities, max_waiting"
-        valid = ", ".join([own, "submit_timeout", "serializer", *ClientOptions.__annotations__])
+        own += ", submit_timeout, serializer, task_defaults"
+        valid = ", ".join([own, *ClientOptions.__annotations__])
         raise TypeError(f"App has no option {min(unknown)!r}; valid options are {valid}")
     given = {name: value for name, value in options.items() if value is not None}
     # Every process opens a client, so an iterator would be empty for the second one.

@@ -145,7 +145,7 @@ class _Hook:
                 f"{self} returned an asynchronous object, which would never run; "
                 "define the hook with async def"
             )
-        generator = made if inspect.isgenerator(made) else _as_generator(made)
+        generator: Any = made if inspect.isgenerator(made) else _as_generator(made)
         if next(generator, _ENDED) is _ENDED:
             raise self._miscounted("returned without yielding")
         try:
@@ -159,14 +159,17 @@ class _Hook:
                 generator.close()
                 raise self._miscounted("yielded twice") from error
             raise
-        if next(generator, _ENDED) is not _ENDED:
-            generator.close()
-            raise self._miscounted("yielded twice")
+        try:
+            generator.send(task.result if task and _accepts_value(generator) else None)
+        except StopIteration:
+            return
+        generator.close()
+        raise self._miscounted("yielded twice")
 
     @asynccontextmanager
     async def drive_async(self, task: RunningTask | None) -> AsyncIterator[None]:
         made = self._function() if task is None else self._function(task)
-        generator = made if inspect.isasyncgen(made) else _as_async_generator(made)
+        generator: Any = made if inspect.isasyncgen(made) else _as_async_generator(made)
         start = partial(anext, generator, _ENDED)
         # A middleware is cancelled while it waits before its `yield`, but not while it cleans up.
         if await (start() if task is None else cancellable(task, start)) is _ENDED:
@@ -182,12 +185,22 @@ class _Hook:
                 await generator.aclose()
                 raise self._miscounted("yielded twice") from error
             raise
-        if await anext(generator, _ENDED) is not _ENDED:
-            await generator.aclose()
-            raise self._miscounted("yielded twice")
+        try:
+            await generator.asend(task.result if task else None)
+        except StopAsyncIteration:
+            return
+        await generator.aclose()
+        raise self._miscounted("yielded twice")
 
     def _miscounted(self, problem: str) -> RuntimeError:
         return RuntimeError(f"{self} {problem}, but must yield exactly once")
+
+
+def _accepts_value(iterator: object) -> bool:
+    """Returns ``False`` if a generator is inside ``yield from`` of a plain iterator."""
+    if (inner := getattr(iterator, "gi_yieldfrom", None)) is not None:
+        return _accepts_value(inner)
+    return hasattr(iterator, "send")
 
 
 def _is_asynchronous(made: object) -> bool:
@@ -198,7 +211,7 @@ def _is_asynchronous(made: object) -> bool:
     )
 
 
-def _as_generator(made: object) -> Generator[None, None, None]:
+def _as_generator(made: object) -> Generator[None, object, None]:
     """Adapts the result of a ``@contextmanager`` function, or of a lifespan with no clean-up."""
     with ExitStack() as stack:
         if isinstance(made, AbstractContextManager):
@@ -206,7 +219,7 @@ def _as_generator(made: object) -> Generator[None, None, None]:
         yield
 
 
-async def _as_async_generator(made: Any) -> AsyncGenerator[None, None]:
+async def _as_async_generator(made: Any) -> AsyncGenerator[None, object]:
     """Adapts the result of an ``@asynccontextmanager`` function or of a coroutine function."""
     async with AsyncExitStack() as stack:
         if isinstance(made, AbstractAsyncContextManager):

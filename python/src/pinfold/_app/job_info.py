@@ -139,17 +139,23 @@ class WorkflowCounts:
 def to_job_info(reply: tuple[str, bytes | None]) -> JobInfo:
     """Converts the description and the payload that the core returns for a job."""
     description, payload = reply
-    job, args, kwargs = json.loads(description), None, None
-    # The lower layer can submit any payload.
-    with suppress(MismatchError, TypeError, AttributeError):
-        call = load(payload or b"")
-        args, kwargs = tuple(call.get("args", ())), dict(call.get("kwargs", {}))
+    job, (args, kwargs) = json.loads(description), to_arguments(payload)
     for name in ("submitted", "due", "started", "finished"):
-        job[f"{name}_at"] = _to_time(job.pop(f"{name}_ms"))
+        job[f"{name}_at"] = to_time(job.pop(f"{name}_ms"))
     return JobInfo(**job | {"args": args, "kwargs": kwargs, "inputs": tuple(job["inputs"])})
 
 
-def _to_time(ms: int) -> datetime | None:
+def to_arguments(payload: bytes | None) -> tuple[tuple[Any, ...] | None, dict[str, Any] | None]:
+    """Returns the positional and the keyword arguments in a payload, if it is a call."""
+    # The lower layer can submit any payload.
+    with suppress(MismatchError, TypeError, AttributeError):
+        call = load(payload or b"")
+        return tuple(call.get("args", ())), dict(call.get("kwargs", {}))
+    return None, None
+
+
+def to_time(ms: int) -> datetime | None:
+    """Converts milliseconds since the Unix epoch. 0 stands for no time."""
     try:
         return datetime.fromtimestamp(ms / 1000, timezone.utc) if ms else None
     except (ValueError, OverflowError):

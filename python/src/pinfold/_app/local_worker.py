@@ -30,6 +30,7 @@ from .event_loop import (
 )
 from .json_form.values import dump
 from .outbox.relay import relaying
+from .retry_on import find_unlisted
 from .task import AsyncTask, DefinedTask
 
 if TYPE_CHECKING:
@@ -191,6 +192,12 @@ class _Runner(Worker):
         with suppress(Error):
             op = it._op("worker_progress", data, it.token)
             self._client._dispatcher.submit(op, lambda *_: None)
+
+    def _find_unlisted(self, assignment: Any, error: BaseException) -> BaseException | None:
+        task = self._app._tasks.get(assignment.name)
+        if task is None or assignment.reason is not None:
+            return None
+        return find_unlisted(task._retry_on, error)
 
     def _revoked(self, assignment: Any) -> None:
         if (running := self._running.get(assignment)) is not None:

@@ -16,20 +16,25 @@ from .._recipes.tasks.queue import submit_options
 from .._vocabulary import InvalidArgumentError
 from .job import Job, check_id
 from .retention import keep_result_ms
+from .retry_on import RetryOn, to_predicate
 
 if TYPE_CHECKING:
     from .job_info import JobFailure
     from .task import RemoteTask
 
+UNLIMITED_ATTEMPTS = 2**32 - 1
+"""The limit that the core stores for ``max_attempts=math.inf``."""
+
 
 class TaskOptions(PlainTaskOptions, total=False):
     """The options of a task. A duration is a number of seconds or a ``timedelta``.
 
-    ``None`` restores the default of an option.
+    ``None`` restores the built-in default of an option, even if the App has ``task_defaults``.
     """
 
-    max_attempts: int | None
-    """The number of attempts before the job fails. The default is 3."""
+    max_attempts: int | float | None
+    """The number of attempts before the job fails, or ``math.inf`` for no limit. ``None`` is the
+    default, which is 3."""
     share_last_attempt: bool | None
     """Whether the last attempt of an ``async def`` task may share a process under ``pinfold work
     --concurrency``. A job with only one attempt then fails if that process ends because of another
@@ -68,26 +73,64 @@ class TaskOptions(PlainTaskOptions, total=False):
     job may then exist or not. The default is the App's ``submit_timeout``."""
 
 
-def queue_options(task: str, options: Mapping[str, Any]) -> dict[str, Any]:
+class DefinitionOptions(TaskOptions, total=False):
+    """The options of :meth:`App.task`."""
+
+    retry_on: RetryOn | None
+    """The exception classes that lead to another attempt, or a function that receives an exception
+    and returns whether it does. Any other exception fails the job at once. :class:`Retry`, a time
+    limit and a crash are always retried. By default, every exception is."""
+
+
+def check_defaults(subject: str, defaults: Mapping[str, Any] | None) -> dict[str, Any]:
+    """Checks options that are meant for every task, and returns a copy of them."""
+    if not isinstance(defaults, Mapping | None):
+        raise TypeError(f"{subject} must be a dict of options, not {type(defaults).__name__}")
+    copy = dict(defaults or {})
+    queue_options("default", copy, subject)
+    timeout_seconds(f"{subject}: submit_timeout", copy.get("submit_timeout"))
+    to_predicate(f"{subject}: retry_on", copy.get("retry_on"))
+    return copy
+
+
+def defaults_for(names: Collection[str], defaults: Mapping[str, Any]) -> dict[str, Any]:
+    """Returns the ``task_defaults`` for the task with these names."""
+    options = dict(defaults)
+    # The task that handles all failures must not receive its own.
+    if (handler := options.get("on_failure")) and _task_name("on_failure", handler) in names:
+        del options["on_failure"]
+    return options
+
+
+def refuse_retry_on(task: str, options: Mapping[str, Any]) -> None:
+    """Raises :class:`TypeError` if options that only reach the job contain ``retry_on``."""
+    if "retry_on" in options:
+        raise TypeError(
+            f"task {task}: retry_on is not stored with a job; set it where the task is defined"
+        )
+
+
+def queue_options(task: str, options: Mapping[str, Any], subject: str = "") -> dict[str, Any]:
     """Checks a task's options and converts them to those of :meth:`TaskQueue.submit`.
 
     The values of ``key`` and ``limit_key`` can still be functions, and ``after`` can contain jobs.
-    ``submit_timeout`` is left out.
+    ``submit_timeout`` and ``retry_on`` are left out. ``subject`` replaces the task in errors.
     """
+    subject = subject or f"task {task}"
     converted: dict[str, Any] = {"name": task}
     for name, value in options.items():
-        if name == "submit_timeout":
+        if name in _NOT_STORED:
             continue
         if name not in _OPTIONS:
-            valid = ", ".join([*_OPTIONS, "submit_timeout"])
-            raise TypeError(f"task {task} has no option {name!r}; valid options are {valid}")
+            valid = ", ".join([*_OPTIONS, *_NOT_STORED])
+            raise TypeError(f"{subject} has no option {name!r}; valid options are {valid}")
         if value is not None:
             queue_name, convert = _OPTIONS[name]
-            converted[queue_name] = convert(f"task {task}: {name}", value)
+            converted[queue_name] = convert(f"{subject}: {name}", value)
     if early := {name: converted[name] for name in converted.keys() & _CHECKED_EARLY}:
         if callable(function := early.get("limit_key")):
             early["limit_key"] = repr(function)
-        check_definition(f"task {task}", early)
+        check_definition(subject, early)
     return converted
 
 
@@ -127,6 +170,14 @@ def _integer(minimum: int, name: str, value: object) -> int:
     if not minimum <= (number := value.__index__()) < 2**31:
         raise ValueError(f"{name} is {number}, but must be between {minimum} and {2**31 - 1}")
     return number
+
+
+def _attempts(name: str, value: object) -> int:
+    if not isinstance(value, float):
+        return _integer(1, name, value)
+    if value != math.inf:
+        raise TypeError(f"{name} must be an int, or math.inf for no limit, not {value}")
+    return UNLIMITED_ATTEMPTS
 
 
 def _number(name: str, value: object) -> float:
@@ -176,6 +227,8 @@ def _key(name: str, value: Any) -> object:
     return value
 
 
+_NOT_STORED = ("submit_timeout", "retry_on")
+
 # The options of the queue that are checked where they are given. `submit` checks the others.
 _CHECKED_EARLY = {
     *("backoff_factor", "backoff_jitter", "key_until"),
@@ -193,7 +246,7 @@ _CONVERTERS: dict[str, Callable[[str, Any], object]] = {
 
 # For each option, its name in the queue and the function that checks and converts its value.
 _OPTIONS: dict[str, tuple[str, Callable[[str, Any], object]]] = {
-    "max_attempts": ("max_attempts", _CONVERTERS["count"]),
+    "max_attempts": ("max_attempts", _attempts),
     "time_limit": ("start_to_close_ms", to_milliseconds),
     "not_before": ("not_before_ms", _instant),
     "key": ("key", _key),

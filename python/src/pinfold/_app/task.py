@@ -10,7 +10,7 @@ from datetime import tzinfo
 from typing import TYPE_CHECKING, Any, Generic, NamedTuple, ParamSpec, TypeVar, overload
 from weakref import WeakValueDictionary
 
-from .._client.duration import Duration, to_milliseconds
+from .._client.duration import Duration
 from .._native import Op, check_metadata, job_key
 from .._recipes.tasks.queue import submit_options
 from .._vocabulary import MissedTimes
@@ -20,9 +20,11 @@ from .job import Job
 from .json_form.output import Output
 from .json_form.signature import Signature
 from .json_form.values import dump, warn_of_change
-from .options import TaskOptions, check_definition, queue_options, timeout_seconds, zone_name
+from .options import TaskOptions, defaults_for, queue_options, refuse_retry_on, timeout_seconds
 from .outbox.libraries import AsyncConnection, is_async
 from .outbox.writing import submit_in
+from .retry_on import to_predicate
+from .schedule import ScheduleOptions, define_schedule
 from .task_management import TaskManagement
 
 if TYPE_CHECKING:
@@ -74,7 +76,7 @@ class RemoteTask(TaskManagement[R], Generic[P, R]):
         """The name by which workers find the task's function."""
         self._app, self._function = app, function
         self._signature = Signature(name, function, app._serializer, isinstance(self, DefinedTask))
-        self._set_options(options)
+        self._set_options({**defaults_for(self._names, app._task_defaults), **options})
 
     def _set_options(self, options: Mapping[str, Any]) -> None:
         self._options = dict(options)
@@ -122,7 +124,8 @@ class RemoteTask(TaskManagement[R], Generic[P, R]):
         options: dict[str, Any] = {"submit_once": True} if self._options.get("submit_once") else {}
         handler = self._options.get("on_failure")
         if isinstance(handler, str):
-            handler = self._app._tasks.get(handler)
+            is_known = handler in self._app._tasks or self._app._task_defaults
+            handler = self._app._task_named(handler) if is_known else None
         if handler is not None and self not in enclosing:
             nested = handler._app_options((*enclosing, self))
             options["on_failure_options"] = handler._options_on_failure_of(self.name) | nested
@@ -133,6 +136,7 @@ class RemoteTask(TaskManagement[R], Generic[P, R]):
 
         For example, ``add.options(priority=5).submit(1, 2)``.
         """
+        refuse_retry_on(self.name, options)
         defined = self._app._tasks.get(self.name)
         if defined and defined._options.get("submit_once") and not options.get("submit_once", True):
             raise ValueError(f"task {self.name}: a call cannot turn off its submit_once")
@@ -370,6 +374,7 @@ class DefinedTask(RemoteTask[P, R]):
         aliases: Sequence[str] = (),
     ) -> None:
         super().__init__(app, name, function, options, aliases)
+        self._retry_on = to_predicate(f"task {name}: retry_on", self._options.get("retry_on"))
         functools.update_wrapper(self, function, updated=())  # type: ignore[arg-type]
 
     def __reduce__(self) -> str:
@@ -403,40 +408,19 @@ class DefinedTask(RemoteTask[P, R]):
         :param skip_overlap: Whether to skip a due time while the previous job is unfinished.
         """
         name = name or self.name
-        if (cron is None) == (every is None):
-            raise TypeError(f"schedule {name} needs exactly one of cron= and every=")
-        for option, value, kind in (
-            ("name", name, str),
-            ("cron", cron or "", str),
-            ("kwargs", kwargs or {}, Mapping),
-            ("skip_overlap", skip_overlap, bool),
-        ):
-            if not isinstance(value, kind):
-                raise TypeError(f"schedule {name}: {option} must be {kind.__name__}, not {value!r}")
-        if isinstance(args, str | bytes | Mapping) or not isinstance(args, Iterable):
-            raise TypeError(f"schedule {name}: args must be a tuple, not {args!r}")
+        options = ScheduleOptions(
+            cron=cron,
+            zone=zone,
+            every=every,
+            args=args,
+            kwargs=kwargs,
+            missed=missed,
+            skip_overlap=skip_overlap,
+        )
+        schedule = define_schedule(name, self, options)
         if name in self._app._schedules:
             raise ValueError(f"schedule {name} is already declared; give this one another name")
-        payload, options = self._prepare(tuple(args), kwargs or {})
-        jobs = [*options.get("after", ()), *(it._job for it in options.get("inputs", {}).values())]
-        after = [it.id if isinstance(it, Job) else it for it in jobs]
-        check_definition(f"schedule {name}", {"after": after}, is_scheduled=True)
-        # These options apply to a single submission.
-        omitted = ("name", "key", "key_until", "replace", "delay_ms", "not_before_ms")
-        schedule = {
-            "name": name,
-            "task": self.name,
-            "former_names": self._names[1:] if name == self.name else (),
-            "payload": payload.decode(),
-            "cron": cron,
-            "zone": zone_name(f"schedule {name}: zone", zone),
-            "every_ms": None
-            if every is None
-            else to_milliseconds(f"schedule {name}: every", every),
-            "missed": MissedTimes(missed).value,
-            "skip_overlap": skip_overlap,
-            "options": {key: value for key, value in options.items() if key not in omitted},
-        }
+        schedule["former_names"] = self._names[1:] if name == self.name else ()
         self._app._schedules[name] = self, schedule
 
 

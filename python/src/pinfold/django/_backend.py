@@ -28,7 +28,7 @@ from django.utils.module_loading import autodiscover_modules, import_string
 
 from .._app.app import App
 from .._app.connection import complete
-from .._app.options import queue_options
+from .._app.options import check_defaults
 from .._app.task import DefinedTask
 from .._native import Op, OutboxTable
 from ._handlers import handler_of
@@ -88,7 +88,9 @@ class Backend(BaseTaskBackend):
         options.pop("modules", None)
         served = set(options.pop("worker_queues", None) or self.queues)
         try:
-            if queue_options("default", options.pop("task_options", {})).get("submit_once"):
+            defaults = check_defaults("task_defaults", options.get("task_defaults"))
+            defaults |= check_defaults("task_options", options.pop("task_options", None))
+            if defaults.get("submit_once"):
                 raise ValueError("submit_once cannot apply, because each enqueue has a new ID")
             if unknown := served - self.queues:
                 raise ValueError(f"worker_queues has {min(unknown)!r}, which is not in QUEUES")

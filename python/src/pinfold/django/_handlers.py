@@ -87,6 +87,7 @@ def _call(result: AnyResult) -> Any:
 
 def _succeed(result: AnyResult, value: object, signature: Signature) -> object:
     """Marks the result as successful, and returns what Pinfold stores for it."""
+    current_task()._keep_result(value)
     value = normalize_json(value)
     stored = {"value": value, "args": result.args, "kwargs": result.kwargs}
     # A value that cannot be stored must fail the job before `task_finished` reports its status.
@@ -100,9 +101,10 @@ def _succeed(result: AnyResult, value: object, signature: Signature) -> object:
 def _fail(result: AnyResult, error: BaseException) -> None:
     """Records the error, and marks the result as failed if no other attempt follows."""
     result.errors.append(to_task_error(error))
-    running, ending = current_task(), ending_of(error)
+    running = current_task()
     if running.is_cancelled:
         # The outcome is discarded, and the job may run again even after its last attempt.
         return
+    ending = ending_of(error, running._find_unlisted(error))
     if ending["type"] == "failed" and (running.is_last_attempt or not ending["retryable"]):
         update(result, status=TaskResultStatus.FAILED, finished_at=timezone.now())

@@ -88,10 +88,10 @@ class EagerQueue(RecordingQueue):
             # This cancellation is meant for the caller.
             if may_suspend and isinstance(error, asyncio.CancelledError):
                 raise
-            log_failure(
-                logger, error, running.attempt, running.is_last_attempt, id, "in eager mode"
-            )
-            if (ending := ending_of(error))["type"] == "failed":
+            unlisted = running._find_unlisted(error)
+            is_last = running.is_last_attempt or unlisted is not None
+            log_failure(logger, error, running.attempt, is_last, id, "in eager mode")
+            if (ending := ending_of(error, unlisted))["type"] == "failed":
                 self.errors[id] = error
             verb, arguments = "worker_settle", [token, *ending.values()]
         else:

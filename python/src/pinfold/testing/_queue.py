@@ -118,7 +118,7 @@ class RecordingQueue:
                 case "stored" if batch and step["call"] is not None:
                     self._record(step, payload, batch.task, batch.outputs[step["call"]])
                 case "stored":
-                    task = self.app._tasks.get(step["name"]) or self.app.remote(step["name"])
+                    task = self.app._task_named(step["name"])
                     self._record(step, payload, task, {})
                 case "ready":
                     if batch:

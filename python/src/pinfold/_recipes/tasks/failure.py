@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import traceback
 from asyncio import CancelledError
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from ..._client.duration import Duration, to_milliseconds
@@ -67,12 +67,14 @@ class Retry(Exception):  # noqa: N818 - the name is an instruction to the worker
         return self.reason or f"the handler asked for a retry after {self.delay_ms / 1000:g} s"
 
 
-def ending_of(error: BaseException) -> dict[str, object]:
+def ending_of(error: BaseException, unlisted: BaseException | None = None) -> dict[str, object]:
     """Describes the exception that a handler raised, from which the core chooses the settlement.
 
     The items are the fields of a child's frame, and the last arguments of ``worker_settle``.
+
+    :param unlisted: The exception for which the task's ``retry_on`` allows no further attempt.
     """
-    decisive = _decisive(error)
+    decisive = _decisive(error, unlisted)
     if isinstance(decisive, Forward):
         return {"type": "forward", "task": decisive.task}
     if isinstance(decisive, GiveBack):
@@ -85,7 +87,7 @@ def ending_of(error: BaseException) -> dict[str, object]:
         "type": "failed",
         "reason": failure_reason(decisive),
         "trace": trace(error),
-        "retryable": not isinstance(decisive, Fatal),
+        "retryable": unlisted is None and not isinstance(decisive, Fatal),
         "delay_ms": decisive.delay_ms if isinstance(decisive, Retry) else None,
         "declined": False,
         "fallback": None,
@@ -109,27 +111,35 @@ def log_failure(
         logger.error("attempt %d of task %s failed %s", attempt, task, where, exc_info=error)
 
 
-def _decisive(error: BaseException) -> BaseException:
+def _decisive(error: BaseException, unlisted: BaseException | None = None) -> BaseException:
     """Returns the exception that decides how an attempt ends, which may be inside a group.
 
-    ``Fatal`` comes first, then the ``Retry`` with the longest delay. ``GiveBack`` counts only if
-    the group contains nothing else.
+    ``Fatal`` comes first, then ``unlisted``, then the ``Retry`` with the longest delay.
+    ``GiveBack`` counts only if the group contains nothing else.
     """
     leaves = list(_leaves(error))
     if fatal := [leaf for leaf in leaves if isinstance(leaf, Fatal)]:
         return fatal[0]
+    if unlisted is not None:
+        return unlisted
     if retries := [leaf for leaf in leaves if isinstance(leaf, Retry)]:
         return max(retries, key=lambda retry: retry.delay_ms)
     return leaves[0] if all(isinstance(leaf, GiveBack) for leaf in leaves) else error
 
 
 def _leaves(error: BaseException) -> Iterator[BaseException]:
-    # Python 3.10 has no such class, but the backport that AnyIO uses has the same name.
-    if any(kind.__name__ == "BaseExceptionGroup" for kind in type(error).__mro__):
-        for member in error.exceptions:  # type: ignore[attr-defined]
+    if members := members_of(error):
+        for member in members:
             yield from _leaves(member)
     else:
         yield error
+
+
+def members_of(error: BaseException) -> Sequence[BaseException]:
+    """Returns the exceptions in a group. Any other exception has none."""
+    # Python 3.10 has no such class, but the backport that AnyIO uses has the same name.
+    is_group = any(kind.__name__ == "BaseExceptionGroup" for kind in type(error).__mro__)
+    return error.exceptions if is_group else ()  # type: ignore[attr-defined]
 
 
 def failure_reason(error: BaseException) -> str:

@@ -206,6 +206,10 @@ class Worker(Recipe):
         else:
             logger.warning("task %s could not be reported: %s", assignment.task, error)
 
+    def _find_unlisted(self, assignment: Assignment, error: BaseException) -> BaseException | None:
+        """Returns the exception that rules out another attempt. Only an App's worker has one."""
+        return None
+
     def _revoked(self, assignment: Assignment) -> None:
         """Cancels the handler of a revoked task, if the handler is a coroutine function."""
         assignment._runner.cancel()
@@ -267,9 +271,10 @@ class Assignment(JsonPayload):
             error = GiveBack()
         worker = self._worker
         details = worker._client._native.task_details(worker._recipe, self.task, self.token)
-        is_last = details is not None and self.attempt >= details[1]
+        unlisted = worker._find_unlisted(self, error)
+        is_last = unlisted is not None or (details is not None and self.attempt >= details[1])
         log_failure(logger, error, self.attempt, is_last, self.task, f"on worker {worker.id}")
-        return self._op("worker_settle", self.token, *ending_of(error).values())
+        return self._op("worker_settle", self.token, *ending_of(error, unlisted).values())
 
     def __repr__(self) -> str:
         return f"<Assignment of {self.task}, attempt {self.attempt}>"

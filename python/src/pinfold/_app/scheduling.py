@@ -1,0 +1,110 @@
+"""The methods of an application that add, list and remove schedules while it runs."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from .._vocabulary import InvalidArgumentError
+from .connection import Call, complete
+from .json_form.values import dump
+from .management import Management
+from .schedule import SINGLE_USE, ScheduleInfo, ScheduleOptions, define_schedule, to_schedule_info
+from .task import DefinedTask, RemoteTask
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+
+class Scheduling(Management):
+    """The part of :class:`App` that manages schedules. Each method has a form for asyncio."""
+
+    _schedules: dict[str, tuple[DefinedTask[..., Any], dict[str, Any]]]
+
+    def _task_named(self, name: str) -> RemoteTask[..., Any]:
+        """Returns the task that is defined under ``name``, or else a remote one."""
+        raise NotImplementedError
+
+    def add_schedule(
+        self,
+        name: str,
+        task: RemoteTask[..., Any] | str,
+        *,
+        timeout: float | None = None,
+        **options: Unpack[ScheduleOptions],
+    ) -> None:
+        """Stores a schedule now, or replaces the one that was added under this name.
+
+        The schedule stays until it is removed, whichever workers start or stop. Adding an identical
+        schedule again has no effect. Raises :class:`InvalidArgumentError` if a schedule with this
+        name is declared with :meth:`Task.schedule`.
+
+        :param task: The task or its name. The schedule keeps the options that the task has now,
+            including those of ``task.options(...)``.
+        :param options: Either ``cron`` or ``every``, and other options of :meth:`Task.schedule`.
+        """
+        complete(self._add_schedule(self._endpoint.call_blocking, name, task, options, timeout))
+
+    async def add_schedule_async(
+        self,
+        name: str,
+        task: RemoteTask[..., Any] | str,
+        *,
+        timeout: float | None = None,
+        **options: Unpack[ScheduleOptions],
+    ) -> None:
+        """Stores a schedule. See :meth:`add_schedule`."""
+        await self._add_schedule(self._endpoint.call_async, name, task, options, timeout)
+
+    def remove_schedule(self, name: str, timeout: float | None = None) -> bool:
+        """Removes a schedule, and returns whether it existed. Its jobs are not affected.
+
+        Raises :class:`InvalidArgumentError` if the schedule is declared with :meth:`Task.schedule`.
+        """
+        return complete(self._remove_schedule(self._endpoint.call_blocking, name, timeout))
+
+    async def remove_schedule_async(self, name: str, timeout: float | None = None) -> bool:
+        """Removes a schedule. See :meth:`remove_schedule`."""
+        return await self._remove_schedule(self._endpoint.call_async, name, timeout)
+
+    def schedules(self, timeout: float | None = None) -> list[ScheduleInfo]:
+        """Returns the stored schedules by name, including those that workers have declared."""
+        return complete(self._list_schedules(self._endpoint.call_blocking, timeout))
+
+    async def schedules_async(self, timeout: float | None = None) -> list[ScheduleInfo]:
+        """Returns the stored schedules. See :meth:`schedules`."""
+        return await self._list_schedules(self._endpoint.call_async, timeout)
+
+    async def _add_schedule(
+        self, call: Call, name: str, given: object, options: ScheduleOptions, timeout: float | None
+    ) -> None:
+        task = self._task_named(given) if isinstance(given, str) else given
+        if not isinstance(task, RemoteTask):
+            raise TypeError(f"schedule {name}: task must be a task or its name, not {given!r}")
+        if task._app.root != self.root:
+            raise ValueError(f"schedule {name}: {task!r} is a task of another App")
+        # The options of the definition also serve its other jobs, so they are only left out.
+        defined = task._app._task_named(task.name)._options
+        for option in SINGLE_USE:
+            if (value := task._options.get(option)) and value != defined.get(option):
+                raise ValueError(f"schedule {name}: the jobs of a schedule cannot have {option}")
+        schedule = define_schedule(name, task, options)
+        self._check_undeclared(name)
+        schedule["options"] |= task._app_options()
+        await self._run(call, timeout, "schedule_add_undeclared", dump(schedule).decode())
+
+    async def _remove_schedule(self, call: Call, name: str, timeout: float | None) -> bool:
+        existed: bool = await self._run(call, timeout, "schedule_remove_undeclared", name)
+        if not existed:
+            self._check_undeclared(name)
+        return existed
+
+    async def _list_schedules(self, call: Call, timeout: float | None) -> list[ScheduleInfo]:
+        return [to_schedule_info(it) for it in await self._run(call, timeout, "schedule_describe")]
+
+    def _check_undeclared(self, name: str) -> None:
+        """Rejects the name of a declaration, which the core learns only when a worker starts."""
+        if declared := self._schedules.get(name):
+            raise InvalidArgumentError(
+                f'schedule "{name}" is declared in the code of task "{declared[0].name}"; change '
+                "or delete the declaration and restart the workers, or use another name"
+            )
