@@ -52,9 +52,6 @@ impl Recipes {
                 let tasks = job_batch(&mut call)?.find_or_submit(&queue).await?;
                 Ok(Value::Records(tasks.into_iter().map(submitted_task).collect()))
             }
-            _ if verb.starts_with("function_") => {
-                Box::pin(functions::run(&self.task_queue(&mut call), call)).await
-            }
             "results" => {
                 let results = self.task_queue(&mut call).results();
                 Ok(self.subscribe(ticket, Source::Results(results)))
@@ -94,11 +91,8 @@ impl Recipes {
             }
             "name_of" => {
                 let task = task_id(&call.text("task"))?;
-                Ok(self
-                    .task_queue(&mut call)
-                    .name_of(&task)
-                    .await?
-                    .map_or(Value::Null, Value::Task))
+                let name = self.task_queue(&mut call).name_of(&task).await?;
+                Ok(name.map_or(Value::Null, Value::Task))
             }
             "status" => {
                 let task = task_id(&call.text("task"))?;
@@ -138,6 +132,9 @@ impl Recipes {
             "cancel" => {
                 let task = task_id(&call.text("task"))?;
                 return Ok(Value::Bool(queue.cancel(&task, &call.text("reason")).await?));
+            }
+            _ if verb.starts_with("function_") => {
+                return Box::pin(functions::run(&queue, call)).await;
             }
             _ => return Err(not_implemented(&call)),
         }

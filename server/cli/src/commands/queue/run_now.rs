@@ -1,6 +1,6 @@
 //! `pinfold queue run-now`, which ends the delays of tasks.
 
-use clap::{ArgGroup, Args};
+use clap::Args;
 use pinfold_recipes::inspect::JobState;
 
 use super::operator::parse_task_ids;
@@ -9,15 +9,16 @@ use super::{QueueSession, print, with_queue};
 use crate::commands::Failure;
 use crate::output::Progress;
 
+/// The flags that select tasks instead of their IDs.
+const SELECTORS: [&str; 3] = ["all", "names", "error_types"];
+
 /// Arguments of `queue run-now`.
 #[derive(Debug, Args)]
-#[command(group = ArgGroup::new("selection").required(true).multiple(true)
-    .args(["tasks", "all", "names", "error_types"]))]
 pub(crate) struct RunNow {
     /// Names the queue's root znode.
     root: String,
     /// Selects the tasks by their IDs.
-    #[arg(conflicts_with_all = ["all", "names", "error_types"])]
+    #[arg(required_unless_present_any = SELECTORS, conflicts_with_all = SELECTORS)]
     tasks: Vec<String>,
     /// Selects all delayed tasks.
     #[arg(long)]
