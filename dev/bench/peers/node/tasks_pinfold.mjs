@@ -1,5 +1,6 @@
 // Measures an App. Its worker runs in this process, or under `pinfold work` with one child if the
-// variable PINFOLD_PROGRAM names the program.
+// variable PINFOLD_PROGRAM names the program. With PAUSED_JOBS, that many jobs of a paused task
+// wait in the queue, and the drain begins when the running worker's other task is resumed.
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -10,6 +11,7 @@ import { address, concurrency, measure } from "./backlog.mjs";
 import { createApp } from "./upper_app.mjs";
 
 const POLL_MS = 10;
+const { PAUSED_JOBS } = process.env;
 
 // Like the other systems' workers, the supervisor logs only errors.
 Object.assign(process.env, { PINFOLD_HOSTS: address, PINFOLD_LOG: "error" });
@@ -34,17 +36,29 @@ function startSupervisor(root) {
 function openQueue(name) {
   const { app, upper } = createApp(`/${name}`);
   let worker;
+  let earlierResults = 0;
   return {
+    async prepare() {
+      if (PAUSED_JOBS === undefined) return;
+      const [paused, probe] = ["paused", "probe"].map((task) => app.task(task, async () => {}));
+      await Promise.all([upper.pause(), paused.pause()]);
+      await paused.submitMany(Array.from({ length: Number(PAUSED_JOBS) }, () => []));
+      worker = await app.worker({ concurrency });
+      // The master reads the oldest jobs first, so it knows all others when this one has run.
+      await (await probe.submit()).result();
+      earlierResults = 1;
+    },
     async submit(payloads) {
       const jobs = await upper.submitMany(payloads.map((payload) => [payload]));
       return jobs.map((job) => job.id);
     },
     async drain(count) {
       const isSupervised = Boolean(process.env.PINFOLD_PROGRAM);
-      worker = isSupervised ? startSupervisor(app.root) : await app.worker({ concurrency });
+      if (worker) await upper.resume();
+      else worker = isSupervised ? startSupervisor(app.root) : await app.worker({ concurrency });
       // `app.counts()` reads the waiting jobs, which would slow down the drain.
       const stored = async () => (await client.exists(`${app.root}/results`)).numChildren;
-      while ((await stored()) < count) await setTimeout(POLL_MS);
+      while ((await stored()) < earlierResults + count) await setTimeout(POLL_MS);
     },
     results: (ids) => Promise.all(ids.map((id) => app.job(id).result())),
     run: async (payload) => (await upper.submit(payload)).result(),

@@ -30,6 +30,8 @@ pub(super) enum Library {
     ReleasedNodeTasks,
     /// The relay of an outbox in PostgreSQL, inside `app.worker()`.
     NodeOutbox,
+    /// `NodeTasks` with a worker that is already running, beside this many jobs of a paused task.
+    BesidePaused(u32),
     CTasks,
     PythonTasks,
     BullMq,
@@ -54,6 +56,8 @@ impl Library {
         match self {
             Library::Workflow(Shape::Independent) => "Pinfold, independent jobs",
             Library::NodeTasks | Library::Workflow(_) => "Pinfold, Node, App",
+            Library::BesidePaused(0) => "Pinfold, no paused jobs",
+            Library::BesidePaused(_) => "Pinfold, Node, paused jobs",
             Library::NodeWork => "Pinfold, Node, pinfold work",
             Library::ReleasedNodeTasks => "Release 4478510d",
             Library::NodeOutbox => "Pinfold, Node, outbox",
@@ -87,6 +91,11 @@ impl Library {
         Ok(match self {
             Library::NodeTasks => node_script(our_node()?, "tasks_pinfold.mjs"),
             Library::NodeWork => with_program(Library::NodeTasks.command(harness)?),
+            Library::BesidePaused(jobs) => {
+                let mut command = Library::NodeTasks.command(harness)?;
+                command.env("PAUSED_JOBS", if *quick { jobs.min(20) } else { jobs }.to_string());
+                command
+            }
             Library::ReleasedNodeTasks => {
                 node_script(node::released_modules(RELEASE)?, "tasks_pinfold.mjs")
             }

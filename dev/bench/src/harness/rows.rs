@@ -231,6 +231,13 @@ pub(super) const ROWS: &[Row] = &[
         ..Row::QUEUE
     },
     Row {
+        name: "tasks-paused",
+        description: "Node, a backlog of 30,000 tasks beside 100,000 of a paused task, 100 slots",
+        method: Method::Queue(BesidePaused(100_000)),
+        targets: &[(Client(BesidePaused(0)), Throughput, AtLeast(0.9))],
+        ..Row::QUEUE
+    },
+    Row {
         name: "fan-in-node",
         description: "Node, a fan-in of 10,000 parts, `app.worker()` with 100 slots",
         method: Method::Queue(Workflow(FanIn)),

@@ -336,7 +336,7 @@ impl LeaderLoop<'_> {
             }
             Reply::ControlsRead(outcome) => {
                 let (controls, _) = self.classify_outcome(outcome, &self.layout.functions())?;
-                // Without the controls, the view of the queue is incomplete, so it is scanned again.
+                // If the read has failed, a new scan reads the controls.
                 Ok(controls.map(|controls| scheduler.on_controls_read(controls)).is_none())
             }
             Reply::WorkerRead { worker, outcome } => {
