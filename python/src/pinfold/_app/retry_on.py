@@ -13,16 +13,17 @@ RetryOn: TypeAlias = type[BaseException] | Collection[type[BaseException]] | Cal
 Predicate: TypeAlias = Callable[[BaseException], object]
 
 
-def to_predicate(name: str, value: object) -> Predicate | None:
+def to_predicate(name: str, value: Any) -> Predicate | None:
     """Checks the value of the option. ``name`` identifies it in errors."""
     if value is None:
         return None
     if inspect.iscoroutinefunction(value):
         raise TypeError(f"{name} must be a plain def function, without async")
     if callable(value) and not isinstance(value, type):
-        return value
+        predicate: Predicate = value
+        return predicate
     is_many = isinstance(value, Collection) and not isinstance(value, str)
-    classes: tuple[Any, ...] = tuple(value) if is_many else (value,)  # type: ignore[arg-type]
+    classes: tuple[Any, ...] = tuple(value) if is_many else (value,)
     for it in classes:
         if not isinstance(it, type) or not issubclass(it, BaseException):
             raise TypeError(f"{name} must be exception classes or a function, not {it!r}")
