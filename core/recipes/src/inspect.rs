@@ -6,18 +6,23 @@
 //! be counted twice or not at all.
 
 mod backlog;
+mod error_kind;
 mod excerpt;
 mod functions;
 mod jobs;
 mod keyed;
 mod listing;
 mod load;
+mod overview;
+mod scan;
 mod schedules;
+mod search;
 mod state;
 mod summary;
 mod survey;
 mod task;
 mod workers;
+mod workflow;
 
 use bytes::Bytes;
 use pinfold_client::{Error, ErrorCode, Stat, path};
@@ -29,11 +34,15 @@ pub use jobs::{JobCounts, JobFilter, JobReader, JobView};
 pub use keyed::KeyedTask;
 pub use listing::{TaskFilter, TaskPage};
 pub use load::QueueLoad;
+pub use overview::Overview;
 pub use schedules::ScheduleView;
+pub use search::{JobIds, JobPage, JobQuery, SearchScope, TextSearch};
 pub use summary::{QueueSummary, QueueTotals};
 pub use survey::QueueSurvey;
 pub use task::TaskDetails;
+pub use task::related::RelatedTask;
 pub use workers::WorkerView;
+pub use workflow::WorkflowView;
 
 use crate::base::session::invalid_argument;
 use crate::tasks::layout::Layout;

@@ -17,6 +17,7 @@ pub struct BacklogCount {
     /// The zxids of the last changes to the lists of waiting tasks and of results, at the start.
     tasks_zxid: i64,
     results_zxid: i64,
+    listed: u64,
     delayed: u64,
     blocked: u64,
     /// The time at which the first of the delayed tasks becomes due.
@@ -24,6 +25,13 @@ pub struct BacklogCount {
     /// Whether a task has a key. A submit can then replace its delay without changing either list.
     has_keys: bool,
     oldest: Option<OldestTask>,
+}
+
+impl BacklogCount {
+    /// Returns the number of counted tasks that were neither delayed nor blocked.
+    pub fn due(&self) -> u64 {
+        self.listed - self.delayed - self.blocked
+    }
 }
 
 /// The task that has been due for the longest time.
@@ -82,7 +90,7 @@ impl Inspector<'_> {
                 }
                 let reads = znode.map_or(1, |znode| self.count_task(count, &name, znode, now_ms));
                 *budget = budget.saturating_sub(reads);
-                count.position = Some(name);
+                (count.position, count.listed) = (Some(name), count.listed + 1);
             }
             if is_last {
                 return Ok(true);
@@ -101,14 +109,7 @@ impl Inspector<'_> {
         let Some(id) = TaskId::parse(name) else { return 1 };
         let task = FoundTask::new(id, TaskState::Waiting, String::new(), data, stat);
         count.has_keys |= !task.head.options.key.is_empty();
-        let mut inputs = Inputs::default();
-        // The newest input is the most likely to be unfinished.
-        for input in task.head.awaited().into_iter().rev() {
-            self.add_input(&mut inputs, &task, input);
-            if inputs.pending.is_some() {
-                break;
-            }
-        }
+        let inputs = self.inputs_until_pending(&task);
         match classify(&task, &Facts { now_ms, inputs, holder: None }) {
             Standing::Blocked { .. } => count.blocked += 1,
             Standing::Delayed { until_ms } => {
@@ -124,6 +125,19 @@ impl Inspector<'_> {
             _ => {}
         }
         1 + inputs.done + usize::from(inputs.pending.is_some())
+    }
+
+    /// Reads the inputs of a waiting task until one of them is unfinished.
+    pub(super) fn inputs_until_pending(&self, task: &FoundTask) -> Inputs {
+        let mut inputs = Inputs::default();
+        // The newest input is the most likely to be unfinished.
+        for input in task.head.awaited().into_iter().rev() {
+            self.add_input(&mut inputs, task, input);
+            if inputs.pending.is_some() {
+                break;
+            }
+        }
+        inputs
     }
 
     /// Returns `true` if another count would have the same result as the complete `count`.

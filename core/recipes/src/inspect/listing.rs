@@ -1,18 +1,15 @@
-//! Lists the tasks in one state, a page at a time.
+//! Lists the tasks under one parent znode, a page at a time.
 
-use pinfold_client::{Error, ErrorCode};
+use pinfold_client::Error;
 use serde::Serialize;
 
+use super::Inspector;
 use super::excerpt::PREVIEW;
+use super::scan::Scan;
+use super::search::JobQuery;
 use super::task::TaskRow;
-use super::{BATCH, Inspector, ListedChild};
 use crate::tasks::model::state::JobState;
-use crate::tasks::model::task::{FoundTask, TaskState};
-use crate::tasks::record::TaskId;
-
-/// The maximum number of tasks that one call examines. A filter that matches few tasks can
-/// therefore return a short page that is not the last one.
-const MAX_EXAMINED: usize = 10_000;
+use crate::tasks::model::task::TaskState;
 
 /// Selects a page of tasks.
 #[derive(Clone, Debug)]
@@ -31,16 +28,13 @@ pub struct TaskFilter {
     pub limit: usize,
 }
 
-/// A page of tasks.
+/// A page of tasks. A short page need not be the last, because one call examines few tasks.
 #[derive(Debug, Serialize)]
 pub struct TaskPage {
     tasks: Vec<TaskRow>,
     /// The position at which the next page starts, or `None` if all tasks have been examined.
     next: Option<String>,
 }
-
-/// A child of one of the queue's parent znodes, and the worker to which it is assigned.
-type Candidate = (ListedChild, String);
 
 impl Inspector<'_> {
     /// Returns the tasks that match `filter`. Tasks that the user may not read are omitted.
@@ -49,58 +43,19 @@ impl Inspector<'_> {
     /// Returns `NO_AUTH` if the user may not read a parent znode.
     pub fn tasks(&self, filter: &TaskFilter) -> Result<TaskPage, Error> {
         let context = self.wait_context(filter.place)?;
-        let (mut tasks, mut after, mut examined) = (Vec::new(), filter.after.clone(), 0);
-        loop {
-            let (batch, is_last) = self.candidates(filter, after.as_deref())?;
-            for ((name, znode), worker) in batch {
-                if tasks.len() == filter.limit || examined == MAX_EXAMINED {
-                    return Ok(TaskPage { tasks, next: after });
-                }
-                if let (Some(task), Some(znode)) = (TaskId::parse(&name), znode) {
-                    let found = FoundTask::new(task, filter.place, worker, znode.data, znode.stat);
-                    if filter.function.as_deref().is_none_or(|name| name == found.function())
-                        && (!filter.is_delayed
-                            || self.standing(&found).state() == JobState::Delayed)
-                    {
-                        tasks.push(self.row(&found, &context, PREVIEW));
-                    }
-                }
-                (after, examined) = (Some(name), examined + 1);
-            }
-            if is_last {
-                return Ok(TaskPage { tasks, next: None });
-            }
+        let query = JobQuery {
+            states: Vec::from_iter(filter.is_delayed.then_some(JobState::Delayed)),
+            task: filter.function.clone(),
+            ..JobQuery::default()
+        };
+        let after = filter.after.as_deref();
+        let mut scan = Scan::new(self, [filter.place], after, filter.is_descending);
+        let mut tasks = Vec::new();
+        while tasks.len() < filter.limit
+            && let Some((task, _)) = scan.next_match(&query)?
+        {
+            tasks.push(self.row(&task, &context, PREVIEW));
         }
-    }
-
-    /// Returns the next children to examine, and whether no others follow them.
-    fn candidates(
-        &self,
-        filter: &TaskFilter,
-        after: Option<&str>,
-    ) -> Result<(Vec<Candidate>, bool), Error> {
-        let parent = self.parent_path(filter.place);
-        let read = |path: &str| self.tree.children(path, after, filter.is_descending, BATCH);
-        if filter.place != TaskState::Assigned {
-            let batch = read(&parent)?;
-            let is_last = batch.len() < BATCH;
-            return Ok((batch.into_iter().map(|child| (child, String::new())).collect(), is_last));
-        }
-        let mut merged = Vec::new();
-        for (worker, _) in self.all_children(&parent)? {
-            match read(&self.layout.assignments(&worker)) {
-                Ok(batch) => merged.extend(batch.into_iter().map(|child| (child, worker.clone()))),
-                Err(error) if error.is(ErrorCode::NoAuth) => {}
-                Err(error) => return Err(error),
-            }
-        }
-        merged.sort_unstable_by(|((left, _), _), ((right, _), _)| match filter.is_descending {
-            true => right.cmp(left),
-            false => left.cmp(right),
-        });
-        // Beyond the first batch, the merged list can lack tasks of a worker whose batch was full.
-        let is_last = merged.len() < BATCH;
-        merged.truncate(BATCH);
-        Ok((merged, is_last))
+        Ok(TaskPage { tasks, next: scan.finish()? })
     }
 }

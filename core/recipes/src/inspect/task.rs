@@ -1,6 +1,6 @@
 //! Finds a task and describes it, in whichever state it is.
 
-mod related;
+pub(super) mod related;
 
 use bytes::Bytes;
 use pinfold_client::{Error, ErrorCode};
@@ -11,6 +11,7 @@ use super::Inspector;
 use super::excerpt::{Excerpt, FULL, label, labels, shorten};
 use super::state::WaitContext;
 use crate::base::payload::decode;
+use crate::tasks::model::state::JobState;
 use crate::tasks::model::task::{FoundTask, TaskState};
 use crate::tasks::model::waiting::WaitReason;
 use crate::tasks::record::metadata::{MAX_METADATA, Metadata};
@@ -23,8 +24,11 @@ const SEARCHES: usize = 3;
 #[derive(Debug, Serialize)]
 pub(super) struct TaskRow {
     id: String,
+    /// The kind of record.
     state: &'static str,
+    job_state: JobState,
     function: String,
+    key: String,
     attempt: u32,
     max_attempts: Option<u32>,
     /// The priority, which a result does not keep.
@@ -59,7 +63,6 @@ pub struct TaskDetails {
     failed_on: Vec<String>,
     needs: Vec<String>,
     limit: Option<String>,
-    key: String,
     schedule_to_start_ms: u64,
     start_to_close_ms: u64,
     heartbeat_ms: u64,
@@ -98,7 +101,6 @@ impl Inspector<'_> {
             failed_on: labels(head.history.failed_on.iter().map(String::as_str)),
             needs: labels(head.options.needs.abilities()),
             limit: head.options.limit.as_ref().map(ToString::to_string),
-            key: label(&head.options.key),
             schedule_to_start_ms: head.options.limits.start,
             start_to_close_ms: head.options.limits.close,
             heartbeat_ms: head.options.limits.beat,
@@ -120,7 +122,9 @@ impl Inspector<'_> {
         TaskRow {
             id: found.id.to_string(),
             state: found.place.as_str(),
+            job_state: self.standing(found).state(),
             function: label(found.function()),
+            key: label(&head.options.key),
             attempt: head.attempt,
             max_attempts: head.options.max.filter(|max| *max != UNLIMITED_ATTEMPTS),
             priority: found.result.is_none().then_some(head.options.priority),

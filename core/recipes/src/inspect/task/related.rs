@@ -5,6 +5,7 @@ use serde::Serialize;
 
 use crate::inspect::excerpt::label;
 use crate::inspect::{BATCH, Inspector};
+use crate::tasks::model::state::JobState;
 use crate::tasks::model::task::{FoundTask, TaskState};
 use crate::tasks::record::TaskId;
 use crate::tasks::record::compact::CompactId;
@@ -30,21 +31,18 @@ pub(in crate::inspect) struct Relations {
     /// Whether there may be further dependents.
     has_more_dependents: bool,
     on_failure: String,
+    /// Whether the task has inputs, or had some before it was done.
+    has_inputs: bool,
 }
 
-#[derive(Debug, Serialize)]
-struct RelatedTask {
+/// A task that another one is linked to.
+#[derive(Debug, Default, Serialize)]
+pub struct RelatedTask {
     id: String,
     function: String,
-    /// The state, or `None` if the task does not exist or the user may not read it.
+    /// The kind of record, or `None` if the task does not exist or the user may not read it.
     state: Option<&'static str>,
-}
-
-impl From<&FoundTask> for RelatedTask {
-    fn from(task: &FoundTask) -> RelatedTask {
-        let (id, function) = (task.id.to_string(), label(task.function()));
-        RelatedTask { id, function, state: Some(task.place.as_str()) }
-    }
+    job_state: Option<JobState>,
 }
 
 impl Inspector<'_> {
@@ -66,14 +64,24 @@ impl Inspector<'_> {
             dependents,
             has_more_dependents,
             on_failure: label(links.on_failure()),
+            has_inputs: links.has_dependencies() || task.former_dependencies().next().is_some(),
+        }
+    }
+
+    pub(in crate::inspect) fn describe_related(&self, task: &FoundTask) -> RelatedTask {
+        RelatedTask {
+            id: task.id.to_string(),
+            function: label(task.function()),
+            state: Some(task.place.as_str()),
+            job_state: Some(self.standing(task).state()),
         }
     }
 
     fn related(&self, task: CompactId) -> RelatedTask {
         let id = task.expand();
         match self.locate(&id) {
-            Ok(found) => RelatedTask::from(&found),
-            Err(_) => RelatedTask { id: id.to_string(), function: String::new(), state: None },
+            Ok(found) => self.describe_related(&found),
+            Err(_) => RelatedTask { id: id.to_string(), ..RelatedTask::default() },
         }
     }
 
@@ -102,7 +110,7 @@ impl Inspector<'_> {
                         if found.len() == MAX_SHOWN {
                             return (found, true);
                         }
-                        found.push(RelatedTask::from(&other));
+                        found.push(self.describe_related(&other));
                     }
                 }
             }

@@ -58,6 +58,8 @@ pub(crate) struct FoundTask {
     pub(crate) payload: Option<(Bytes, usize)>,
     pub(crate) result: Option<Bytes>,
     pub(crate) ended_ms: Option<i64>,
+    /// For a dead letter, the input whose failure has caused it.
+    pub(crate) failed_input: Option<CompactId>,
     /// For a result, the tasks that it depended on.
     former_inputs: Vec<[CompactId; 2]>,
 }
@@ -82,6 +84,7 @@ impl FoundTask {
             payload,
             result,
             ended_ms,
+            failed_input: None,
             former_inputs: Vec::new(),
         };
         if let Err(reason) = found.read_record(&data) {
@@ -106,6 +109,7 @@ impl FoundTask {
             TaskState::Dead => {
                 let (dead, payload) = decode::<DeadHead>(data)?;
                 self.record_end(dead.ended);
+                self.failed_input = dead.failed_input;
                 let DeadHead { attempt, worker, cause, reason, trace, error_type, task, .. } = dead;
                 let last = LastFailure { cause, reason, trace };
                 let task = task.map_or_else(|| self.head.clone(), |task| *task);
