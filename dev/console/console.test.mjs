@@ -2,13 +2,16 @@
 
 import { after, before, describe } from "node:test";
 import { start, stop } from "./harness.mjs";
-import { taskTests } from "./tasks.mjs";
+import { incidentTests } from "./incident.mjs";
+import { jobTests } from "./jobs.mjs";
 import { teamTests } from "./teams.mjs";
 import { znodeTests } from "./znodes.mjs";
 
 before(start);
 after(stop);
 
-describe("tasks", taskTests);
+// The incident comes first, because the console opens on a queue only if it is the only one.
+describe("an incident", incidentTests);
+describe("jobs", jobTests);
 describe("znodes and servers", znodeTests);
 describe("teams", teamTests);

@@ -63,6 +63,9 @@ const ROUTES: &[(&str, Level)] = &[
     ("GET /console/api/ensemble", Operator),
     ("GET /console/api/history", Operator),
     ("GET /console/api/identity", Operator),
+    ("GET /console/api/job-ids", Operator),
+    ("GET /console/api/jobs", Operator),
+    ("GET /console/api/overview", Operator),
     ("GET /console/api/queue", Operator),
     ("POST /console/api/queue-action", Administrator),
     ("GET /console/api/queues", Operator),
@@ -71,6 +74,8 @@ const ROUTES: &[(&str, Level)] = &[
     ("GET /console/api/task", Operator),
     ("GET /console/api/tasks", Operator),
     ("GET /console/api/workers", Operator),
+    ("GET /console/api/workflow", Operator),
+    ("GET /console/api/workflows", Operator),
     ("POST /console/api/write", Administrator),
     ("GET /console/api/znode", Operator),
 ];

@@ -22,7 +22,7 @@ use history::History;
 use permissions::{ConsoleUser, Scope};
 use queues::throughput::Throughput;
 pub(super) use queues::{CallerTree, ServeLocal};
-use queues::{QueueQuery, actions};
+use queues::{QueueQuery, actions, jobs};
 
 use super::access::Caller;
 use super::body;
@@ -67,17 +67,25 @@ const FILES: &[(&str, &str, &str)] = &[
     page_file!(SCRIPT, "parts.js"),
     page_file!(SCRIPT, "preact.js"),
     page_file!(SCRIPT, "servers.js"),
+    page_file!(SCRIPT, "start.js"),
     page_file!(SCRIPT, "tree.js"),
     page_file!(SCRIPT, "tasks/actions.js"),
     page_file!(SCRIPT, "tasks/activity.js"),
+    page_file!(SCRIPT, "tasks/bulk.js"),
+    page_file!(SCRIPT, "tasks/controls.js"),
+    page_file!(SCRIPT, "tasks/counts.js"),
     page_file!(SCRIPT, "tasks/data.js"),
+    page_file!(SCRIPT, "tasks/failures.js"),
+    page_file!(SCRIPT, "tasks/job.js"),
     page_file!(SCRIPT, "tasks/list.js"),
+    page_file!(SCRIPT, "tasks/overview.js"),
     page_file!(SCRIPT, "tasks/place.js"),
     page_file!(SCRIPT, "tasks/queue.js"),
     page_file!(SCRIPT, "tasks/queues.js"),
     page_file!(SCRIPT, "tasks/schedules.js"),
-    page_file!(SCRIPT, "tasks/task.js"),
+    page_file!(SCRIPT, "tasks/words.js"),
     page_file!(SCRIPT, "tasks/workers.js"),
+    page_file!(SCRIPT, "tasks/workflow.js"),
 ];
 
 /// The status and message of a failed request.
@@ -140,6 +148,11 @@ const ROUTES: &[ConsoleRoute] = &[
     ConsoleRoute::read("queue", ConsoleEndpoint::Queues(queues::queue)),
     ConsoleRoute::read("tasks", ConsoleEndpoint::Queues(queues::tasks)),
     ConsoleRoute::read("task", ConsoleEndpoint::Queues(queues::task)),
+    ConsoleRoute::read("overview", ConsoleEndpoint::Queues(jobs::overview)),
+    ConsoleRoute::read("jobs", ConsoleEndpoint::Queues(jobs::jobs)),
+    ConsoleRoute::read("job-ids", ConsoleEndpoint::Queues(jobs::job_ids)),
+    ConsoleRoute::read("workflow", ConsoleEndpoint::Queues(jobs::workflow)),
+    ConsoleRoute::read("workflows", ConsoleEndpoint::Queues(jobs::workflows)),
     ConsoleRoute::read("workers", ConsoleEndpoint::Queues(queues::workers)),
     ConsoleRoute::read("schedules", ConsoleEndpoint::Queues(queues::schedules)),
     ConsoleRoute::write("write", ConsoleEndpoint::Write),

@@ -1,5 +1,7 @@
 //! Tests of the console's task API, with real masters and workers. `dev/console` tests the page.
 
+mod jobs;
+
 use std::time::{Duration, Instant};
 
 use pinfold_client::{Acl, Client, Options};

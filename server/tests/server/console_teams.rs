@@ -35,6 +35,9 @@ const READS: &[&str] = &[
     "children?path=QUEUE/tasks&data=1",
     "children?path=/&data=1",
     "identity?path=QUEUE",
+    "job-ids?path=QUEUE&state=failed&task=send",
+    "jobs?path=QUEUE&search=onerror",
+    "overview?path=QUEUE",
     "queue?path=QUEUE",
     "queues",
     "schedules?path=QUEUE",
@@ -42,6 +45,8 @@ const READS: &[&str] = &[
     "tasks?path=QUEUE&state=dead&function=send",
     "tasks?path=QUEUE&state=waiting",
     "workers?path=QUEUE",
+    "workflow?path=QUEUE&id=t-0000000000",
+    "workflows?path=QUEUE&id=t-0000000000",
     "znode?path=QUEUE/tasks",
 ];
 
@@ -54,6 +59,8 @@ const WRITES: &[(&str, &str)] = &[
     ("write", r#"[{"op":"set","path":"/shop/jobs","data":"","version":-1}]"#),
     ("write", r#"[{"op":"delete","path":"/shop/jobs/tasks/t-0000000003","version":-1}]"#),
     ("queue-action", r#"{"path":"/shop/jobs","action":"pause"}"#),
+    ("queue-action", r#"{"path":"/shop/jobs","action":"pause_task","name":"send"}"#),
+    ("queue-action", r#"{"path":"/shop/jobs","action":"limit_task","name":"f","max_running":1}"#),
     ("queue-action", r#"{"path":"/shop/jobs","action":"retry","tasks":["t-0000000000"]}"#),
     ("queue-action", r#"{"path":"/shop/jobs","action":"forget","tasks":["t-0000000001"]}"#),
     ("queue-action", r#"{"path":"/shop/jobs","action":"cancel","tasks":["t-0000000002"]}"#),

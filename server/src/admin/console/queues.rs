@@ -4,6 +4,8 @@
 //! They can examine thousands of znodes, so they must run on a blocking thread.
 
 pub(super) mod actions;
+mod due;
+pub(super) mod jobs;
 mod local_client;
 mod reader;
 pub(super) mod throughput;
@@ -48,7 +50,7 @@ pub(super) fn queues(console: &Console, query: &Query, ids: &[Id]) -> Result<Val
     Ok(json!({ "queues": queues, "next": next, "chart": combined }))
 }
 
-/// Returns the counts and the chart of one queue.
+/// Returns the counts and the chart of one queue, and the pauses and limits of its tasks.
 pub(super) fn queue(console: &Console, query: &Query, ids: &[Id]) -> Result<Value, HttpError> {
     let empty = Chart::empty(&console.shared, chart_range(query)?);
     let root = required(query, "path")?;
@@ -56,7 +58,8 @@ pub(super) fn queue(console: &Console, query: &Query, ids: &[Id]) -> Result<Valu
         let totals = queue.totals()?;
         let states = count_states(queue, totals.waiting)?;
         let chart = console.throughput.chart(root, &totals, empty);
-        Ok(json!({ "summary": queue.summary()?, "states": states, "chart": chart }))
+        let (summary, controls) = (queue.summary()?, queue.function_controls().unwrap_or_default());
+        Ok(json!({ "summary": summary, "states": states, "chart": chart, "controls": controls }))
     })
 }
 
@@ -86,13 +89,7 @@ pub(super) fn tasks(console: &Console, query: &Query, ids: &[Id]) -> Result<Valu
         place,
         function: optional(query, "function").map(str::to_owned),
         is_delayed: optional(query, "delayed").is_some(),
-        is_descending: match optional(query, "order") {
-            None | Some("oldest") => false,
-            Some("newest") => true,
-            Some(order) => {
-                Err(bad_request(format!("unknown order {order:?}: use oldest or newest")))?
-            }
-        },
+        is_descending: is_descending(query)?,
         after: optional(query, "after").map(str::to_owned),
         limit: TASKS_PER_PAGE,
     };
@@ -142,6 +139,14 @@ fn optional<'a>(query: &'a Query, name: &str) -> Option<&'a str> {
 
 fn required<'a>(query: &'a Query, name: &str) -> Result<&'a str, HttpError> {
     optional(query, name).ok_or_else(|| bad_request(format!("the parameter {name} is missing")))
+}
+
+fn is_descending(query: &Query) -> Result<bool, HttpError> {
+    match optional(query, "order") {
+        None | Some("oldest") => Ok(false),
+        Some("newest") => Ok(true),
+        Some(order) => Err(bad_request(format!("unknown order {order:?}: use oldest or newest"))),
+    }
 }
 
 fn chart_range(query: &Query) -> Result<ChartRange, HttpError> {

@@ -3,7 +3,9 @@
 import { useEffect, useState } from "./preact.js";
 
 const POLL_MS = 2000;
-const MAX_POLL_MS = 10_000;
+const MAX_POLL_MS = 30_000;
+/** How long a change waits for the page to show its effect. */
+const MAX_RELOAD_MS = 1000;
 
 // The credentials are only kept in memory, so they are gone when the tab is closed.
 let authorization = null;
@@ -72,12 +74,16 @@ async function request(path, options = {}) {
 export const get = (name, query = {}, signal = undefined) =>
   request(`${name}?${new URLSearchParams(query)}`, { signal });
 
+export const send = (name, body) => request(name, { method: "POST", body: JSON.stringify(body) });
+
+export const reloadAll = () => Promise.all([...reloads].map((reload) => reload()));
+
 /** Sends a change, and then reloads everything that the page shows. */
 export async function post(name, body) {
   try {
-    return await request(name, { method: "POST", body: JSON.stringify(body) });
+    return await send(name, body);
   } finally {
-    await Promise.all([...reloads].map((reload) => reload()));
+    await Promise.race([reloadAll(), new Promise((wake) => setTimeout(wake, MAX_RELOAD_MS))]);
   }
 }
 
@@ -100,13 +106,15 @@ export const link = (view, path = "") =>
 
 /**
  * A hook that polls `load` while the page is visible and returns its latest value or error. `load`
- * receives a signal that is aborted when its result is not needed any more.
+ * receives a signal that is aborted when its result is not needed any more, and a function that
+ * shows a partial value until the first load is complete.
  */
 export function useLive(load, inputs) {
   const [state, setState] = useState({});
   useEffect(() => {
     let timer;
     let current;
+    let hasLoaded = false;
     const stop = () => {
       clearTimeout(timer);
       current?.abort();
@@ -117,7 +125,8 @@ export function useLive(load, inputs) {
       const { signal } = current;
       const began = performance.now();
       if (!document.hidden) {
-        const next = await load(signal).then(
+        const showPartial = (value) => hasLoaded || signal.aborted || setState({ value });
+        const next = await load(signal, showPartial).then(
           (value) => ({ value }),
           // The last value stays on the page unless the server has refused the request.
           (error) => (error.status < 500 ? { error, value: undefined } : { error }),
@@ -125,6 +134,7 @@ export function useLive(load, inputs) {
         if (signal.aborted) {
           return;
         }
+        hasLoaded = true;
         setState((before) => ({ ...before, error: undefined, ...next }));
       }
       // A slow query is repeated less often, so that an open page cannot keep the server busy.

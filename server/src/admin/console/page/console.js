@@ -4,19 +4,20 @@ import { checkWriteAccess, currentUser, link, useLive } from "./api.js";
 import { helpLink, Login, LoginHelp } from "./login.js";
 import { html, render, useEffect, useState } from "./preact.js";
 import { Charts, Servers, Sessions } from "./servers.js";
-import { Tasks } from "./tasks/queues.js";
+import { Start } from "./start.js";
+import { Jobs } from "./tasks/queues.js";
 import { Tree } from "./tree.js";
 
 const MENU = {
+  board: ["Jobs", Jobs],
   tree: ["Znodes", Tree],
-  board: ["Tasks", Tasks],
   sessions: ["Sessions", Sessions],
   servers: ["Servers", Servers],
   charts: ["Last hour", Charts],
 };
 /** The views that a team cannot open, because they describe the server and all of its clients. */
 const SERVER_VIEWS = ["sessions", "servers", "charts"];
-const VIEWS = { ...MENU, login: ["Logging in", LoginHelp] };
+const VIEWS = { ...MENU, "": ["Console", Start], login: ["Logging in", LoginHelp] };
 
 /** Parses the URL fragment, which has the form `#view/path?query`. The path may be empty. */
 function parseRoute() {
@@ -52,7 +53,7 @@ function Page() {
       <a href=${link(view)} aria-current=${view === at.view ? "page" : undefined}>${name}</a>
     </li>`,
   );
-  const refusal = html`<p class="notice dead" role="alert">
+  const refusal = html`<p class="notice failed" role="alert">
     ${login.failure?.message} ${helpLink()}
   </p>`;
   // The view's key makes it drop everything that it loaded for another user.
@@ -62,7 +63,7 @@ function Page() {
       <${Login} onChange=${(failure) => setLogin({ failure })} />
     </header>
     <main>
-      ${login.failure && refusal} ${View !== Tasks && html`<h1>${title}</h1>`}
+      ${login.failure && refusal} ${View !== Jobs && View !== Start && html`<h1>${title}</h1>`}
       <div><${View} key=${`${user?.user}`} path=${at.path} query=${at.query} /></div>
     </main>`;
 }

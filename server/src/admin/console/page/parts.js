@@ -1,7 +1,9 @@
 // Components that several views share.
 
 import { helpLink } from "./login.js";
-import { html } from "./preact.js";
+import { html, useLayoutEffect, useRef, useState } from "./preact.js";
+
+const MORE_ROWS = 100;
 
 /** Renders a table from arrays of cells. A head that starts with `#` marks a column of numbers. */
 export function Table({ label, heads, rows, keys = [], empty = "None." }) {
@@ -14,13 +16,44 @@ export function Table({ label, heads, rows, keys = [], empty = "None." }) {
     (text, at) =>
       html`<th scope="col" class=${kind(at)}>${isNumber[at] ? text.slice(1) : text}</th>`,
   );
-  const cells = (row) => row.map((cell, at) => html`<td class=${kind(at)}>${cell}</td>`);
+  // A narrow window can show a row as a card, in which each cell repeats its head.
+  const title = (at) => (typeof heads[at] === "string" ? heads[at].replace(/^#/, "") : undefined);
+  const cells = (row) =>
+    row.map((cell, at) => html`<td class=${kind(at)} data-head=${title(at)}>${cell}</td>`);
   return html`<div class="card wide" tabindex="0" role="region" aria-label=${label}>
     <table>
       <thead><tr>${head}</tr></thead>
       <tbody>${rows.map((row, at) => html`<tr key=${keys[at]}>${cells(row)}</tr>`)}</tbody>
     </table>
   </div>`;
+}
+
+/** Renders a table with the first `firstRows` of `items`, and a button that shows more. */
+export function ShortTable({ items, cells, keyOf, firstRows, ...table }) {
+  const [limit, setLimit] = useState(firstRows);
+  const shown = items.slice(0, limit);
+  const more = html`<p class="row more">
+    <span class="quiet">${shown.length} of ${items.length}</span>
+    <button onClick=${() => setLimit(limit + MORE_ROWS)}>Show more</button>
+  </p>`;
+  return html`<div class="stacked">
+    <${Table} rows=${shown.map(cells)} keys=${shown.map(keyOf)} ...${table} />
+    ${items.length > limit && more}
+  </div>`;
+}
+
+/** A modal dialog, which is open while it is rendered. The Escape key calls `onClose`. */
+export function Dialog({ title, onClose, children }) {
+  const dialog = useRef(null);
+  useLayoutEffect(() => {
+    const element = dialog.current;
+    element.showModal();
+    // Closing returns the focus to the button that has opened the dialog.
+    return () => element.close();
+  }, []);
+  return html`<dialog ref=${dialog} aria-label=${title} onCancel=${onClose}>
+    <h2>${title}</h2>${children}
+  </dialog>`;
 }
 
 /** Renders the properties of `facts` as a description list, and omits those without a value. */
@@ -37,7 +70,7 @@ export function Loaded({ state: { value, error }, draw }) {
   const message = needsLogin ? html`Log in to see this page. ${helpLink()}` : error?.message;
   // Without the wrapper, this version of Preact misplaces the siblings when the content changes.
   return html`<div>
-    ${error && html`<p class="notice dead" role="alert">${message}</p>`}
+    ${error && html`<p class="notice failed" role="alert">${message}</p>`}
     <div>${value ? draw(value) : !error && html`<p class="quiet">Loading…</p>`}</div>
   </div>`;
 }

@@ -1,18 +1,20 @@
 //! The endpoint that changes a task queue. Each action is a call to the recipes, made by a client
 //! that has the caller's identities.
 
+mod tasks;
+
 use std::time::Duration;
 
-use futures::future::join_all;
 use hyper::StatusCode;
 use pinfold_client::{Client, Error};
 use pinfold_proto::{Acl, ErrorCode, Id};
 use pinfold_recipes::inspect::Inspector;
-use pinfold_recipes::{RetryOutcome, Schedules, TaskId, TaskQueue, TaskState};
+use pinfold_recipes::{FunctionLimit, Schedules, TaskId, TaskQueue, TaskState};
 use pinfold_state::acl::SUPER_SCHEME;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use self::tasks::Selection;
 use super::local_client::LocalConnector;
 use super::reader::CallerTree;
 use super::{bad_request, http_error, parse_task_id};
@@ -22,8 +24,6 @@ use crate::shared::Shared;
 
 /// The maximum size of a request body, in bytes.
 pub(in crate::admin::console) const MAX_BODY_BYTES: usize = 16 << 10;
-/// The maximum number of tasks in one request.
-const MAX_TASKS: usize = 100;
 /// How long to wait for an action. The recipes would retry until the server has a leader again.
 const ACTION_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -33,34 +33,65 @@ struct ActionRequest {
     path: String,
     #[serde(flatten)]
     action: QueueAction,
+    selection: Option<Selection>,
 }
 
 #[derive(Deserialize)]
 #[serde(tag = "action", rename_all = "snake_case")]
 enum QueueAction {
-    Retry { tasks: Vec<String> },
-    Cancel { tasks: Vec<String> },
-    Forget { tasks: Vec<String> },
+    Retry {
+        tasks: Vec<String>,
+    },
+    Cancel {
+        tasks: Vec<String>,
+    },
+    Forget {
+        tasks: Vec<String>,
+    },
+    Purge {
+        tasks: Vec<String>,
+    },
+    RunNow {
+        tasks: Vec<String>,
+    },
+    RetryWorkflow {
+        job: String,
+        #[serde(default)]
+        include_cancelled: bool,
+    },
+    CancelWorkflow {
+        job: String,
+    },
     Pause,
     Resume,
-    PauseWorker { name: String },
-    ResumeWorker { name: String },
-    PauseSchedule { name: String },
-    ResumeSchedule { name: String },
-    RunSchedule { name: String },
-}
-
-/// The result of an action on one task. A retry yields the ID under which the task waits.
-type TaskOutcome = Result<Option<TaskId>, HttpError>;
-
-fn report_retry((task, outcome): (&TaskId, Result<RetryOutcome, Error>)) -> TaskOutcome {
-    match outcome.map_err(|error| http_error(&error))? {
-        RetryOutcome::Revived => Ok(Some(task.clone())),
-        RetryOutcome::Refused(reason) => {
-            Err((StatusCode::CONFLICT, format!("task {task} is not retried, because {reason}")))
-        }
-        _ => Err((StatusCode::NOT_FOUND, format!("task {task} has no dead letter"))),
-    }
+    PauseTask {
+        name: String,
+    },
+    ResumeTask {
+        name: String,
+    },
+    /// Sets the limit of a task. A request without a maximum removes it.
+    LimitTask {
+        name: String,
+        max_running: Option<u32>,
+        max_starts: Option<u32>,
+        period_ms: Option<u64>,
+    },
+    PauseWorker {
+        name: String,
+    },
+    ResumeWorker {
+        name: String,
+    },
+    PauseSchedule {
+        name: String,
+    },
+    ResumeSchedule {
+        name: String,
+    },
+    RunSchedule {
+        name: String,
+    },
 }
 
 /// One request, with what is needed to carry it out.
@@ -97,11 +128,21 @@ pub(in crate::admin::console) async fn act(
 
 impl ActionRun<'_> {
     async fn finish(&self) -> Result<Value, HttpError> {
-        use QueueAction::{Cancel, Forget, Retry, RunSchedule};
+        use QueueAction::{
+            Cancel, CancelWorkflow, Forget, Purge, Retry, RetryWorkflow, RunNow, RunSchedule,
+        };
         let source = match &self.request.action {
-            Retry { tasks } | Cancel { tasks } | Forget { tasks } => {
+            Retry { tasks }
+            | Cancel { tasks }
+            | Forget { tasks }
+            | Purge { tasks }
+            | RunNow { tasks } => {
                 return self.change_tasks(tasks).await;
             }
+            RetryWorkflow { job, include_cancelled } => {
+                return self.retry_workflow(parse_task_id(job)?, *include_cancelled).await;
+            }
+            CancelWorkflow { job } => return self.cancel_workflow(&parse_task_id(job)?).await,
             RunSchedule { name } => self.acl_for(|queue| Ok(queue.schedule_path(name))),
             _ => self.acl_for(|_| Ok(self.request.path.clone())),
         };
@@ -119,84 +160,27 @@ impl ActionRun<'_> {
         match &self.request.action {
             QueueAction::Pause => queue.pause().await?,
             QueueAction::Resume => queue.resume().await?,
+            QueueAction::PauseTask { name } => queue.pause_function(name).await?,
+            QueueAction::ResumeTask { name } => queue.resume_function(name).await?,
+            QueueAction::LimitTask { name, max_running, max_starts, period_ms } => {
+                let mut limit = FunctionLimit::new();
+                if let Some(max) = max_running {
+                    limit = limit.max_running(*max);
+                }
+                if max_starts.is_some() || period_ms.is_some() {
+                    let period = Duration::from_millis(period_ms.unwrap_or(0));
+                    limit = limit.max_starts(max_starts.unwrap_or(0), period);
+                }
+                queue.limit_function(name, limit).await?;
+            }
             QueueAction::PauseWorker { name } => queue.pause_worker(name).await?,
             QueueAction::ResumeWorker { name } => queue.resume_worker(name).await?,
             QueueAction::PauseSchedule { name } => schedules.pause(name).await?,
             QueueAction::ResumeSchedule { name } => schedules.resume(name).await?,
             QueueAction::RunSchedule { name } => return schedules.run(name).await.map(Some),
-            QueueAction::Retry { .. } | QueueAction::Cancel { .. } | QueueAction::Forget { .. } => {
-            }
+            _ => {}
         }
         Ok(None)
-    }
-
-    /// Applies the action to each task, and reports each outcome. The request as a whole fails only
-    /// if no task was changed.
-    async fn change_tasks(&self, names: &[String]) -> Result<Value, HttpError> {
-        if !(1..=MAX_TASKS).contains(&names.len()) {
-            let count = names.len();
-            return Err(bad_request(format!(
-                "the request has {count} tasks: send 1 to {MAX_TASKS}"
-            )));
-        }
-        let mut outcomes: Vec<(TaskId, TaskOutcome)> = Vec::new();
-        // A client has one default ACL, so tasks with different ACLs need different sessions.
-        let mut groups: Vec<(Vec<Acl>, Vec<TaskId>)> = Vec::new();
-        for name in names {
-            let task = parse_task_id(name)?;
-            match self.acl_for(|queue| queue.task_path(&task)) {
-                Ok(acl) => match groups.iter_mut().find(|(known, _)| *known == acl) {
-                    Some((_, tasks)) => tasks.push(task),
-                    None => groups.push((acl, vec![task])),
-                },
-                Err(error) => outcomes.push((task, Err(error))),
-            }
-        }
-        for (acl, tasks) in groups {
-            let changed = match self.open_session(acl).await {
-                Ok(client) => self.change_group(client, &tasks).await,
-                Err(error) => vec![Err(error); tasks.len()],
-            };
-            outcomes.extend(tasks.into_iter().zip(changed));
-        }
-        if outcomes.iter().all(|(_, outcome)| outcome.is_err()) {
-            outcomes[0].1.clone()?;
-        }
-        let entries = outcomes.iter().map(|(task, outcome)| match outcome {
-            Ok(new) => {
-                json!({ "task": task.as_str(), "new_task": new.as_ref().map(TaskId::as_str) })
-            }
-            Err((status, message)) => {
-                json!({ "task": task.as_str(), "error": message, "status": status.as_u16() })
-            }
-        });
-        Ok(json!({ "outcomes": entries.collect::<Value>() }))
-    }
-
-    async fn change_group(&self, client: Client, tasks: &[TaskId]) -> Vec<TaskOutcome> {
-        let queue = TaskQueue::new(client.clone(), &self.request.path);
-        let report = |changed: Vec<Result<bool, Error>>, refusal: &str| -> Vec<TaskOutcome> {
-            let outcomes = tasks.iter().zip(changed).map(|(task, changed)| match changed {
-                Ok(true) => Ok(None),
-                Ok(false) => Err((StatusCode::CONFLICT, format!("task {task} {refusal}"))),
-                Err(error) => Err(http_error(&error)),
-            });
-            outcomes.collect()
-        };
-        let outcomes = match &self.request.action {
-            QueueAction::Retry { .. } => {
-                tasks.iter().zip(queue.retry_many(tasks).await).map(report_retry).collect()
-            }
-            QueueAction::Cancel { .. } => {
-                let reason = format!("cancelled in the console by {}", self.user);
-                let cancellations = tasks.iter().map(|task| queue.cancel(task, &reason));
-                report(join_all(cancellations).await, "has already finished")
-            }
-            _ => report(queue.forget_many(tasks).await, "has no result or dead letter"),
-        };
-        // If closing fails, the session expires.
-        let _ = client.close().await;
-        outcomes
     }
 
     async fn open_session(&self, acl: Vec<Acl>) -> Result<Client, HttpError> {

@@ -94,6 +94,20 @@ impl TreeReader for CallerTree<'_> {
         is_descending: bool,
         limit: usize,
     ) -> Result<Vec<ListedChild>, Error> {
+        self.list(path, after, is_descending, limit, |_, child| self.may_read(child))
+    }
+}
+
+impl CallerTree<'_> {
+    /// Lists children, with the contents of those for which `is_shown(parent, child)` holds.
+    fn list(
+        &self,
+        path: &str,
+        after: Option<&str>,
+        is_descending: bool,
+        limit: usize,
+        is_shown: impl Fn(&Node, &Node) -> bool,
+    ) -> Result<Vec<ListedChild>, Error> {
         let bound = after.map(|name| format!("{path}/{name}"));
         let state = self.shared.state();
         let Some(parent) = self.readable(&state, path)? else { return Ok(Vec::new()) };
@@ -102,10 +116,38 @@ impl TreeReader for CallerTree<'_> {
             false => parent.children_after(bound.as_deref().unwrap_or("")).take(limit).collect(),
         };
         let listed = paths.into_iter().map(|child| {
-            let node = state.node_at(child).filter(|node| self.may_read(node));
+            let node = state.node_at(child).filter(|node| is_shown(parent, node));
             (child[path.len() + 1..].to_owned(), node.map(stored))
         });
         Ok(listed.collect())
+    }
+}
+
+/// A tree that lists the contents of a child only if every reader of its parent may read it. What
+/// is counted in such lists can be shown to any caller that may read the parent.
+pub(super) struct CommonTree<'a>(pub(super) CallerTree<'a>);
+
+impl TreeReader for CommonTree<'_> {
+    fn now_ms(&self) -> i64 {
+        self.0.now_ms()
+    }
+
+    fn get(&self, path: &str) -> Result<Option<StoredZnode>, Error> {
+        self.0.get(path)
+    }
+
+    fn children(
+        &self,
+        path: &str,
+        after: Option<&str>,
+        is_descending: bool,
+        limit: usize,
+    ) -> Result<Vec<ListedChild>, Error> {
+        self.0.list(path, after, is_descending, limit, |parent, child| {
+            let mut readers = parent.acl.iter().filter(|entry| entry.perms & Perms::READ != 0);
+            let may_read = |id| acl::allows(&child.acl, Perms::READ, std::slice::from_ref(id));
+            parent.acl == child.acl || readers.all(|entry| may_read(&entry.id))
+        })
     }
 }
 

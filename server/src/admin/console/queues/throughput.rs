@@ -12,13 +12,14 @@ use pinfold_recipes::inspect::QueueTotals;
 use pinfold_state::acl::SUPER_SCHEME;
 use serde::Serialize;
 
-use super::reader::CallerTree;
+use super::due::DueCounts;
+use super::reader::{CallerTree, CommonTree};
 use crate::lock::lock;
 use crate::shared::Shared;
 
 const SLOT_MS: i64 = 10_000;
 const MAX_SLOTS: usize = 360;
-/// The maximum number of queues that have a history. A full history takes about 12 KB.
+/// The maximum number of queues that have a history. A full history takes about 16 KB.
 const MAX_QUEUES: usize = 1_000;
 /// The number of bars in a chart.
 const BARS: usize = 60;
@@ -37,6 +38,8 @@ struct Bar {
     dead: u32,
     /// The number of waiting tasks at the end of the period.
     waiting: u32,
+    /// How many of them were neither delayed nor blocked, if they have been counted.
+    due: Option<u32>,
 }
 
 /// The activity of one or more queues, oldest period first. The last period is still in progress.
@@ -79,6 +82,7 @@ impl Chart {
             sum.done = sum.done.saturating_add(bar.done);
             sum.dead = sum.dead.saturating_add(bar.dead);
             sum.waiting = sum.waiting.saturating_add(bar.waiting);
+            sum.due = sum.due.into_iter().chain(bar.due).reduce(u32::saturating_add);
         }
     }
 
@@ -91,6 +95,7 @@ impl Chart {
         bar.done = bar.done.saturating_add(activity.done);
         bar.dead = bar.dead.saturating_add(activity.dead);
         bar.waiting = activity.waiting;
+        bar.due = activity.due.or(bar.due).map(|due| due.min(activity.waiting));
     }
 }
 
@@ -124,18 +129,23 @@ impl QueueHistories {
             None if is_new => totals.finished_since(&totals.at_creation())?,
             None => return None,
         };
-        Some((Bar { done, dead, waiting: totals.waiting }, known.is_some()))
+        Some((Bar { done, dead, waiting: totals.waiting, due: None }, known.is_some()))
     }
 }
 
 /// The throughput history of all queues.
 #[derive(Debug)]
-pub(in crate::admin::console) struct Throughput(Mutex<QueueHistories>);
+pub(in crate::admin::console) struct Throughput {
+    histories: Mutex<QueueHistories>,
+    /// Only the recording thread locks the counts, so no request waits while they advance.
+    due: Mutex<DueCounts>,
+}
 
 impl Throughput {
     pub(in crate::admin::console) fn new(shared: &Shared) -> Throughput {
         let (by_root, started_ms) = (HashMap::new(), shared.environment.wall_ms());
-        Throughput(Mutex::new(QueueHistories { by_root, started_ms, searched_zxid: None }))
+        let histories = Mutex::new(QueueHistories { by_root, started_ms, searched_zxid: None });
+        Throughput { histories, due: Mutex::default() }
     }
 
     /// Returns the time until the current slot ends.
@@ -157,7 +167,9 @@ impl Throughput {
             readings.push((root.to_owned(), queue.totals()?));
             Ok(())
         });
-        let mut histories = lock(&self.0);
+        let mut due = lock(&self.due);
+        due.advance(&CommonTree(tree), &readings);
+        let mut histories = lock(&self.histories);
         let mut by_root = HashMap::with_capacity(readings.len());
         for (root, totals) in readings {
             let mut slots = VecDeque::new();
@@ -167,7 +179,7 @@ impl Throughput {
                 if slots.len() == MAX_SLOTS {
                     slots.pop_front();
                 }
-                slots.push_back((slot, activity));
+                slots.push_back((slot, Bar { due: due.get(&root), ..activity }));
             }
             by_root.insert(root, QueueHistory { totals, slots });
         }
@@ -178,7 +190,7 @@ impl Throughput {
     /// Fills an empty chart with the history of a queue. `totals` is a current reading, which also
     /// proves that the caller may read the znodes that the history comes from.
     pub(super) fn chart(&self, root: &str, totals: &QueueTotals, mut chart: Chart) -> Chart {
-        let histories = lock(&self.0);
+        let histories = lock(&self.histories);
         let Some((activity, is_continued)) = histories.unrecorded(root, totals) else {
             return chart;
         };

@@ -2,56 +2,74 @@
 
 import { currentUser, post } from "../api.js";
 import { plural } from "../format.js";
-import { html, useLayoutEffect, useRef, useState } from "../preact.js";
-import { taskLink } from "./place.js";
+import { Dialog } from "../parts.js";
+import { html, useState } from "../preact.js";
+import { jobLink } from "./place.js";
+import { inAppWords } from "./words.js";
 
-/** The actions on tasks. One that has a `warning` must be confirmed. */
-const TASK_ACTIONS = {
-  retry: { title: "Retry", past: "retried" },
+const UNSTARTED = ["waiting", "delayed", "blocked"];
+
+/** The actions on jobs, with the states to which each applies. A `warning` must be confirmed. */
+export const JOB_ACTIONS = {
+  retry: {
+    title: "Retry",
+    past: "retried",
+    states: ["failed", "cancelled"],
+    effect: "The jobs start again at their first attempt. Finished work is not repeated.",
+  },
+  run_now: {
+    title: "Run now",
+    past: "made due",
+    states: ["delayed"],
+    effect: "The jobs stop waiting for their delay or backoff. Pauses and limits still apply.",
+  },
   cancel: {
     title: "Cancel",
     past: "cancelled",
-    warning: "A cancelled task becomes a dead letter. If it is running, its worker is notified.",
+    states: [...UNSTARTED, "running"],
+    warning: "A running job is asked to stop. You can retry a cancelled job later.",
+  },
+  purge: {
+    title: "Delete",
+    past: "deleted",
+    states: UNSTARTED,
+    warning: "A deleted job never runs, and its key becomes free. You cannot undo this.",
   },
   forget: {
     title: "Delete",
     past: "deleted",
-    warning: "The result or dead letter is deleted with its idempotence key. You cannot undo this.",
+    states: ["done", "failed", "cancelled"],
+    warning: "The result or the error is deleted with the job's key. You cannot undo this.",
   },
 };
 
-const ACTIONS_BY_STATE = {
-  waiting: ["cancel"],
-  assigned: ["cancel"],
-  done: ["forget"],
-  dead: ["retry", "forget"],
-};
+const MAX_ERRORS_SHOWN = 5;
 
-/** The maximum number of tasks that the server accepts in one request. */
-const MAX_TASKS = 100;
-const MAX_FAILURES_SHOWN = 5;
-const [NOT_FOUND, CONFLICT] = [404, 409];
+/** Describes an action on `object`, such as `Run 5 jobs now`. */
+export const describeAction = (action, object) =>
+  action === "run_now" ? `Run ${object} now` : `${JOB_ACTIONS[action].title} ${object}`;
 
-/** Sends a request. If it has `listTasks`, that function returns the tasks to send in batches. */
-async function perform({ listTasks, ...request }) {
-  if (!listTasks) {
-    return post("queue-action", request);
-  }
-  const all = await listTasks();
-  const outcomes = [];
-  for (let at = 0; at < all.length; at += MAX_TASKS) {
-    try {
-      const tasks = all.slice(at, at + MAX_TASKS);
-      outcomes.push(...(await post("queue-action", { ...request, tasks })).outcomes);
-    } catch (error) {
-      if (error.status !== NOT_FOUND && error.status !== CONFLICT) {
-        return { outcomes, error };
-      }
-      outcomes.push({ error: error.message, status: error.status });
-    }
-  }
-  // An earlier batch may have revived a task together with its input.
-  return { outcomes: outcomes.filter(({ status }) => status !== NOT_FOUND) };
+export const actionsFor = (state) =>
+  Object.keys(JOB_ACTIONS).filter((action) => JOB_ACTIONS[action].states.includes(state));
+
+/** Sends a request, and returns the response or the error together with the request. */
+export const perform = (request) =>
+  post("queue-action", request).then(
+    (response) => ({ ...response, request }),
+    (error) => ({ error, request }),
+  );
+
+/** A button that is enabled only for a user who may write. */
+export function WriteButton({ text, label, isDanger, isDisabled, onPress }) {
+  // The second click of a double click would repeat the action, or undo a pause.
+  const onClick = (event) => event.detail <= 1 && onPress();
+  return html`<button
+    type="button"
+    class=${isDanger ? "danger" : undefined}
+    aria-label=${label}
+    disabled=${isDisabled || !currentUser()?.may_write}
+    onClick=${onClick}
+  >${text}</button>`;
 }
 
 /** A button that sends `request`, and passes the response or the error to `onResult`. */
@@ -62,82 +80,83 @@ export function ActionButton({ text, label, request, onResult, warning, isDisabl
   const send = async (body) => {
     setPending(null);
     setBusy(true);
-    const result = await perform(body).catch((error) => ({ error }));
+    const result = await perform(body);
     setBusy(false);
-    onResult({ ...result, request: body });
+    onResult(result);
   };
-  const onClick = (event) => {
-    // The second click of a double click would repeat the action, or undo a pause.
-    if (event.detail > 1) {
-      return;
-    }
-    return warning ? setPending({ request, question: label ?? text }) : send(request);
-  };
-  const confirmation =
-    pending &&
-    html`<${Confirmation}
-      question=${pending.question}
-      warning=${warning}
-      onAnswer=${(isConfirmed) => (isConfirmed ? send(pending.request) : setPending(null))}
-    />`;
-  return html`<span><button
-      class=${warning ? "danger" : undefined}
-      aria-label=${label}
-      disabled=${isBusy || isDisabled || !currentUser()?.may_write}
-      onClick=${onClick}
-    >${text}</button>${confirmation}</span>`;
-}
-
-function Confirmation({ question, warning, onAnswer }) {
-  const dialog = useRef(null);
-  useLayoutEffect(() => dialog.current.showModal(), []);
-  const onClose = () => onAnswer(dialog.current.returnValue === "yes");
-  return html`<dialog ref=${dialog} aria-label=${question} onClose=${onClose}>
-    <h2>${question}?</h2>
+  const confirmation = () => html`<${Dialog}
+    title=${`${pending.question}?`}
+    onClose=${() => setPending(null)}
+  >
     <p>${warning}</p>
     <div class="row">
-      <button onClick=${() => dialog.current.close()}>Go back</button>
-      <button class="danger" onClick=${() => dialog.current.close("yes")}>Confirm</button>
+      <button onClick=${() => setPending(null)}>Go back</button>
+      <button class="primary danger" onClick=${() => send(pending.request)}>Confirm</button>
     </div>
-  </dialog>`;
+  <//>`;
+  return html`<span><${WriteButton}
+      ...${{ text, label }}
+      isDanger=${Boolean(warning)}
+      isDisabled=${isBusy || isDisabled}
+      onPress=${() => (warning ? setPending({ request, question: label ?? text }) : send(request))}
+    />${pending && confirmation()}</span>`;
 }
 
-/** Renders the actions that are possible for `tasks`, which are IDs of tasks in `state`. */
-export function TaskActions({ path, state, tasks, isSelection, onResult }) {
-  return ACTIONS_BY_STATE[state].map((action) => {
-    const { title, warning } = TASK_ACTIONS[action];
-    const object = isSelection ? plural(tasks.length, "selected task") : tasks[0];
-    return html`<${ActionButton}
-      key=${action}
-      text=${isSelection && tasks.length > 0 ? `${title} ${tasks.length}` : title}
-      label=${`${title} ${object}`}
-      request=${{ path, action, tasks }}
-      warning=${warning}
-      isDisabled=${tasks.length === 0}
-      onResult=${onResult}
-    />`;
-  });
+/** A button that applies `action` to the jobs with the given IDs, if they are still in `states`. */
+export function JobAction({ path, action, ids, states, text, object, onResult }) {
+  const { title, warning } = JOB_ACTIONS[action];
+  return html`<${ActionButton}
+    text=${text ?? title}
+    label=${text ?? `${title} ${object}`}
+    request=${{ path, action, tasks: ids, selection: { filter: { state: states.join() } } }}
+    ...${{ warning, onResult }}
+  />`;
 }
 
-/** Reports the result of the last action. */
-export function Report({ result }) {
-  const { request, outcomes = [], new_task: created, error } = result ?? {};
-  const failures = error ? [error.message] : outcomes.flatMap((outcome) => outcome.error ?? []);
-  const changed = outcomes.filter((outcome) => !outcome.error);
-  const past = TASK_ACTIONS[request?.action]?.past;
-  let success = created && html`Submitted ${taskLink(request.path, created)}.`;
-  if (changed.length === 1) {
-    const [{ task, new_task: retried }] = changed;
-    success = html`${retried ? taskLink(request.path, retried) : task} was ${past}.`;
-  } else if (changed.length > 1) {
-    success = `${plural(changed.length, "task")} were ${past}.`;
+/** Describes how many jobs an action has changed and skipped. */
+export function describeCounts(action, changed, skipped) {
+  const jobs = (number) => `${plural(number, "job")} ${number === 1 ? "was" : "were"}`;
+  const rest = skipped > 0 ? ` ${jobs(skipped)} skipped, having changed in the meantime.` : "";
+  return `${jobs(changed)} ${JOB_ACTIONS[action].past}.${rest}`;
+}
+
+export function Errors({ messages }) {
+  const shown = messages.slice(0, MAX_ERRORS_SHOWN).map(inAppWords);
+  if (messages.length > shown.length) {
+    shown.push(`${plural(messages.length - shown.length, "more job")} could not be changed.`);
   }
-  const shown = failures.slice(0, MAX_FAILURES_SHOWN);
-  if (failures.length > shown.length) {
-    shown.push(`${plural(failures.length - shown.length, "more task")} could not be changed.`);
+  const notice = (message) => html`<p class="notice failed" role="alert">${message}</p>`;
+  return html`<div>${shown.map(notice)}</div>`;
+}
+
+function describeSuccess({ request, outcomes, skipped, new_task: created }) {
+  const action = request.action === "retry_workflow" ? "retry" : request.action;
+  const changed = outcomes?.filter((outcome) => !outcome.error) ?? [];
+  if (changed.length === 1 && !skipped) {
+    const [{ task: id }] = changed;
+    const { past } = JOB_ACTIONS[action];
+    return html`${past === "deleted" ? id : jobLink(request.path, id)} was ${past}.`;
   }
-  return html`<div>
-    <div role="status">${success && html`<p class="notice done">${success}</p>`}</div>
-    ${shown.map((message) => html`<p class="notice dead" role="alert">${message}</p>`)}
+  if (changed.length > 0 || skipped > 0) {
+    return describeCounts(action, changed.length, skipped);
+  }
+  if (action === "cancel_workflow") {
+    return "The workflow was cancelled.";
+  }
+  return created && html`Submitted ${jobLink(request.path, created)}.`;
+}
+
+/** Reports the result of the last action at the bottom of the window. */
+export function Report({ result, onDismiss }) {
+  const { outcomes = [], error } = result ?? {};
+  const messages = error ? [error.message] : outcomes.flatMap((outcome) => outcome.error ?? []);
+  const success = result && !error && describeSuccess(result);
+  const isShown = success || messages.length > 0;
+  return html`<div class=${isShown ? "report" : undefined}>
+    <div>
+      <div role="status">${success && html`<p class="notice done">${success}</p>`}</div>
+      <${Errors} messages=${messages} />
+    </div>
+    ${isShown && html`<button aria-label="Dismiss" onClick=${onDismiss}>×</button>`}
   </div>`;
 }

@@ -6,13 +6,14 @@ import { html } from "../preact.js";
 import { changedLink } from "./place.js";
 
 const RANGES = { 10: "10 minutes", 60: "hour" };
+const TONES = { done: "done", dead: "failed", due: "waiting" };
 
 /** Returns the number of minutes that the charts cover. */
 export const chartMinutes = ({ query }) => (query.get("minutes") === "60" ? 60 : 10);
 
-export const rangeName = (at) => `last ${RANGES[chartMinutes(at)]}`;
+const rangeName = (at) => `last ${RANGES[chartMinutes(at)]}`;
 
-export function RangeChoice({ at }) {
+function RangeChoice({ at }) {
   const choices = Object.entries(RANGES).map(
     ([minutes, name]) => html`<a
       href=${changedLink(at, { minutes })}
@@ -25,21 +26,25 @@ export function RangeChoice({ at }) {
 export function Activity({ at, chart: { bars, end_ms: to, step_ms: stepMs } }) {
   const from = to - bars.length * stepMs;
   const points = (field) =>
-    bars.flatMap((bar, index) => (bar ? [[from + (index + 1) * stepMs, bar[field]]] : []));
+    bars.flatMap((bar, index) =>
+      Number.isFinite(bar?.[field]) ? [[from + (index + 1) * stepMs, bar[field]]] : [],
+    );
   const total = (field) => count(points(field).reduce((sum, [, value]) => sum + value, 0));
-  const rate = stepMs === 60_000 ? "Tasks per minute" : `Tasks per ${stepMs / 1000} s`;
+  const rate = stepMs === 60_000 ? "Jobs per minute" : `Jobs per ${stepMs / 1000} s`;
   const chart = (name, field, note, props) => html`<${Chart}
     name=${name}
     label=${`${name}, ${rangeName(at)}`}
     note=${note}
-    tone=${field}
+    tone=${TONES[field]}
     points=${points(field)}
     ...${{ from, to, isWhole: true, ...props }}
   />`;
-  const waiting = count(bars.at(-1)?.waiting ?? 0);
-  return html`<div class="charts activity" tabindex="0" role="region" aria-label="Charts">
-    ${chart("Throughput", "done", `${total("done")} completed`, { stepMs, unit: rate })}
-    ${chart("Failures", "dead", `${total("dead")} failed or cancelled`, { stepMs, unit: rate })}
-    ${chart("Backlog", "waiting", bars.at(-1) && `${waiting} waiting`, { unit: "Waiting tasks" })}
-  </div>`;
+  const due = points("due").at(-1);
+  const backlog = due && `${count(due[1])} waiting`;
+  return html`<div class="title"><h2>Activity</h2><${RangeChoice} at=${at} /></div>
+    <div class="charts activity" tabindex="0" role="region" aria-label="Charts">
+      ${chart("Throughput", "done", `${total("done")} done`, { stepMs, unit: rate })}
+      ${chart("Failures", "dead", `${total("dead")} failed or cancelled`, { stepMs, unit: rate })}
+      ${chart("Backlog", "due", backlog, { unit: "Waiting jobs" })}
+    </div>`;
 }

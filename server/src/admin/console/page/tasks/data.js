@@ -1,8 +1,9 @@
-// Renders payloads, results and progress reports from the excerpts that the server sends.
+// Renders a job's arguments, result, progress and error from the excerpts that the server sends.
 
-import { size } from "../format.js";
+import { duration, relative, size } from "../format.js";
 import { callArguments, indent, jsonError } from "../json.js";
 import { html } from "../preact.js";
+import { inAppWords } from "./words.js";
 
 /** The length up to which an argument is shown on one line. */
 const MAX_INLINE = 60;
@@ -11,7 +12,7 @@ const parseCall = (name, excerpt) =>
   name && excerpt && !excerpt.is_binary ? callArguments(excerpt.text, excerpt.is_complete) : null;
 
 /** Returns an excerpt as one short line. */
-export function preview(excerpt) {
+function preview(excerpt) {
   if (!excerpt) {
     return "";
   }
@@ -19,7 +20,7 @@ export function preview(excerpt) {
   return isBinary ? `${size(bytes)} of binary data` : `${text}${isComplete ? "" : "…"}`;
 }
 
-/** Returns the arguments of the function `name` as one short line. */
+/** Returns the arguments of the task `name` as one short line. */
 export function argumentPreview(name, payload) {
   const list = parseCall(name, payload);
   if (!list) {
@@ -77,4 +78,36 @@ export function ProgressBar({ value }) {
   return html`<span class="nowrap">
     <progress value=${value} aria-label="Progress"></progress> ${Math.round(value * 100)}%
   </span>`;
+}
+
+const line = (text, kind = "") => html`<span class="line ${kind}" title=${text}>${text}</span>`;
+const code = (text) => html`<code class="line" title=${text}>${text}</code>`;
+
+export const attempts = ({ attempt, max_attempts: max }) =>
+  attempt ? `${attempt}${max ? ` of ${max}` : ""}` : "";
+
+export const runTime = ({ started_ms: started, ended_ms: ended }) =>
+  started && ended ? duration(ended - started) : "";
+
+export const argumentCell = ({ function: name, payload, key }) =>
+  html`${code(argumentPreview(name, payload))}${key && line(`key ${key}`, "quiet")}`;
+
+/** Renders what matters most about a job in its state: why it waits, or how it has ended. */
+export function detailCell(job, now) {
+  const { job_state: state, wait, failure, progress } = job;
+  if (state === "done") {
+    return code(preview(job.result));
+  }
+  if (state === "failed" || state === "cancelled") {
+    return line(failure?.reason ?? "", state === "failed" ? "tint failed" : "");
+  }
+  if (state === "running") {
+    const value = progress && fraction(progress);
+    return value === null ? code(preview(progress)) : html`<${ProgressBar} value=${value} />`;
+  }
+  const reason =
+    state === "delayed"
+      ? html`it is due ${relative(job.due_ms, now)}`
+      : line(inAppWords(wait?.reason ?? ""), wait?.is_unserved ? "tint failed" : "");
+  return html`${reason}${job.attempt > 1 && failure && line(`after ${failure.reason}`, "quiet")}`;
 }

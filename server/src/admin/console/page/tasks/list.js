@@ -1,202 +1,199 @@
-// The list of a queue's tasks in one state, with its filters and bulk actions.
+// The list of a queue's jobs, with its filters and bulk actions.
 
 import { get, useLive } from "../api.js";
-import { duration, relative } from "../format.js";
-import { badge, Loaded, Table } from "../parts.js";
+import { count, plural, relative } from "../format.js";
+import { Loaded, Table } from "../parts.js";
 import { html, useState } from "../preact.js";
-import { ActionButton, TaskActions } from "./actions.js";
-import { argumentPreview, fraction, ProgressBar, preview } from "./data.js";
-import { changedLink, Pager, pageStart, taskLink } from "./place.js";
+import { actionsFor, describeAction, JOB_ACTIONS, JobAction } from "./actions.js";
+import { BulkButton } from "./bulk.js";
+import { controlBadges, controlOf, TaskControls } from "./controls.js";
+import { Counting, total, useOverview } from "./counts.js";
+import { argumentCell, attempts, detailCell, runTime } from "./data.js";
+import { changedLink, describeFilter, filterOf, jobLink, Pager, pageStart } from "./place.js";
+import { STATES, stateBadge, taskName } from "./words.js";
 
 const PAGE_SIZE = 50;
-
-const line = (text) => html`<span class="line" title=${text}>${text}</span>`;
-const code = (text) => html`<code class="line" title=${text}>${text}</code>`;
-
-export const attempts = ({ attempt, max_attempts: max }) =>
-  attempt ? `${attempt}${max ? ` of ${max}` : ""}` : "";
-
-export const runTime = ({ started_ms: started, ended_ms: ended }) =>
-  started && ended ? duration(ended - started) : "";
-
-function progress(task) {
-  if (!task.progress) {
-    return task.wait ? line(task.wait.reason) : "running";
-  }
-  const value = fraction(task.progress);
-  return value === null ? code(preview(task.progress)) : html`<${ProgressBar} value=${value} />`;
-}
-
-function wait({ wait: { reason, is_unserved: isUnserved }, due_ms: due }, now) {
-  if (due > now) {
-    return html`delayed, due ${relative(due, now)}`;
-  }
-  return isUnserved ? html`<span class="tint dead">${line(reason)}</span>` : line(reason);
-}
-
-const failure = ({ failure: { cause, reason } }) =>
-  html`<span class="pair">
-    ${badge(cause === "cancelled" ? "" : "dead", cause)}${line(reason)}
-  </span>`;
-
-/** The columns that follow the ID, the function and the arguments in each state. */
-const COLUMNS = {
-  waiting: {
-    "Waits because": wait,
-    "#Priority": (task) => task.priority,
-    "#Attempt": attempts,
-    Submitted: (task, now) => relative(task.submitted_ms, now),
-  },
-  assigned: {
-    Progress: progress,
-    Worker: (task) => line(task.worker),
-    "#Attempt": attempts,
-    Since: (task, now) => relative(task.started_ms, now),
-  },
-  done: {
-    Result: (task) => code(preview(task.result)),
-    "#Run time": runTime,
-    "#Attempt": attempts,
-    Finished: (task, now) => relative(task.ended_ms, now),
-  },
-  dead: {
-    Failure: failure,
-    "#Attempt": attempts,
-    Finished: (task, now) => relative(task.ended_ms, now),
-  },
+const UNSTARTED = ["waiting", "delayed", "blocked"];
+/** The parameters that the link beside each condition of a filter removes. */
+const PARAMETERS = {
+  Task: { task: null },
+  Error: { error: null, message: null },
+  Message: { message: null },
 };
 
-/** Loads one page. The server ends a search after 10,000 tasks, so this can take several calls. */
-async function loadPage(parameters, signal) {
-  const tasks = [];
-  let { after } = parameters;
-  for (;;) {
-    const { page, now_ms: now } = await get("tasks", { ...parameters, after }, signal);
-    tasks.push(...page.tasks);
-    if (tasks.length > PAGE_SIZE) {
-      return { tasks: tasks.slice(0, PAGE_SIZE), next: tasks[PAGE_SIZE - 1].id, now };
+const submitted = (job, now) => relative(job.submitted_ms, now);
+const finished = (job, now) => relative(job.ended_ms, now);
+
+/** The columns that follow the ID, the task and the arguments on each tab. */
+const COLUMNS = {
+  all: { State: (job) => stateBadge(job.job_state), Details: detailCell, Submitted: submitted },
+  waiting: {
+    "Waits because": detailCell,
+    "#Priority": (job) => job.priority,
+    "#Attempt": attempts,
+    Submitted: submitted,
+  },
+  delayed: { "Waits because": detailCell, "#Attempt": attempts, Submitted: submitted },
+  blocked: { "Waits because": detailCell, Submitted: submitted },
+  running: {
+    Progress: detailCell,
+    Worker: (job) => html`<span class="line">${job.worker}</span>`,
+    "#Attempt": attempts,
+    Started: (job, now) => relative(job.started_ms, now),
+  },
+  done: { Result: detailCell, "#Run time": runTime, "#Attempt": attempts, Finished: finished },
+  failed: { Error: detailCell, "#Attempt": attempts, Failed: finished },
+  cancelled: { Reason: detailCell, Cancelled: finished },
+};
+
+/** Loads one page. The server ends a search after 10,000 jobs, so this can take several calls. */
+async function loadPage(parameters, signal, showPartial) {
+  const jobs = [];
+  for (let { after } = parameters; ; ) {
+    const page = await get("jobs", { ...parameters, after }, signal);
+    const now = page.now_ms;
+    jobs.push(...page.jobs);
+    if (jobs.length > PAGE_SIZE) {
+      return { jobs: jobs.slice(0, PAGE_SIZE), next: jobs[PAGE_SIZE - 1].id, now };
     }
-    if (tasks.length === PAGE_SIZE || page.next === null) {
-      return { tasks, next: page.next, now };
+    if (jobs.length === PAGE_SIZE || page.next === null) {
+      return { jobs, next: page.next, now };
     }
+    showPartial({ jobs: [...jobs], now, isSearching: true });
     after = page.next;
   }
 }
 
-/** Retries the dead letters on all pages that match the filter, except cancelled ones. */
-function RetryAll({ parameters, isDisabled, onResult }) {
-  const listTasks = async () => {
-    const ids = [];
-    for (let after = ""; after !== null; ) {
-      const { page } = await get("tasks", { ...parameters, order: "oldest", after });
-      const failed = page.tasks.filter((task) => task.failure?.cause !== "cancelled");
-      ids.push(...failed.map((task) => task.id));
-      after = page.next;
-    }
-    return ids;
-  };
-  const which = parameters.function ? ` of ${parameters.function}` : "";
-  return html`<${ActionButton}
-    text="Retry all"
-    label=${`Retry all dead letters${which}`}
-    warning="This includes other pages, but no cancelled tasks. Keep this tab open until the end."
-    request=${{ path: parameters.path, action: "retry", listTasks }}
-    ...${{ isDisabled, onResult }}
-  />`;
+/** Returns each action of a tab, with the states of the jobs that it changes there. */
+function actionsOf(tab) {
+  if (tab === "all") {
+    return Object.entries({
+      retry: ["failed"],
+      run_now: ["delayed"],
+      cancel: JOB_ACTIONS.cancel.states,
+    });
+  }
+  return actionsFor(tab).map((action) => [action, [tab]]);
 }
 
-function Filters({ at, parameters, tasks }) {
+/** The buttons for the selected jobs, or else for all jobs that match the filter. */
+function Actions({ path, tab, filter, overview, selected, handlers: { onBulk, onResult } }) {
+  const button = ([action, states]) => {
+    const shared = { key: action, path, action, states };
+    const ids = selected.filter((job) => states.includes(job.job_state)).map(({ id }) => id);
+    if (selected.length > 0) {
+      const text = describeAction(action, plural(ids.length, "selected job"));
+      return ids.length > 0 && html`<${JobAction} ...${{ ...shared, ids, text, onResult }} />`;
+    }
+    const size = overview ? total(overview.counts, states) : 0;
+    const kind = states.length > 1 ? "unfinished" : states[0];
+    const object = tab === "all" ? `${count(size)} ${kind}` : `all ${count(size)}`;
+    const text = describeAction(action, object);
+    return size > 0 && html`<${BulkButton} ...${{ ...shared, filter, text, onBulk }} />`;
+  };
+  return html`<div class="row">${actionsOf(tab).map(button)}</div>`;
+}
+
+function Filters({ at, filter, order, overview }) {
   const change = (changes) => {
     location.hash = changedLink(at, changes);
   };
-  const onSubmit = (event) => {
-    event.preventDefault();
-    change({ function: new FormData(event.target).get("function").trim() });
-  };
-  const names = [...new Set(tasks.map((task) => task.function).filter(Boolean))];
-  const [text, setText] = useState(parameters.function);
-  const delayed = html`<label>
-    <input
-      type="checkbox"
-      checked=${parameters.delayed !== ""}
-      onChange=${(event) => change({ delayed: event.target.checked ? "1" : "" })}
-    /> Only delayed
-  </label>`;
-  return html`<form class="row" onSubmit=${onSubmit}>
-    <input
-      name="function"
-      list="functions"
-      aria-label="Function"
-      placeholder="All functions"
-      value=${text}
-      onInput=${(event) => setText(event.target.value)}
-    />
-    <datalist id="functions">${names.map((name) => html`<option value=${name} />`)}</datalist>
-    <button>Filter</button>
-    ${parameters.function && html`<a href=${changedLink(at, { function: "" })}>Clear</a>`}
-    <select
-      aria-label="Order"
-      value=${parameters.order}
-      onChange=${(event) => change({ order: event.target.value })}
-    >
-      <option value="oldest">Oldest first</option>
+  const names = overview?.tasks.map(({ task }) => task).sort() ?? [];
+  const chip = ([name, value]) => html`<a
+    key=${name}
+    class="chip"
+    href=${changedLink(at, PARAMETERS[name] ?? { search: null, in: null })}
+    aria-label=${`Remove the filter ${name}: ${value}`}
+  ><span class="line">${name}: <strong>${value}</strong></span> ×</a>`;
+  const taskChoice = html`<select
+    aria-label="Task"
+    onChange=${({ target }) => change({ task: target.value })}
+  >
+    <option disabled selected>All tasks</option>
+    ${names.map((name) => html`<option key=${name} value=${name}>${name || "unnamed"}</option>`)}
+  </select>`;
+  return html`<div class="row">
+    <select aria-label="Order" value=${order} onChange=${({ target }) => change({ order: target.value })}>
       <option value="newest">Newest first</option>
+      <option value="oldest">Oldest first</option>
     </select>
-    ${parameters.state === "waiting" && delayed}
-  </form>`;
+    ${filter.task === undefined && taskChoice}
+    ${Object.entries(describeFilter(filter)).map(chip)}
+  </div>`;
 }
 
-export function TaskList({ at, tab, onResult }) {
+function JobTable({ at, tab, filter, overview, handlers }) {
   const { path, query } = at;
+  const order = query.get("order") ?? (UNSTARTED.includes(tab) ? "oldest" : "newest");
   const parameters = {
     path,
-    state: tab,
-    function: query.get("function") ?? "",
-    delayed: query.get("delayed") ?? "",
-    order: query.get("order") ?? (tab === "done" || tab === "dead" ? "newest" : "oldest"),
+    ...filter,
+    state: tab === "all" ? "" : tab,
+    order,
     after: pageStart(at),
   };
-  const state = useLive((signal) => loadPage(parameters, signal), []);
+  const state = useLive((...rest) => loadPage(parameters, ...rest), []);
   const [checked, setChecked] = useState([]);
-  const tasks = state.value?.tasks ?? [];
-  const ids = tasks.map((task) => task.id);
-  const selected = ids.filter((id) => checked.includes(id));
+  const jobs = state.value?.jobs ?? [];
+  const ids = jobs.map((job) => job.id);
   const checkbox = (label, members) => {
-    const others = selected.filter((id) => !members.includes(id));
+    const others = checked.filter((id) => !members.includes(id));
     return html`<input
       type="checkbox"
       aria-label=${label}
-      checked=${members.every((id) => selected.includes(id))}
+      checked=${members.every((id) => checked.includes(id))}
       onChange=${(event) => setChecked(event.target.checked ? [...others, ...members] : others)}
     />`;
   };
-  const filterLink = (name) => changedLink(at, { function: name });
-  const row = (task, now) => [
-    checkbox(`Select ${task.id}`, [task.id]),
-    taskLink(path, task.id),
-    task.function
-      ? html`<a class="line" href=${filterLink(task.function)}>${task.function}</a>`
-      : html`<span class="quiet">unnamed</span>`,
-    code(argumentPreview(task.function, task.payload)),
-    ...Object.values(COLUMNS[tab]).map((cell) => cell(task, now)),
+  const row = (job, now) => [
+    checkbox(`Select ${job.id}`, [job.id]),
+    jobLink(path, job.id),
+    html`<a class="line" href=${changedLink(at, { task: job.function })}>${taskName(job.function)}</a>`,
+    argumentCell(job),
+    ...Object.values(COLUMNS[tab]).map((cell) => cell(job, now)),
   ];
-  const isFiltered = parameters.function || parameters.delayed || parameters.after;
-  const heads = [checkbox("Select all on this page", ids), "Task", "Function", "Arguments"];
-  const draw = ({ next, now }) => html`<${Table}
-      label="Tasks"
+  const heads = [checkbox("Select all on this page", ids), "Job", "Task", "Arguments"];
+  const isFiltered = Object.keys(filter).length > 0 || parameters.after;
+  const empty = `No ${tab === "all" ? "" : `${tab} `}jobs${isFiltered ? " match" : ""}.`;
+  const draw = ({ next, now, isSearching }) => html`<div class="stacked"><${Table}
+      label="Jobs"
       heads=${[...heads, ...Object.keys(COLUMNS[tab])]}
-      rows=${tasks.map((task) => row(task, now))}
+      rows=${jobs.map((job) => row(job, now))}
       keys=${ids}
-      empty=${isFiltered ? `No ${tab} tasks match.` : `No ${tab} tasks.`}
-    />
+      empty=${isSearching ? "Searching…" : empty}
+    /></div>
     <${Pager} at=${at} next=${next} />`;
-  const retryAll = html`<${RetryAll} ...${{ parameters, onResult, isDisabled: !ids.length }} />`;
+  const selected = jobs.filter((job) => checked.includes(job.id));
   return html`<div class="toolbar">
-      <${Filters} at=${at} parameters=${parameters} tasks=${tasks} />
-      <div class="row">
-        <${TaskActions} state=${tab} tasks=${selected} isSelection ...${{ path, onResult }} />
-        ${tab === "dead" && retryAll}
-      </div>
+      <${Filters} ...${{ at, filter, order, overview }} />
+      <${Actions} ...${{ path, tab, filter, overview, selected, handlers }} />
     </div>
     <${Loaded} state=${state} draw=${draw} />`;
+}
+
+/** Must be created anew when the filter changes. */
+export function JobList({ at, tab, controls, handlers }) {
+  const [{ path }, filter] = [at, filterOf(at)];
+  const overview = useOverview({ path, ...filter }).value;
+  const { task } = filter;
+  const choice = ([name, title]) => {
+    const size = overview && total(overview.counts, name === "all" ? undefined : [name]);
+    return html`<a
+      class=${size ? name : undefined}
+      href=${changedLink(at, { tab: name, order: null })}
+      aria-current=${name === tab ? "true" : undefined}
+    >${title} <strong>${overview ? count(size) : "…"}</strong></a>`;
+  };
+  const control = controlOf(controls, task);
+  const heading = html`<div class="title">
+    <h2>${task}</h2> ${controlBadges(control)}
+    <div class="row">
+      <${TaskControls} text="task" onResult=${handlers.onResult} ...${{ path, task, control }} />
+    </div>
+  </div>`;
+  return html`<div>${task ? heading : null}</div>
+    <nav class="states" aria-label="States">
+      ${Object.entries({ all: "All", ...STATES }).map(choice)} <${Counting} overview=${overview} />
+    </nav>
+    <div><${JobTable} key=${`${at.query}`} ...${{ at, tab, filter, overview, handlers }} /></div>`;
 }

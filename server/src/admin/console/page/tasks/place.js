@@ -1,11 +1,50 @@
-// Links between the task pages. The URL holds the queue, tab, filters and page, so every page can
+// Links between the job pages. The URL holds the queue, tab, filters and page, so every page can
 // be bookmarked.
 
 import { link } from "../api.js";
 import { html } from "../preact.js";
 
-/** The states of a task, with their titles. */
-export const STATES = { waiting: "Waiting", assigned: "Assigned", done: "Done", dead: "Dead" };
+/** The parts of a job that a search can be limited to, with their titles. */
+export const SCOPES = { "": "Anywhere", key: "Exact key", arguments: "Arguments", error: "Error" };
+
+const FILTER_PARAMETERS = ["task", "error", "message", "search", "in"];
+
+/** Translates the parameters in a bookmark of an earlier release. */
+export function withCurrentNames(original) {
+  const query = new URLSearchParams(original);
+  const tab = query.has("delayed") ? "delayed" : query.get("tab");
+  if (tab) {
+    query.set("tab", tab === "assigned" ? "running" : tab === "dead" ? "failed" : tab);
+  } else if (query.has("task")) {
+    query.set("job", query.get("task"));
+  }
+  if (query.has("function")) {
+    query.set("task", query.get("function"));
+    query.set("tab", query.get("tab") ?? "waiting");
+  }
+  query.delete("function");
+  query.delete("delayed");
+  return query;
+}
+
+/** Returns the parameters that select jobs, except for the state. */
+export const filterOf = ({ query }) =>
+  Object.fromEntries(
+    FILTER_PARAMETERS.flatMap((it) => (query.has(it) ? [[it, query.get(it)]] : [])),
+  );
+
+/** Returns the conditions of a filter, by their titles. */
+export function describeFilter({ state, task, error, message, search, in: scope }) {
+  const title = { key: "Key", arguments: "Arguments contain", error: "Error contains" }[scope];
+  const conditions = {
+    State: state?.replaceAll(",", ", "),
+    Task: task === "" ? "unnamed" : task,
+    Error: error,
+    Message: message === "" ? "empty" : message,
+    [title ?? "Contains"]: search,
+  };
+  return Object.fromEntries(Object.entries(conditions).filter(([, value]) => value));
+}
 
 /** Returns the link to a queue, or to the list of queues if `path` is empty. */
 export function queueLink(path, parameters = {}) {
@@ -13,12 +52,12 @@ export function queueLink(path, parameters = {}) {
   return link("board", path) + (query && `?${query}`);
 }
 
-/** Returns the link to the first page of the current list, with some parameters changed. */
+/** Returns the link to the first page of the current list. A change to `null` removes a parameter. */
 export function changedLink({ path, query }, changes) {
   const changed = new URLSearchParams(query);
   changed.delete("after");
   for (const [name, value] of Object.entries(changes)) {
-    if (value) {
+    if (value !== null) {
       changed.set(name, value);
     } else {
       changed.delete(name);
@@ -27,8 +66,12 @@ export function changedLink({ path, query }, changes) {
   return queueLink(path, changed);
 }
 
-export const taskLink = (path, id) =>
-  html`<a class="id" href=${queueLink(path, { task: id })}>${id}</a>`;
+export const jobLink = (path, id) =>
+  html`<a class="id" href=${queueLink(path, { job: id })}>${id}</a>`;
+
+export const Trail = ({ path }) => html`<nav class="trail" aria-label="Breadcrumb">
+  <a href=${queueLink("")}>Queues</a> <a href=${queueLink(path)}>${path}</a>
+</nav>`;
 
 /** Returns the position at which the current page starts. */
 export const pageStart = ({ query }) => query.getAll("after").at(-1) ?? "";

@@ -1,83 +1,99 @@
-// The page of one queue: its status and charts, and tabs for its tasks, workers and schedules.
+// The page of one queue: its status, the search, and its tabs.
 
 import { get, useLive } from "../api.js";
 import { count } from "../format.js";
 import { LoginHint } from "../login.js";
 import { badge, Loaded } from "../parts.js";
-import { html, useState } from "../preact.js";
-import { ActionButton, Report } from "./actions.js";
-import { Activity, chartMinutes, RangeChoice } from "./activity.js";
-import { TaskList } from "./list.js";
-import { changedLink, queueLink, STATES } from "./place.js";
+import { html, useEffect, useState } from "../preact.js";
+import { ActionButton } from "./actions.js";
+import { chartMinutes } from "./activity.js";
+import { JobList } from "./list.js";
+import { Overview } from "./overview.js";
+import { changedLink, filterOf, queueLink, SCOPES } from "./place.js";
 import { Schedules } from "./schedules.js";
+import { STATES } from "./words.js";
 import { Workers } from "./workers.js";
 
-const TABS = { ...STATES, workers: "Workers", schedules: "Schedules" };
+const TABS = {
+  overview: ["Overview", Overview],
+  all: ["Jobs", JobList],
+  workers: ["Workers", Workers],
+  schedules: ["Schedules", Schedules],
+};
 
-export function queueStatus({ is_paused: isPaused, workers, waiting, assigned }) {
+/** `due` is the number of jobs that could start now. */
+export function queueStatus({ is_paused: isPaused, workers, assigned }, due) {
   if (isPaused) {
     return badge("waiting", "Paused");
   }
   if (workers === 0) {
-    return badge(waiting > 0 ? "dead" : "", "No workers");
+    return badge(due > 0 ? "failed" : "", "No workers");
   }
   return assigned > 0 ? badge("done", "Working") : badge("", "Idle");
 }
 
-function unfinished(states) {
-  const parts = ["due", "delayed", "blocked", "running"].map((it) => `${count(states[it])} ${it}`);
-  return html`<p class="quiet">Unfinished tasks: ${parts.join(", ")}</p>`;
-}
-
-/** Opens a task by its ID. The number alone is enough. */
-function Search({ path }) {
+/** Searches the jobs of the current list, or opens a job by its ID. */
+function Search({ at, isList }) {
+  const { search = "", in: scope = "" } = filterOf(at);
+  const [form, setForm] = useState({ search, scope });
+  useEffect(() => setForm({ search, scope }), [search, scope]);
   const onSubmit = (event) => {
     event.preventDefault();
-    const [digits] = /\d+/.exec(new FormData(event.target).get("id"));
-    location.hash = queueLink(path, { task: `t-${digits.padStart(10, "0")}` });
+    const text = form.search.trim();
+    const digits = form.scope === "" && /^t-(\d+)$/.exec(text)?.[1];
+    const changes = { search: text || null, in: (text && form.scope) || null };
+    location.hash = digits
+      ? queueLink(at.path, { job: `t-${digits.padStart(10, "0")}` })
+      : changedLink(at, isList ? changes : { tab: "all", ...changes });
   };
-  return html`<form class="row" role="search" onSubmit=${onSubmit}>
+  const edit = (name) => (event) => setForm((it) => ({ ...it, [name]: event.target.value }));
+  return html`<form class="search" role="search" onSubmit=${onSubmit}>
     <input
-      name="id"
-      aria-label="Task ID"
-      placeholder="Task ID or number"
-      title="A task ID such as t-0000000012, or its number"
-      pattern="\\s*(t-)?[0-9]+\\s*"
-      required
+      type="search"
+      aria-label="Search jobs"
+      placeholder="Key, argument, error or ID"
+      value=${form.search}
+      onInput=${edit("search")}
     />
-    <button>Find</button>
+    <select aria-label="Search in" value=${form.scope} onChange=${edit("scope")}>
+      ${Object.entries(SCOPES).map(([name, title]) => html`<option value=${name}>${title}</option>`)}
+    </select>
+    <button>Search</button>
   </form>`;
 }
 
-export function Queue({ at }) {
+export function Queue({ at, handlers }) {
   const { path, query } = at;
   const minutes = chartMinutes(at);
   const state = useLive(() => get("queue", { path, minutes }), [path, minutes]);
-  const [result, setResult] = useState(null);
-  const tab = Object.hasOwn(TABS, query.get("tab")) ? query.get("tab") : "waiting";
-  const summary = state.value?.summary;
-  const Content = { workers: Workers, schedules: Schedules }[tab] ?? TaskList;
-  const tabLink = ([name, title]) => html`<a
-    href=${changedLink(at, { tab: name, order: "", delayed: "" })}
-    aria-current=${name === tab ? "page" : undefined}
-  >${title} ${name in summary && badge(summary[name] ? name : "", count(summary[name]))}</a>`;
-  const draw = ({ chart, states }) => html`${states && unfinished(states)}
-    <${Activity} at=${at} chart=${chart} />
-    <div class="tabs">
+  const tab = Object.hasOwn({ ...TABS, ...STATES }, query.get("tab"))
+    ? query.get("tab")
+    : "overview";
+  const part = Object.hasOwn(STATES, tab) ? "all" : tab;
+  const [, Content] = TABS[part];
+  const { summary, states } = state.value ?? {};
+  const tabLink = ([name, [title]]) => html`<a
+    href=${queueLink(path, name === "overview" ? {} : { tab: name })}
+    aria-current=${name === part ? "page" : undefined}
+  >${title} ${name === "workers" && badge("", count(summary.workers))}</a>`;
+  const key = JSON.stringify([part, part === "all" ? filterOf(at) : query.getAll("after")]);
+  const draw = ({ chart, controls }) => html`<div class="tabs">
       <nav aria-label="Parts of the queue">${Object.entries(TABS).map(tabLink)}</nav>
-      <${Search} path=${path} />
+      <${Search} at=${at} isList=${part === "all"} />
     </div>
-    <${Report} result=${result} />
-    <div><${Content} key=${`${query}`} onResult=${setResult} ...${{ at, tab, summary }} /></div>
+    <div><${Content} ...${{ key, at, tab, summary, chart, controls, handlers }} /></div>
     <${LoginHint} what="retry, cancel, pause or resume" />`;
-  const controls = () => html`${queueStatus(summary)}
-    <${RangeChoice} at=${at} />
-    <${ActionButton}
-      text=${summary.is_paused ? "Resume queue" : "Pause queue"}
-      request=${{ path, action: summary.is_paused ? "resume" : "pause" }}
-      onResult=${setResult}
-    />`;
-  return html`<nav class="trail" aria-label="Breadcrumb"><a href=${queueLink("")}>Queues</a></nav>
-    <div class="title"><h1>${path}</h1>${summary && controls()}</div>
+  const status = () => html`${queueStatus(summary, states?.due ?? summary.waiting)}
+    <div class="row">
+      <${ActionButton}
+        text=${summary.is_paused ? "Resume queue" : "Pause queue"}
+        request=${{ path, action: summary.is_paused ? "resume" : "pause" }}
+        onResult=${handlers.onResult}
+      />
+    </div>`;
+  return html`<div class="title">
+      <nav class="trail" aria-label="Breadcrumb"><a href=${queueLink("")}>Queues</a></nav>
+      <h1>${path}</h1>${summary && status()}
+    </div>
     <${Loaded} state=${state} draw=${draw} />`;
 }

@@ -1,50 +1,85 @@
-// The entry point of the task pages, and the list of all queues.
+// The entry point of the job pages, and the list of all queues.
 
 import { get, useLive } from "../api.js";
 import { count } from "../format.js";
 import { Loaded, Table } from "../parts.js";
-import { html } from "../preact.js";
-import { Activity, chartMinutes, RangeChoice, rangeName } from "./activity.js";
-import { Pager, pageStart, queueLink, STATES } from "./place.js";
+import { html, useEffect, useState } from "../preact.js";
+import { Report } from "./actions.js";
+import { Activity, chartMinutes } from "./activity.js";
+import { BulkDialog } from "./bulk.js";
+import { counter, loadNotDone } from "./counts.js";
+import { Failures, failureRows } from "./failures.js";
+import { Job } from "./job.js";
+import { Pager, pageStart, queueLink, withCurrentNames } from "./place.js";
 import { Queue, queueStatus } from "./queue.js";
-import { Task } from "./task.js";
+import { STATES } from "./words.js";
+import { Workflow, WorkflowSearch } from "./workflow.js";
 
 const NO_QUEUES =
-  "No queues are visible. A queue appears here once a task is submitted or a worker starts. " +
+  "No queues are visible. A queue appears here once a job is submitted or a worker starts. " +
   "If ACLs protect it, log in first.";
 
-function row({ summary, recently_done: done, recently_dead: dead }) {
-  const { path } = summary;
-  const counter = (tab, label) =>
-    html`<a class=${summary[tab] ? `tint ${tab}` : "quiet"} href=${queueLink(path, { tab })}
-      aria-label=${`${count(summary[tab])} ${label} in ${path}`}>${count(summary[tab])}</a>`;
-  return [
-    html`<a class="name" href=${queueLink(path)}>${path}</a>`,
-    queueStatus(summary),
-    ...Object.keys(STATES).map((state) => counter(state, state)),
-    counter("workers", "workers"),
-    html`<span class="nowrap">${count(done)} done, ${count(dead)} dead</span>`,
-  ];
+/** Counts the jobs of one queue after another. A queue that has vanished has no overview. */
+async function loadOverviews(paths, signal, showPartial) {
+  const byPath = new Map();
+  for (const path of paths) {
+    const show = (overview) => showPartial({ byPath: new Map(byPath).set(path, overview) });
+    try {
+      byPath.set(path, await loadNotDone({ path }, signal, show));
+      show(byPath.get(path));
+    } catch (error) {
+      if (error.status !== 403 && error.status !== 404) {
+        throw error;
+      }
+    }
+  }
+  return { byPath, isComplete: true };
 }
 
-function QueueList({ at }) {
+function QueueTables({ queues, handlers }) {
+  const paths = queues.map(({ summary }) => summary.path);
+  const state = useLive((...rest) => loadOverviews(paths, ...rest), [paths.join("\n")]);
+  const { byPath = new Map(), isComplete } = state.value ?? {};
+  const row = ({ summary }) => {
+    const { path, workers, done } = summary;
+    const counts = byPath.has(path) && { ...byPath.get(path).counts, done };
+    const cell = (tab) =>
+      counts ? counter(tab, counts[tab], queueLink(path, { tab }), `in ${path}`) : "…";
+    return [
+      html`<a class="name" href=${queueLink(path)}>${path}</a>`,
+      queueStatus(summary, counts.waiting),
+      ...Object.keys(STATES).map(cell),
+      html`<a href=${queueLink(path, { tab: "workers" })}
+        aria-label=${`${count(workers)} workers in ${path}`}>${count(workers)}</a>`,
+    ];
+  };
+  const rows = [...byPath].flatMap(([path, overview]) => failureRows(path, overview));
+  const empty = isComplete ? "No job has failed." : "Counting…";
+  const heads = [...Object.values(STATES), "Workers"].map((title) => `#${title}`);
+  return html`<${Table}
+      label="Queues"
+      heads=${["Queue", "Status", ...heads]}
+      rows=${queues.map(row)}
+      keys=${paths}
+    />
+    <h2>Failures</h2>
+    <${Loaded} state=${state} draw=${() => html`<${Failures} ...${{ rows, handlers, empty }} />`} />`;
+}
+
+function QueueList({ at, handlers }) {
   const [minutes, after] = [chartMinutes(at), pageStart(at)];
   const state = useLive(() => get("queues", { minutes, after }), [minutes, after]);
   const open = (event) => {
     event.preventDefault();
     location.hash = queueLink(new FormData(event.target).get("path").replace(/(.)\/$/, "$1"));
   };
-  const counts = [...Object.values(STATES), "Workers"].map((title) => `#${title}`);
-  const draw = ({ queues, next, chart }) => html`
-    ${queues.length > 0 && html`<${Activity} at=${at} chart=${chart} />`}
-    <${Table}
-      label="Queues"
-      heads=${["Queue", "Status", ...counts, `In the ${rangeName(at)}`]}
-      rows=${queues.map(row)}
-      empty=${NO_QUEUES}
-    />
-    <${Pager} at=${at} next=${next} />`;
-  return html`<div class="title"><h1>Queues</h1><${RangeChoice} at=${at} /></div>
+  const draw = ({ queues, next, chart }) =>
+    queues.length === 0
+      ? html`<p class="card empty">${NO_QUEUES}</p>`
+      : html`<${QueueTables} ...${{ queues, handlers }} />
+          <${Pager} at=${at} next=${next} />
+          <${Activity} at=${at} chart=${chart} />`;
+  return html`<h1>Queues</h1>
     <${Loaded} state=${state} draw=${draw} />
     <form class="row" onSubmit=${open}>
       <label>Queue path <input name="path" placeholder="/jobs" required pattern="/.*" /></label>
@@ -52,13 +87,23 @@ function QueueList({ at }) {
     </form>`;
 }
 
-export function Tasks(at) {
-  const { path, query } = at;
-  if (path === "") {
-    return html`<${QueueList} at=${at} />`;
-  }
-  const id = query.get("task");
-  return id
-    ? html`<${Task} key=${`${path} ${id}`} path=${path} id=${id} />`
-    : html`<${Queue} key=${path} at=${at} />`;
+/** The pages that show one job, by the parameter that holds its ID. */
+const JOB_PAGES = { job: Job, workflow: Workflow, workflow_of: WorkflowSearch };
+
+export function Jobs({ path, query: original }) {
+  const query = withCurrentNames(original);
+  // The dialog and the report live here, because an action can remove the row that started it.
+  const [result, onResult] = useState(null);
+  const [bulk, onBulk] = useState(null);
+  useEffect(() => onResult(null), [path, `${query}`]);
+  const name = path && Object.keys(JOB_PAGES).find((it) => query.get(it));
+  const id = name ? query.get(name) : "";
+  const Page = name ? JOB_PAGES[name] : path ? Queue : QueueList;
+  const [at, handlers] = [
+    { path, query },
+    { onResult, onBulk },
+  ];
+  return html`<div><${Page} key=${`${path} ${id}`} ...${{ at, path, id, result, handlers }} /></div>
+    <${Report} result=${result} onDismiss=${() => onResult(null)} />
+    <div>${bulk && html`<${BulkDialog} bulk=${bulk} onClose=${() => onBulk(null)} />`}</div>`;
 }

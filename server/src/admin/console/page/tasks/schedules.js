@@ -7,22 +7,23 @@ import { html } from "../preact.js";
 import { ActionButton } from "./actions.js";
 import { argumentPreview } from "./data.js";
 import { Pager, pageStart } from "./place.js";
+import { taskName } from "./words.js";
 
-const HEADS = ["Schedule", "Timing", "Function", "Arguments", "Last run", "Next run", "Actions"];
+const HEADS = ["Schedule", "Timing", "Task", "Arguments", "Last run", "Next run", "Actions"];
 
 function timing({ every_ms: every, cron, zone, skips_overlap: skipsOverlap }) {
   const rule = every ? `every ${duration(every)}` : html`<code>${cron}</code> ${zone}`;
   return html`<span class="nowrap">${rule}</span>${skipsOverlap && ", without overlap"}`;
 }
 
-export function Schedules({ at, summary, onResult }) {
+export function Schedules({ at, summary, handlers: { onResult } }) {
   const { path } = at;
   const state = useLive(() => get("schedules", { path, after: pageStart(at) }), []);
   const row = (schedule, now) => {
     const { name, error, is_paused: isPaused } = schedule;
     const title = html`<span class="name">${name}</span>`;
     if (error) {
-      return [title, html`${badge("dead", "Invalid")} ${error}`, "", "", "", "", ""];
+      return [title, html`${badge("failed", "Invalid")} ${error}`, "", "", "", "", ""];
     }
     const button = (text, action) => html`<${ActionButton}
       text=${text}
@@ -33,7 +34,7 @@ export function Schedules({ at, summary, onResult }) {
     return [
       title,
       timing(schedule),
-      schedule.function || html`<span class="quiet">unnamed</span>`,
+      taskName(schedule.function),
       html`<code class="line">${argumentPreview(schedule.function, schedule.payload)}</code>`,
       relative(schedule.last_ms, now) || "never",
       isPaused ? badge("waiting", "Paused") : relative(schedule.next_ms, now),
@@ -43,7 +44,7 @@ export function Schedules({ at, summary, onResult }) {
       </span>`,
     ];
   };
-  const warning = html`<p class="notice dead">Schedules need a master, but none is running.</p>`;
+  const warning = html`<p class="notice failed">Schedules need a master, but none is running.</p>`;
   const draw = ({ schedules, next, now_ms: now }) => html`
     ${schedules.length > 0 && summary.masters === 0 && warning}
     <${Table}

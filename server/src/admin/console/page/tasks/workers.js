@@ -7,15 +7,7 @@ import { html } from "../preact.js";
 import { ActionButton } from "./actions.js";
 import { Pager, pageStart } from "./place.js";
 
-const HEADS = [
-  "Worker",
-  "Status",
-  "#Assigned",
-  "#Capacity",
-  "Functions",
-  "Abilities",
-  "Registered",
-];
+const HEADS = ["Worker", "Status", "#Jobs", "#Capacity", "Tasks", "Abilities", "Registered"];
 
 function status({ is_paused: isPaused, assigned }) {
   if (isPaused) {
@@ -26,7 +18,7 @@ function status({ is_paused: isPaused, assigned }) {
 
 function Masters({ summary: { masters, leader } }) {
   if (masters === 0) {
-    return html`<p>No master is running. Only workers that claim tasks receive any.</p>`;
+    return html`<p>No master is running. Only workers that claim jobs receive any.</p>`;
   }
   const standby = masters > 1 ? plural(masters - 1, "standby master") : "no standby master";
   return html`<p>
@@ -34,7 +26,7 @@ function Masters({ summary: { masters, leader } }) {
   </p>`;
 }
 
-export function Workers({ at, summary, onResult }) {
+export function Workers({ at, summary, handlers: { onResult } }) {
   const { path } = at;
   const state = useLive(() => get("workers", { path, after: pageStart(at) }), []);
   const row = (worker, now) => {

@@ -1,4 +1,4 @@
-// Tests of the task pages. PINFOLD_CONSOLE_TASKS sets the number of tasks in the large queue.
+// Tests of the job pages. PINFOLD_CONSOLE_TASKS sets the number of jobs in the large queue.
 
 import assert from "node:assert/strict";
 import { before, test } from "node:test";
@@ -30,14 +30,14 @@ ValueError: ${HOSTILE}`;
 const HANDLER = `if grep -q declined; then echo "card declined" >&2; exit 1; fi
 echo '{"receipt":12345678901234567890}'`;
 
-const id = (number) => `t-${String(number).padStart(10, "0")}`;
-const count = (value) => value.toLocaleString("en");
-const record = (head, body) => `${JSON.stringify(head)}\n${body}`;
+export const id = (number) => `t-${String(number).padStart(10, "0")}`;
+export const count = (value) => value.toLocaleString("en");
+export const record = (head, body) => `${JSON.stringify(head)}\n${body}`;
 const submit = (...args) => pinfold("queue", "submit", "/shop", ...args);
 const rowIds = () => page.locator("td .id").allInnerTexts();
 const waitForRow = (task) => page.locator("td .id", { hasText: task }).waitFor();
-const tab = (name) => page.getByLabel("Parts of the queue").getByRole("link", { name });
-const region = (name) => page.getByRole("region", { name, exact: true });
+const tab = (name) => page.getByRole("navigation").getByRole("link", { name, exact: true });
+export const region = (name) => page.getByRole("region", { name, exact: true });
 
 /** Returns the znode of a task in the large queue: results, then dead letters, then the rest. */
 function storedTask(number, submitted) {
@@ -63,7 +63,7 @@ async function confirm(name) {
   await button("Confirm").click();
 }
 
-export function taskTests() {
+export function jobTests() {
   let paid;
   let declined;
 
@@ -82,19 +82,23 @@ export function taskTests() {
     pinfold("queue", "schedule", "add", "/shop", "nightly", "--cron", "30 2 * * *", HOSTILE);
   });
 
-  test("queues are discovered, with counts and labelled charts", async () => {
+  test("queues are discovered, with counts, failures and labelled charts", async () => {
     await open("board");
     await page.getByLabel(`${count(DONE)} done in /large`).waitFor();
     await page.getByLabel(`${count(WAITING)} waiting in /large`).waitFor();
-    await page.getByLabel("1 dead in /shop").waitFor();
-    await waitForText(`${count(DONE + 1)} completed`);
-    await waitForText(`${count(DEAD + 1)} failed or cancelled`);
+    await page.getByLabel("1 failed in /shop").waitFor();
+    await button("Show more").click();
+    await region("Failures").getByText("card declined").waitFor();
+    await region("Failures").getByText(HOSTILE).first().waitFor();
     const axes = await page.getByRole("img", { name: "Failures, last 10 minutes" }).textContent();
-    assert.match(axes, /^\s*0.*\d\d:\d\d.*Tasks per 10 s.*Time/s);
+    assert.match(axes, /^\s*0.*\d\d:\d\d.*Jobs per 10 s.*Time/s);
     await checkAndCapture("queues");
+    await region("Queues").getByRole("link", { name: "/large", exact: true }).click();
+    await waitForText(`${count(DONE)} done`);
+    await waitForText(`${count(DEAD)} failed or cancelled`);
   });
 
-  test("a long list is paged, filtered by function and searched by ID", async () => {
+  test("a long list is paged, filtered by task and searched by ID", async () => {
     await open("board");
     await page.getByLabel(`${count(DONE)} done in /large`).click();
     await waitForRow(id(DONE - 1));
@@ -106,23 +110,22 @@ export function taskTests() {
     assert.deepEqual(await rowIds(), second);
     await page.getByRole("link", { name: "Previous" }).click();
     await waitForRow(id(DONE - 1));
-    await page.getByLabel("Function", { exact: true }).fill("rare");
-    await button("Filter").click();
+    await page.getByLabel("Task", { exact: true }).selectOption("rare");
     await waitForRow(id(7));
     assert.deepEqual(await rowIds(), [id(7)]);
-    await page.getByLabel("Task ID").fill(`${DONE}`);
-    await button("Find").click();
+    await page.getByLabel("Search jobs").fill(`t-${DONE}`);
+    await button("Search").click();
     assert.equal(await region("Traceback").innerText(), TRACE);
     assert.equal(await region("Metadata").locator("dd").innerText(), HOSTILE);
     assert.ok(await button(`Retry ${id(DONE)}`).isDisabled(), "actions need a login");
-    await checkAndCapture("task-dead");
+    await checkAndCapture("job-failed");
     await open(`board/large?task=${id(TOTAL + 5)}`);
     await waitForText("does not exist");
   });
 
   test("responses stay small in the large queue", async (context) => {
     const lists = ["waiting", "done", "dead", "done&function=rare&order=newest"];
-    const routes = ["queues?", "queue?", `task?id=${id(TOTAL - 1)}`];
+    const routes = ["queues?", "queue?", `task?id=${id(TOTAL - 1)}`, "overview?", "jobs?"];
     for (const route of [...routes, ...lists.map((list) => `tasks?state=${list}`)]) {
       const began = performance.now();
       const reply = await fetch(`${consoleUrl}/api/${route}&path=/large`);
@@ -133,66 +136,108 @@ export function taskTests() {
     }
   });
 
-  test("a task's page shows its arguments and result exactly", async () => {
-    await open(`board/shop?task=${paid}`);
+  test("a job's page shows its arguments and result exactly", async () => {
+    await open(`board/shop?job=${paid}`);
     await region("Result").getByText('"receipt": 12345678901234567890').waitFor();
     const texts = await region("Arguments").locator("dt, dd").allInnerTexts();
     assert.deepEqual(texts, ["1", "12345678901234567890", "note", '"a, \\"b\\""']);
-    await checkAndCapture("task-done");
+    await checkAndCapture("job-done");
   });
 
-  test("waiting tasks say why, and can be cancelled and retried together", async () => {
+  test("waiting jobs say why, and can be cancelled and retried together", async () => {
     const delayed = submit("--name", "charge", "--delay", "2h", "{}");
     const unserved = submit("--name", HOSTILE, HOSTILE);
-    await open("board/shop");
+    await open("board/shop?tab=all");
     await logIn();
-    await waitForText(`no worker has the function ${HOSTILE}`);
-    await waitForText("delayed, due in");
-    await checkAndCapture("waiting");
-    await page.getByLabel("Only delayed").click();
-    await page.locator("td .id", { hasText: unserved }).waitFor({ state: "detached" });
-    await waitForRow(delayed);
-    await tab("Waiting").click();
-    await waitForRow(unserved);
+    await waitForText(`no worker has the task ${HOSTILE}`);
+    await waitForText("it is due in");
+    await checkAndCapture("jobs");
     await page.getByLabel("Select all on this page").check();
-    await confirm("Cancel 2 selected tasks");
-    await waitForText("2 tasks were cancelled.");
-    await tab("Dead").click();
+    await confirm("Cancel 2 selected jobs");
+    await waitForText("2 jobs were cancelled.");
+    await tab("Cancelled 2").click();
+    await waitForRow(delayed);
     await waitForText("cancelled in the console by admin");
     await page.getByLabel(`Select ${unserved}`).check();
-    await checkAndCapture("dead");
-    await button("Retry 1 selected task").click();
+    await checkAndCapture("cancelled");
+    await button("Retry 1 selected job").click();
     await page.getByRole("status").getByRole("link").click();
-    await waitForText("Why it is waiting: no worker has the function");
-    await checkAndCapture("task-waiting");
+    await waitForText("Why it is waiting: no worker has the task");
+    await checkAndCapture("job-waiting");
+    await open("board/shop");
+    await region("Tasks").getByText(`no worker has the task ${HOSTILE}`).waitFor();
+    await checkAndCapture("overview");
   });
 
-  test("all dead letters of one function are retried, across pages", async () => {
+  test("all failed jobs of one task are retried from a released bookmark", async () => {
     await open("board/large?tab=dead&function=resize");
     await logIn();
-    await confirm("Retry all dead letters of resize");
     const numbers = Array.from({ length: DEAD }, (_, at) => DONE + at);
     const retried = numbers.filter((number) => number % 3 === 0).length;
-    await waitForText(`${count(retried)} tasks were retried.`);
-    await tab(`Dead ${count(DEAD - retried)}`).waitFor();
+    await confirm(`Retry all ${count(retried)}`);
+    await waitForText(`${count(retried)} jobs were retried.`);
+    await button("Close").click();
+    await page.getByLabel("Remove the filter Task").click();
+    await tab(`Failed ${count(DEAD - retried)}`).waitFor();
     await tab(`Waiting ${count(WAITING + retried)}`).waitFor();
   });
 
-  test("a task's page shows its inputs and dependents", async () => {
+  test("a job's page shows its inputs and dependents", async () => {
     const add = (...args) => pinfold("queue", "submit", "/flows", ...args);
     const [ready, pending] = [add("1"), add("--name", "absent", "2")];
     const total = add("--name", "total", "--after", ready, "--after", pending, "3");
     startPinfold(["queue", "work", "/flows", "--", "cat"]);
-    await open(`board/flows?task=${total}`);
-    await waitForText(`the task waits for input ${pending}; 1 of 2 inputs are done`);
+    await open(`board/flows?job=${total}`);
+    await waitForText(`the job waits for input ${pending}; 1 of 2 inputs are done`);
     await waitForText("1 of 2 done.");
     assert.deepEqual(await rowIds(), [pending, ready]);
-    await checkAndCapture("task-blocked");
+    await checkAndCapture("job-blocked");
     await region("Inputs").getByRole("link", { name: pending }).click();
     await region("Dependents").getByText(total).waitFor();
   });
 
-  test("a failed task is retried from its page, and a result is deleted", async () => {
+  test("a workflow has one page, on which it is cancelled and retried", async () => {
+    const add = (name, payload, ...inputs) => {
+      const options = [
+        "--name",
+        name,
+        "--max-attempts",
+        "1",
+        ...inputs.flatMap((it) => ["--after", it]),
+      ];
+      return pinfold("queue", "submit", "/billing", ...options, `{"args":["${payload}"]}`);
+    };
+    const step = (name) => page.getByLabel("Steps").locator("summary", { hasText: name });
+    const first = add("load", "may");
+    const charges = ["ann", "declined", "bob"].map((name) => add("charge", name, first));
+    const root = add("report", "may", add("total", "may", ...charges), add("audit", "may", first));
+    // The card is only declined once.
+    const once = `"$0" create /billing/tried >/dev/null 2>&1 && echo "card declined" >&2`;
+    const handler = ["sh", "-c", `! { grep -q declined && ${once}; }`, process.env.PINFOLD_PROGRAM];
+    const abilities = ["load", "charge", "total"].flatMap((name) => ["--able", `${name}()`]);
+    startPinfold(["queue", "work", "/billing", ...abilities, "--", ...handler]);
+    await open(`board/billing?job=${first}`);
+    await logIn();
+    await page.getByRole("link", { name: "Workflow" }).click();
+    await page.getByRole("heading", { name: `Workflow report ${root}` }).waitFor();
+    await step("report").getByText("1 failed").waitFor();
+    await step("charge").getByText("2 done").waitFor();
+    const names = await page.getByLabel("Steps").locator("summary .name").allInnerTexts();
+    assert.deepEqual(names, ["load", "charge", "total", "audit", "report"]);
+    assert.match(await region("First cause").innerText(), RegExp(`${charges[1]}.*declined`, "s"));
+    await checkAndCapture("workflow");
+    await confirm("Cancel workflow");
+    await step("audit").getByText("1 cancelled").waitFor();
+    await button("Retry workflow").click();
+    await page.getByLabel("Also retry 1 cancelled job").check();
+    await page.getByRole("dialog", { name: "Retry 4 jobs?" }).getByText("Confirm").click();
+    await step("total").getByText("1 done").waitFor();
+    await step("audit").getByText("1 waiting").waitFor();
+    await step("report").getByText("1 blocked").waitFor();
+    assert.equal(await region("First cause").count(), 0);
+  });
+
+  test("a failed job is retried from its page, and a result is deleted", async () => {
     await open(`board/shop?task=${declined}`);
     await logIn();
     await region("Attempts").getByText("2 of 2").waitFor();
@@ -203,8 +248,8 @@ export function taskTests() {
     await confirm(`Delete ${paid}`);
     await waitForText(`${paid} was deleted.`);
     await open("board/shop");
-    await tab("Done 0").waitFor();
-    await waitForText("1 completed");
+    await page.getByRole("link", { name: "Done 0" }).waitFor();
+    await waitForText("1 done");
   });
 
   test("the queue, its workers and its schedules can be paused and resumed", async () => {
