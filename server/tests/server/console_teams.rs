@@ -343,6 +343,15 @@ async fn ensemble_sessions_watches_and_metrics_stay_with_administrators() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn very_deep_path_is_refused_without_a_lookup_of_each_ancestor() {
+    let (server, _operator) = serve_teams(&[TEAM_LOGIN]).await;
+    let path = format!("/shop{}", "/a".repeat(400_000));
+    let body = json!([{ "op": "create", "path": path, "data": "" }]).to_string();
+    // Those lookups would hash 160 GB, and the request would time out.
+    assert_eq!(post(&server, SEARCH, "write", &body).status, 403);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn team_finds_its_queue_below_a_closed_znode() {
     let (server, operator) = serve_teams(&[TEAM_LOGIN]).await;
     operator.set_acl("/", &[grant(SUPER, Perms::ALL)], -1).await.unwrap();

@@ -5,7 +5,7 @@
 use hyper::StatusCode;
 use pinfold_proto::{Id, Perms};
 use pinfold_state::initial::SYSTEM;
-use pinfold_state::{StateMachine, acl};
+use pinfold_state::{Node, StateMachine, acl};
 
 use super::HttpError;
 use crate::admin::access::{Access, AccessError, Caller};
@@ -92,8 +92,7 @@ impl ConsoleUser {
         if !self.is_team() {
             return false;
         }
-        let ancestors = path.rmatch_indices('/').map(|(end, _)| &path[..end]);
-        let nearest = [path].into_iter().chain(ancestors).find_map(|path| state.node_at(path));
+        let nearest = nearest_existing(state, path);
         path.strip_prefix(SYSTEM).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
             || nearest.is_some_and(|node| !acl::allows(&node.acl, Perms::READ, &self.ids))
     }
@@ -105,6 +104,15 @@ impl ConsoleUser {
             false => Ok(()),
         }
     }
+}
+
+/// Returns the znode at `path`, or else its nearest ancestor that exists.
+///
+/// The search starts at the root, so that a path of many missing znodes costs only one lookup more.
+pub(super) fn nearest_existing<'a>(state: &'a StateMachine, path: &str) -> Option<&'a Node> {
+    // The first prefix is empty, which is an alias for the root.
+    let prefixes = path.match_indices('/').map(|(end, _)| &path[..end]).chain([path]);
+    state.node_at(path).or_else(|| prefixes.map_while(|prefix| state.node_at(prefix)).last())
 }
 
 /// Returns `true` if the server knows one of the identities.

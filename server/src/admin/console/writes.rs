@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
 use super::HttpError;
-use super::permissions::ConsoleUser;
+use super::permissions::{ConsoleUser, nearest_existing};
 use crate::admin::access::Caller;
 use crate::admin::body;
 use crate::message::{Message, OperatorWrite};
@@ -85,7 +85,7 @@ impl WriteRequest {
 /// that the console never opens a hole in a protected subtree.
 fn inherited_acl(shared: &Shared, path: &str) -> Vec<Acl> {
     let state = shared.state();
-    let ancestor = path.rmatch_indices('/').find_map(|(end, _)| state.node_at(&path[..end]));
+    let ancestor = path.rsplit_once('/').and_then(|(parent, _)| nearest_existing(&state, parent));
     let acl = ancestor.map(|node| node.acl.to_vec()).filter(|acl| !acl.is_empty());
     acl.unwrap_or_else(Acl::open_unsafe)
 }
