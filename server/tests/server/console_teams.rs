@@ -53,20 +53,40 @@ const READS: &[&str] = &[
 /// The routes that describe the server or all of its clients.
 const SERVER_READS: &[&str] = &["ensemble", "history", "sessions"];
 
-/// Requests that change the queue `/shop/jobs`, as the route and the body.
-const WRITES: &[(&str, &str)] = &[
-    ("write", r#"[{"op":"create","path":"/shop/jobs/note","data":""}]"#),
-    ("write", r#"[{"op":"set","path":"/shop/jobs","data":"","version":-1}]"#),
-    ("write", r#"[{"op":"delete","path":"/shop/jobs/tasks/t-0000000003","version":-1}]"#),
-    ("queue-action", r#"{"path":"/shop/jobs","action":"pause"}"#),
-    ("queue-action", r#"{"path":"/shop/jobs","action":"pause_task","name":"send"}"#),
-    ("queue-action", r#"{"path":"/shop/jobs","action":"limit_task","name":"f","max_running":1}"#),
-    ("queue-action", r#"{"path":"/shop/jobs","action":"retry","tasks":["t-0000000000"]}"#),
-    ("queue-action", r#"{"path":"/shop/jobs","action":"forget","tasks":["t-0000000001"]}"#),
-    ("queue-action", r#"{"path":"/shop/jobs","action":"cancel","tasks":["t-0000000002"]}"#),
-    ("queue-action", r#"{"path":"/shop/jobs","action":"run_schedule","name":"daily"}"#),
-    ("queue-action", r#"{"path":"/shop/jobs","action":"pause_schedule","name":"daily"}"#),
+/// The routes that write, each with the requests that it must accept from `shop` in this order.
+const WRITES: &[(&str, &[&str])] = &[("write", ZNODE_WRITES), ("queue-action", ACTIONS)];
+
+const ZNODE_WRITES: &[&str] = &[
+    r#"[{"op":"create","path":"/shop/jobs/note","data":""}]"#,
+    r#"[{"op":"set","path":"/shop/jobs/note","data":"","version":-1}]"#,
+    r#"[{"op":"delete","path":"/shop/jobs/note","version":-1}]"#,
 ];
+
+const ACTIONS: &[&str] = &[
+    r#"{"path":"/shop/jobs","action":"pause"}"#,
+    r#"{"path":"/shop/jobs","action":"resume"}"#,
+    r#"{"path":"/shop/jobs","action":"pause_task","name":"send"}"#,
+    r#"{"path":"/shop/jobs","action":"resume_task","name":"send"}"#,
+    r#"{"path":"/shop/jobs","action":"limit_task","name":"send","max_running":1}"#,
+    r#"{"path":"/shop/jobs","action":"pause_worker","name":"w"}"#,
+    r#"{"path":"/shop/jobs","action":"resume_worker","name":"w"}"#,
+    r#"{"path":"/shop/jobs","action":"run_schedule","name":"daily"}"#,
+    r#"{"path":"/shop/jobs","action":"pause_schedule","name":"daily"}"#,
+    r#"{"path":"/shop/jobs","action":"resume_schedule","name":"daily"}"#,
+    r#"{"path":"/shop/jobs","action":"retry_workflow","job":"t-0000000000"}"#,
+    r#"{"path":"/shop/jobs","action":"cancel_workflow","job":"t-0000000000"}"#,
+    r#"{"path":"/shop/jobs","action":"retry","tasks":["t-0000000000"]}"#,
+    r#"{"path":"/shop/jobs","action":"forget","tasks":["t-0000000001"]}"#,
+    r#"{"path":"/shop/jobs","action":"cancel","tasks":["t-0000000002"],
+        "selection":{"filter":{"task":"send"}}}"#,
+    r#"{"path":"/shop/jobs","action":"run_now","tasks":["t-0000000003"]}"#,
+    r#"{"path":"/shop/jobs","action":"purge","tasks":["t-0000000003"]}"#,
+];
+
+/// Returns the route and the body of each request in [`WRITES`].
+fn writes() -> impl Iterator<Item = (&'static str, &'static str)> {
+    WRITES.iter().flat_map(|(route, bodies)| bodies.iter().map(|body| (*route, *body)))
+}
 
 fn grant(credentials: &str, perms: i32) -> Acl {
     Acl { perms, id: Id::new("digest", digest_id(credentials)) }
@@ -87,7 +107,7 @@ async fn create(client: &Client, path: &str, acl: &[Acl]) {
     client.create(path, "", CreateMode::Persistent, acl).await.unwrap();
 }
 
-/// Creates a queue with a failed job, a result, two waiting jobs and a schedule.
+/// Creates a queue with a failed job, a result, a waiting job, a delayed job and a schedule.
 async fn fill_queue(client: &Client, root: &str, text: &'static str) {
     let queue = TaskQueue::new(client.clone(), root);
     let options = SubmitOptions { name: Some("send".to_owned()), ..SubmitOptions::default() };
@@ -99,7 +119,8 @@ async fn fill_queue(client: &Client, root: &str, text: &'static str) {
     submit().await;
     claim().await.complete(text.into()).await.unwrap();
     assert_eq!(submit().await.as_str(), WAITING);
-    submit().await;
+    let delayed = SubmitOptions { delay_ms: 3_600_000, ..options.clone() };
+    queue.submit(payload.clone().into(), delayed).await.unwrap();
     let daily = Schedule::every(86_400_000, text);
     Schedules::new(client.clone(), root).add("daily", &daily).await.unwrap();
 }
@@ -190,6 +211,16 @@ fn every_route_has_a_sample_request() {
     assert_eq!(all, served_routes(&server, "GET").len() + served_routes(&server, "POST").len());
 }
 
+#[test]
+fn every_queue_action_has_a_sample_request() {
+    // The error for an unknown action quotes that action, and then each known one.
+    let error = post(&serve(&[]), SUPER, "queue-action", r#"{"path":"/q","action":"?"}"#).text();
+    let served: BTreeSet<&str> = error.split('`').skip(3).step_by(2).collect();
+    let samples = ACTIONS.iter().map(|body| serde_json::from_str(body).unwrap());
+    let samples: Vec<Value> = samples.collect();
+    assert_eq!(served, samples.iter().map(|it| it["action"].as_str().unwrap()).collect());
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn only_known_identities_log_in_and_only_if_the_operator_allows_it() {
     let (closed, _operator) = serve_teams(&[]).await;
@@ -198,7 +229,7 @@ async fn only_known_identities_log_in_and_only_if_the_operator_allows_it() {
         for route in reads_of("/shop/jobs").chain(SERVER_READS.iter().map(|it| it.to_string())) {
             assert_eq!(get(server, user, &route).status, status, "{route} as {user:?}");
         }
-        for (route, body) in WRITES {
+        for (route, body) in writes() {
             assert_eq!(post(server, user, route, body).status, status, "{body} as {user:?}");
         }
     };
@@ -215,42 +246,42 @@ async fn only_known_identities_log_in_and_only_if_the_operator_allows_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn read_only_identity_is_refused_on_every_route_that_writes() {
+async fn every_write_succeeds_for_the_team_and_is_refused_for_readers_and_other_teams() {
     let (server, operator) = serve_teams(&[TEAM_LOGIN]).await;
-    let before = stats(&operator).await;
-    for (route, body) in WRITES {
+    for (route, body) in writes() {
+        let before = stats(&operator).await;
         for user in [VIEWER, AUDITOR, SEARCH] {
             let reply = post(&server, user, route, body);
             assert_eq!(reply.status, 403, "{body} as {user}: {}", reply.text());
         }
-        // The refusal does not depend on the body, so it also covers every other action.
-        assert_eq!(post(&server, VIEWER, route, "").status, 403, "{route}");
+        assert_eq!(stats(&operator).await, before, "{body} was refused, but had an effect");
+
+        let reply = post(&server, SHOP, route, body);
+        assert_eq!(reply.status, 200, "{body}: {}", reply.text());
+        let after = stats(&operator).await;
+        assert_ne!(after, before, "{body} had no effect");
+        for path in after.keys().filter(|path| !before.contains_key(*path)) {
+            assert_eq!(operator.get_acl(path).await.unwrap().0, shop_acl(), "{path}");
+        }
+    }
+    let cancelled = read(&server, SHOP, &format!("task?path=/shop/jobs&id={WAITING}"));
+    assert!(cancelled.to_string().contains("cancelled in the console by shop"), "{cancelled}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn read_only_identity_is_refused_on_every_route_that_writes() {
+    let (server, _operator) = serve_teams(&[TEAM_LOGIN]).await;
+    for route in served_routes(&server, "POST") {
+        assert_eq!(post(&server, VIEWER, &route, "").status, 403, "{route}, whatever the body");
     }
     let open_znode = r#"[{"op":"create","path":"/new","data":""}]"#;
     assert_eq!(post(&server, VIEWER, "write", open_znode).status, 403);
-    assert_eq!(stats(&operator).await, before);
 
     let may_write =
         |user, path| read(&server, user, &format!("identity{path}"))["may_write"] == true;
     assert!(!may_write(VIEWER, "") && !may_write(VIEWER, "?path=/shop/jobs"));
     assert!(may_write(AUDITOR, "?path=/audit") && !may_write(AUDITOR, "?path=/shop/jobs"));
     assert!(may_write(SHOP, "?path=/shop/jobs"));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn team_can_change_its_own_queue_and_keeps_it_private() {
-    let (server, operator) = serve_teams(&[TEAM_LOGIN]).await;
-    for (route, body) in WRITES {
-        let before = stats(&operator).await;
-        let reply = post(&server, SHOP, route, body);
-        assert_eq!(reply.status, 200, "{body}: {}", reply.text());
-        assert_ne!(stats(&operator).await, before, "{body} changed nothing");
-    }
-    for path in stats(&operator).await.keys().filter(|path| path.starts_with("/shop")) {
-        assert_eq!(operator.get_acl(path).await.unwrap().0, shop_acl(), "{path}");
-    }
-    let cancelled = read(&server, SHOP, &format!("task?path=/shop/jobs&id={WAITING}"));
-    assert!(cancelled.to_string().contains("cancelled in the console by shop"), "{cancelled}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -262,7 +293,7 @@ async fn nothing_that_a_team_sees_depends_on_another_team() {
         let mut replies: Vec<_> =
             routes.chain([probe]).map(|it| (get(&server, VIEWER, &it), it)).collect();
         // A team that may write must not learn from the errors of its writes either.
-        for (route, body) in WRITES {
+        for (route, body) in writes() {
             let body = body.replace("/shop", "/search");
             replies.push((post(&server, AUDITOR, route, &body), body));
         }
@@ -305,6 +336,13 @@ async fn jobs_of_another_team_are_hidden_in_a_shared_queue() {
         // `Y2xhc3NpZmll` and `ImNsYXNzaWZp` are parts of the word in Base64.
         let secrets = ["classified", "Y2xhc3NpZmll", "ImNsYXNzaWZp"];
         assert!(!secrets.iter().any(|it| text.contains(it)), "{route}: {text}");
+    }
+    // A count by task or a search must not confirm what a hidden job contains.
+    for route in ["overview?", "jobs?search=classified&", "job-ids?search=classified&"] {
+        let route = format!("{route}path=/search/jobs");
+        let [own, other] = [SEARCH, VIEWER].map(|user| read(&server, user, &route).to_string());
+        let shows_job = |text: &str| text.contains("send") || text.contains(FAILED);
+        assert!(shows_job(&own) && !shows_job(&other), "{route}: {own} {other}");
     }
 }
 
