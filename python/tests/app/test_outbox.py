@@ -200,11 +200,15 @@ def test_process_can_fork_while_it_relays(shop: Shop) -> None:
     assert (child.exitcode, shop.stored()) == (0, [1, 2])
 
 
-def test_script_relays_its_rows_before_it_exits(shop: Shop, hosts: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize("is_connected", [False, True])
+def test_script_relays_its_rows_before_it_exits(
+    shop: Shop, hosts: str, tmp_path: Path, is_connected: bool
+) -> None:
     script = f"""
 import sqlite3, pinfold
 app = pinfold.App("/shop", {hosts!r})
 app.outbox(lambda: sqlite3.connect("shop.db"))
+{"app.counts()" if is_connected else ""}
 with sqlite3.connect("shop.db") as database:
     app.remote("note").submit_in(database, 1)
 """

@@ -24,7 +24,9 @@ class _Session:
         self.client = client
         self.members: weakref.WeakSet[Membership] = weakref.WeakSet()
         # The garbage collector must not wait, so it only starts the close.
-        weakref.finalize(self, client._native.close)
+        finalizer = weakref.finalize(self, client._native.close)
+        # At exit, the client module closes the client, after the handlers that still need it.
+        finalizer.atexit = False
 
 
 # A forked process cannot use its parent's clients, and could inherit a lock in the locked state.

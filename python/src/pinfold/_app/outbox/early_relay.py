@@ -17,6 +17,7 @@ from contextlib import closing, suppress
 from typing import TYPE_CHECKING, NamedTuple
 from weakref import WeakSet
 
+from ..._client.log import LOG
 from ..._dispatcher import logger
 from .link import Link
 from .relay import Relay
@@ -65,6 +66,8 @@ class EarlyRelay:
                 thread = threading.Thread(target=self._run, name="pinfold-outbox", daemon=True)
                 # The process may be at its limit of threads, or exiting.
                 with suppress(RuntimeError):
+                    # A client needs this thread too, and could not start it during an exit.
+                    LOG.start()
                     thread.start()
                     self._thread = thread
 
@@ -104,11 +107,13 @@ class EarlyRelay:
     def _relay(self, link: Link, rows: list[_Row]) -> None:
         if self._outbox._database.is_in_memory:
             return
-        client = self._outbox._app._connection.client()
+        # A look that began before the close may have preceded the commit, so it is not the last.
+        client, is_last_look = self._outbox._app._connection.client(), self._is_closed
         ids = {row.id for row in rows if row.has_committed}
         if unknown := [row.id for row in rows if not row.has_committed]:
             ids |= {found[0] for found in link.execute(lambda table: table.find_statement(unknown))}
-            self._look_again([row for row in rows if row.id not in ids])
+            if not is_last_look:
+                self._look_again([row for row in rows if row.id not in ids])
         if ids:
             with closing(Relay(client, self._outbox, list(ids))) as relay:
                 relay.run(link, _PATIENCE_SECONDS)
@@ -117,9 +122,8 @@ class EarlyRelay:
         now = time.monotonic()
         recent = [row for row in rows if now - row.added_at < _PATIENCE_SECONDS]
         with self._changed:
-            if not self._is_closed:
-                self._rows += [row._replace(due_at=2 * now - row.added_at) for row in recent]
-                del self._rows[_MAX_ROWS:]
+            self._rows += [row._replace(due_at=2 * now - row.added_at) for row in recent]
+            del self._rows[_MAX_ROWS:]
 
 
 _instances: WeakSet[EarlyRelay] = WeakSet()
