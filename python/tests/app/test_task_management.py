@@ -6,7 +6,7 @@ import asyncio
 import dataclasses
 import threading
 from collections.abc import Iterator
-from contextlib import nullcontext
+from contextlib import closing, nullcontext
 from typing import Any
 
 import pytest
@@ -52,6 +52,33 @@ def test_pause_holds_one_task_and_its_aliases(app: pinfold.App, running: Mode) -
         held.resume()
         assert [it.result() for it in jobs] == [1, 2]
         assert states(held) == {"done": 2}
+
+
+def test_pause_by_an_operator_with_a_private_acl_takes_effect(app: pinfold.App, hosts: str) -> None:
+    held, other = app.task(echo, name="held"), app.task(echo)
+    auth = [("digest", b"operator:secret")]
+    operator = pinfold.App(app.root, hosts, auth=auth, default_acl=pinfold.CREATOR_ACL)
+    with closing(operator), app.worker():
+        assert other.submit(1).result() == 1
+        operator.remote("held").pause()
+        job = held.submit(2)
+        assert other.submit(3).result() == 3
+        assert job.info().waits_for == "held is paused"
+        held.set_limit(max_running=1)
+        held.resume()
+        assert job.result() == 2
+
+
+def test_pause_by_an_operator_without_a_default_acl_stays_protected(hosts: str) -> None:
+    auth = [("digest", b"shop:secret")]
+    team = pinfold.App("/protected", hosts, auth=auth, default_acl=pinfold.CREATOR_ACL)
+    operator, stranger = pinfold.App(team.root, hosts, auth=auth), pinfold.App(team.root, hosts)
+    with closing(team), closing(operator), closing(stranger):
+        team.remote("charge").submit()
+        operator.remote("charge").pause()
+        with pytest.raises(pinfold.NoAuthError):
+            stranger.remote("charge").resume()
+        assert team.remote("charge").counts().is_paused
 
 
 def test_limit_applies_to_waiting_jobs_until_it_is_removed(app: pinfold.App) -> None:

@@ -92,6 +92,14 @@ pub(crate) async fn create_path(client: &Client, path: &str) -> Result<(), Error
     Ok(())
 }
 
+/// Returns the ACL of a znode, or `None` if it cannot be copied because the server has masked its
+/// password hashes. The server does so for clients without the admin permission.
+pub(crate) async fn copyable_acl(client: &Client, path: &str) -> Result<Option<Vec<Acl>>, Error> {
+    let (acl, _) = client.get_acl(path).await?;
+    let is_masked = |entry: &Acl| entry.id.scheme == "digest" && entry.id.id.ends_with(":x");
+    Ok((!acl.iter().any(is_masked)).then_some(acl))
+}
+
 /// Deletes the znode at `path`, but only if its czxid equals `czxid`. We compare the czxid because
 /// any session, including this one, may have created a new znode at the same path.
 pub(crate) async fn delete_if_czxid(client: &Client, path: &str, czxid: i64) -> Result<(), Error> {

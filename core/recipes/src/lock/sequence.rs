@@ -7,7 +7,9 @@
 //! contender tries to recreate the parent when it leaves the queue. This only succeeds if the
 //! parent has no children.
 
-use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp};
+use pinfold_client::{Client, CreateMode, Error, MultiOp};
+
+use crate::base::znode::copyable_acl;
 
 const MAX_SEQUENCE: u32 = i32::MAX as u32;
 const RESET_THRESHOLD: u32 = 1 << 30;
@@ -41,18 +43,12 @@ pub(crate) async fn reset_if_needed(client: &Client, parent: &str, path: &str) {
 
 /// Deletes and recreates `parent` in one multi, so that no client sees it missing.
 ///
-/// This function does nothing in two cases:
-///
-/// - The parent's ACL cannot be copied, because the server has masked its password hashes. It does
-///   so for clients without the admin permission.
-/// - The parent is ephemeral. It will be deleted anyway when its session ends.
+/// This function does nothing if the parent's ACL cannot be copied, or if the parent is ephemeral
+/// and so will be deleted when its session ends.
 async fn recreate(client: &Client, parent: &str) -> Result<(), Error> {
     let (data, stat) = client.get_nullable(parent).await?;
-    let acl = client.get_acl(parent).await?.0;
-    let is_masked = |entry: &Acl| entry.id.scheme == "digest" && entry.id.id.ends_with(":x");
-    if acl.iter().any(is_masked) || stat.ephemeral_owner != 0 {
-        return Ok(());
-    }
+    let acl = copyable_acl(client, parent).await?;
+    let Some(acl) = acl.filter(|_| stat.ephemeral_owner == 0) else { return Ok(()) };
     let path = parent.to_owned();
     let delete = MultiOp::Delete { path: path.clone(), version: stat.version };
     let create = MultiOp::Create { path, data, mode: CreateMode::Persistent, acl, ttl_ms: 0 };
@@ -61,7 +57,7 @@ async fn recreate(client: &Client, parent: &str) -> Result<(), Error> {
 
 #[cfg(test)]
 mod tests {
-    use pinfold_client::Options;
+    use pinfold_client::{Acl, Options};
     use pinfold_server::embedded::Server;
 
     use super::*;

@@ -1,12 +1,14 @@
 //! Pauses and limits all tasks of one function.
 
-use pinfold_client::ErrorCode::{NoNode, NodeExists};
-use pinfold_client::{CreateMode, Error};
+use bytes::Bytes;
+use pinfold_client::ErrorCode::{NoAuth, NodeExists};
+use pinfold_client::{Acl, Client, CreateMode, Error};
 
 use super::{Inner, TaskQueue};
 use crate::base::payload::encode;
 use crate::base::retry::retry_on_disconnect;
-use crate::base::znode::{create_path, create_with_parents, none_if_missing};
+use crate::base::znode::{copyable_acl, none_if_missing};
+use crate::tasks::layout::Layout;
 use crate::tasks::model::options::check_name;
 use crate::tasks::operations::controls::{read_control, read_controls};
 use crate::tasks::record::function_control::{FunctionControl, FunctionLimit, Setting};
@@ -22,16 +24,7 @@ impl TaskQueue {
     /// Returns `INVALID_ARGUMENT` if `name` is empty or longer than 255 bytes, and otherwise the
     /// same errors as [`TaskQueue::pause`].
     pub async fn pause_function(&self, name: &str) -> Result<(), Error> {
-        let Inner { client, layout, .. } = &*self.inner();
-        check_name(name)?;
-        let path = layout.function(name, Setting::Paused);
-        retry_on_disconnect(client, || layout.prepare(client)).await?;
-        retry_on_disconnect(client, || async {
-            // A server that lags could still have the znode of an earlier pause.
-            client.sync(layout.root()).await?;
-            create_path(client, &path).await
-        })
-        .await
+        self.write_setting(name, Setting::Paused, Bytes::new()).await
     }
 
     /// Resumes the function `name`, and keeps its limit. Does nothing if it is not paused.
@@ -56,23 +49,8 @@ impl TaskQueue {
         if limit.is_empty() {
             return self.remove_setting(name, Setting::Limit).await;
         }
-        let Inner { client, layout, .. } = &*self.inner();
-        check_name(name).and_then(|()| limit.check())?;
-        let (path, data) = (layout.function(name, Setting::Limit), encode(&limit, b""));
-        retry_on_disconnect(client, || layout.prepare(client)).await?;
-        retry_on_disconnect(client, || async {
-            loop {
-                match client.set(&path, data.clone(), -1).await {
-                    Err(error) if error.is(NoNode) => {}
-                    outcome => return outcome.map(drop),
-                }
-                match create_with_parents(client, &path, &data, CreateMode::Persistent).await {
-                    Err(error) if error.is(NodeExists) => {}
-                    outcome => return outcome.map(drop),
-                }
-            }
-        })
-        .await
+        limit.check()?;
+        self.write_setting(name, Setting::Limit, encode(&limit, b"")).await
     }
 
     /// Returns the pause and the limit of the function `name`.
@@ -94,10 +72,47 @@ impl TaskQueue {
         retry_on_disconnect(client, || read_controls(client, layout)).await.map(Vec::from_iter)
     }
 
+    async fn write_setting(&self, name: &str, setting: Setting, data: Bytes) -> Result<(), Error> {
+        let Inner { client, layout, .. } = &*self.inner();
+        check_name(name)?;
+        let path = layout.function(name, setting);
+        retry_on_disconnect(client, || layout.prepare(client)).await?;
+        let acl = retry_on_disconnect(client, || setting_acl(client, layout)).await?;
+        let create = |path: &str, data| client.create(path, data, CreateMode::Persistent, &acl);
+        retry_on_disconnect(client, || async {
+            while none_if_missing(client.set(&path, data.clone(), -1).await)?.is_none() {
+                let created = match none_if_missing(create(&path, data.clone()).await) {
+                    Ok(Some(_)) => break,
+                    Ok(None) => create(&layout.functions(), Bytes::new()).await,
+                    Err(error) => Err(error),
+                };
+                match created {
+                    Err(error) if !error.is(NodeExists) => return Err(error),
+                    _ => {}
+                }
+            }
+            Ok(())
+        })
+        .await
+    }
+
     async fn remove_setting(&self, name: &str, setting: Setting) -> Result<(), Error> {
         let Inner { client, layout, .. } = &*self.inner();
         check_name(name)?;
         let path = layout.function(name, setting);
         none_if_missing(retry_on_disconnect(client, || client.delete(&path, -1)).await).map(drop)
+    }
+}
+
+/// Returns the ACL for a setting and for its parent: that of the masters' election, or else the
+/// client's default.
+///
+/// An operator's default ACL can differ from the queue's. It could hide the setting from the
+/// masters, or leave the parent open to everyone. Whoever may lead must be able to read a setting,
+/// and could ignore it anyway.
+async fn setting_acl(client: &Client, layout: &Layout) -> Result<Vec<Acl>, Error> {
+    match copyable_acl(client, &layout.master()).await {
+        Err(error) if error.is(NoAuth) => Ok(Acl::client_default()),
+        acl => Ok(acl?.unwrap_or_else(Acl::client_default)),
     }
 }
