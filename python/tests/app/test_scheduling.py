@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import dataclasses
 import math
+import time
 from collections.abc import Iterator
 from contextlib import closing, nullcontext
 from datetime import timedelta
@@ -48,6 +50,18 @@ async def test_schedules_are_added_replaced_listed_and_removed(
 
 
 @all_modes
+def test_replaced_schedule_keeps_its_due_times(app: pinfold.App, mode: Mode) -> None:
+    task = app.task(echo)
+    with mode(app):
+        app.add_schedule("a", task, every=60, args=(1,))
+        [first] = app.schedules()
+        added_by = time.time()
+        eventually(lambda: time.time() > added_by + 0.01)
+        app.add_schedule("a", task, every=60, args=(2,))
+        assert app.schedules() == [dataclasses.replace(first, args=(2,))]
+
+
+@all_modes
 def test_invalid_schedule_is_not_stored(app: pinfold.App, mode: Mode) -> None:
     task = app.task(echo)
     task.schedule("declared", every=60, args=(1,))
@@ -59,6 +73,9 @@ def test_invalid_schedule_is_not_stored(app: pinfold.App, mode: Mode) -> None:
         ("a", task, {"args": (1,)}, "exactly one of"),
         ("a", task, {"cron": "never", "args": (1,)}, "cron"),
         ("a", task, valid | {"every": 0.01}, "100"),
+        ("a", task, valid | {"every": 0}, "every must be positive"),
+        ("a", task, {"cron": "", "args": (1,)}, "cron must not be empty"),
+        ("a", task, valid | {"zone": "Asia/Tokyo"}, "zone applies only to cron"),
         ("a", task, valid | {"priority": 1}, "no option 'priority'"),
         ("a", "echo", {"every": 60}, "missing a required argument"),
         ("a", task.options(delay=5), valid, "cannot have delay"),

@@ -15,7 +15,13 @@ impl MemoryQueue {
     pub fn add_schedule(&mut self, definition: &ScheduleDefinition) -> Result<(), Error> {
         let mut record = ScheduleRecord::new(definition, self.now_ms)?;
         checked_path(&self.layout, &definition.name)?;
-        record.restart(self.now_ms);
+        if let Some(before) = self.schedules.get(&definition.name) {
+            record = record.replacing(before);
+        }
+        // On a server, a new timing starts when its znode is written.
+        if record.reached_ms() == 0 {
+            record.restart(self.now_ms);
+        }
         self.schedules.insert(definition.name.clone(), record);
         Ok(())
     }

@@ -91,6 +91,13 @@ def define_schedule(
     ):
         if not isinstance(value, kind):
             raise TypeError(f"schedule {name}: {option} must be {kind.__name__}, not {value!r}")
+    every_ms = None if every is None else to_milliseconds(f"schedule {name}: every", every)
+    if not (cron or every_ms):
+        problem = "cron must not be empty" if every is None else "every must be positive"
+        raise ValueError(f"schedule {name}: {problem}")
+    zone = zone_name(f"schedule {name}: zone", given.get("zone"))
+    if zone and cron is None:
+        raise ValueError(f"schedule {name}: zone applies only to cron=, not to every=")
     if isinstance(args, str | bytes | Mapping) or not isinstance(args, Iterable):
         raise TypeError(f"schedule {name}: args must be a tuple, not {args!r}")
     payload, options = task._prepare(tuple(args), kwargs)
@@ -103,8 +110,8 @@ def define_schedule(
         "task": task.name,
         "payload": payload.decode(),
         "cron": cron,
-        "zone": zone_name(f"schedule {name}: zone", given.get("zone")),
-        "every_ms": None if every is None else to_milliseconds(f"schedule {name}: every", every),
+        "zone": zone,
+        "every_ms": every_ms,
         "missed": MissedTimes(given.get("missed", MissedTimes.ONCE)).value,
         "skip_overlap": skip_overlap,
         "options": {key: value for key, value in options.items() if key not in omitted},
