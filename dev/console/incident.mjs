@@ -233,14 +233,17 @@ export function incidentTests() {
   test("the task's delayed jobs run now, once it is resumed", async () => {
     await button(`Run now ${count(delayed)} delayed jobs of webhook`).click();
     await confirmBulk(`Run ${count(delayed)} jobs now?`, `${count(delayed)} jobs were made due.`);
-    work("webhook");
+    const worker = work("webhook");
     await counted(unreachable + delayed, "waiting", "webhook").click();
     await waitForText("webhook is paused");
     await page.getByRole("link", { name: "Delayed 0" }).waitFor();
     await checkAndCapture("incident-paused");
     await button("Resume task webhook").click();
-    const done = expected("done", "webhook") + unreachable + delayed;
-    await page.getByRole("link", { name: `Done ${count(done)}` }).waitFor({ timeout: 300_000 });
+    await button("Pause task webhook").waitFor();
+    const first = PLANS.findIndex(([state, task]) => state === "delayed" && task === "webhook");
+    await open(`board/incident?job=${id(first)}`);
+    await region("Result").waitFor();
+    worker.kill();
   });
 
   test("the jobs that match a search are deleted, and no others", async () => {

@@ -52,7 +52,8 @@ function storedTask(number, submitted) {
     return [`/results/${id(number)}`, record(head, '"thumbnail.png"')];
   }
   if (number < DONE + DEAD) {
-    const head = { ...end, attempt: 3, reason: `ValueError: ${HOSTILE}`, trace: TRACE, task };
+    const reason = `${number % 2 ? "TypeError" : "ValueError"}: ${HOSTILE}`;
+    const head = { ...end, attempt: 3, reason, trace: TRACE, task };
     return [`/dead/${id(number)}`, record(head, text)];
   }
   return [`/tasks/${id(number)}`, record(task, text)];

@@ -288,6 +288,11 @@ impl Console {
                 let target: Value = serde_json::from_slice(&body).unwrap_or_default();
                 if let Some(path) = target["path"].as_str() {
                     user.check_path(shared, path)?;
+                    // An action that finds nothing to change sends no write for an ACL to deny.
+                    if user.is_team() && !identity::may_change(shared, path, &user.ids) {
+                        let message = format!("the ACLs do not allow this user to change {path}");
+                        return Err((StatusCode::FORBIDDEN, message));
+                    }
                 }
                 actions::act(self, caller, &body).await
             }

@@ -35,7 +35,7 @@ pub(super) fn describe(shared: &Shared, query: &Query, user: &ConsoleUser) -> Va
 }
 
 /// Returns `true` if `ids` may change the znode at `path`, or the jobs of the queue there.
-fn may_change(shared: &Shared, path: &str, ids: &[Id]) -> bool {
+pub(super) fn may_change(shared: &Shared, path: &str, ids: &[Id]) -> bool {
     let tree = CallerTree { shared, ids };
     let jobs = Inspector::open(&tree, path).map(|queue| queue.parent_path(TaskState::Waiting));
     let state = shared.state();

@@ -112,7 +112,7 @@ export function BulkDialog({ bulk, onClose }) {
   const jobs = list ? plural(size, "job") : "jobs";
   const isAsking = phase === "listing" || phase === "ready";
   const button = (text, onClick, kind = "", isDisabled = false) =>
-    html`<button key=${text} class=${kind} disabled=${isDisabled} onClick=${onClick}>${text}</button>`;
+    html`<button class=${kind} disabled=${isDisabled} ...${{ key: text, onClick }}>${text}</button>`;
   const confirm = button("Confirm", run, warning ? "primary danger" : "primary", size === 0);
   const buttons = {
     running: [button("Stop", stop)],

@@ -66,9 +66,10 @@ export function Failures({ rows, controls, handlers, empty }) {
     const scope = `of ${task} with ${filter.error}`;
     const retrying = total(counts, ["waiting", "delayed"]);
     const retryTab = counts.waiting ? (counts.delayed ? "all" : "waiting") : "delayed";
+    const note = controls ? controlBadges(controlOf(controls, task)) : html`<small>${path}</small>`;
     return [
       html`<a class="name" href=${queueLink(path, { tab: "all", task })}>${taskName(task)}</a>
-        ${" "}${controls ? controlBadges(controlOf(controls, task)) : html`<small>${path}</small>`}`,
+        ${" "}${note}`,
       describeError(row),
       counter("failed", counts.failed, queueLink(path, { tab: "failed", ...filter }), scope),
       counter("retrying", retrying, queueLink(path, { tab: retryTab, ...filter }), scope),

@@ -135,16 +135,18 @@ export function Job({ path, id, result, handlers: { onResult } }) {
     states=${action === "forget" ? [job.job_state] : JOB_ACTIONS[action].states}
     ...${{ path, action, onResult }}
   />`;
-  const workflow = html`<a class="button" href=${queueLink(path, { workflow_of: id })}>Workflow</a>`;
+  const href = queueLink(path, { workflow_of: id });
+  const workflow = html`<a class="button" href=${href}>Workflow</a>`;
   // A dependent that is done is not listed, so any job that is done may be part of a workflow.
   const isLinked = () => job.has_inputs || job.dependents.length > 0 || job.state === "done";
   const controls = () => html`${stateBadge(job.job_state)}
     <div class="row">${isLinked() && workflow} ${actionsFor(job.job_state).map(button)}</div>`;
   const error = state.error && { ...state.error, message: inAppWords(state.error.message) };
+  const content = html`<${Loaded} state=${{ ...state, error }} draw=${(it) => draw(it, path)} />`;
   return html`<div class="title">
       <${Trail} path=${path} />
       <h1>${job?.function} <span class="id">${id}</span></h1>
       ${job && controls()}
     </div>
-    ${!isRemoved && html`<${Loaded} state=${{ ...state, error }} draw=${(it) => draw(it, path)} />`}`;
+    ${!isRemoved && content}`;
 }

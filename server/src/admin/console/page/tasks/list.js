@@ -113,7 +113,11 @@ function Filters({ at, filter, order, overview }) {
     ${names.map((name) => html`<option key=${name} value=${name}>${name || "unnamed"}</option>`)}
   </select>`;
   return html`<div class="row">
-    <select aria-label="Order" value=${order} onChange=${({ target }) => change({ order: target.value })}>
+    <select
+      aria-label="Order"
+      value=${order}
+      onChange=${({ target }) => change({ order: target.value })}
+    >
       <option value="newest">Newest first</option>
       <option value="oldest">Oldest first</option>
     </select>
@@ -145,10 +149,12 @@ function JobTable({ at, tab, filter, overview, handlers }) {
       onChange=${(event) => setChecked(event.target.checked ? [...others, ...members] : others)}
     />`;
   };
+  const taskLink = (task) =>
+    html`<a class="line" href=${changedLink(at, { task })}>${taskName(task)}</a>`;
   const row = (job, now) => [
     checkbox(`Select ${job.id}`, [job.id]),
     jobLink(path, job.id),
-    html`<a class="line" href=${changedLink(at, { task: job.function })}>${taskName(job.function)}</a>`,
+    taskLink(job.function),
     argumentCell(job),
     ...Object.values(COLUMNS[tab]).map((cell) => cell(job, now)),
   ];

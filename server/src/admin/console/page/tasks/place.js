@@ -52,7 +52,7 @@ export function queueLink(path, parameters = {}) {
   return link("board", path) + (query && `?${query}`);
 }
 
-/** Returns the link to the first page of the current list. A change to `null` removes a parameter. */
+/** Returns the link to the first page of the current list. `null` removes a parameter. */
 export function changedLink({ path, query }, changes) {
   const changed = new URLSearchParams(query);
   changed.delete("after");

@@ -56,7 +56,7 @@ function Search({ at, isList }) {
       onInput=${edit("search")}
     />
     <select aria-label="Search in" value=${form.scope} onChange=${edit("scope")}>
-      ${Object.entries(SCOPES).map(([name, title]) => html`<option value=${name}>${title}</option>`)}
+      ${Object.entries(SCOPES).map(([it, title]) => html`<option value=${it}>${title}</option>`)}
     </select>
     <button>Search</button>
   </form>`;

@@ -49,21 +49,22 @@ function QueueTables({ queues, handlers }) {
       html`<a class="name" href=${queueLink(path)}>${path}</a>`,
       queueStatus(summary, counts.waiting),
       ...Object.keys(STATES).map(cell),
-      html`<a href=${queueLink(path, { tab: "workers" })}
+      html`<a class="count" href=${queueLink(path, { tab: "workers" })}
         aria-label=${`${count(workers)} workers in ${path}`}>${count(workers)}</a>`,
     ];
   };
   const rows = [...byPath].flatMap(([path, overview]) => failureRows(path, overview));
   const empty = isComplete ? "No job has failed." : "Counting…";
+  const failures = () => html`<${Failures} ...${{ rows, handlers, empty }} />`;
   const heads = [...Object.values(STATES), "Workers"].map((title) => `#${title}`);
-  return html`<${Table}
+  return html`<div class="stacked"><${Table}
       label="Queues"
       heads=${["Queue", "Status", ...heads]}
       rows=${queues.map(row)}
       keys=${paths}
-    />
+    /></div>
     <h2>Failures</h2>
-    <${Loaded} state=${state} draw=${() => html`<${Failures} ...${{ rows, handlers, empty }} />`} />`;
+    <${Loaded} state=${state} draw=${failures} />`;
 }
 
 function QueueList({ at, handlers }) {

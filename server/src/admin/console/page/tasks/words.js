@@ -28,12 +28,17 @@ export const stateBadge = (state) => badge(state, STATES[state]);
 
 export const taskName = (name) => name || html`<span class="quiet">unnamed</span>`;
 
-/** Matches the phrases to replace. The rest of a message can contain names, which must stay. */
-const PHRASES =
-  /\b(?:(?:the|a|an unfinished|for|their|claim) tasks?|(?:the|a) function|dead letter)(?=[ ,;]|$)|\btask(?= t-\d)/g;
+/** The phrases to replace. The rest of a message can contain names, which must stay. */
+const PHRASES = [
+  "(?:the|a|an unfinished|for|their|claim) tasks?",
+  "(?:the|a) function",
+  "dead letter",
+  "task t-\\d+",
+];
+const PATTERN = RegExp(`\\b(?:${PHRASES.join("|")})(?=[ ,;]|$)`, "g");
 
 /** Rewords a message that the server has written. It must not be applied to users' errors. */
 export const inAppWords = (message) =>
-  message.replace(PHRASES, (phrase) =>
+  message.replace(PATTERN, (phrase) =>
     phrase.replace("task", "job").replace("function", "task").replace("dead letter", "failure"),
   );

@@ -22,8 +22,9 @@ function RetryDialog({ path, workflow: { root, counts }, onResult, onClose }) {
     const action = "retry_workflow";
     onResult(await perform({ path, action, job: root.id, include_cancelled: isIncluded }));
   };
+  const onChange = (event) => setIncluded(event.target.checked);
   const choice = html`<p><label>
-    <input type="checkbox" checked=${isIncluded} onChange=${(it) => setIncluded(it.target.checked)} />
+    <input type="checkbox" checked=${isIncluded} onChange=${onChange} />
     ${" "}Also retry ${plural(cancelled, "cancelled job")}
   </label></p>`;
   return html`<${Dialog} title=${`Retry ${plural(size, "job")}?`} onClose=${onClose}>
@@ -155,8 +156,9 @@ export function WorkflowSearch({ path, id }) {
     taskName(root.function),
     stateBadge(root.job_state),
   ];
+  const heads = ["Last job", "Task", "State"];
   const table = ({ roots }) =>
-    html`<${Table} label="Workflows" heads=${["Last job", "Task", "State"]} rows=${roots.map(row)} />`;
+    html`<${Table} label="Workflows" heads=${heads} rows=${roots.map(row)} />`;
   return html`<div class="title">
       <${Trail} path=${path} /><h1>Workflows that need <span class="id">${id}</span></h1>
     </div>
