@@ -111,8 +111,8 @@ export function BulkDialog({ bulk, onClose }) {
   const size = list?.ids.length ?? 0;
   const jobs = list ? plural(size, "job") : "jobs";
   const isAsking = phase === "listing" || phase === "ready";
-  const button = (text, onClick, kind = "", isDisabled = false) =>
-    html`<button class=${kind} disabled=${isDisabled} ...${{ key: text, onClick }}>${text}</button>`;
+  const button = (text, onClick, kind = "", disabled = false) =>
+    html`<button class=${kind} ...${{ key: text, disabled, onClick }}>${text}</button>`;
   const confirm = button("Confirm", run, warning ? "primary danger" : "primary", size === 0);
   const buttons = {
     running: [button("Stop", stop)],
