@@ -89,16 +89,6 @@ impl Recipes {
             "relay" | "relay_next" | "relay_stop" => {
                 Box::pin(self.run_relay(ticket, verb, call)).await
             }
-            "name_of" => {
-                let task = task_id(&call.text("task"))?;
-                let name = self.task_queue(&mut call).name_of(&task).await?;
-                Ok(name.map_or(Value::Null, Value::Task))
-            }
-            "status" => {
-                let task = task_id(&call.text("task"))?;
-                let found = self.task_queue(&mut call).status(&task).await?;
-                Ok(found.map_or(Value::Null, |found| Value::Record(status(found))))
-            }
             _ => self.run_admin(verb, call).await,
         }
     }
@@ -118,6 +108,14 @@ impl Recipes {
             "resume_worker" => queue.resume_worker(&call.text("worker")).await?,
             "drain_worker" => queue.drain_worker(&call.text("worker")).await?,
             "is_paused" => return Ok(Value::Bool(queue.is_paused().await?)),
+            "name_of" => {
+                let name = queue.name_of(&task_id(&call.text("task"))?).await?;
+                return Ok(name.map_or(Value::Null, Value::Task));
+            }
+            "status" => {
+                let found = queue.status(&task_id(&call.text("task"))?).await?;
+                return Ok(found.map_or(Value::Null, |found| Value::Record(status(found))));
+            }
             "counts" => return Ok(Value::Record(counts(queue.counts().await?))),
             "drain" => return Ok(Value::Record(counts(queue.drain().await?))),
             "metrics" => return Ok(Value::Record(metrics(&queue.report().await?))),

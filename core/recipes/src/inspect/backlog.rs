@@ -1,5 +1,6 @@
-//! Counts the due, delayed and blocked tasks of a queue, in steps of a bounded size.
+//! Counts the due, delayed, blocked and paused tasks of a queue, in steps of a bounded size.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use pinfold_client::Error;
@@ -17,9 +18,11 @@ pub struct BacklogCount {
     /// The zxids of the last changes to the lists of waiting tasks and of results, at the start.
     tasks_zxid: i64,
     results_zxid: i64,
+    paused_functions: BTreeSet<String>,
     listed: u64,
     delayed: u64,
     blocked: u64,
+    paused: u64,
     /// The time at which the first of the delayed tasks becomes due.
     next_due_ms: Option<i64>,
     /// Whether a task has a key. A submit can then replace its delay without changing either list.
@@ -54,6 +57,8 @@ pub struct BacklogView {
     pub delayed: u64,
     /// The number of tasks that wait for other tasks.
     pub blocked: u64,
+    /// The number of tasks that would be due if their function were not paused.
+    pub paused: u64,
     /// The longest time for which a task has been due, or zero if none is due.
     pub oldest_due: Duration,
 }
@@ -67,7 +72,9 @@ impl Inspector<'_> {
         let zxid =
             |path: String| Ok::<_, Error>(self.tree.get(&path)?.map_or(0, |it| it.stat.pzxid));
         let (tasks_zxid, results_zxid) = (zxid(self.layout.tasks())?, zxid(self.layout.results())?);
-        Ok(BacklogCount { tasks_zxid, results_zxid, ..BacklogCount::default() })
+        let controls = self.function_controls().unwrap_or_default().into_iter();
+        let paused_functions = controls.filter(|(_, it)| it.is_paused()).map(|it| it.0).collect();
+        Ok(BacklogCount { tasks_zxid, results_zxid, paused_functions, ..BacklogCount::default() })
     }
 
     /// Counts further tasks, and subtracts the znodes that it reads from `budget`. Returns `true`
@@ -116,6 +123,9 @@ impl Inspector<'_> {
                 count.delayed += 1;
                 count.next_due_ms = Some(count.next_due_ms.unwrap_or(i64::MAX).min(until_ms));
             }
+            _ if count.paused_functions.contains(task.head.options.needs.function()) => {
+                count.paused += 1
+            }
             Standing::Due { since_ms: due_ms }
                 if count.oldest.as_ref().is_none_or(|oldest| due_ms < oldest.due_ms) =>
             {
@@ -144,6 +154,7 @@ impl Inspector<'_> {
     pub fn is_current(&self, count: &BacklogCount) -> bool {
         self.start_count().is_ok_and(|now| {
             now.tasks_zxid == count.tasks_zxid
+                && now.paused_functions == count.paused_functions
                 && !count.has_keys
                 && (count.blocked == 0 || now.results_zxid == count.results_zxid)
                 && count.next_due_ms.is_none_or(|due_ms| due_ms > self.tree.now_ms())
@@ -159,7 +170,8 @@ impl Inspector<'_> {
         let waiting = child_count(self.tree.get(&self.layout.tasks())?.as_ref());
         let delayed = count.delayed.min(waiting);
         let blocked = count.blocked.min(waiting - delayed);
-        let due = waiting - delayed - blocked;
+        let paused = count.paused.min(waiting - delayed - blocked);
+        let due = waiting - delayed - blocked - paused;
         let mut age_ms = 0;
         if let Some(oldest) = count.oldest.as_ref().filter(|_| due > 0) {
             // Once the task has left, its age must not grow while the next count is pending.
@@ -168,6 +180,6 @@ impl Inspector<'_> {
             let until_ms = if is_waiting { self.tree.now_ms() } else { oldest.seen_ms };
             age_ms = u64::try_from(until_ms.saturating_sub(oldest.due_ms)).unwrap_or(0);
         }
-        Ok(BacklogView { due, delayed, blocked, oldest_due: Duration::from_millis(age_ms) })
+        Ok(BacklogView { due, delayed, blocked, paused, oldest_due: Duration::from_millis(age_ms) })
     }
 }

@@ -71,7 +71,7 @@ fn count_states(queue: &Inspector<'_>, waiting: u32) -> Result<Option<Value>, Er
     }
     let (backlog, load) = (queue.backlog(&count)?, queue.load()?);
     Ok(Some(json!({
-        "due": backlog.due + load.offered + load.orphaned,
+        "due": backlog.due + backlog.paused + load.offered + load.orphaned,
         "delayed": backlog.delayed,
         "blocked": backlog.blocked,
         "running": load.running,

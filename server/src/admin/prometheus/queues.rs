@@ -35,6 +35,7 @@ const MAX_PATH_BYTES: usize = 1_024;
 const DUE: Family = Family("pinfold_queue_due_jobs", "Jobs that could start now.");
 const DELAYED: Family = Family("pinfold_queue_delayed_jobs", "Jobs that wait for a time.");
 const BLOCKED: Family = Family("pinfold_queue_blocked_jobs", "Jobs that wait for other jobs.");
+const HELD: Family = Family("pinfold_queue_paused_jobs", "Jobs that wait for their paused task.");
 const RUNNING: Family = Family("pinfold_queue_running_jobs", "Jobs that live workers hold.");
 const FAILED: Family = Family("pinfold_queue_failed_jobs", "Failed jobs that are kept.");
 const OLDEST: Family =
@@ -141,6 +142,7 @@ impl QueueMetrics {
         exposition.gauge(DUE, &labels, backlog.due + load.orphaned);
         exposition.gauge(DELAYED, &labels, backlog.delayed);
         exposition.gauge(BLOCKED, &labels, backlog.blocked);
+        exposition.gauge(HELD, &labels, backlog.paused);
         exposition.gauge(OLDEST, &labels, backlog.oldest_due.as_secs_f64());
         Ok(())
     }

@@ -92,6 +92,21 @@ async fn queue_metrics_follow_the_jobs_with_and_without_workers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn jobs_of_a_paused_task_are_not_due() {
+    let (server, client) = serve(&[]).await;
+    let queue = TaskQueue::new(client, "/q");
+    // This many need the count in the background.
+    let submit = |_| queue.submit_with("".into(), TaskOptions::new().name("hook"));
+    try_join_all((0..300).map(submit)).await.unwrap();
+    wait_for(&server, &[("due_jobs", 300), ("paused_jobs", 0)]).await;
+    queue.pause_function("hook").await.unwrap();
+    let paused = [("paused_jobs", 300), ("due_jobs", 0), ("oldest_due_job_age_seconds", 0)];
+    wait_for(&server, &paused).await;
+    queue.resume_function("hook").await.unwrap();
+    wait_for(&server, &[("due_jobs", 300), ("paused_jobs", 0)]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn job_is_blocked_until_its_input_has_a_result() {
     let (server, client) = serve(&[]).await;
     let queue = TaskQueue::new(client, "/q");
