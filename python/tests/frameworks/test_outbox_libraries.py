@@ -179,6 +179,27 @@ def test_worker_sees_later_commits_in_any_order(shop: Shop, url: str, until: Unt
     engine.dispose()
 
 
+@pytest.mark.parametrize("url", ["postgresql+psycopg", "mysql+pymysql"], indirect=True)
+def test_open_transaction_does_not_block_the_relay(shop: Shop, url: str, until: Until) -> None:
+    shop.open(engine := create_engine(url))
+    with engine.connect() as slow:
+        with engine.begin() as quick:
+            for value in range(100):
+                shop.note.submit_in(slow if value == 50 else quick, value)
+        with shop.app.worker():
+            until(shop.is_drained)
+    engine.dispose()
+    assert len(shop.stored()) == 99
+
+
+def test_table_with_other_columns_is_not_reported_as_missing(shop: Shop) -> None:
+    shop.app.outbox(psycopg.connect, table="other_outbox")
+    with closing(psycopg.connect()) as connection:
+        connection.execute("CREATE TABLE other_outbox (id TEXT)")
+        with pytest.raises(psycopg.errors.UndefinedColumn):
+            shop.note.submit_in(connection, 1)
+
+
 @pytest.mark.parametrize("url", BLOCKING, indirect=True)
 def test_missing_table_names_the_remedy(shop: Shop, url: str) -> None:
     engine = create_engine(url)

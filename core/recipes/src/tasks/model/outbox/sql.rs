@@ -199,6 +199,16 @@ impl OutboxTable {
                 let ids = binder.ids(ids);
                 format!("SELECT id, error, task, payload, options FROM {table} WHERE id IN ({ids})")
             }
+            // Given an `IN` list, InnoDB prefers to scan a small table. It then locks every row and
+            // gap, and waits for the application's open transactions. This join only looks up IDs.
+            Query::Delete(ids) if self.dialect == Dialect::Mysql && !ids.is_empty() => {
+                let ids = ids.iter().map(|id| format!("SELECT {} AS id", binder.bind(&**id)));
+                format!(
+                    "DELETE {table} FROM ({}) pinfold_ids STRAIGHT_JOIN {table} FORCE INDEX (id) \
+                     ON {table}.id = pinfold_ids.id",
+                    ids.collect::<Vec<_>>().join(" UNION ALL ")
+                )
+            }
             Query::Delete(ids) => format!("DELETE FROM {table} WHERE id IN ({})", binder.ids(ids)),
             Query::Fail { id, error } => {
                 let (error, id) = (binder.bind(error.replace('\0', "\\0")), binder.bind(&**id));
@@ -219,8 +229,8 @@ impl OutboxTable {
     pub fn explain(&self, error: &str, create: &str) -> Option<String> {
         let is_missing = match self.dialect {
             Dialect::Postgresql => {
-                error.contains("42P01")
-                    || (error.contains("relation \"") && error.contains("\" does not exist"))
+                let is_of_table = error.contains("relation \"") && !error.contains(" of relation ");
+                error.contains("42P01") || (is_of_table && error.contains("\" does not exist"))
             }
             Dialect::Sqlite => error.contains("no such table"),
             Dialect::Mysql => error.contains("Table '") && error.contains("' doesn't exist"),
@@ -307,8 +317,8 @@ impl Binder {
 mod tests {
     use super::*;
 
-    fn deletion(name: &str, dialect: &str, paramstyle: &str) -> Result<String, Error> {
-        let query = Query::Delete(vec!["a'".to_owned(), "b".to_owned()]);
+    fn search(name: &str, dialect: &str, paramstyle: &str) -> Result<String, Error> {
+        let query = Query::Find(vec!["a'".to_owned(), "b".to_owned()]);
         Ok(OutboxTable::new("/shop", name, dialect, paramstyle)?.statement(&query).sql)
     }
 
@@ -319,15 +329,18 @@ mod tests {
             ("sqlite", "qmark", r#""s"."a""`%" WHERE id IN (?, ?)"#),
             ("mysql", "format", r#"`s`.`a"``%%` WHERE id IN (%s, %s)"#),
         ] {
-            let sql = deletion("s.a\"`%", dialect, paramstyle);
-            assert_eq!(sql, Ok(format!("DELETE FROM {expected}")));
+            let sql = search("s.a\"`%", dialect, paramstyle);
+            assert_eq!(
+                sql,
+                Ok(format!("SELECT id, error, task, payload, options FROM {expected}"))
+            );
         }
     }
 
     #[test]
     fn invalid_names_are_rejected() {
         for name in ["", "a.", "a.b.c", "a\0", &"a".repeat(64)] {
-            assert!(deletion(name, "sqlite", "qmark").is_err(), "{name:?}");
+            assert!(search(name, "sqlite", "qmark").is_err(), "{name:?}");
         }
     }
 }
