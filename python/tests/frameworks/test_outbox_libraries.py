@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 import os
+import signal
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
@@ -324,3 +325,42 @@ def test_worker_reconnects_to_the_database(
             until(lambda value=value: value in shop.ran and shop.is_drained())
             postgres.restart()
     assert shop.ran == [0, 1]
+
+
+def test_worker_replaces_a_connection_that_hangs(
+    shop: Shop, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, until: Until
+) -> None:
+    monkeypatch.setattr("pinfold._app.outbox.timed_link._TIME_LIMIT_SECONDS", 0.5)
+    backends: list[int] = []
+
+    def connect() -> Any:
+        backends.append((connection := psycopg.connect()).info.backend_pid)
+        return connection
+
+    shop.open(connect)
+    backends.clear()
+    with shop.app.worker(), ExitStack() as stack:
+        os.kill(backend := until(lambda: backends)[0], signal.SIGSTOP)
+        stack.callback(os.kill, backend, signal.SIGCONT)
+        with psycopg.connect() as connection:
+            shop.note.submit_in(connection, 1)
+            shop.app.close()
+        until(lambda: shop.ran == [1])
+    assert "has not answered" in caplog.text
+
+
+def test_slow_statement_gets_more_time(
+    shop: Shop, monkeypatch: pytest.MonkeyPatch, until: Until
+) -> None:
+    class SlowConnection(psycopg.Connection[Any]):
+        def commit(self) -> None:
+            self.execute("SELECT pg_sleep(0.15)")
+            super().commit()
+
+    monkeypatch.setattr("pinfold._app.outbox.timed_link._TIME_LIMIT_SECONDS", 0.1)
+    shop.open(SlowConnection.connect)
+    with psycopg.connect() as connection:
+        shop.note.submit_in(connection, 1)
+        shop.app.close()
+    with shop.app.worker():
+        until(lambda: shop.ran == [1] and shop.is_drained())

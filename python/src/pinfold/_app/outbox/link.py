@@ -46,12 +46,11 @@ class Link:
     def answer(self, request: str) -> str:
         """Runs a request of the core's relay, and returns its rows or its error as JSON."""
         if self._outbox._database.is_in_memory:
-            problem = "a relay cannot read an in-memory database; use a file, or a test mode"
-            return json.dumps({"error": problem})
+            return to_error("a relay cannot read an in-memory database; use a file, or a test mode")
         try:
             return to_answer(self.execute(lambda table: table.statement(request)))
         except Exception as error:
-            return json.dumps({"error": f"{type(error).__name__}: {error}"})
+            return to_error(f"{type(error).__name__}: {error}")
 
     def close(self) -> None:
         """Closes the connection, which may be broken."""
@@ -69,6 +68,11 @@ class Link:
 def to_answer(rows: Rows) -> str:
     """Encodes rows for the core, which accepts a number as a string too."""
     return json.dumps({"rows": rows}, default=_to_text)
+
+
+def to_error(problem: str) -> str:
+    """Encodes the reason why a statement has failed for the core."""
+    return json.dumps({"error": problem})
 
 
 def _to_text(value: object) -> str:

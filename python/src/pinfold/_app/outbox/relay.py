@@ -15,6 +15,7 @@ from ..._vocabulary import ClosedError, InvalidHandleError
 from ...client import Client
 from ...errors import Error
 from .link import Link
+from .timed_link import TimedLink
 
 if TYPE_CHECKING:
     from .outbox import Outbox
@@ -34,7 +35,7 @@ class Relay:
         op = Op.recipe("task_queue_relay", outbox._app.root, outbox._name, ids)
         self._handle = client._submit(op)
 
-    def run(self, link: Link, timeout: float | None = None) -> None:
+    def run(self, link: Link | TimedLink, timeout: float | None = None) -> None:
         """Answers the relay's requests until it ends. ``timeout`` limits the wait for each."""
         answer = ""
         while (request := self._call("next", answer, timeout=timeout)) is not None:
@@ -57,7 +58,7 @@ def relaying(client: Client, outbox: Outbox) -> Iterator[None]:
 
     def run() -> None:
         try:
-            with closing(Link(outbox)) as link, suppress(InvalidHandleError, ClosedError):
+            with closing(TimedLink(outbox)) as link, suppress(InvalidHandleError, ClosedError):
                 relay.run(link)
         except Error:
             logger.exception("the relay of the outbox %s has stopped", outbox._name)
@@ -88,7 +89,7 @@ class Answerer:
             start_new_thread(self._run, ())
 
     def _run(self) -> None:
-        link = Link(self._outbox)
+        link = TimedLink(self._outbox)
         while True:
             try:
                 query = self._queries.get(timeout=_IDLE_SECONDS)
