@@ -479,7 +479,8 @@ export class App {
       throw new PinfoldError("INVALID_STATE", message);
     }
     const settings = { retention: this.#retention, abilities: this.#abilities };
-    const outboxes = [...this.#outboxes.all];
+    // This is no copy, because a lifespan may still declare an outbox.
+    const outboxes = this.#outboxes.all;
     return { root: this.root, ...settings, definitions, hooks: this.#hooks, outboxes };
   }
 

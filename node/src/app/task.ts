@@ -181,6 +181,7 @@ export function submitter<Args extends unknown[], Result>(
     const batch = { calls: [call], receipts: [], appOptions: appOptions(template) };
     const { signal } = defaults;
     if (signal?.aborted) throw cancelled(signal, "aborted before it was submitted");
+    route.outboxes.check(client);
     if (connection.testQueue) return send(batch);
     const write = (): unknown => {
       try {

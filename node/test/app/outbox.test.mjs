@@ -40,6 +40,7 @@ test("an outbox must be declared, with a valid table and dialect", async () => {
   const app = new App("/shop");
   const missing = failing("INVALID_STATE", { message: /call app\.outbox/ });
   await assert.rejects(app.remote("send").submitIn(unused), missing);
+  await withRecording(app, () => assert.rejects(app.remote("send").submitIn(unused), missing))();
   assert.throws(() => app.outbox("postgres://"), /database must be a database client/);
   assert.throws(() => app.outbox(unused, { table: "a.b.c" }), failing("INVALID_ARGUMENT"));
   assert.throws(() => app.outbox(unused, { dialect: "oracle" }), /postgresql or sqlite/);

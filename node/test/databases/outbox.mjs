@@ -151,7 +151,9 @@ describe("any database", () => {
     await app.worker();
     await sql("BEGIN");
     await send.submitIn(client, "first");
-    await send.submitIn(database, "second");
+    const other = await database.connect();
+    await send.submitIn(other, "second");
+    other.release();
     await waiting(0);
     await sql("COMMIT");
     await waiting(0);
@@ -218,6 +220,48 @@ describe("any database", () => {
     await send.submitIn(client, 1);
     await waiting(0);
     assert.deepEqual(await stored(), [1]);
+  });
+
+  test("a relay replaces a connection that hangs, even in a pool of one", async (t) => {
+    const { app, client, table, send, waiting } = await open(t);
+    const [other, pool] = [new App(app.root, { hosts }), new pg.Pool({ max: 1 })];
+    const { pid } = (await pool.query("SELECT pg_backend_pid() AS pid")).rows[0];
+    process.kill(pid, "SIGSTOP");
+    t.after(() => process.kill(pid, "SIGCONT") && other.close().then(() => pool.end()));
+    other.outbox(pool, { table });
+    other.task("idle", () => {});
+    await other.worker();
+    await send.submitIn(client, 1);
+    await waiting(0);
+  });
+
+  test("a worker relays an outbox that a lifespan declares", async (t) => {
+    const { app, database, client, table, send, waiting } = await open(t);
+    const other = new App(app.root, { hosts });
+    other.lifespan(() => void other.outbox(database, { table }));
+    other.task("idle", () => {});
+    await send.submitIn(client, 1);
+    await other.worker();
+    await waiting(0).finally(() => other.close());
+  });
+
+  test("several processes can create the table at once", async (t) => {
+    const { outbox, sql, table } = await open(t);
+    for (let round = 0; round < 5; round++) {
+      await sql(`DROP TABLE "${table}"`);
+      await Promise.all([0, 1, 2, 3].map(() => outbox.createTable()));
+    }
+    assert.equal((await outbox.stats()).rows, 0);
+  });
+
+  test("a pool commits the row at once, with one warning", async (t) => {
+    const { outbox, database, client, send } = await open(t);
+    const warn = t.mock.method(process, "emitWarning", () => {});
+    await send.submitIn(client, 1);
+    assert.equal(warn.mock.callCount(), 0);
+    for (const value of [2, 3]) await send.submitIn(database, value);
+    assert.deepEqual([warn.mock.callCount(), (await outbox.stats()).rows], [1, 3]);
+    assert.match(warn.mock.calls[0].arguments[0], /pool\.connect\(\)/);
   });
 
   test("rows that exceed a quota wait, and smaller ones pass them", async (t) => {

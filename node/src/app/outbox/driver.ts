@@ -52,10 +52,19 @@ export function isInSynchronousTransaction(client: unknown): boolean {
 /** @internal Returns the dialect of a known driver. */
 export function dialectOf(client: unknown): SqlDialect | undefined {
   if (isSynchronous(client)) return "sqlite";
-  // These are members of a client and of a pool of node-postgres.
-  return hasMethod(client, "escapeLiteral") || "idleCount" in Object(client)
-    ? "postgresql"
-    : undefined;
+  // A client of node-postgres has this method.
+  return hasMethod(client, "escapeLiteral") || isPool(client) ? "postgresql" : undefined;
+}
+
+/** @internal Returns whether `client` is a pool of node-postgres. */
+export function isPool(client: unknown): boolean {
+  return "idleCount" in Object(client);
+}
+
+/** @internal Makes a pool of node-postgres discard a connection that takes longer than `ms`. */
+export function withTimeout(client: SqlClient, ms: number): SqlClient {
+  if (!isPool(client)) return client;
+  return { query: (text, values) => Object(client).query({ text, query_timeout: ms }, values) };
 }
 
 /** @internal Asks the database for its kind, in a way that aborts no transaction. */

@@ -15,11 +15,14 @@ import {
   execute,
   hasMethod,
   isInSynchronousTransaction,
+  isPool,
   probeDialect,
   type SqlClient,
   type SqlDialect,
   toAnswer,
+  withTimeout,
 } from "./driver";
+import { TimeLimit } from "./time-limit";
 
 /** Options for `App.outbox`. */
 export interface OutboxOptions {
@@ -46,7 +49,7 @@ export interface OutboxStats {
 export interface Outbox {
   /** The statement that creates the table unless it exists, for your own migration. */
   readonly schema: string;
-  /** Creates the table unless it exists. */
+  /** Creates the table unless it exists. Several processes may call this at the same time. */
   createTable(): Promise<void>;
   /** Counts the App's rows in the table. */
   stats(): Promise<OutboxStats>;
@@ -64,6 +67,7 @@ export class Outboxes {
   readonly all: Database[] = [];
   readonly #root: string;
   readonly #maxRequest: number | undefined;
+  #hasWarnedOfPool = false;
 
   constructor(root: string, maxRequest: number | undefined) {
     this.#root = root;
@@ -94,7 +98,10 @@ export class Outboxes {
         return tables[database.dialect ?? "postgresql"].schema();
       },
       createTable: async () => {
-        await database.run((it) => ({ sql: it.schema(), parameters: [] }));
+        const create = (): Promise<string> =>
+          database.run((it) => ({ sql: it.schema(), parameters: [] }));
+        // In PostgreSQL, all but one of several concurrent `CREATE TABLE IF NOT EXISTS` fail.
+        await create().catch(create);
       },
       stats: async () => {
         const stats = tables.sqlite.stats(await database.run((it) => it.statsStatement()));
@@ -104,15 +111,28 @@ export class Outboxes {
   }
 
   /**
-   * Inserts a row, given the arguments of `task_queue_submit_each`. With a synchronous driver, this
-   * happens during the call, and an error is thrown.
+   * Checks a call of `submitIn`, also in a test mode. A pool only causes a warning, because its row
+   * may be meant to commit by itself.
    */
-  insert(client: SqlClient, submission: unknown[]): unknown {
-    const [first] = this.all;
-    if (!first) {
+  check(client: SqlClient): void {
+    if (this.all.length === 0) {
       const message = `the App ${this.#root} has no outbox; call app.outbox(database) first`;
       throw new PinfoldError("INVALID_STATE", message);
     }
+    if (this.#hasWarnedOfPool || !isPool(client)) return;
+    this.#hasWarnedOfPool = true;
+    const message =
+      "submitIn was given a pool, so the job commits at once, even if your transaction rolls " +
+      "back; pass the client from pool.connect() that runs the transaction";
+    process.emitWarning(message, "PinfoldWarning");
+  }
+
+  /**
+   * Inserts a row after `check`, given the arguments of `task_queue_submit_each`. With a
+   * synchronous driver, this happens during the call, and an error is thrown.
+   */
+  insert(client: SqlClient, submission: unknown[]): unknown {
+    const first = this.all[0] as Database;
     const insertIn = (dialect: SqlDialect): unknown => {
       const table = first.tables[dialect];
       return explained(table, client, unwrap(table.insert(submission, this.#maxRequest)));
@@ -134,6 +154,7 @@ export class Database {
   readonly tables: Tables;
   dialect: SqlDialect | undefined;
   readonly #client: SqlClient;
+  readonly #timeLimit = new TimeLimit();
   #isRelayed = false;
 
   constructor(name: string, client: SqlClient, tables: Tables, dialect: SqlDialect | undefined) {
@@ -144,10 +165,13 @@ export class Database {
   }
 
   /** Runs a statement, and resolves to its answer. */
-  async run(statement: (table: NativeOutboxTable) => NativeStatement): Promise<string> {
-    this.dialect ??= await probeDialect(this.#client);
+  async run(
+    statement: (table: NativeOutboxTable) => NativeStatement,
+    client: SqlClient = this.#client,
+  ): Promise<string> {
+    this.dialect ??= await probeDialect(client);
     const table = this.tables[this.dialect];
-    return toAnswer(await explained(table, this.#client, statement(table)));
+    return toAnswer(await explained(table, client, statement(table)));
   }
 
   /** Answers a request of the relay. It never rejects. */
@@ -158,7 +182,9 @@ export class Database {
       while (isInSynchronousTransaction(this.#client)) {
         await new Promise((resolve) => setTimeout(resolve, TRANSACTION_POLL_MS).unref());
       }
-      return await this.run((table) => unwrap(table.statement(request)));
+      return await this.#timeLimit.run((limitMs) =>
+        this.run((table) => unwrap(table.statement(request)), withTimeout(this.#client, limitMs)),
+      );
     } catch (error) {
       return JSON.stringify({ error: Buffer.from(argument.reason(error)).toString() });
     }
