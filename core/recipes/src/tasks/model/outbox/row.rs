@@ -107,7 +107,7 @@ mod tests {
             .priority(-3)
             .max_attempts(9)
             .limit(KeyLimit { max_running: 2, ..KeyLimit::default() })
-            .metadata([("traceparent", "00-\0")])
+            .metadata([("traceparent", "00-é")])
             .after(["t-0000000001"])
             .inputs([("/0", task("t-0000000002"))])
             .outcomes([("/1", task("t-0000000003"))])
