@@ -2,7 +2,7 @@
 
 use crate::tasks::model::task::{FoundTask, TaskState};
 
-/// The number of bytes at the start of a message that its pattern covers.
+/// The maximum length of a pattern, in bytes.
 const MAX_PATTERN: usize = 200;
 /// The words after which a number identifies the error, as in `HTTP 503`.
 const CODE_WORDS: [&str; 6] = ["http", "status", "code", "errno", "error", "signal"];
@@ -29,10 +29,12 @@ impl FoundTask {
 
 /// Returns the first line of `message`, with a wildcard for the parts that usually differ between
 /// jobs: quotations, addresses, paths and words that contain a digit.
+///
+/// The limit applies to the pattern, so that the length of those parts cannot move its end.
 pub(super) fn pattern_of(message: &str) -> String {
     let line = message.lines().next().unwrap_or_default();
     let (mut pattern, mut quote, mut previous) = (Vec::new(), None, "");
-    for word in line[..line.floor_char_boundary(MAX_PATTERN)].split_whitespace() {
+    for word in line.split_whitespace() {
         let unclosed = match quote {
             Some(_) => Some(word),
             None => {
@@ -55,7 +57,9 @@ pub(super) fn pattern_of(message: &str) -> String {
         }
         previous = word;
     }
-    pattern.join(" ")
+    let mut pattern = pattern.join(" ");
+    pattern.truncate(pattern.floor_char_boundary(MAX_PATTERN));
+    pattern
 }
 
 fn is_value(word: &str) -> bool {
