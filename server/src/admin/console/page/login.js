@@ -59,7 +59,7 @@ export function LoginHelp() {
   return html`<section class="card prose">
     <h2>Administrators</h2>
     <p>
-      An administrator can change znodes and tasks, as far as their ACLs allow. The super user is an
+      An administrator can change znodes and jobs, as far as their ACLs allow. The super user is an
       administrator, and so is a user to whom the ACL of <code>/</code> grants all permissions by
       name. A new server has neither. To create a super user named <code>admin</code>:
     </p>

@@ -115,7 +115,7 @@ function Znode({ path }) {
   };
   return html`<section class="card" aria-label="Znode">
     <h2>${path}</h2>
-    ${isBoard && html`<p><a href=${link("board", path)}>View tasks</a></p>`}
+    ${isBoard && html`<p><a href=${link("board", path)}>View jobs</a></p>`}
     <fieldset><legend>Data, ${size(stat.data_length)}</legend>${choice}</fieldset>
     <pre tabindex="0" aria-label="Data">${value.data === null ? "null" : format(data, form)}</pre>
     ${data.length < stat.data_length && html`<p>Only the first ${size(data.length)} are shown.</p>`}

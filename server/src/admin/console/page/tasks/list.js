@@ -159,8 +159,8 @@ function JobTable({ at, tab, filter, overview, handlers }) {
     ...Object.values(COLUMNS[tab]).map((cell) => cell(job, now)),
   ];
   const heads = [checkbox("Select all on this page", ids), "Job", "Task", "Arguments"];
-  const isFiltered = Object.keys(filter).length > 0 || parameters.after;
-  const empty = `No ${tab === "all" ? "" : `${tab} `}jobs${isFiltered ? " match" : ""}.`;
+  const kind = `${parameters.after ? "more " : ""}${tab === "all" ? "" : `${tab} `}`;
+  const empty = `No ${kind}jobs${Object.keys(filter).length > 0 ? " match" : ""}.`;
   const draw = ({ next, now, isSearching }) => html`<div class="stacked"><${Table}
       label="Jobs"
       heads=${[...heads, ...Object.keys(COLUMNS[tab])]}

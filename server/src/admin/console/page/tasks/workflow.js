@@ -9,7 +9,7 @@ import { ActionButton, perform, WriteButton } from "./actions.js";
 import { StateBar, StateTiles, total } from "./counts.js";
 import { argumentCell, attempts, detailCell } from "./data.js";
 import { jobLink, queueLink, Trail } from "./place.js";
-import { CAUSES, STATES, stateBadge, taskName } from "./words.js";
+import { CAUSES, STATES, stateBadge, taskName, withAppWords } from "./words.js";
 
 const UNFINISHED = ["waiting", "delayed", "blocked", "running"];
 
@@ -135,7 +135,7 @@ export function Workflow({ path, id, handlers: { onResult } }) {
       <h1>Workflow ${workflow?.root.function} <span class="id">${id}</span></h1>
       ${workflow && controls()}
     </div>
-    <${Loaded} state=${state} draw=${(value) => draw(value, path)} />`;
+    <${Loaded} state=${withAppWords(state)} draw=${(value) => draw(value, path)} />`;
 }
 
 /** Leads from any job to the page of its workflow, or offers a choice if it is in several. */
@@ -162,5 +162,5 @@ export function WorkflowSearch({ path, id }) {
   return html`<div class="title">
       <${Trail} path=${path} /><h1>Workflows that need <span class="id">${id}</span></h1>
     </div>
-    <${Loaded} state=${state} draw=${table} />`;
+    <${Loaded} state=${withAppWords(state)} draw=${table} />`;
 }
