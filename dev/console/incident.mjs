@@ -63,7 +63,8 @@ const expected = (...wanted) =>
 
 function storedJob([state, name, error], number) {
   const submitted = Date.now() - 60_000 - (TOTAL - number) * 10;
-  const [key, text] = [`order-${number}`, `{"args":[${number},"user${number}@example.com"]}`];
+  const key = `${name}:order-${number}`;
+  const text = `{"args":[${number},"user${number}@example.com"]}`;
   const task = { attempt: 1, max: 5, needs: [`${name}()`], submitted, key };
   const end = { attempt: 1, worker: "web-1", ended: submitted + 900 };
   const reason = error && `${error}: ${ERRORS[error](number)}`;

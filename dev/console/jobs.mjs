@@ -145,6 +145,55 @@ export function jobTests() {
     await checkAndCapture("job-done");
   });
 
+  test("a search finds keys and arguments as an App's user writes them", async () => {
+    const add = (key, call) =>
+      pinfold("queue", "submit", "/searched", "--name", "ship", "--key", key, JSON.stringify(call));
+    const first = add("ship:order-1", { args: [{ id: 5, to: "Warsaw" }], kwargs: { width: 64 } });
+    const second = add("ship:order-10", { args: [], kwargs: { max_width: 64 } });
+    const searches = [
+      ["key", "order-1", [first]],
+      ["key", "ship:order-10", [second]],
+      ["arguments", "width=64", [first]],
+      ["", '"id": 5, "to": "Warsaw"', [first]],
+      ["arguments", "war", [first]],
+      ["", "args", []],
+    ];
+    const find = async ([scope, search]) => {
+      const query = new URLSearchParams({ path: "/searched", in: scope, search });
+      const { ids } = await (await fetch(`${consoleUrl}/api/job-ids?${query}`)).json();
+      return [scope, search, ids];
+    };
+    assert.deepEqual(await Promise.all(searches.map(find)), searches);
+  });
+
+  test("long messages are grouped by their words, however long their values are", async () => {
+    const reasons = [
+      ...[7, 1234, 1234567].map((order) => `Error: order ${order}: ${"not in stock ".repeat(20)}`),
+      ...["timed out", "is forbidden"].map((end) => `OSError: /${"a".repeat(200)} ${end}`),
+    ];
+    const task = { attempt: 1, max: 1, needs: ["ship()"] };
+    const failed = (reason, at) => [
+      `/dead/${id(at)}`,
+      record({ attempt: 1, worker: "web-1", ended: Date.now(), reason, task }, ""),
+    ];
+    const parents = ["", "/master", "/workers", "/tasks", "/assign", "/results", "/dead"];
+    importTree("/wordy", [...parents.map((path) => [path]), ...reasons.map(failed)]);
+    await open("board/wordy");
+    await region("Failures").getByText("not in stock").first().waitFor();
+    const sizes = await region("Failures").locator(".count.failed").allInnerTexts();
+    assert.deepEqual(sizes, ["3", "1", "1"]);
+  });
+
+  test("a page past the end and a missing workflow explain themselves", async () => {
+    await open(`board/large?tab=failed&after=${id(DONE)}`);
+    assert.equal(await page.getByText(/^No .*jobs/).innerText(), "No more failed jobs.");
+    for (const name of ["workflow", "workflow_of"]) {
+      await open(`board/large?${name}=${id(TOTAL)}`);
+      await page.getByRole("heading", { name: id(TOTAL) }).waitFor();
+      assert.match(await page.getByRole("alert").innerText(), /^job t-\d+ does not exist/);
+    }
+  });
+
   test("waiting jobs say why, and can be cancelled and retried together", async () => {
     const delayed = submit("--name", "charge", "--delay", "2h", "{}");
     const unserved = submit("--name", HOSTILE, HOSTILE);
