@@ -4,8 +4,10 @@ use crate::tasks::model::task::{FoundTask, TaskState};
 
 /// The maximum length of a pattern, in bytes.
 const MAX_PATTERN: usize = 200;
-/// The words after which a number identifies the error, as in `HTTP 503`.
-const CODE_WORDS: [&str; 6] = ["http", "status", "code", "errno", "error", "signal"];
+/// The words after which a number identifies the error, as in `Errno 28`.
+const CODE_WORDS: [&str; 4] = ["code", "errno", "error", "signal"];
+/// The beginnings of further such words, as in `HTTP 503` and `HTTPError: 429`.
+const CODE_PREFIXES: [&str; 2] = ["http", "status"];
 const WILDCARD: &str = "…";
 
 impl FoundTask {
@@ -70,7 +72,10 @@ fn is_code(previous: &str, word: &str) -> bool {
     let is_punctuation = |c: char| !c.is_alphanumeric();
     let (previous, word) =
         (previous.trim_matches(is_punctuation), word.trim_matches(is_punctuation));
-    word.len() <= 3 && CODE_WORDS.iter().any(|known| known.eq_ignore_ascii_case(previous))
+    let previous = previous.to_ascii_lowercase();
+    let has_prefix =
+        !is_value(&previous) && CODE_PREFIXES.iter().any(|it| previous.starts_with(it));
+    word.len() <= 3 && (has_prefix || CODE_WORDS.contains(&&*previous))
 }
 
 #[cfg(test)]
@@ -85,6 +90,7 @@ mod tests {
             ("can't mail (\"Ann\") ann@example.com today", "can't mail … today"),
             ("HTTP 503 from https://example.com/a", "HTTP 503 from …"),
             ("OSError: [Errno 28] at code 123456", "OSError: [Errno 28] at code …"),
+            ("HTTPError: 429 for https://example.com/a 17", "HTTPError: 429 for …"),
             ("", ""),
         ] {
             assert_eq!(pattern_of(message), pattern);
