@@ -100,6 +100,7 @@ test("a task that misbehaves fails alone, and the child ends with its socket", a
     keep_failed_ms: 0,
     max_results: 0,
     abilities: [],
+    outboxes: [],
   });
   assert.deepEqual(tasks.at(-1), { name: "spin", is_async: false });
   assert.deepEqual([schedules[0].task, schedules[0].every_ms], ["token", 500]);

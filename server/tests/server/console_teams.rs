@@ -123,6 +123,15 @@ async fn fill_queue(client: &Client, root: &str, text: &'static str) {
     queue.submit(payload.clone().into(), delayed).await.unwrap();
     let daily = Schedule::every(86_400_000, text);
     Schedules::new(client.clone(), root).add("daily", &daily).await.unwrap();
+    // Dropping the queue deletes its ephemeral znodes in the background.
+    drop(queue);
+    for parent in ["workers", "submitters"].map(|name| format!("{root}/{name}")) {
+        while let (names, _, mut watch) = client.get_children_watch(&parent).await.unwrap()
+            && !names.is_empty()
+        {
+            watch.next().await;
+        }
+    }
 }
 
 /// Starts a server on which each team has a znode and `shop` has a queue. Returns it with a client

@@ -64,7 +64,7 @@ struct Step {
     jobs: Vec<TaskRow>,
 }
 
-/// What is kept of each job while a workflow is read.
+/// The fields that are kept of each job while a workflow is read.
 struct Member {
     task: String,
     state: JobState,

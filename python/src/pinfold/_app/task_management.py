@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from abc import abstractmethod
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, get_args
 
 from .._client.duration import Duration, to_milliseconds
@@ -28,10 +29,9 @@ class TaskManagement(Generic[R]):
     _app: App
     _names: tuple[str, ...]
 
-    if TYPE_CHECKING:
-
-        def job(self, id: str) -> Job[R]:
-            """Returns the job with this ID."""
+    @abstractmethod
+    def job(self, id: str) -> Job[R]:
+        """Returns the job with this ID."""
 
     def pause(self, timeout: float | None = None) -> None:
         """Stops giving the task's jobs to workers. Running jobs continue, and new ones wait."""

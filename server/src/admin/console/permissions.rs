@@ -14,7 +14,7 @@ use crate::shared::Shared;
 /// The permissions that the console's writes can need. It never changes an ACL.
 pub(super) const WRITE_PERMS: i32 = Perms::WRITE | Perms::CREATE | Perms::DELETE;
 
-/// What an endpoint reveals or changes.
+/// The data that an endpoint reveals or changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Scope {
     /// Reads only znodes that the caller may read.

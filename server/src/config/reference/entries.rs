@@ -406,7 +406,7 @@ const MONITORING: &[SettingDoc] = settings! {
     /// Whether the Prometheus endpoint exports process metrics such as CPU time and memory use.
     "metricsProvider.exportJvmInfo" = "true";
     /// The maximum number of task queues that the Prometheus endpoint exports, in the order of
-    /// their paths. Each queue has 14 series.
+    /// their paths. Each queue has 15 series.
     "pinfold.metricsQueues" = "200" in "queues";
     /// A secret with which a caller may read the metrics that contain znode names, such as those of
     /// queues. The caller sends `Authorization: Bearer TOKEN`. The token grants nothing else.

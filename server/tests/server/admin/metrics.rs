@@ -166,7 +166,7 @@ async fn queue_names_are_bounded_escaped_and_only_shown_to_operators() {
         client.multi(roots.iter().flat_map(znodes).map(create).collect()).await.unwrap();
     }
     let text = scrape(&server);
-    assert_eq!(text.lines().filter(|line| line.contains("{queue=")).count(), 200 * 14);
+    assert_eq!(text.lines().filter(|line| line.contains("{queue=")).count(), 200 * 15);
     assert_eq!(value(&text, r#"pinfold_queue_due_jobs{queue="/a\"} 1 \\"}"#), Some(0.0));
     assert_eq!(value(&text, "pinfold_queues_omitted{reason=\"limit\"}"), Some(1.0));
 

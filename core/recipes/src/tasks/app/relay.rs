@@ -89,7 +89,7 @@ pub struct Relay {
     database: Database,
 }
 
-/// What became of the rows of one listing.
+/// The outcome of relaying the rows of one listing.
 #[derive(Default)]
 struct Progress {
     /// Whether a row was deleted or has failed.

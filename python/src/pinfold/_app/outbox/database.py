@@ -1,4 +1,4 @@
-"""What the outbox needs from a database library. Each library has a module that provides it."""
+"""The outbox's interface to a database library. Each library has a module that implements it."""
 
 from __future__ import annotations
 

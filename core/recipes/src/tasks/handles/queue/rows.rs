@@ -27,7 +27,7 @@ const MAX_CHECKS_IN_FLIGHT: usize = 16;
 /// How often a batch continues after it has lost a race for a receipt or a folder.
 const MAX_CONFLICTS: u32 = 8;
 
-/// What a relay must do with a row.
+/// The action that a relay must take on a row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RowFate {
     /// Delete it, because this call has written its receipt.

@@ -1,4 +1,4 @@
-//! What a relay asks of the database, and the answers.
+//! The queries that a relay sends to the database, and their answers.
 //!
 //! Both are JSON text, which a binding passes on without reading it. The process that has the
 //! connection turns a query into SQL, because only it knows the kind of database.
