@@ -81,7 +81,7 @@ def test_jobs_survive_a_deployment_an_outage_and_a_partition(tmp_path: Path) -> 
     with ExitStack() as stack:
         server = stack.enter_context(pinfold.Server(tick_time_ms=500))
         relayed, is_cut = stack.enter_context(relay(server.address))
-        bank = Bank(stack.enter_context(submitter(server.address)))
+        bank = Bank(app := stack.enter_context(submitter(server.address)))
 
         def start(name: str, source: str, hosts: str, processes: int) -> Supervisor:
             (directory := tmp_path / name).mkdir()
@@ -115,7 +115,10 @@ def test_jobs_survive_a_deployment_an_outage_and_a_partition(tmp_path: Path) -> 
 
         holds = [hold(supervisor) for supervisor in new]
         bank.submit(count)
-        new[1].wait_for("holding", 4)
+        # A run only uses an attempt once its start has been recorded.
+        for job in new[1].wait_for(r"holding (\S+)", 4)[2:]:
+            while app.job(job).info().state != "running":
+                time.sleep(0.01)
         is_cut.set()
         holds[0].unlink()
         assert sorted(bank.collect()) == [1] * (count - 2) + [2, 2]

@@ -178,7 +178,9 @@ class RemoteTask(TaskManagement[R], Generic[P, R]):
     @overload
     def submit_in(self, connection: object, /, *args: P.args, **kwargs: P.kwargs) -> None: ...
 
-    def submit_in(self, connection: object, /, *args: P.args, **kwargs: P.kwargs) -> Any:
+    def submit_in(
+        self, connection: object, /, *args: P.args, **kwargs: P.kwargs
+    ) -> Coroutine[Any, Any, None] | None:
         """Submits a call in a database transaction: a commit gives one job, and a rollback none.
 
         Inserts a row into the table of :meth:`App.outbox`, and does not wait for Pinfold's servers.
