@@ -84,10 +84,11 @@ class RunningTask:
         """The fencing token, which increases each time the job is assigned to a worker."""
         self.metadata: Mapping[str, str] = metadata or {}
         """The strings that the ``metadata`` option and the ``on_submit`` hooks have set."""
-        limit = math.inf if max_attempts == UNLIMITED_ATTEMPTS else max_attempts
         # With `float` in the type, programs that use the value as an `int` would not type-check.
-        self.max_attempts: int | Any = limit
+        self.max_attempts: int | Any = max_attempts
         """The number of attempts after which the job fails, or ``math.inf`` for no limit."""
+        if max_attempts == UNLIMITED_ATTEMPTS:
+            self.max_attempts = math.inf
         self._arguments, self._result = _NO_ARGUMENTS, _NO_RESULT
         self._retry_on: Predicate | None = None
         self._submitted_at_ms = submitted_at_ms
