@@ -65,9 +65,11 @@ impl DueTime {
     }
 }
 
-/// Makes a waiting task due at `now_ms`. Returns `false` if it is already due.
+/// Makes a waiting task due at `now_ms`. Returns `false` if it has no delay that may be ended.
 pub(crate) fn end_delay(head: &mut TaskHead, stat: &Stat, now_ms: i64) -> bool {
-    if DueTime::of(head, stat).is_none_or(|due| due.remaining(now_ms).is_zero()) {
+    let is_due = DueTime::of(head, stat).is_none_or(|due| due.remaining(now_ms).is_zero());
+    // The retry of a cancelled attempt is delayed so that its worker can report the old handler.
+    if is_due || head.scheduling.cancelled_run.is_some() {
         return false;
     }
     // The start deadline counts from `not_before`.
