@@ -17,6 +17,8 @@ fn hand_transfers_leadership() {
     let session = client.id();
     client.create_mode("/e", 1);
     let follower = (leader + 1) % 3;
+    // The follower may not be serving yet.
+    drop(ensemble.connect(follower));
     let response = ask(&ensemble.address(follower), "hand");
     assert_eq!(response, format!("not the leader: server {} leads\n", leader + 1));
     let response = ask(&ensemble.address(leader), "hand");
