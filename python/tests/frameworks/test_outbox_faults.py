@@ -111,7 +111,7 @@ class Shop:
         return self._program(language, "supervisor" if is_supervised else "relay", KILL_AT=kill_at)
 
     def start_producer(self, language: str, kill_at: str = "", after: int = 0) -> Process:
-        """Starts a producer. One that dies within a transaction leaves all its rows to a relay."""
+        """Starts a producer. If it is to die in a transaction, it cannot reach the server."""
         first = self.count_transactions(language)
         hosts = self._nowhere if kill_at in TRANSACTION_STEPS else self._address
         fate = {"KILL_AT": kill_at, "KILL_FROM": str(first + after), "PINFOLD_HOSTS": hosts}

@@ -316,7 +316,7 @@ async fn nothing_that_a_team_sees_depends_on_another_team() {
     let before = view();
 
     let search = connect(&server, SEARCH, Acl::creator_all()).await;
-    // The same task and the same text make these jobs match every filter and search.
+    // These jobs have the task and the text of the shop's jobs, so they match every filter.
     fill_queue(&search, "/search/jobs", MARKUP).await;
     let _watch = search.add_watch("/shop/jobs/tasks", AddWatchMode::Persistent).await;
     for route in reads_of("/search/jobs") {

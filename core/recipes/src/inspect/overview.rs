@@ -47,7 +47,7 @@ struct FailureGroup {
     error: String,
     #[serde(flatten)]
     tally: Tally,
-    /// The same jobs by the pattern of their message, or `None` if there are too many patterns.
+    /// The group's jobs, counted by message pattern, or `None` if there are too many patterns.
     messages: Option<Vec<MessageGroup>>,
 }
 

@@ -1,7 +1,7 @@
 //! The master's view of the functions that an operator has paused or limited.
 //!
-//! A watch event only tells that a function's control has changed. The function is held until the
-//! controls have been read again, so a task that was submitted after a pause never starts.
+//! A watch event does not contain a function's new control. The function is held until the controls
+//! have been read again, so a task that is submitted during a pause does not start before its end.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

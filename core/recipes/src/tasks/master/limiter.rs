@@ -23,7 +23,7 @@ use crate::tasks::record::TaskId;
 use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::window::WindowRecord;
 
-/// What one assignment uses of one limit.
+/// The slot and the start that an assignment counts against one limit.
 #[derive(Debug)]
 struct Charge {
     limit: Arc<KeyLimit>,

@@ -78,7 +78,7 @@ impl RowReceipts {
 
     /// Returns the operations that create the receipts of the tasks at `indices`.
     ///
-    /// The same request creates their folders, so a queue that refuses tasks gets no folders.
+    /// The operations also create missing folders, so a rejected request leaves no empty folder.
     pub(crate) fn ops(
         &mut self,
         client: &Client,

@@ -123,8 +123,8 @@ impl CallerTree<'_> {
     }
 }
 
-/// A tree that lists the contents of a child only if every reader of its parent may read it. What
-/// is counted in such lists can be shown to any caller that may read the parent.
+/// A tree that lists a child's contents only if every reader of its parent may read the child.
+/// Counts from this tree can therefore be shown to any caller that may read the parent.
 pub(super) struct CommonTree<'a>(pub(super) CallerTree<'a>);
 
 impl TreeReader for CommonTree<'_> {

@@ -1,8 +1,8 @@
 //! Schedules that an application adds and removes while it runs.
 //!
 //! These are ordinary schedules, which workers leave alone. The calls refuse to touch a declared
-//! schedule: a replacement would disable the declaration for good, and a removal would last only
-//! until the next worker starts.
+//! schedule. Replacing one would disable its declaration permanently, and removing one would last
+//! only until the next worker starts.
 
 use bytes::Bytes;
 use pinfold_client::Error;
