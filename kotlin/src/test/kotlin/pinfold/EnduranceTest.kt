@@ -76,9 +76,7 @@ class EnduranceTest {
                     workload(client, hosts, count)
                     val after = Usage.awaitBaseline(before)
                     println("$count $name: $before -> $after")
-                    assertEquals(before.copy(mebibytes = after.mebibytes), after, name)
-                    val limit = before.mebibytes + Usage.HEAP_TOLERANCE_MIB
-                    assertTrue(after.mebibytes <= limit, "$name: $after")
+                    assertTrue(after.isWithin(before), "$name: $before -> $after")
                 }
             }
         }
@@ -93,9 +91,18 @@ private data class Usage(
     val files: Int,
     val mebibytes: Long,
 ) {
+    /**
+     * Returns `true` if no resource has grown since [baseline]. Usage may be lower, because the
+     * baseline can include a thread or a socket that was still closing.
+     */
+    fun isWithin(baseline: Usage): Boolean =
+        threads <= baseline.threads &&
+            files <= baseline.files &&
+            mebibytes <= baseline.mebibytes + HEAP_TOLERANCE_MIB
+
     companion object {
         /** The allowed heap growth, in MiB. The allocator retains some freed memory. */
-        const val HEAP_TOLERANCE_MIB = 32L
+        private const val HEAP_TOLERANCE_MIB = 32L
 
         fun now(): Usage {
             System.gc()
@@ -114,8 +121,7 @@ private data class Usage(
         suspend fun awaitBaseline(before: Usage): Usage {
             repeat(100) {
                 val now = now()
-                val isSame = now.copy(mebibytes = before.mebibytes) == before
-                if (isSame && now.mebibytes <= before.mebibytes + HEAP_TOLERANCE_MIB) return now
+                if (now.isWithin(before)) return now
                 delay(50.milliseconds)
             }
             return now()
