@@ -137,20 +137,20 @@ static double now_ms(void)
     return (double)time.tv_sec * 1e3 + (double)time.tv_nsec / 1e6;
 }
 
-/* Acquiring a lock at a new path must not involve a delay. The test uses the fastest of ten
- * attempts, so that it passes on a busy machine. */
+/* Acquiring a lock at a new path must not involve a delay. A delay would slow every attempt, and a
+ * busy machine slows only some, so the test waits for one fast attempt. */
 static void test_new_lock_has_no_delay(pinfold_client_t *client)
 {
-    double fastest = SOON;
-    for (int i = 0; i < 10; i++) {
+    double deadline = now_ms() + SOON;
+    for (int i = 0;; i++) {
         char path[32];
         snprintf(path, sizeof path, "/c-new/%d/lock", i);
         double start = now_ms();
+        EXPECT(start < deadline);
         EXPECT_OK(pinfold_lock_acquire(client, path, NULL, 0, LAYOUT, FOREVER, NULL, SOON, NULL));
-        double elapsed = now_ms() - start;
-        fastest = elapsed < fastest ? elapsed : fastest;
+        if (now_ms() - start < 40)
+            return;
     }
-    EXPECT(fastest < 40);
 }
 
 int main(int argc, char **argv)
