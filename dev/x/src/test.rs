@@ -172,7 +172,8 @@ impl Runner<'_> {
 /// Prints the last lines of each failed part, a row for each part, the skipped checks, and finally
 /// the line `N passed, N failed`.
 fn print_summary(outcomes: &[Outcome], seconds: u64) -> Result<()> {
-    for outcome in outcomes.iter().filter(|it| it.report.failed > 0 && !it.output.is_empty()) {
+    let failed_parts = outcomes.iter().filter(|outcome| outcome.report.failed > 0);
+    for outcome in failed_parts.clone().filter(|outcome| !outcome.output.is_empty()) {
         let lines: Vec<_> = outcome.output.lines().collect();
         let last_lines = lines[lines.len().saturating_sub(REPEATED_LINES)..].join("\n");
         println!("==== last lines of {}\n{last_lines}", outcome.name);
@@ -191,7 +192,10 @@ fn print_summary(outcomes: &[Outcome], seconds: u64) -> Result<()> {
         total_failed += usize::from(step::skips_are_failures());
     }
     println!("{total_passed} passed, {total_failed} failed");
-    // The error goes to standard error, so the totals remain the last line of standard output.
-    ensure!(total_failed == 0, "some tests did not pass");
+    // The error goes to standard error, so the totals remain the last line of standard output. It
+    // names the parts, because a log viewer may show only the end of the table.
+    let names: Vec<_> = failed_parts.map(|outcome| outcome.name).collect();
+    ensure!(names.is_empty(), "some tests did not pass in: {}", names.join(", "));
+    ensure!(total_failed == 0, "some checks were skipped, which is an error with CI=true");
     Ok(())
 }
