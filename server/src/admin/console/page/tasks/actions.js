@@ -5,9 +5,7 @@ import { plural } from "../format.js";
 import { Dialog } from "../parts.js";
 import { html, useState } from "../preact.js";
 import { jobLink } from "./place.js";
-import { inAppWords } from "./words.js";
-
-const UNSTARTED = ["waiting", "delayed", "blocked"];
+import { inAppWords, UNFINISHED, UNSTARTED } from "./words.js";
 
 /** The actions on jobs, with the states to which each applies. A `warning` must be confirmed. */
 export const JOB_ACTIONS = {
@@ -26,7 +24,7 @@ export const JOB_ACTIONS = {
   cancel: {
     title: "Cancel",
     past: "cancelled",
-    states: [...UNSTARTED, "running"],
+    states: UNFINISHED,
     warning: "A running job is asked to stop. You can retry a cancelled job later.",
   },
   purge: {

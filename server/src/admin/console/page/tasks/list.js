@@ -10,10 +10,9 @@ import { controlBadges, controlOf, TaskControls } from "./controls.js";
 import { Counting, total, useOverview } from "./counts.js";
 import { argumentCell, attempts, detailCell, runTime } from "./data.js";
 import { changedLink, describeFilter, filterOf, jobLink, Pager, pageStart } from "./place.js";
-import { STATES, stateBadge, taskName } from "./words.js";
+import { STATES, stateBadge, taskName, UNSTARTED } from "./words.js";
 
 const PAGE_SIZE = 50;
-const UNSTARTED = ["waiting", "delayed", "blocked"];
 /** The parameters that the link beside each condition of a filter removes. */
 const PARAMETERS = {
   Task: { task: null },

@@ -15,6 +15,9 @@ export const STATES = {
   cancelled: "Cancelled",
 };
 
+export const UNSTARTED = ["waiting", "delayed", "blocked"];
+export const UNFINISHED = [...UNSTARTED, "running"];
+
 /** The causes of a failure. */
 export const CAUSES = {
   failed: "The handler failed",

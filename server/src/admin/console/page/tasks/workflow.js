@@ -9,9 +9,7 @@ import { ActionButton, perform, WriteButton } from "./actions.js";
 import { StateBar, StateTiles, total } from "./counts.js";
 import { argumentCell, attempts, detailCell } from "./data.js";
 import { jobLink, queueLink, Trail } from "./place.js";
-import { CAUSES, STATES, stateBadge, taskName, withAppWords } from "./words.js";
-
-const UNFINISHED = ["waiting", "delayed", "blocked", "running"];
+import { CAUSES, STATES, stateBadge, taskName, UNFINISHED, withAppWords } from "./words.js";
 
 function RetryDialog({ path, workflow: { root, counts }, onResult, onClose }) {
   const { failed = 0, cancelled = 0 } = counts;
