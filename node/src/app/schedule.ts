@@ -86,8 +86,10 @@ export function declare<Args extends unknown[]>(
   if (isCron === (everyMs !== undefined) || (!isCron && zone !== undefined)) {
     throw argument.invalid(`${subject} needs either cron (with an optional zone) or everyMs`);
   }
-  if (isCron) argument.text(`${subject}.cron`, cron);
-  else if (argument.int64(`${subject}.everyMs`, everyMs) <= 0n) {
+  if (isCron && argument.text(`${subject}.cron`, cron) === "") {
+    throw argument.invalid(`${subject}.cron must not be empty`);
+  }
+  if (!isCron && argument.int64(`${subject}.everyMs`, everyMs) <= 0n) {
     throw argument.invalid(`${subject}.everyMs must be positive, not ${everyMs}`);
   }
   argument.member(`${subject}.missed`, missed, MISSED_TIMES_VALUES);

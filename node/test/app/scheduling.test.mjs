@@ -47,6 +47,7 @@ for (const mode of [withServers, withEager, withRecording]) {
         ["a/b", echo, valid, /slash/],
         ["a", echo, undefined, /needs either cron/],
         ["a", echo, { cron: "never" }, /cron/],
+        ["a", echo, { cron: "" }, /cron must not be empty/],
         ["a", echo, { ...valid, priority: 1 }, /has no priority/],
         ["a", "echo", { ...valid, args: [1, 2] }, /takes 1 argument/],
         ["a", echo.options({ delayMs: 5 }), valid, /cannot have delayMs/],
