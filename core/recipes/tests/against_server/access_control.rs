@@ -176,6 +176,25 @@ async fn no_recipe_creates_a_znode_that_another_identity_can_access() {
 }
 
 #[tokio::test]
+async fn pause_gets_the_acl_of_the_queue_instead_of_the_operators() {
+    for operator_acl in [Acl::creator_all(), Acl::open_unsafe()] {
+        let server = Server::start().unwrap();
+        let team = vec![entry_for(&server, "shop").await, entry_for(&server, "operator").await];
+        let shop = connect(&server, "shop", team.clone()).await;
+        let _master = start_master(&shop, "/jobs", "m").await;
+        let operator = TaskQueue::new(connect(&server, "operator", operator_acl).await, "/jobs");
+        for _ in 0..2 {
+            operator.pause().await.unwrap();
+            operator.pause_worker("w").await.unwrap();
+        }
+        assert!(TaskQueue::new(shop.clone(), "/jobs").is_paused().await.unwrap());
+        for path in ["/jobs/paused", "/jobs/resting", "/jobs/resting/w"] {
+            assert_eq!(shop.get_acl(path).await.unwrap().0, team, "{path}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn recipes_work_below_ancestors_that_the_client_cannot_read() {
     let server = Server::start().unwrap();
     let operator = connect(&server, "operator", Acl::creator_all()).await;

@@ -1,11 +1,12 @@
-//! Reads the pauses and limits of a queue's functions.
+//! Reads the pauses and limits of a queue's functions, and chooses the ACL of an operator's znodes.
 
 use std::collections::BTreeMap;
 
-use pinfold_client::{Client, Error};
+use pinfold_client::{Acl, Client, Error};
 
 use crate::base::bulk::read_all;
-use crate::base::znode::none_if_unreadable;
+use crate::base::retry::retry_on_disconnect;
+use crate::base::znode::{copyable_acl, none_if_unreadable};
 use crate::tasks::layout::{Layout, parse_setting_name};
 use crate::tasks::record::function_control::{FunctionControl, Setting};
 
@@ -47,4 +48,14 @@ pub(crate) async fn read_control(
         }
     }
     Ok(control)
+}
+
+/// Returns the ACL for a pause or a limit that the readers of the znode `model` must obey: that of
+/// `model`, or the client's default if it cannot be copied.
+///
+/// An operator's default ACL can differ from the queue's. It could hide the new znode from the
+/// masters and workers, or leave it open to everyone.
+pub(crate) async fn acl_like(client: &Client, model: &str) -> Result<Vec<Acl>, Error> {
+    let acl = retry_on_disconnect(client, || copyable_acl(client, model)).await;
+    Ok(none_if_unreadable(acl)?.flatten().unwrap_or_else(Acl::client_default))
 }

@@ -1,16 +1,15 @@
 //! Pauses and limits all tasks of one function.
 
 use bytes::Bytes;
-use pinfold_client::ErrorCode::{NoAuth, NodeExists};
-use pinfold_client::{Acl, Client, CreateMode, Error};
+use pinfold_client::ErrorCode::NodeExists;
+use pinfold_client::{CreateMode, Error};
 
 use super::{Inner, TaskQueue};
 use crate::base::payload::encode;
 use crate::base::retry::retry_on_disconnect;
-use crate::base::znode::{copyable_acl, none_if_missing};
-use crate::tasks::layout::Layout;
+use crate::base::znode::none_if_missing;
 use crate::tasks::model::options::check_name;
-use crate::tasks::operations::controls::{read_control, read_controls};
+use crate::tasks::operations::controls::{acl_like, read_control, read_controls};
 use crate::tasks::record::function_control::{FunctionControl, FunctionLimit, Setting};
 
 impl TaskQueue {
@@ -77,7 +76,8 @@ impl TaskQueue {
         check_name(name)?;
         let path = layout.function(name, setting);
         retry_on_disconnect(client, || layout.prepare(client)).await?;
-        let acl = retry_on_disconnect(client, || setting_acl(client, layout)).await?;
+        // Every candidate for master must be able to read a setting, and could ignore it anyway.
+        let acl = acl_like(client, &layout.master()).await?;
         let create = |path: &str, data| client.create(path, data, CreateMode::Persistent, &acl);
         retry_on_disconnect(client, || async {
             while none_if_missing(client.set(&path, data.clone(), -1).await)?.is_none() {
@@ -101,18 +101,5 @@ impl TaskQueue {
         check_name(name)?;
         let path = layout.function(name, setting);
         none_if_missing(retry_on_disconnect(client, || client.delete(&path, -1)).await).map(drop)
-    }
-}
-
-/// Returns the ACL for a setting and for its parent: that of the masters' election, or else the
-/// client's default.
-///
-/// An operator's default ACL can differ from the queue's. It could hide the setting from the
-/// masters, or leave the parent open to everyone. Whoever may lead must be able to read a setting,
-/// and could ignore it anyway.
-async fn setting_acl(client: &Client, layout: &Layout) -> Result<Vec<Acl>, Error> {
-    match copyable_acl(client, &layout.master()).await {
-        Err(error) if error.is(NoAuth) => Ok(Acl::client_default()),
-        acl => Ok(acl?.unwrap_or_else(Acl::client_default)),
     }
 }

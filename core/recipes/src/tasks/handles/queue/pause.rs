@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use pinfold_client::ErrorCode::NodeExists;
-use pinfold_client::{Acl, Client, CreateMode, Error, EventKind, Watch};
+use pinfold_client::{Client, CreateMode, Error, EventKind, Watch};
 
 use super::{Inner, TaskQueue};
 use crate::base::bulk::read_each;
@@ -10,9 +10,10 @@ use crate::base::payload::decode;
 use crate::base::registration::validate_id;
 use crate::base::retry::retry_on_disconnect;
 use crate::base::session::wait_for_connection;
-use crate::base::znode::{create_path, none_if_missing};
+use crate::base::znode::{create_path, none_if_missing, parent};
 use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::Listing;
+use crate::tasks::operations::controls::acl_like;
 use crate::tasks::operations::metrics::QueueCounts;
 use crate::tasks::record::{TaskId, WorkerHead};
 
@@ -28,13 +29,7 @@ impl TaskQueue {
     pub async fn pause(&self) -> Result<(), Error> {
         let Inner { client, layout, .. } = &*self.inner();
         retry_on_disconnect(client, || layout.prepare(client)).await?;
-        let path = layout.paused();
-        let mode = CreateMode::Persistent;
-        let create = || client.create(&path, Bytes::new(), mode, &Acl::client_default());
-        match retry_on_disconnect(client, create).await {
-            Err(error) if !error.is(NodeExists) => Err(error),
-            _ => Ok(()),
-        }
+        create_marker(client, &layout.paused(), &layout.tasks()).await
     }
 
     /// Resumes the queue. Does nothing if it is not paused.
@@ -69,8 +64,8 @@ impl TaskQueue {
     pub async fn pause_worker(&self, worker: &str) -> Result<(), Error> {
         let Inner { client, layout, .. } = &*self.inner();
         validate_id(worker)?;
-        let path = layout.paused_worker(worker);
-        retry_on_disconnect(client, || create_path(client, &path)).await
+        retry_on_disconnect(client, || create_path(client, layout.root())).await?;
+        create_marker(client, &layout.paused_worker(worker), &layout.workers()).await
     }
 
     /// Allows a paused worker to receive tasks again. Does nothing if it is not paused.
@@ -108,6 +103,23 @@ impl TaskQueue {
         drained(client, layout).await?;
         retry_on_disconnect(client, || self.counts()).await
     }
+}
+
+/// Creates the pause marker at `path`, and its parent if that is missing, with the ACL of `model`.
+async fn create_marker(client: &Client, path: &str, model: &str) -> Result<(), Error> {
+    let acl = acl_like(client, model).await?;
+    let ensure = async |path: &str| {
+        let create = || client.create(path, Bytes::new(), CreateMode::Persistent, &acl);
+        match retry_on_disconnect(client, create).await {
+            Err(error) if !error.is(NodeExists) => Err(error),
+            _ => Ok(()),
+        }
+    };
+    if none_if_missing(ensure(path).await)?.is_none() {
+        ensure(parent(path)).await?;
+        ensure(path).await?;
+    }
+    Ok(())
 }
 
 /// Waits until the worker advertises no capacity and holds no tasks, or is not registered.
