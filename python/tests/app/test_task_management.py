@@ -81,6 +81,21 @@ def test_pause_by_an_operator_without_a_default_acl_stays_protected(hosts: str) 
         assert team.remote("charge").counts().is_paused
 
 
+def test_aliases_share_the_limit_of_their_task(app: pinfold.App) -> None:
+    may_end = threading.Event()
+    hold, other = app.task(lambda: may_end.wait(), name="hold", aliases=["former"]), app.task(echo)
+    hold.set_limit(max_running=1)
+    jobs = [app.remote("former").submit(), hold.submit()]
+    with app.worker():
+        try:
+            assert other.submit(1).result() == 1
+            eventually(lambda: states(hold) == {"waiting": 1, "running": 1})
+            assert jobs[1].info().waits_for == "hold has reached its limit of 1 running"
+        finally:
+            may_end.set()
+        assert [it.result() for it in jobs] == [True, True]
+
+
 def test_limit_applies_to_waiting_jobs_until_it_is_removed(app: pinfold.App) -> None:
     may_end = threading.Event()
     hold = app.task(lambda: may_end.wait(), name="hold")

@@ -16,10 +16,11 @@ use crate::tasks::layout::listing::Listing;
 use crate::tasks::model::selection::JobSelection;
 use crate::tasks::model::state::{JobState, STATES, Standing};
 use crate::tasks::model::task::{FoundTask, TaskState};
-use crate::tasks::model::waiting::WaitReason;
+use crate::tasks::model::waiting::{WaitReason, Workforce};
 use crate::tasks::operations::metrics::counts;
 use crate::tasks::operations::status::{MAX_IN_FLIGHT, Place, StateCounts, StateReader};
 use crate::tasks::record::metadata::Metadata;
+use crate::tasks::record::needs::function_ability;
 use crate::tasks::record::{Cause, TaskId};
 
 /// The maximum number of jobs on a page.
@@ -239,6 +240,24 @@ impl JobReader {
             is_paused |= queue.function_control(name).await?.is_paused();
         }
         Ok(JobCounts { workers, ..JobCounts::of(jobs.into_values().map(|it| it.1), is_paused) })
+    }
+
+    /// Returns those of `names` that no worker has a function for. The list is empty if no worker
+    /// is registered, or if a registration has not been read.
+    ///
+    /// # Errors
+    /// See [`JobReader`].
+    pub async fn unknown_functions(
+        queue: &TaskQueue,
+        names: &[String],
+    ) -> Result<Vec<String>, Error> {
+        let Workforce { registered, workers, .. } = Self::open(queue).await?.0.workforce().await?;
+        let is_unknown = |name: &&String| {
+            let ability = function_ability(name);
+            workers.iter().all(|worker| !worker.head.abilities.contains(&ability))
+        };
+        let knows_all = registered > 0 && registered == workers.len();
+        Ok(names.iter().filter(|_| knows_all).filter(is_unknown).cloned().collect())
     }
 
     /// Counts the selected jobs of each function by state. A count of 0 is left out.

@@ -17,7 +17,7 @@ use crate::tasks::model::waiting::{
 };
 use crate::tasks::operations::controls::Controls;
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::record::key_limit::KeyLimit;
+use crate::tasks::record::key_limit::CountedLimit;
 use crate::tasks::record::starts::StartRecord;
 use crate::tasks::record::window::WindowRecord;
 use crate::tasks::record::{TaskHead, worker_head};
@@ -103,19 +103,20 @@ impl Inspector<'_> {
     ) -> Option<WaitReason> {
         let standing = self.standing(task);
         let control = context.controls.get(task.head.options.needs.function());
-        let control = control.copied().unwrap_or_default();
+        let control = control.cloned().unwrap_or_default();
         let usage =
-            Restrictions::limits(&task.head, control).map(|limit| match (standing, limit) {
+            Restrictions::limits(&task.head, &control).map(|limit| match (standing, limit) {
                 (Standing::Due { .. }, Some(limit)) => self.limit_usage(&limit, context),
                 _ => LimitUsage::default(),
             });
         let restrictions = Restrictions { control, usage };
-        let mut wait = explain(&task.head, standing, &context.workforce, restrictions)?;
+        let mut wait = explain(&task.head, standing, &context.workforce, &restrictions)?;
         wait.reason = shorten(&wait.reason, MAX_REASON);
         Some(wait)
     }
 
-    fn limit_usage(&self, limit: &KeyLimit, context: &WaitContext) -> LimitUsage {
+    fn limit_usage(&self, counted: &CountedLimit, context: &WaitContext) -> LimitUsage {
+        let limit = &counted.limit;
         let window = self.tree.get(&self.layout.window(&limit.key, limit.period_ms));
         let starts = window.ok().flatten().and_then(|znode| {
             let (record, _) = decode::<WindowRecord>(&znode.data).ok()?;
@@ -123,7 +124,7 @@ impl Inspector<'_> {
         });
         let running = context.running.get_or_init(|| self.count_running(&context.workforce));
         LimitUsage {
-            running: running.get(&limit.key).copied().unwrap_or(0),
+            running: counted.keys().filter_map(|key| running.get(key)).sum(),
             starts: starts.unwrap_or(0),
         }
     }

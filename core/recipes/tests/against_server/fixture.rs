@@ -115,6 +115,38 @@ pub(crate) async fn next_assignment(worker: &Worker) -> Assignment {
     }
 }
 
+/// A queue with a master and a worker that has eight slots.
+pub(crate) struct ServedQueue {
+    pub(crate) client: Client,
+    pub(crate) root: String,
+    pub(crate) queue: TaskQueue,
+    pub(crate) master: Master,
+    pub(crate) worker: Worker,
+}
+
+impl ServedQueue {
+    /// Starts the master, and a worker that has these functions.
+    pub(crate) async fn start(fixture: &Fixture, functions: &[&str]) -> ServedQueue {
+        let (client, root) = (fixture.client().await, fixture.root("served"));
+        let master = start_master(&client, &root, "m").await;
+        wait_until_elected(&master).await;
+        let abilities = functions.iter().map(|name| format!("{name}()")).collect();
+        let options = WorkerOptions { abilities, ..WorkerOptions::new("w", 8) };
+        let worker = Worker::start(&client, &root, options).await.expect("start the worker");
+        ServedQueue { queue: TaskQueue::new(client.clone(), &root), client, root, master, worker }
+    }
+
+    pub(crate) async fn replace_master(&mut self) {
+        let next = start_master(&self.client, &self.root, "next").await;
+        std::mem::replace(&mut self.master, next).stop().await.expect("stop the master");
+        wait_until_elected(&self.master).await;
+    }
+
+    pub(crate) async fn expect_start(&self, task: &TaskId) {
+        assert_eq!(next_assignment(&self.worker).await.task, *task);
+    }
+}
+
 /// Spawns a task that completes every assignment with its own payload. It returns the number of
 /// completed assignments when the worker stops.
 pub(crate) fn spawn_echo_worker(worker: Worker) -> JoinHandle<u64> {

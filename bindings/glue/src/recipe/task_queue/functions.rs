@@ -24,12 +24,7 @@ pub(super) async fn run(queue: &TaskQueue, mut call: RecipeCall) -> Result<Value
                 queue.resume_function(name).await?;
             }
         }
-        "function_limit" => {
-            let limit = limit(&mut call)?;
-            for name in &names {
-                queue.limit_function(name, limit).await?;
-            }
-        }
+        "function_limit" => queue.limit_functions(&names, limit(&mut call)?).await?,
         "function_counts" => return Ok(counts(&JobReader::counts_of(queue, &names).await?)),
         "function_find" => return Ok(job(queue.find_job(&names, &call.text("key")).await?)),
         "function_purge" => {

@@ -6,13 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::tasks::master::limiter::Limiter;
 use crate::tasks::operations::controls::Controls;
-use crate::tasks::record::key_limit::KeyLimit;
+use crate::tasks::record::key_limit::{CountedLimit, KeyLimit};
 
 #[derive(Debug, Default)]
 pub(crate) struct Functions {
     paused: BTreeSet<String>,
-    limits: BTreeMap<String, Arc<KeyLimit>>,
+    limits: BTreeMap<String, CountedLimit>,
     /// The functions whose controls have changed since the last read began.
     changed: BTreeSet<String>,
     /// The functions whose changes the read in flight will reveal.
@@ -23,10 +24,7 @@ impl Functions {
     pub(crate) fn new(controls: Controls) -> Functions {
         let mut functions = Functions::default();
         for (name, control) in controls {
-            if !control.limit().is_empty() {
-                let limit = Arc::new(control.limit().for_function(&name));
-                functions.limits.insert(name.clone(), limit);
-            }
+            functions.limits.extend(control.counted_limit(&name).map(|it| (name.clone(), it)));
             functions.paused.extend(control.is_paused().then_some(name));
         }
         functions
@@ -34,7 +32,12 @@ impl Functions {
 
     /// Returns the limit of the function `name`, if it has one.
     pub(crate) fn limit(&self, name: &str) -> Option<&Arc<KeyLimit>> {
-        self.limits.get(name)
+        self.limits.get(name).map(|counted| &counted.limit)
+    }
+
+    /// Returns `true` unless the function `name` has reached its limit.
+    pub(crate) fn has_room(&self, name: &str, limiter: &Limiter) -> bool {
+        self.limits.get(name).is_none_or(|counted| limiter.has_room(counted))
     }
 
     /// Returns the functions whose tasks must not be assigned.

@@ -20,7 +20,7 @@ use self::windows::Windows;
 pub(crate) use self::windows::{WindowWrite, WriteKind};
 use crate::tasks::model::offers::REPORT_DELAY;
 use crate::tasks::record::TaskId;
-use crate::tasks::record::key_limit::KeyLimit;
+use crate::tasks::record::key_limit::{CountedLimit, KeyLimit};
 use crate::tasks::record::window::WindowRecord;
 
 /// The slot and the start that an assignment counts against one limit.
@@ -112,6 +112,13 @@ impl Limiter {
             0 => slots,
             max => slots.min(max.saturating_sub(self.windows.count(limit))),
         }
+    }
+
+    /// Returns `true` if another task with this limit may be assigned now.
+    pub(crate) fn has_room(&self, counted: &CountedLimit) -> bool {
+        let running: u32 = counted.keys().filter_map(|key| self.running.get(key)).sum();
+        let max_running = counted.limit.max_running;
+        (max_running == 0 || running < max_running) && self.room(&counted.limit) > 0
     }
 
     pub(crate) fn take_changed(&mut self) -> Vec<String> {

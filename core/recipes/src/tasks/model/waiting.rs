@@ -1,10 +1,12 @@
 //! Explains why a task is not running.
 
+use std::sync::Arc;
+
 use serde::Serialize;
 
 use crate::tasks::model::state::Standing;
 use crate::tasks::record::function_control::FunctionControl;
-use crate::tasks::record::key_limit::KeyLimit;
+use crate::tasks::record::key_limit::{CountedLimit, KeyLimit};
 use crate::tasks::record::needs::Needs;
 use crate::tasks::record::{TaskHead, WorkerHead};
 
@@ -96,7 +98,7 @@ impl LimitUsage {
 }
 
 /// The pause and the limits that apply to one task.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Restrictions {
     /// The control of the task's function.
     pub(crate) control: FunctionControl,
@@ -106,21 +108,21 @@ pub(crate) struct Restrictions {
 
 impl Restrictions {
     /// Returns the limits of a task, in the order of `usage`.
-    pub(crate) fn limits(head: &TaskHead, control: FunctionControl) -> [Option<KeyLimit>; 2] {
-        let of_function = Some(control.limit()).filter(|limit| !limit.is_empty());
-        let of_function = of_function.map(|it| it.for_function(head.options.needs.function()));
-        [head.options.limit.as_deref().cloned(), of_function]
+    pub(crate) fn limits(head: &TaskHead, control: &FunctionControl) -> [Option<CountedLimit>; 2] {
+        let own = head.options.limit.as_deref().cloned().map(Arc::new);
+        let own = own.map(|limit| CountedLimit { limit, other_keys: Vec::new() });
+        [own, control.counted_limit(head.options.needs.function())]
     }
 
     /// Returns why a task has to wait, or `None` if its limits have room.
     fn explain_limits(&self, head: &TaskHead) -> Option<String> {
-        let [own, of_function] = Restrictions::limits(head, self.control);
-        if of_function.is_some_and(|limit| self.usage[1].exhausts(&limit)) {
+        let [own, of_function] = Restrictions::limits(head, &self.control);
+        if of_function.is_some_and(|it| self.usage[1].exhausts(&it.limit)) {
             let (name, limit) = (head.options.needs.function(), self.control.limit());
             return Some(format!("{name} has reached its limit of {limit}"));
         }
-        let own = own.filter(|limit| self.usage[0].exhausts(limit));
-        own.map(|limit| format!("the task waits for its limit of {limit}"))
+        let own = own.filter(|it| self.usage[0].exhausts(&it.limit));
+        own.map(|it| format!("the task waits for its limit of {}", it.limit))
     }
 }
 
@@ -131,7 +133,7 @@ pub(crate) fn explain(
     head: &TaskHead,
     standing: Standing,
     workforce: &Workforce,
-    restrictions: Restrictions,
+    restrictions: &Restrictions,
 ) -> Option<WaitReason> {
     Some(match standing {
         Standing::Blocked { input, done } => {
@@ -154,7 +156,7 @@ pub(crate) fn explain(
     })
 }
 
-fn explain_due(head: &TaskHead, workforce: &Workforce, restrictions: Restrictions) -> WaitReason {
+fn explain_due(head: &TaskHead, workforce: &Workforce, restrictions: &Restrictions) -> WaitReason {
     let Workforce { is_paused, has_master, registered, workers } = workforce;
     let can_run =
         |worker: &&RegisteredWorker| head.options.needs.are_met_by(&worker.head.abilities);

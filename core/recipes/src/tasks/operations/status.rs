@@ -145,11 +145,14 @@ impl StateReader {
         let standing = self.standing(task).await?;
         let (workforce, restrictions) = match standing {
             Standing::Due { .. } => {
-                retry_on_disconnect(&self.client, || self.read_workforce(task)).await?
+                let workforce = self.workforce().await?;
+                let read = || self.read_restrictions(task, &workforce);
+                let restrictions = retry_on_disconnect(&self.client, read).await?;
+                (workforce, restrictions)
             }
             _ => Default::default(),
         };
-        Ok((standing, explain(&task.head, standing, &workforce, restrictions)))
+        Ok((standing, explain(&task.head, standing, &workforce, &restrictions)))
     }
 
     /// Reads the results that a waiting task awaits, until one is missing. The batches start with
@@ -262,7 +265,12 @@ impl StateReader {
         }
     }
 
-    async fn read_workforce(&self, task: &FoundTask) -> Result<(Workforce, Restrictions), Error> {
+    /// Returns the queue's workers, and whether anything keeps them from receiving tasks.
+    pub(crate) async fn workforce(&self) -> Result<Workforce, Error> {
+        retry_on_disconnect(&self.client, || self.read_workforce()).await
+    }
+
+    async fn read_workforce(&self) -> Result<Workforce, Error> {
         let StateReader { client, layout, .. } = self;
         let paused = client.exists(&layout.paused());
         let masters = client.get_children(&layout.master());
@@ -276,15 +284,24 @@ impl StateReader {
                 workers.extend(read?);
             }
         }
+        Ok(Workforce { is_paused, has_master, registered: ids.len(), workers })
+    }
+
+    async fn read_restrictions(
+        &self,
+        task: &FoundTask,
+        workforce: &Workforce,
+    ) -> Result<Restrictions, Error> {
+        let StateReader { client, layout, .. } = self;
         let control = read_control(client, layout, task.head.options.needs.function()).await?;
+        let limits = Restrictions::limits(&task.head, &control);
         let mut restrictions = Restrictions { control, ..Restrictions::default() };
-        let limits = Restrictions::limits(&task.head, control);
         for (usage, limit) in restrictions.usage.iter_mut().zip(limits) {
             if let Some(limit) = limit {
-                *usage = limit::read_usage(client, layout, &limit, &workers).await?;
+                *usage = limit::read_usage(client, layout, &limit, &workforce.workers).await?;
             }
         }
-        Ok((Workforce { is_paused, has_master, registered: ids.len(), workers }, restrictions))
+        Ok(restrictions)
     }
 }
 

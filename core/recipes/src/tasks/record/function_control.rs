@@ -1,6 +1,7 @@
 //! The pause and the limit that an operator sets for all tasks of one function.
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -8,7 +9,7 @@ use pinfold_client::Error;
 use serde::{Deserialize, Serialize};
 
 use super::is_default;
-use super::key_limit::KeyLimit;
+use super::key_limit::{CountedLimit, KeyLimit};
 use super::needs::function_ability;
 use crate::base::payload::decode;
 
@@ -68,7 +69,7 @@ impl FunctionLimit {
 
     /// Returns the limit as one on a key. [`TaskHead::limit_keys`](super::TaskHead::limit_keys)
     /// gives that key to every task of the function `name`.
-    pub(crate) fn for_function(&self, name: &str) -> KeyLimit {
+    fn for_function(&self, name: &str) -> KeyLimit {
         let &FunctionLimit { max_running, max_starts, period_ms } = self;
         KeyLimit { key: function_ability(name), max_running, max_starts, period_ms }
     }
@@ -99,16 +100,30 @@ pub(crate) enum Setting {
     Limit,
 }
 
+/// The data of a [`Setting::Limit`].
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct LimitRecord {
+    #[serde(flatten)]
+    pub(crate) limit: FunctionLimit,
+    /// The functions whose tasks count together, such as a task's current and former names. It is
+    /// empty if the function has the limit to itself.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) names: Vec<String>,
+}
+
 /// The pause and the limit of one function.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct FunctionControl {
     is_paused: bool,
     limit: FunctionLimit,
+    /// See [`LimitRecord::names`].
+    #[serde(skip)]
+    names: Vec<String>,
 }
 
 impl FunctionControl {
     pub(crate) fn new(is_paused: bool, limit: FunctionLimit) -> FunctionControl {
-        FunctionControl { is_paused, limit }
+        FunctionControl { is_paused, limit, names: Vec::new() }
     }
 
     /// Returns `true` if the function is paused.
@@ -121,16 +136,25 @@ impl FunctionControl {
         self.limit
     }
 
+    /// Returns the limit of the function `name`, which has this control, as it is counted.
+    pub(crate) fn counted_limit(&self, name: &str) -> Option<CountedLimit> {
+        let (first, others) = self.names.split_first().map_or((name, &[][..]), |it| (it.0, it.1));
+        (!self.limit.is_empty()).then(|| CountedLimit {
+            limit: Arc::new(self.limit.for_function(first)),
+            other_keys: others.iter().map(|name| function_ability(name)).collect(),
+        })
+    }
+
     /// Adds a setting whose znode exists. `data` is `None` if the reader may not read it. A limit
     /// that is unreadable or invalid is ignored.
     pub(crate) fn add(&mut self, setting: Setting, data: Option<&Bytes>) {
-        *self = match setting {
-            Setting::Paused => FunctionControl::new(true, self.limit),
+        match setting {
+            Setting::Paused => self.is_paused = true,
             Setting::Limit => {
-                let limit = data.and_then(|data| decode::<FunctionLimit>(data).ok());
-                let limit = limit.map(|(limit, _)| limit).filter(|limit| limit.check().is_ok());
-                FunctionControl::new(self.is_paused, limit.unwrap_or_default())
+                let record = data.and_then(|data| decode::<LimitRecord>(data).ok());
+                let record = record.map(|(it, _)| it).filter(|it| it.limit.check().is_ok());
+                LimitRecord { limit: self.limit, names: self.names } = record.unwrap_or_default();
             }
-        };
+        }
     }
 }

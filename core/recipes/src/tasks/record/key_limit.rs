@@ -2,6 +2,7 @@
 //! `master::limiter` enforces it.
 
 use std::fmt;
+use std::sync::Arc;
 
 use pinfold_client::Error;
 use serde::{Deserialize, Serialize};
@@ -73,6 +74,21 @@ impl KeyLimit {
             return Ok(());
         };
         Err(invalid_argument(problem))
+    }
+}
+
+/// A limit, with all keys whose running tasks count towards it.
+#[derive(Clone, Debug)]
+pub(crate) struct CountedLimit {
+    pub(crate) limit: Arc<KeyLimit>,
+    /// The keys of the other functions that share the limit. A worker knows no function's limit, so
+    /// it reports a revoked handler under the key of the handler's own function.
+    pub(crate) other_keys: Vec<String>,
+}
+
+impl CountedLimit {
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &String> {
+        [&self.limit.key].into_iter().chain(&self.other_keys)
     }
 }
 

@@ -3,20 +3,15 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use pinfold_client::Client;
-use pinfold_recipes::{
-    FunctionLimit, Master, TaskId, TaskOptions, TaskQueue, Worker, WorkerEvent, WorkerOptions,
-};
+use pinfold_recipes::{FunctionLimit, TaskId, TaskOptions, TaskQueue, WorkerEvent};
 
-use crate::fixture::{Fixture, MULTI, connect, next_assignment, start_master, wait_until_elected};
+use crate::fixture::{Fixture, MULTI, ServedQueue, connect, next_assignment};
 
 const DAY: Duration = Duration::from_secs(86_400);
 /// A name that is not a valid znode name.
 const HOOK: &str = "web/hook.v2";
-
-fn abilities() -> Vec<String> {
-    vec![format!("{HOOK}()"), "mail()".to_owned()]
-}
+const FORMER_HOOK: &str = "hook";
+const FUNCTIONS: &[&str] = &[HOOK, FORMER_HOOK, "mail"];
 
 async fn submit(queue: &TaskQueue, name: &str) -> TaskId {
     queue.submit_with(Bytes::new(), TaskOptions::new().name(name)).await.expect("submit")
@@ -26,37 +21,15 @@ async fn waits_for(queue: &TaskQueue, task: &TaskId) -> String {
     queue.status(task).await.expect("get the status").expect("find the task").waits_for
 }
 
-/// A queue with a master and a worker that has eight slots.
-struct Setup {
-    client: Client,
-    root: String,
-    queue: TaskQueue,
-    master: Master,
-    worker: Worker,
-}
-
-impl Setup {
-    async fn new(fixture: &Fixture) -> Setup {
-        let (client, root) = (fixture.client().await, fixture.root("functions"));
-        let master = start_master(&client, &root, "m").await;
-        wait_until_elected(&master).await;
-        let options = WorkerOptions { abilities: abilities(), ..WorkerOptions::new("w", 8) };
-        let worker = Worker::start(&client, &root, options).await.expect("start the worker");
-        Setup { queue: TaskQueue::new(client.clone(), &root), client, root, master, worker }
-    }
-
-    async fn replace_master(&mut self) {
-        let next = start_master(&self.client, &self.root, "next").await;
-        std::mem::replace(&mut self.master, next).stop().await.expect("stop the master");
-        wait_until_elected(&self.master).await;
-    }
-
+impl ServedQueue {
     async fn limit(&self, limit: FunctionLimit) {
         self.queue.limit_function(HOOK, limit).await.expect("set the limit");
     }
 
-    async fn expect_start(&self, task: &TaskId) {
-        assert_eq!(next_assignment(&self.worker).await.task, *task);
+    /// Sets a limit that the hook shares with its former name.
+    async fn share_limit(&self, limit: FunctionLimit) {
+        let names = [HOOK, FORMER_HOOK].map(String::from);
+        self.queue.limit_functions(&names, limit).await.expect("set the limit");
     }
 
     async fn complete(&self, task: &TaskId) {
@@ -76,7 +49,7 @@ impl Setup {
 #[tokio::test]
 async fn pause_survives_a_failover_and_spares_other_functions() {
     let fixture = Fixture::start();
-    let mut setup = Setup::new(&fixture).await;
+    let mut setup = ServedQueue::start(&fixture, FUNCTIONS).await;
     for _ in 0..2 {
         setup.queue.pause_function(HOOK).await.expect("pause");
     }
@@ -96,7 +69,7 @@ async fn pause_survives_a_failover_and_spares_other_functions() {
 #[tokio::test]
 async fn limit_counts_running_tasks_and_applies_to_waiting_ones() {
     let fixture = Fixture::start();
-    let mut setup = Setup::new(&fixture).await;
+    let mut setup = ServedQueue::start(&fixture, FUNCTIONS).await;
     let running = submit(&setup.queue, HOOK).await;
     setup.expect_start(&running).await;
     setup.queue.pause_function(HOOK).await.expect("pause");
@@ -116,7 +89,7 @@ async fn limit_counts_running_tasks_and_applies_to_waiting_ones() {
 #[tokio::test]
 async fn rate_counts_the_starts_under_an_earlier_master() {
     let fixture = Fixture::start();
-    let mut setup = Setup::new(&fixture).await;
+    let mut setup = ServedQueue::start(&fixture, FUNCTIONS).await;
     setup.limit(FunctionLimit::new().max_starts(2, DAY)).await;
     for _ in 0..2 {
         let task = submit(&setup.queue, HOOK).await;
@@ -131,10 +104,41 @@ async fn rate_counts_the_starts_under_an_earlier_master() {
 }
 
 #[tokio::test]
-async fn worker_reports_a_cancelled_handler_under_the_key_of_its_function() {
+async fn functions_that_share_a_limit_count_together() {
     let fixture = Fixture::start();
-    let mut setup = Setup::new(&fixture).await;
-    let cancelled = submit(&setup.queue, HOOK).await;
+    let mut setup = ServedQueue::start(&fixture, FUNCTIONS).await;
+    setup.share_limit(FunctionLimit::new().max_running(1).max_starts(2, DAY)).await;
+    let former = submit(&setup.queue, FORMER_HOOK).await;
+    setup.expect_start(&former).await;
+    let [first, second] = [submit(&setup.queue, HOOK).await, submit(&setup.queue, HOOK).await];
+    let reason = "has reached its limit of 1 running and 2 starts per 86400000 ms";
+    setup.assert_held(&first, reason).await;
+    setup.replace_master().await;
+    setup.assert_held(&first, reason).await;
+    setup.complete(&former).await;
+    setup.expect_start(&first).await;
+    setup.complete(&first).await;
+    setup.assert_held(&second, reason).await;
+    setup.share_limit(FunctionLimit::new()).await;
+    setup.expect_start(&second).await;
+    assert_eq!(setup.queue.function_controls().await.expect("list the controls"), []);
+}
+
+#[tokio::test]
+async fn cancelled_handler_counts_towards_the_limit_of_its_function() {
+    assert_cancelled_handler_counts(HOOK).await;
+}
+
+#[tokio::test]
+async fn cancelled_handler_counts_towards_a_shared_limit() {
+    assert_cancelled_handler_counts(FORMER_HOOK).await;
+}
+
+/// Asserts that a cancelled handler of `function` holds up the hook until it has returned.
+async fn assert_cancelled_handler_counts(function: &str) {
+    let fixture = Fixture::start();
+    let mut setup = ServedQueue::start(&fixture, FUNCTIONS).await;
+    let cancelled = submit(&setup.queue, function).await;
     let Some(WorkerEvent::Assigned(handler)) = setup.worker.next_offer().await else {
         panic!("expected an assignment");
     };
@@ -148,7 +152,7 @@ async fn worker_reports_a_cancelled_handler_under_the_key_of_its_function() {
         }
         watch.next().await;
     }
-    setup.limit(FunctionLimit::new().max_running(1)).await;
+    setup.share_limit(FunctionLimit::new().max_running(1)).await;
     setup.replace_master().await;
     let (task, later) = (submit(&setup.queue, HOOK).await, submit(&setup.queue, "mail").await);
     let next_offer = async || loop {
@@ -167,7 +171,7 @@ async fn worker_reports_a_cancelled_handler_under_the_key_of_its_function() {
 async fn paused_or_limited_function_is_not_claimed() {
     let fixture = Fixture::start();
     let queue = TaskQueue::new(fixture.client().await, &fixture.root("functions"));
-    let abilities = abilities();
+    let abilities = [format!("{HOOK}()"), "mail()".to_owned()];
     let expect_claim = async |task: TaskId| {
         let claim = queue.claim_able("w", &abilities).await.expect("claim a task");
         assert_eq!(claim.task, task);
@@ -202,7 +206,7 @@ async fn invalid_name_or_limit_is_rejected() {
 #[tokio::test]
 async fn run_now_ends_a_delay_and_a_backoff_even_if_its_reply_is_lost() {
     let fixture = Fixture::start();
-    let (setup, proxy) = (Setup::new(&fixture).await, fixture.proxy());
+    let (setup, proxy) = (ServedQueue::start(&fixture, FUNCTIONS).await, fixture.proxy());
     let options = TaskOptions::new().name(HOOK).delay(DAY).initial_backoff(DAY).max_backoff(DAY);
     let task = setup.queue.submit_with(Bytes::new(), options).await.expect("submit");
     let operator = TaskQueue::new(connect(proxy.address()).await, &setup.root);

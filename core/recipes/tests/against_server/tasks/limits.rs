@@ -4,15 +4,14 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use pinfold_client::Client;
 use pinfold_recipes::{
-    Assignment, Failure, KeyLimit, Master, Schedule, Schedules, SubmitOptions, TaskId, TaskPlace,
+    Assignment, Failure, KeyLimit, Schedule, Schedules, SubmitOptions, TaskId, TaskPlace,
     TaskQueue, Worker, WorkerEvent,
 };
 use tokio::time::Instant;
 
 use crate::fixture::{
-    Fixture, MULTI, all_results, connect, next_assignment, start_master, start_worker,
+    Fixture, MULTI, ServedQueue, all_results, connect, next_assignment, start_master, start_worker,
     wait_until_elected,
 };
 
@@ -28,33 +27,10 @@ fn rate(key: &str, max_starts: u32, period_ms: u64) -> SubmitOptions {
     SubmitOptions::default().with_limit(limit)
 }
 
-/// A queue with a master and a worker that has eight slots.
-struct Setup {
-    client: Client,
-    root: String,
-    queue: TaskQueue,
-    master: Master,
-    worker: Worker,
-}
-
-impl Setup {
-    async fn new(fixture: &Fixture) -> Setup {
-        let (client, root) = (fixture.client().await, fixture.root("limits"));
-        let master = start_master(&client, &root, "m").await;
-        wait_until_elected(&master).await;
-        let worker = start_worker(&client, &root, "w", 8).await;
-        Setup { queue: TaskQueue::new(client.clone(), &root), client, root, master, worker }
-    }
-
+impl ServedQueue {
     async fn submit(&self, count: usize, options: &SubmitOptions) -> Vec<TaskId> {
         let batch = vec![(Bytes::new(), options.clone()); count];
         self.queue.submit_batch(batch).await.expect("submit")
-    }
-
-    async fn replace_master(&mut self) {
-        let next = start_master(&self.client, &self.root, "next").await;
-        std::mem::replace(&mut self.master, next).stop().await.expect("stop the master");
-        wait_until_elected(&self.master).await;
     }
 
     /// Asserts that `task` waits for its limit. A later task without a limit runs first, which
@@ -67,16 +43,12 @@ impl Setup {
         assert_eq!(status.place, TaskPlace::Waiting);
         assert!(status.waits_for.starts_with("the task waits for its limit"), "{status:?}");
     }
-
-    async fn expect_start(&self, task: &TaskId) {
-        assert_eq!(next_assignment(&self.worker).await.task, *task);
-    }
 }
 
 #[tokio::test]
 async fn running_tasks_stay_within_their_limit_through_a_failover() {
     let fixture = Fixture::start();
-    let mut setup = Setup::new(&fixture).await;
+    let mut setup = ServedQueue::start(&fixture, &[]).await;
     let tasks = setup.submit(4, &running("acme", 2)).await;
     setup.expect_start(&tasks[0]).await;
     setup.expect_start(&tasks[1]).await;
@@ -91,7 +63,7 @@ async fn running_tasks_stay_within_their_limit_through_a_failover() {
 #[tokio::test]
 async fn new_master_counts_the_starts_of_forgotten_tasks() {
     let fixture = Fixture::start();
-    let mut setup = Setup::new(&fixture).await;
+    let mut setup = ServedQueue::start(&fixture, &[]).await;
     let options = rate("api/\u{1f600}", 2, DAY_MS);
     for _ in 0..2 {
         let task = setup.submit(1, &options).await.remove(0);
@@ -147,7 +119,7 @@ async fn starts_keep_their_rate_when_a_reply_is_lost() {
 #[tokio::test]
 async fn retries_replays_and_schedules_keep_the_limit() {
     let fixture = Fixture::start();
-    let setup = Setup::new(&fixture).await;
+    let setup = ServedQueue::start(&fixture, &[]).await;
     let (options, worker) = (running("acme", 1), &setup.worker);
     let tasks = setup.submit(2, &options).await;
     setup.expect_start(&tasks[0]).await;
@@ -170,7 +142,7 @@ async fn retries_replays_and_schedules_keep_the_limit() {
 #[tokio::test]
 async fn cancelled_task_counts_until_its_handler_returns() {
     let fixture = Fixture::start();
-    let mut setup = Setup::new(&fixture).await;
+    let mut setup = ServedQueue::start(&fixture, &[]).await;
     let tasks = setup.submit(2, &running("acme", 1)).await;
     let handler = start_next_offer(&setup.worker).await;
     assert!(setup.queue.cancel(&tasks[0], "").await.expect("cancel"));
@@ -207,7 +179,7 @@ async fn start_next_offer(worker: &Worker) -> Assignment {
 #[tokio::test]
 async fn offer_that_a_worker_returns_uses_no_start() {
     let fixture = Fixture::start();
-    let setup = Setup::new(&fixture).await;
+    let setup = ServedQueue::start(&fixture, &[]).await;
     let task = setup.submit(1, &rate("api", 1, DAY_MS)).await.remove(0);
     let Some(WorkerEvent::Assigned(offer)) = setup.worker.next_offer().await else {
         panic!("expected an offer");

@@ -6,6 +6,7 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args};
 use pinfold_recipes::{FunctionLimit, KeyLimit};
 
+use super::selection::warn_of_unknown_names;
 use super::{QueueSession, with_queue};
 use crate::commands::Failure;
 use crate::commands::duration::parse_duration;
@@ -49,9 +50,9 @@ impl LimitArgs {
 pub(crate) struct Limit {
     /// Names the queue's root znode.
     root: String,
-    /// Selects the tasks with this name.
-    #[arg(long, visible_alias = "task", value_name = "NAME")]
-    name: String,
+    /// Selects the tasks with this name. If it is repeated, the names share one limit.
+    #[arg(long = "name", visible_alias = "task", value_name = "NAME", required = true)]
+    names: Vec<String>,
     /// Limits how many of the tasks run at once [default: no limit].
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..))]
     max_running: Option<u32>,
@@ -69,13 +70,16 @@ pub(crate) struct Limit {
     session: QueueSession,
 }
 
-/// Sets or removes the limit of the tasks with one name.
+/// Sets or removes the limit of the tasks with the given names.
 pub(crate) async fn run(arguments: &Limit) -> Result<u8, Failure> {
     let limit = FunctionLimit::new()
         .max_running(arguments.max_running.unwrap_or(0))
         .max_starts(arguments.max_starts.unwrap_or(0), arguments.period.unwrap_or_default());
     with_queue(&arguments.session, &arguments.root, async |queue| {
-        queue.limit_function(&arguments.name, limit).await?;
+        queue.limit_functions(&arguments.names, limit).await?;
+        if !arguments.remove {
+            warn_of_unknown_names(&queue, &arguments.names).await;
+        }
         Ok(0)
     })
     .await

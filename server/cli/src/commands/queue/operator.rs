@@ -9,6 +9,7 @@ use futures::stream::{self, StreamExt};
 use pinfold_client::{ErrorCode, Outcome};
 use pinfold_recipes::{Cause, DeadLetter, Latency, QueueReport, TaskId, TaskQueue};
 
+use super::selection::warn_of_unknown_names;
 use super::{QueueSession, format_counts, id_line, parse_task_id, print, with_queue};
 use crate::commands::Failure;
 use crate::commands::duration::parse_duration;
@@ -150,6 +151,7 @@ pub(crate) async fn set_paused(arguments: &PauseArgs, paused: bool) -> Result<u8
                         false => queue.resume_function(name).await?,
                     }
                 }
+                warn_of_unknown_names(&queue, &arguments.names).await;
             }
             (true, None) => queue.pause().await?,
             (false, None) => queue.resume().await?,

@@ -1,7 +1,8 @@
 //! The flags that select tasks by their name and their last error.
 
 use clap::Args;
-use pinfold_recipes::inspect::{JobSelection, JobState};
+use pinfold_recipes::TaskQueue;
+use pinfold_recipes::inspect::{JobReader, JobSelection, JobState};
 
 /// The filters of `queue purge`, `queue retry` and `queue run-now`.
 #[derive(Debug, Args)]
@@ -25,5 +26,16 @@ impl Filters {
         let jobs =
             self.error_types.iter().fold(JobSelection::new(states), JobSelection::error_type);
         if self.names.is_empty() { jobs } else { jobs.names(&self.names) }
+    }
+}
+
+/// Warns of each name that no worker has, which is probably misspelled. It is no error, because a
+/// task can be paused or limited before it is deployed.
+pub(super) async fn warn_of_unknown_names(queue: &TaskQueue, names: &[String]) {
+    // The command has taken effect, so a failure of this check must not fail it.
+    for name in JobReader::unknown_functions(queue, names).await.unwrap_or_default() {
+        crate::print_error(format_args!(
+            "warning: no worker runs tasks named {name:?}; `pinfold queue counts` lists the names"
+        ));
     }
 }

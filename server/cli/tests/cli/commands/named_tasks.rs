@@ -50,6 +50,24 @@ fn pause_and_limit_show_in_the_counts_and_the_status() {
 }
 
 #[test]
+fn pause_and_limit_warn_of_a_name_that_no_worker_has() {
+    let server = server();
+    let warning = |line: &str| {
+        let output = run(&server, &Vec::from_iter(line.split(' ')));
+        assert!(output.status.success(), "{line}");
+        text(&output.stderr).to_owned()
+    };
+    assert_eq!(warning("queue pause /q --name mial"), "", "without workers, any name may be right");
+    let registration = concat!(r#"{"capacity":1,"abilities":["mail()"]}"#, "\n");
+    assert!(run(&server, &["create", "/q/workers/w", registration]).status.success());
+    for command in ["pause /q", "resume /q", "limit /q --max-running 1"] {
+        assert_eq!(warning(&format!("queue {command} --name mail")), "");
+        let message = warning(&format!("queue {command} --name mail --name mial"));
+        assert!(message.contains(r#"no worker runs tasks named "mial""#), "{message}");
+    }
+}
+
+#[test]
 fn key_finds_its_task() {
     let server = server();
     let first = object(&server, "submit /q x --name mail --key k");

@@ -10,7 +10,9 @@ use crate::base::retry::retry_on_disconnect;
 use crate::base::znode::none_if_missing;
 use crate::tasks::model::options::check_name;
 use crate::tasks::operations::controls::{acl_like, read_control, read_controls};
-use crate::tasks::record::function_control::{FunctionControl, FunctionLimit, Setting};
+use crate::tasks::record::function_control::{
+    FunctionControl, FunctionLimit, LimitRecord, Setting,
+};
 
 impl TaskQueue {
     /// Pauses the function `name`, so that none of its tasks is assigned or claimed until
@@ -45,11 +47,35 @@ impl TaskQueue {
     /// Returns `INVALID_ARGUMENT` if `max_starts` has no valid period, and otherwise the same
     /// errors as [`TaskQueue::pause_function`].
     pub async fn limit_function(&self, name: &str, limit: FunctionLimit) -> Result<(), Error> {
-        if limit.is_empty() {
-            return self.remove_setting(name, Setting::Limit).await;
-        }
+        self.limit_functions(&[name.to_owned()], limit).await
+    }
+
+    /// Replaces the limits on several functions like [`TaskQueue::limit_function`], with one limit
+    /// towards which all of their tasks count.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::limit_function`].
+    #[doc(hidden)]
+    pub async fn limit_functions(
+        &self,
+        names: &[String],
+        limit: FunctionLimit,
+    ) -> Result<(), Error> {
         limit.check()?;
-        self.write_setting(name, Setting::Limit, encode(&limit, b"")).await
+        let mut record = LimitRecord { limit, names: Vec::new() };
+        for name in names {
+            check_name(name)?;
+            if names.len() > 1 && !record.names.contains(name) {
+                record.names.push(name.clone());
+            }
+        }
+        for name in names {
+            match limit.is_empty() {
+                true => self.remove_setting(name, Setting::Limit).await?,
+                false => self.write_setting(name, Setting::Limit, encode(&record, b"")).await?,
+            }
+        }
+        Ok(())
     }
 
     /// Returns the pause and the limit of the function `name`.

@@ -101,8 +101,7 @@ impl Scheduler {
             {
                 continue;
             }
-            let function_limit = self.functions.limit(lane.needs.function());
-            if function_limit.is_some_and(|limit| self.limiter.room(limit) == 0) {
+            if !self.functions.has_room(lane.needs.function(), &self.limiter) {
                 self.workers.reservations.remove(&lane);
                 continue;
             }

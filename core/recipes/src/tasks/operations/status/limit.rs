@@ -12,7 +12,7 @@ use crate::tasks::model::waiting::{
 };
 use crate::tasks::operations::clock::now;
 use crate::tasks::record::TaskHead;
-use crate::tasks::record::key_limit::KeyLimit;
+use crate::tasks::record::key_limit::CountedLimit;
 use crate::tasks::record::window::WindowRecord;
 
 /// The number of assignments that are read at once.
@@ -22,10 +22,11 @@ const ASSIGNMENTS_PER_BATCH: usize = 32;
 pub(super) async fn read_usage(
     client: &Client,
     layout: &Layout,
-    limit: &KeyLimit,
+    counted: &CountedLimit,
     workers: &[RegisteredWorker],
 ) -> Result<LimitUsage, Error> {
-    let mut usage = LimitUsage::default();
+    let (limit, mut usage) = (&counted.limit, LimitUsage::default());
+    let counts = |key: &String| counted.keys().any(|it| it == key);
     if limit.max_starts > 0
         && let Some((data, stat)) =
             none_if_unreadable(client.get(&layout.window(&limit.key, limit.period_ms)).await)?
@@ -37,7 +38,7 @@ pub(super) async fn read_usage(
         return Ok(usage);
     }
     for key in workers.iter().flat_map(|worker| &worker.head.lingering) {
-        usage.running += u32::from(*key == limit.key);
+        usage.running += u32::from(counts(key));
     }
     for paths in list_assignments(client, layout).await?.chunks(ASSIGNMENTS_PER_BATCH) {
         if usage.exhausts(limit) {
@@ -46,7 +47,7 @@ pub(super) async fn read_usage(
         for read in join_all(paths.iter().map(|path| bulk::get(client, path))).await {
             let record = none_if_unreadable(read)?.and_then(|(data, _)| decode(&data).ok());
             let keys = record.map(|(head, _): (TaskHead, _)| head.limit_keys()).unwrap_or_default();
-            usage.running += u32::from(keys.iter().flatten().any(|key| *key == limit.key));
+            usage.running += u32::from(keys.iter().flatten().any(counts));
         }
     }
     Ok(usage)
