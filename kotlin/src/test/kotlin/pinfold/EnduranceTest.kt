@@ -84,7 +84,7 @@ class EnduranceTest {
 
 /**
  * The resources that this process uses. Only Pinfold's threads are counted, because the JVM starts
- * and stops its own threads at any time.
+ * and stops its own threads at any time. So does the thread pool of the embedded server.
  */
 private data class Usage(
     val threads: Int,
@@ -109,9 +109,10 @@ private data class Usage(
             val tasks = File("/proc/self/task").listFiles().orEmpty()
             // A thread may exit before its name is read.
             val name = { task: File -> runCatching { File(task, "comm").readText() }.getOrNull() }
+            val names = tasks.mapNotNull(name).map(String::trim)
             val heap = Runtime.getRuntime()
             return Usage(
-                threads = tasks.count { name(it).orEmpty().startsWith("pinfold") },
+                threads = names.count { it.startsWith("pinfold") && it != "pinfold-server" },
                 files = File("/proc/self/fd").list().orEmpty().size,
                 mebibytes = (heap.totalMemory() - heap.freeMemory()) shr 20,
             )
