@@ -53,6 +53,11 @@ impl Task {
         self.head["key"].is_null() && !is_scheduled(&self.head)
     }
 
+    /// Returns `true` if the task has been assigned, possibly under the ID from before a replay.
+    fn may_have_started(&self) -> bool {
+        self.token != 0 || !self.head["cancelled_run"].is_null()
+    }
+
     fn is_cancelled(&self) -> bool {
         self.stage == Stage::Dead && self.failed_input().is_none() && !self.has_failed_by_itself()
     }
@@ -199,7 +204,7 @@ impl JobChecks {
         let conflicts = |other: &Task| match key {
             // A key with this lifetime is taken over once its task has started.
             Some(key) if key.starts_with("started") => {
-                is_repair && other.head["key"] == key && other.token == 0
+                is_repair && other.head["key"] == key && !other.may_have_started()
             }
             Some(key) => other.head["key"] == key,
             None => is_scheduled(head) && is_scheduled(&other.head),
