@@ -195,6 +195,21 @@ async fn pause_gets_the_acl_of_the_queue_instead_of_the_operators() {
 }
 
 #[tokio::test]
+async fn operator_who_may_only_read_the_workers_can_pause_them() {
+    let server = Server::start().unwrap();
+    let client = connect(&server, "operator", Acl::open_unsafe()).await;
+    let queue = TaskQueue::new(client.clone(), "/jobs");
+    queue.pause().await.unwrap();
+    let read_only = [Acl::new(Perms::READ, "world", "anyone")];
+    client.set_acl("/jobs/workers", &read_only, -1).await.unwrap();
+    for worker in ["a", "a", "b"] {
+        queue.pause_worker(worker).await.unwrap();
+    }
+    queue.resume_worker("a").await.unwrap();
+    assert_eq!(children(&client, "/jobs/resting").await, ["b"]);
+}
+
+#[tokio::test]
 async fn recipes_work_below_ancestors_that_the_client_cannot_read() {
     let server = Server::start().unwrap();
     let operator = connect(&server, "operator", Acl::creator_all()).await;

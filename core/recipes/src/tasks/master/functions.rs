@@ -1,7 +1,7 @@
 //! The master's view of the functions that an operator has paused or limited.
 //!
 //! A watch event does not contain a function's new control. The function is held until the controls
-//! have been read again, so a task that is submitted during a pause does not start before its end.
+//! have been read again, so a task that is submitted during a pause cannot escape the pause.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

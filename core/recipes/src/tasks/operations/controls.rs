@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use pinfold_client::ErrorCode::{NoAuth, NoNode};
 use pinfold_client::{Acl, Client, Error};
 
 use crate::base::bulk::read_all;
@@ -50,12 +51,14 @@ pub(crate) async fn read_control(
     Ok(control)
 }
 
-/// Returns the ACL for a pause or a limit that the readers of the znode `model` must obey: that of
-/// `model`, or the client's default if it cannot be copied.
+/// Returns the ACL of the znode `model`, for use in a pause or a limit. If that ACL cannot be
+/// copied, returns the client's default.
 ///
 /// An operator's default ACL can differ from the queue's. It could hide the new znode from the
 /// masters and workers, or leave it open to everyone.
 pub(crate) async fn acl_like(client: &Client, model: &str) -> Result<Vec<Acl>, Error> {
-    let acl = retry_on_disconnect(client, || copyable_acl(client, model)).await;
-    Ok(none_if_unreadable(acl)?.flatten().unwrap_or_else(Acl::client_default))
+    match retry_on_disconnect(client, || copyable_acl(client, model)).await {
+        Err(error) if error.is(NoAuth) || error.is(NoNode) => Ok(Acl::client_default()),
+        acl => Ok(acl?.unwrap_or_else(Acl::client_default)),
+    }
 }

@@ -152,7 +152,11 @@ async fn assert_cancelled_handler_counts(function: &str) {
         }
         watch.next().await;
     }
-    setup.share_limit(FunctionLimit::new().max_running(1)).await;
+    let limit = FunctionLimit::new().max_running(1);
+    match function {
+        HOOK => setup.limit(limit).await,
+        _ => setup.share_limit(limit).await,
+    }
     setup.replace_master().await;
     let (task, later) = (submit(&setup.queue, HOOK).await, submit(&setup.queue, "mail").await);
     let next_offer = async || loop {

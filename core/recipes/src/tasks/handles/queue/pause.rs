@@ -1,8 +1,8 @@
 //! Pausing, resuming and draining of a queue or a single worker.
 
 use bytes::Bytes;
-use pinfold_client::ErrorCode::NodeExists;
-use pinfold_client::{Client, CreateMode, Error, EventKind, Watch};
+use pinfold_client::ErrorCode::{NoAuth, NoNode, NodeExists};
+use pinfold_client::{Client, CreateMode, Error, EventKind, MultiOp, Watch};
 
 use super::{Inner, TaskQueue};
 use crate::base::bulk::read_each;
@@ -10,7 +10,7 @@ use crate::base::payload::decode;
 use crate::base::registration::validate_id;
 use crate::base::retry::retry_on_disconnect;
 use crate::base::session::wait_for_connection;
-use crate::base::znode::{create_path, none_if_missing, parent};
+use crate::base::znode::{create_path, none_if_missing};
 use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::Listing;
 use crate::tasks::operations::controls::acl_like;
@@ -29,7 +29,12 @@ impl TaskQueue {
     pub async fn pause(&self) -> Result<(), Error> {
         let Inner { client, layout, .. } = &*self.inner();
         retry_on_disconnect(client, || layout.prepare(client)).await?;
-        create_marker(client, &layout.paused(), &layout.tasks()).await
+        let (path, acl) = (layout.paused(), acl_like(client, &layout.tasks()).await?);
+        let create = || client.create(&path, Bytes::new(), CreateMode::Persistent, &acl);
+        match retry_on_disconnect(client, create).await {
+            Err(error) if !error.is(NodeExists) => Err(error),
+            _ => Ok(()),
+        }
     }
 
     /// Resumes the queue. Does nothing if it is not paused.
@@ -64,8 +69,19 @@ impl TaskQueue {
     pub async fn pause_worker(&self, worker: &str) -> Result<(), Error> {
         let Inner { client, layout, .. } = &*self.inner();
         validate_id(worker)?;
-        retry_on_disconnect(client, || create_path(client, layout.root())).await?;
-        create_marker(client, &layout.paused_worker(worker), &layout.workers()).await
+        let (path, acl) =
+            (layout.paused_worker(worker), acl_like(client, &layout.workers()).await?);
+        let create = |path: &str| MultiOp::create(path, Bytes::new(), CreateMode::Persistent, &acl);
+        // One multi creates the parent and the marker, so an ACL that denies the marker to this
+        // client leaves no parent behind.
+        for ops in [vec![create(&layout.paused_workers()), create(&path)], vec![create(&path)]] {
+            match retry_on_disconnect(client, || client.multi(ops.clone())).await {
+                Err(error) if error.is(NodeExists) || error.is(NoNode) || error.is(NoAuth) => {}
+                outcome => return outcome.map(drop),
+            }
+        }
+        // The marker exists, the queue does not, or only the default ACL admits this client.
+        retry_on_disconnect(client, || create_path(client, &path)).await
     }
 
     /// Allows a paused worker to receive tasks again. Does nothing if it is not paused.
@@ -103,23 +119,6 @@ impl TaskQueue {
         drained(client, layout).await?;
         retry_on_disconnect(client, || self.counts()).await
     }
-}
-
-/// Creates the pause marker at `path`, and its parent if that is missing, with the ACL of `model`.
-async fn create_marker(client: &Client, path: &str, model: &str) -> Result<(), Error> {
-    let acl = acl_like(client, model).await?;
-    let ensure = async |path: &str| {
-        let create = || client.create(path, Bytes::new(), CreateMode::Persistent, &acl);
-        match retry_on_disconnect(client, create).await {
-            Err(error) if !error.is(NodeExists) => Err(error),
-            _ => Ok(()),
-        }
-    };
-    if none_if_missing(ensure(path).await)?.is_none() {
-        ensure(parent(path)).await?;
-        ensure(path).await?;
-    }
-    Ok(())
 }
 
 /// Waits until the worker advertises no capacity and holds no tasks, or is not registered.

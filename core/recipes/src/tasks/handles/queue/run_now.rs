@@ -15,7 +15,8 @@ use crate::tasks::record::{TaskHead, TaskId};
 
 impl TaskQueue {
     /// Makes a delayed task due, whether it was submitted with a delay or waits for its next
-    /// attempt. Returns `false` if the task is not delayed or does not exist.
+    /// attempt. Returns `false` if the task is not delayed, does not exist, or waits for its
+    /// cancelled handler to return.
     ///
     /// The task keeps its attempts and its priority. It still waits for its inputs, its limits and
     /// the end of a pause. The call retries after a disconnect, and returns `true` if a write whose
