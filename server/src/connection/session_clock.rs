@@ -55,7 +55,7 @@ impl Activity {
     /// Replaces the time of the last activity atomically, unless the session has expired.
     fn update(&self, next: impl Fn(i64) -> Option<i64>) -> bool {
         let next = |last_ms| if last_ms == EXPIRED { None } else { next(last_ms) };
-        self.last_seen_ms.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok()
+        self.last_seen_ms.try_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok()
     }
 }
 
