@@ -17,7 +17,8 @@ use crate::posix::cpu_time;
 
 /// On macOS, `CLOCK_MONOTONIC` is a different clock that keeps running while the machine sleeps.
 pub(crate) const INSTANT_CLOCK: libc::clockid_t = libc::CLOCK_UPTIME_RAW;
-pub(crate) const CONTINUOUS_CLOCK: libc::clockid_t = libc::CLOCK_MONOTONIC;
+/// This clock has the rate of [`INSTANT_CLOCK`], so their difference is the time spent asleep.
+pub(crate) const CONTINUOUS_CLOCK: libc::clockid_t = libc::CLOCK_MONOTONIC_RAW;
 
 // The `libc` crate lacks these items of <netinet/tcp.h>, <sys/proc_info.h> and <libproc.h>.
 const TCP_RXT_CONNDROPTIME: c_int = 0x80;

@@ -1,38 +1,26 @@
 //! Measures how long the machine has been suspended. An `Instant` does not advance during that
 //! time, but the session's timer on the server does.
 
+use std::sync::atomic::{AtomicI64, Ordering};
+
+use pinfold_system::{continuous_time, monotonic_time};
+
 /// A function that returns the total length of the machine's suspensions, in microseconds. Only the
 /// difference between two results has a meaning, and it is never negative.
 pub(super) type SleepClock = fn() -> i64;
 
 /// The [`SleepClock`] of this machine.
-#[cfg(target_os = "linux")]
 pub(super) fn total_sleep_us() -> i64 {
-    use std::sync::atomic::{AtomicI64, Ordering};
-    use std::time::Duration;
-
-    use nix::time::{ClockId, clock_gettime};
-
     /// The smallest increase that counts as a suspension and not as an error of measurement.
     const RESOLUTION_US: i64 = 10_000;
     static TOTAL_US: AtomicI64 = AtomicI64::new(i64::MIN);
 
-    let read_us = |clock| clock_gettime(clock).map(|time| Duration::from(time).as_micros() as i64);
     // In this order, a delay between the two reads cannot look like a suspension.
-    let (Ok(with_sleep), Ok(without_sleep)) =
-        (read_us(ClockId::CLOCK_BOOTTIME), read_us(ClockId::CLOCK_MONOTONIC))
-    else {
-        return 0;
-    };
+    let with_sleep = continuous_time().as_micros() as i64;
+    let without_sleep = monotonic_time().as_micros() as i64;
     let (measured, known) = (with_sleep - without_sleep, TOTAL_US.load(Ordering::Relaxed));
     match measured > known + RESOLUTION_US {
         true => TOTAL_US.fetch_max(measured, Ordering::Relaxed).max(measured),
         false => known,
     }
-}
-
-/// Returns 0, because suspensions are only measured on Linux.
-#[cfg(not(target_os = "linux"))]
-pub(super) fn total_sleep_us() -> i64 {
-    0
 }

@@ -192,14 +192,27 @@ pub fn release_server() -> Result<PathBuf> {
     Ok(release_packages(&["pinfold"])?.join("pinfold"))
 }
 
-/// Returns all files that git tracks or does not ignore, sorted and relative to [`root`].
+/// Returns all files that git would not ignore, sorted and relative to [`root`].
+///
+/// This function does not run git, so it also works in a source archive.
 pub fn files() -> Result<Vec<PathBuf>> {
-    let mut git = Command::new("git");
-    git.current_dir(root()).args(["ls-files", "--cached", "--others", "--exclude-standard"]);
-    let mut files: Vec<PathBuf> = step::output(&mut git)?.lines().map(PathBuf::from).collect();
-    files.retain(|file| root().join(file).is_file());
+    files_below(&root())
+}
+
+fn files_below(root: &Path) -> Result<Vec<PathBuf>> {
+    let mut walk = ignore::WalkBuilder::new(root);
+    // The rules of an enclosing repository or of the user could hide files that the project tracks.
+    walk.standard_filters(false).git_ignore(true).git_exclude(true).require_git(false);
+    // A nested checkout, such as a worktree, belongs to another repository.
+    walk.filter_entry(|entry| entry.file_name() != ".git" && !entry.path().join(".git").exists());
+    let mut files = Vec::new();
+    for entry in walk.build() {
+        let path = entry?.into_path();
+        if path.is_file() {
+            files.push(path.strip_prefix(root)?.to_owned());
+        }
+    }
     files.sort();
-    files.dedup();
     Ok(files)
 }
 

@@ -13,7 +13,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("core/state", &["core/proto"]),
     // Replication accesses storage only through a trait that it defines itself.
     ("core/replication", &[]),
-    ("core/client", &["core/proto"]),
+    ("core/client", &["core/proto", "core/system"]),
     ("core/recipes", &["core/client", "core/system"]),
     (
         "server",

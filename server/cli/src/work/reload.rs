@@ -19,14 +19,10 @@ use crate::commands::Failure;
 const QUIET_TIME: Duration = Duration::from_millis(100);
 /// The interval at which the files are compared if the system does not report changes.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Whether one watch covers a whole tree. Elsewhere, each directory uses one of a limited number of
-/// watches, so ignored directories must not get one.
-const WATCHES_TREES: bool = cfg!(target_os = "macos");
 
 /// Reports changes to the source files below the current directory.
 pub(super) struct SourceWatcher {
     watcher: Box<dyn Watcher>,
-    watches_trees: bool,
     events: UnboundedReceiver<notify::Result<Event>>,
     roots: Vec<PathBuf>,
     /// The symbolic link through which each linked source file is imported.
@@ -38,6 +34,8 @@ pub(super) struct SourceWatcher {
 
 impl SourceWatcher {
     pub(super) fn start(application: &str, polls: bool) -> Result<SourceWatcher, Failure> {
+        // kqueue needs a descriptor for each file, and macOS allows only 256 by default.
+        let polls = polls || cfg!(target_os = "macos");
         let started = match SourceWatcher::try_start(application, polls) {
             Err(error) if !polls && is_system_limit(&error) => {
                 tracing::warn!(
@@ -69,7 +67,6 @@ impl SourceWatcher {
         };
         let mut sources = SourceWatcher {
             watcher,
-            watches_trees: WATCHES_TREES && !polls,
             events,
             roots: Vec::new(),
             links: BTreeMap::new(),
@@ -129,9 +126,6 @@ impl SourceWatcher {
     }
 
     fn add_root(&mut self, root: PathBuf) -> notify::Result<bool> {
-        if self.watches_trees {
-            self.watcher.watch(&root, RecursiveMode::Recursive)?;
-        }
         self.roots.push(root.clone());
         self.add_directory(&root)
     }
@@ -151,9 +145,7 @@ impl SourceWatcher {
         if !target.is_dir() {
             // Editors replace a file, which would end a watch on the file itself.
             if let Some(parent) = target.parent().filter(|_| self.is_source(link)) {
-                if !self.watches_trees || !self.roots.iter().any(|root| parent.starts_with(root)) {
-                    self.watcher.watch(parent, RecursiveMode::NonRecursive)?;
-                }
+                self.watcher.watch(parent, RecursiveMode::NonRecursive)?;
                 self.links.insert(target, link.to_owned());
             }
             return Ok(self.is_source(link));
@@ -168,10 +160,11 @@ impl SourceWatcher {
     }
 
     /// Watches a directory and those below it. Returns `true` if they contain a source file.
+    ///
+    /// A recursive watch would spend the system's limited watches on ignored directories too.
     fn add_directory(&mut self, directory: &Path) -> notify::Result<bool> {
         // The watch comes first, so that a file is either listed or reported.
-        if !self.watches_trees
-            && let Err(error) = self.watcher.watch(directory, RecursiveMode::NonRecursive)
+        if let Err(error) = self.watcher.watch(directory, RecursiveMode::NonRecursive)
             // A directory may be unreadable, or deleted again by now.
             && fs::read_dir(directory).is_ok()
         {
