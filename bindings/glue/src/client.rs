@@ -1,5 +1,6 @@
 //! The client that the bindings wrap, which ties together a session, its recipes and its inbox.
 
+mod election;
 mod tasks;
 
 use std::collections::VecDeque;
@@ -315,6 +316,17 @@ impl Client {
         if self.0.owner.is_here() { self.0.inbox.prepend_losses(batch, max) } else { 0 }
     }
 
+    /// Returns `true` if the inbox contains a loss.
+    pub fn has_losses(&self) -> bool {
+        self.0.inbox.has_losses()
+    }
+
+    /// Returns `true` if the latest session has lost its connection. Unlike [`Client::state`], this
+    /// follows the recipes into a new session.
+    pub fn is_suspended(&self) -> bool {
+        self.0.session.living().state() == SessionState::Suspended
+    }
+
     fn check_open(&self) -> Result<(), Error> {
         self.0.owner.check()?;
         if self.0.closing.load(Ordering::Acquire) { Err(Error::closed()) } else { Ok(()) }
@@ -508,6 +520,11 @@ impl Call {
     /// Returns `true` if [`Call::wait`] would return the result without blocking.
     pub fn is_ready(&self) -> bool {
         self.owner.is_here() && self.slot.is_filled()
+    }
+
+    /// Blocks until [`Call::wait`] would not block. Returns `false` if `timeout` elapses first.
+    pub fn wait_ready(&self, timeout: Option<Duration>) -> bool {
+        !self.owner.is_here() || self.slot.wait_filled(timeout)
     }
 
     /// Redirects the operation's completion to the inbox. If the completion has already arrived,

@@ -137,6 +137,10 @@ impl Inbox {
         self.wake();
     }
 
+    pub(crate) fn has_losses(&self) -> bool {
+        self.has_losses.load(Ordering::Acquire)
+    }
+
     /// Appends an item without waking the binding. The caller must call [`Inbox::wake`] at the end
     /// of the batch.
     fn push_without_wake(&self, item: Item) {
@@ -290,7 +294,7 @@ impl Inbox {
     pub(crate) async fn wait_for_loss_delivery(&self) {
         loop {
             let drained = self.drained();
-            if !self.has_losses.load(Ordering::Acquire) {
+            if !self.has_losses() {
                 return self.probe_until_response(self.responses()).await;
             }
             drained.await;
@@ -335,7 +339,7 @@ impl Inbox {
     /// Moves up to `max` queued losses to the front of `batch`, which holds the items that the
     /// binding has drained but not delivered. Returns the number of urgent items at its front.
     pub(crate) fn prepend_losses(&self, batch: &mut VecDeque<Item>, max: usize) -> usize {
-        if !self.has_losses.load(Ordering::Acquire) {
+        if !self.has_losses() {
             return 0;
         }
         let losses = self.take(|queue| queue.urgent.min(max));

@@ -47,7 +47,7 @@ pub use pinfold_client::{
 pub use pinfold_recipes::AttemptDetails;
 #[doc(hidden)]
 pub use pinfold_recipes::{Receipts, default_id, error_type_of, job_key};
-pub use pinfold_system::monotonic_time;
+pub use pinfold_system::{StopSignals, monotonic_time};
 #[doc(hidden)]
 pub use recipe::memory_queue::MemoryQueue;
 pub use server::{Server, ServerOptions};

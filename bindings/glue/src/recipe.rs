@@ -23,6 +23,7 @@ mod schedule;
 mod services;
 pub(crate) mod task_queue;
 mod tree;
+mod view;
 mod worker;
 
 use std::collections::VecDeque;
@@ -131,7 +132,7 @@ struct EndedGuard<'a> {
 
 impl Drop for EndedGuard<'_> {
     fn drop(&mut self) {
-        self.recipes.emit_ended(self.recipe, String::new());
+        self.recipes.emit_ended(self.recipe, None);
     }
 }
 
@@ -325,7 +326,7 @@ impl Recipes {
             let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, running.abandon()).await;
             match is_hold {
                 true => self.services.mark_ended(recipe),
-                false => self.emit_ended(recipe, String::new()),
+                false => self.emit_ended(recipe, None),
             }
         });
         // An aborted `claim` operation may also have taken a task that only this session can return
@@ -348,7 +349,7 @@ impl Recipes {
 
     /// Dispatches an operation to its recipe's module. Each future is boxed separately, because a
     /// combined future would always be as large as the largest one.
-    fn run(&self, ticket: u64, call: RecipeCall) -> BoxFuture<'_, Result<Value, Error>> {
+    fn run(self: &Arc<Self>, ticket: u64, call: RecipeCall) -> BoxFuture<'_, Result<Value, Error>> {
         let verb = call.verb();
         match call.recipe() {
             "election" => self.run_election(ticket, verb, call).boxed(),
@@ -356,6 +357,7 @@ impl Recipes {
             "barrier" => self.run_barrier(ticket, call).boxed(),
             "counter" => self.run_counter(call).boxed(),
             "group" => self.run_group(ticket, verb, call).boxed(),
+            "cache" if view::is_view_operation(verb) => self.run_view(ticket, verb, call).boxed(),
             "cache" => self.run_cache(ticket, verb, call).boxed(),
             "tree" => self.run_tree(verb, call).boxed(),
             "persistent_node" => self.run_persistent_node(ticket, verb, call).boxed(),
@@ -479,8 +481,10 @@ impl Recipes {
         }
     }
 
-    fn emit_ended(&self, recipe: u64, reason: String) {
-        self.emit(recipe, RecipeEvent { reason, ..RecipeEvent::of(RecipeEventKind::Ended) });
+    fn emit_ended(&self, recipe: u64, error: Option<Error>) {
+        let reason = error.as_ref().map(Error::to_string).unwrap_or_default();
+        let error = error.map(Box::new);
+        self.emit(recipe, RecipeEvent { reason, error, ..RecipeEvent::of(RecipeEventKind::Ended) });
         self.services.mark_ended(recipe);
     }
 
@@ -504,9 +508,7 @@ impl Recipes {
                 // The session may have survived, in which case ending the recipe admits a rival.
                 wait_for_safety_margin(&self.session.living()).await;
             }
-            let ended = running.end().await;
-            let reason = ended.err().map(|error| error.to_string()).unwrap_or_default();
-            self.emit_ended(recipe, reason);
+            self.emit_ended(recipe, running.end().await.err().map(Error::from));
         });
     }
 }

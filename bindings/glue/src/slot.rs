@@ -3,7 +3,7 @@
 //! An application thread must wait on a `Condvar`, as it does here, and not on a standard channel.
 //! A channel parks the thread, which on macOS uses a semaphore that does not survive a fork.
 
-use std::sync::{Condvar, Mutex, PoisonError};
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use crate::inbox::{deadline_after, lock};
@@ -54,15 +54,24 @@ impl<T> Slot<T> {
 
     /// Blocks until the completion arrives. Returns `None` if `timeout` elapses first.
     pub(crate) fn wait(&self, timeout: Option<Duration>) -> Option<Result<T, Error>> {
+        self.sleep(timeout).result.take()
+    }
+
+    /// Blocks like [`Slot::wait`], but leaves the completion in the slot.
+    pub(crate) fn wait_filled(&self, timeout: Option<Duration>) -> bool {
+        self.sleep(timeout).result.is_some()
+    }
+
+    fn sleep(&self, timeout: Option<Duration>) -> MutexGuard<'_, State<T>> {
         let mut state = lock(&self.state);
         if state.result.is_some() || timeout == Some(Duration::ZERO) {
-            return state.result.take();
+            return state;
         }
         (state.is_away, state.is_sleeping) = (false, true);
         let deadline = timeout.and_then(deadline_after);
         loop {
-            if let Some(result) = state.result.take() {
-                return Some(result);
+            if state.result.is_some() {
+                return state;
             }
             let Some(deadline) = deadline else {
                 state = self.ready.wait(state).unwrap_or_else(PoisonError::into_inner);
@@ -71,7 +80,7 @@ impl<T> Slot<T> {
             let now = Instant::now();
             if now >= deadline {
                 state.is_away = true;
-                return None;
+                return state;
             }
             let woken = self.ready.wait_timeout(state, deadline - now);
             state = woken.unwrap_or_else(PoisonError::into_inner).0;

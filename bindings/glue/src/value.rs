@@ -190,6 +190,8 @@ pub struct RecipeEvent {
     pub reason: String,
     pub path: String,
     pub item: String,
+    /// The error that ended the recipe, if `kind` is `Ended` and the recipe has failed.
+    pub error: Option<Box<Error>>,
 }
 
 impl RecipeEvent {

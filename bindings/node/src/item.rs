@@ -21,10 +21,14 @@ pub(crate) fn write(writer: &mut Writer<'_>, item: &Item) {
         }
         Item::State(state) => _ = writer.list(2).int(3).int(*state as i32),
         Item::Recipe { recipe, event } => {
-            writer.list(11).int(4).number(*recipe).int(event.kind as i32);
+            let length = 11 + usize::from(event.error.is_some());
+            writer.list(length).int(4).number(*recipe).int(event.kind as i32);
             writer.text(&event.task).text(&event.worker).bytes(&event.payload);
             writer.number(event.attempt.into()).long(event.token);
             writer.text(&event.reason).text(&event.path).text(&event.item);
+            if let Some(cause) = &event.error {
+                error::write(writer, cause);
+            }
         }
         Item::Closed => _ = writer.list(1).int(5),
     }

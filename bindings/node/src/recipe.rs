@@ -34,6 +34,12 @@ impl NativeClient {
         self.inner().holds(recipe as u64)
     }
 
+    /// Returns `true` if an error of the leader's work only ends `term`.
+    #[napi]
+    pub fn ends_term(&self, term: f64, code: i32, path: Option<String>) -> bool {
+        self.inner().ends_term(term as u64, code, path.as_deref())
+    }
+
     /// Returns `true` if `task` is still assigned to `worker` under the fencing token `token`.
     #[napi]
     pub fn holds_task(&self, worker: f64, task: String, token: BigInt) -> bool {

@@ -107,6 +107,11 @@ impl Client {
         self.inner.holds(recipe)
     }
 
+    /// Returns `True` if an error of the leader's work only ends `term`.
+    fn ends_term(&self, term: u64, code: i32, path: Option<&str>) -> bool {
+        self.inner.ends_term(term, code, path)
+    }
+
     /// Returns `True` if `task` is still assigned to `worker` under the fencing token `token`.
     fn holds_task(&self, worker: u64, task: &str, token: i64) -> bool {
         self.inner.holds_task(worker, task, token)
@@ -287,6 +292,14 @@ impl Call {
     /// Returns `True` if the result has arrived.
     fn is_ready(&self) -> bool {
         self.call.is_ready()
+    }
+
+    /// Blocks for up to `timeout` seconds without checking for signals. Returns `True` if the
+    /// result has arrived, and otherwise leaves the operation pending.
+    fn wait(&self, py: Python<'_>, timeout: f64) -> PyResult<bool> {
+        let timeout = argument::timeout(Some(timeout))?;
+        self.client.end_turn();
+        Ok(py.detach(|| self.call.wait_ready(timeout)))
     }
 
     /// Blocks until the result arrives and returns it. This may only be called once.

@@ -234,7 +234,8 @@ async fn connect(
             }
             Ok(Err(error)) => failure = error,
             Err(_) => {
-                let reason = format!("connecting to {address} timed out after {per_address:?}");
+                let limit_ms = per_address.as_millis();
+                let reason = format!("connecting to {address} timed out after {limit_ms} ms");
                 failure = io::Error::new(ErrorKind::TimedOut, reason);
             }
         }

@@ -8,3 +8,4 @@ pub(crate) mod persistent_node;
 pub(crate) mod rendezvous;
 pub(crate) mod sequence;
 pub(crate) mod tree;
+pub(crate) mod watch;

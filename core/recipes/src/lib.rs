@@ -70,6 +70,8 @@ mod base;
 mod data;
 #[doc(hidden)]
 pub mod inspect;
+#[doc(hidden)]
+pub mod internal;
 mod lock;
 #[doc(hidden)]
 pub mod outbox;
@@ -88,6 +90,7 @@ pub use data::partitioner::{PartitionEvent, Partitioner};
 pub use data::persistent_node::{NodeEvent, NodeMode, PersistentNode};
 pub use data::sequence::{advance_sequences, next_sequence};
 pub use data::tree::{copy_tree, delete_tree, ensure_path};
+pub use data::watch::{WatchHandle, watch_children, watch_data};
 pub use lock::barrier::{Barrier, DoubleBarrier, Round};
 pub use lock::election::{ElectionLayout, Leader, LeaderElection, Leadership};
 pub use lock::hold::Hold;

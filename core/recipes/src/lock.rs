@@ -10,6 +10,7 @@ pub(crate) mod lock_queue;
 pub(crate) mod naming;
 pub(crate) mod observer;
 mod parent;
+pub(crate) mod run;
 pub(crate) mod semaphore;
 pub(crate) mod sequence;
 pub(crate) mod terms;

@@ -3,8 +3,9 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use pinfold_client as core;
-use pinfold_recipes::{ElectionLayout, Leader, LeaderElection, Leadership, Observer};
-use tokio::sync::Mutex;
+use pinfold_recipes::internal::{self, OnExpiredClient};
+use pinfold_recipes::{ElectionLayout, Hold, Leader, LeaderElection, Leadership, Observer};
+use tokio::sync::{Mutex, watch};
 
 use super::lock::{Held, Resource, participants};
 use super::running::Recipe;
@@ -18,6 +19,7 @@ struct Terms {
     terms: Mutex<pinfold_recipes::Terms>,
     /// The handle of the most recent term, or 0 before the first term.
     latest: AtomicU64,
+    is_stopping: watch::Sender<bool>,
 }
 
 impl Recipe for Terms {
@@ -41,13 +43,7 @@ impl Recipe for ElectionObserver {
     const DESCRIPTION: &'static str = "an election observer";
 
     async fn next(&self) -> Option<RecipeEvent> {
-        let mut observer = self.0.lock().await;
-        let renewed = observer.renewed();
-        let leader = tokio::select! {
-            biased;
-            () = renewed => return Some(RecipeEvent::of(RecipeEventKind::SessionRenewed)),
-            leader = observer.next() => leader?,
-        };
+        let leader = self.0.lock().await.next().await?;
         let Leader { data, token, .. } = leader.unwrap_or_else(|| Leader {
             data: bytes::Bytes::new(),
             token: 0,
@@ -61,7 +57,7 @@ impl Recipe for ElectionObserver {
     }
 
     async fn end(self) -> Result<(), core::Error> {
-        Ok(())
+        self.0.into_inner().error().map_or(Ok(()), Err)
     }
 }
 
@@ -78,16 +74,31 @@ impl Recipes {
                 let leadership = election.campaign(call.bytes("data")).await?;
                 Ok(self.register_leadership(ticket, leadership))
             }
-            "terms" => {
-                let terms = self.candidate(&mut call).terms(call.bytes("data"));
-                let latest = AtomicU64::new(0);
-                self.register(ticket, Terms { terms: Mutex::new(terms), latest });
+            "terms" | "run" => {
+                let policy =
+                    if verb == "run" { OnExpiredClient::Fail } else { OnExpiredClient::Warn };
+                let terms = internal::terms(&self.candidate(&mut call), call.bytes("data"), policy);
+                let (latest, is_stopping) = (AtomicU64::new(0), watch::Sender::new(false));
+                self.register(ticket, Terms { terms: Mutex::new(terms), latest, is_stopping });
                 Ok(Value::Recipe(ticket))
             }
             "next_term" => {
                 let recipe = call.handle();
                 let terms = self.find::<Terms>(recipe)?;
                 terms.wait(recipe, async |terms| self.next_term(ticket, terms).await).await?
+            }
+            "stop" => self.stop_candidate(call.handle()).await,
+            "wait_lost" => {
+                let recipe = call.handle();
+                let term = self.find::<Held>(recipe)?;
+                term.wait(recipe, async |held| held.resource.lost().await).await?;
+                Ok(Value::Done)
+            }
+            "log_overrun" => {
+                if let Some(overrun) = self.with_term(call.handle(), internal::log_overrun) {
+                    overrun.await;
+                }
+                Ok(Value::Done)
             }
             "end_terms" => {
                 let recipe = call.handle();
@@ -120,20 +131,48 @@ impl Recipes {
     }
 
     /// Campaigns for the next term of leadership. This method first resigns the previous term,
-    /// because an active term would block the campaign.
+    /// because an active term would block the campaign. Returns null once the candidate is stopped.
     async fn next_term(&self, ticket: u64, terms: &Terms) -> Result<Value, Error> {
         let mut campaigns = terms.terms.lock().await;
         self.resign(terms).await;
-        let leadership = campaigns.next().await?;
+        let mut is_stopping = terms.is_stopping.subscribe();
+        let leadership = tokio::select! {
+            biased;
+            _ = is_stopping.wait_for(|is_stopping| *is_stopping) => return Ok(Value::Null),
+            leadership = campaigns.next() => leadership?,
+        };
         terms.latest.store(ticket, Ordering::Release);
         Ok(self.register_leadership(ticket, leadership))
     }
 
     /// Resigns the most recent term if it is still active.
     async fn resign(&self, terms: &Terms) {
-        // We ignore errors here. Stopping the term fails only if the term or its session has
-        // already ended, and the client is no longer the leader in either case.
-        let _ = self.stop::<Held>(terms.latest.load(Ordering::Acquire)).await;
+        let resign = async |held: Held| {
+            if let Resource::Hold(term) = held.resource {
+                internal::resign(term).await;
+            }
+            Ok(())
+        };
+        // This fails only if the term has already ended.
+        let _ = self.stop_with(terms.latest.load(Ordering::Acquire), resign).await;
+    }
+
+    /// Ends the campaign, and tells the current term's work to stop without resigning.
+    async fn stop_candidate(&self, recipe: u64) -> Result<Value, Error> {
+        let terms = self.find::<Terms>(recipe)?.borrow(recipe).await?;
+        let term = terms.latest.load(Ordering::Acquire);
+        if !terms.is_stopping.send_replace(true)
+            && self.with_term(term, internal::dismiss).is_some()
+        {
+            let lost = RecipeEvent::of(RecipeEventKind::LeadershipLost);
+            self.emit(term, RecipeEvent { reason: internal::DISMISSED.to_owned(), ..lost });
+        }
+        Ok(Value::Done)
+    }
+
+    /// Calls `inspect` on a term. Returns `None` if the term has ended.
+    pub(crate) fn with_term<R>(&self, term: u64, inspect: impl FnOnce(&Hold) -> R) -> Option<R> {
+        self.find::<Held>(term).ok()?.try_inspect(|held| inspect(&held.resource))
     }
 
     /// Registers an acquired leadership under `ticket` and returns its record.

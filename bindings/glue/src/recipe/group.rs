@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use pinfold_client as core;
+use pinfold_recipes::internal::wait_until_loaded;
 use pinfold_recipes::{
     CacheEvent, CachedNode, Group, GroupEvent, Member, Members, Membership, TreeCache,
 };
@@ -59,7 +60,7 @@ impl Recipe for Members {
     }
 
     async fn end(self) -> Result<(), core::Error> {
-        Ok(())
+        self.error().map_or(Ok(()), Err)
     }
 }
 
@@ -93,6 +94,11 @@ impl Cache {
             CacheEvent::Initialized => RecipeEvent::of(Kind::Initialized),
         })
     }
+
+    /// Waits for the next change, and fails once the cache has stopped.
+    async fn change_or_error(&self) -> Result<RecipeEvent, Error> {
+        self.change().await.ok_or_else(|| self.tree.error().map_or_else(Error::closed, Error::from))
+    }
 }
 
 impl Recipe for Cache {
@@ -106,8 +112,12 @@ impl Recipe for Cache {
     }
 
     async fn end(self) -> Result<(), core::Error> {
-        Ok(())
+        self.tree.error().map_or(Ok(()), Err)
     }
+}
+
+pub(super) fn cached_value(node: Option<CachedNode>) -> Value {
+    node.map_or(Value::Null, |node| Value::Data { data: Some(node.data), stat: node.stat })
 }
 
 impl Recipes {
@@ -169,14 +179,8 @@ impl Recipes {
             "start" => {
                 let path = call.text("path");
                 let max_depth = usize::try_from(call.number("max_depth")).ok();
-                let session = self.session.living();
-                let tree = TreeCache::start(session.clone(), &path, max_depth)?;
-                let is_connecting = session.state() == core::SessionState::Connecting;
-                tokio::select! {
-                    _ = tree.filled() => {}
-                    // Fail instead of waiting forever if the client has never reached a server.
-                    Err(error) = session.connected(), if is_connecting => return Err(error.into()),
-                }
+                let tree = TreeCache::start(self.session.clone(), &path, max_depth)?;
+                wait_until_loaded(&tree, &self.session).await?;
                 self.register(ticket, Cache { tree, is_polled: call.boolean("asked") });
                 Ok(Value::Recipe(ticket))
             }
@@ -184,34 +188,28 @@ impl Recipes {
                 let (recipe, wait_ms) = (call.handle(), u64::try_from(call.number("wait_ms")).ok());
                 let cache = self.find::<Cache>(recipe)?;
                 let change = cache.wait(recipe, async |cache| match wait_ms {
-                    None => Some(cache.change().await),
+                    None => Some(cache.change_or_error().await),
                     Some(wait_ms) => {
-                        timeout(Duration::from_millis(wait_ms), cache.change()).await.ok()
+                        timeout(Duration::from_millis(wait_ms), cache.change_or_error()).await.ok()
                     }
                 });
                 match change.await? {
                     None if call.fails_on_timeout() => Err(Error::wait_timed_out()),
                     None => Ok(Value::Null),
-                    Some(change) => {
-                        let change = change.unwrap_or_else(|| RecipeEvent::of(Kind::Ended));
-                        Ok(Value::Record(change.into()))
-                    }
+                    Some(change) => Ok(Value::Record(change?.into())),
                 }
             }
             "get" => {
                 let recipe = call.handle();
                 let cache = self.find::<Cache>(recipe)?.borrow(recipe).await?;
-                Ok(match cache.tree.get(&call.text("path")) {
-                    Some(node) => Value::Data { data: Some(node.data), stat: node.stat },
-                    None => Value::Null,
-                })
+                Ok(cached_value(cache.tree.get(&call.text("path"))))
             }
             "children" => {
                 let recipe = call.handle();
                 let cache = self.find::<Cache>(recipe)?.borrow(recipe).await?;
                 Ok(Value::Paths(cache.tree.children(&call.text("path"))))
             }
-            "stop" => self.stop::<Cache>(call.handle()).await,
+            "stop" => self.stop_with(call.handle(), async |_: Cache| Ok(())).await,
             _ => Err(not_implemented(&call)),
         }
     }

@@ -4,6 +4,7 @@ use std::ops::Deref;
 use std::time::Duration;
 
 use pinfold_client as core;
+use pinfold_recipes::internal::wait_for_loss;
 use pinfold_recipes::{Consumption, Hold, Lock, LockLayout, Participant, ReadWriteLock, Semaphore};
 
 use super::running::Recipe;
@@ -33,7 +34,7 @@ impl Deref for Resource {
 
 /// A held resource that is registered under a handle and emits an event if it is lost.
 pub(super) struct Held {
-    resource: Resource,
+    pub(super) resource: Resource,
     /// The kind of event to emit when the resource is lost.
     loss_event: RecipeEventKind,
 }
@@ -83,7 +84,8 @@ impl Recipe for Held {
     }
 
     async fn next(&self) -> Option<RecipeEvent> {
-        let reason = self.resource.lost().await;
+        // This event releases the resource, which a dismissed leader must keep.
+        let reason = wait_for_loss(&self.resource).await;
         Some(RecipeEvent { reason, ..RecipeEvent::of(self.loss_event) })
     }
 

@@ -146,7 +146,8 @@ impl Connection {
     fn check_read_timeout(&self, read_timeout: Duration) -> Result<(), Disconnect> {
         match self.last_received.elapsed() >= read_timeout {
             true => Err(Disconnect::Broken(format!(
-                "received nothing from the server for {read_timeout:?}"
+                "received nothing from the server for {} ms",
+                read_timeout.as_millis()
             ))),
             false => Ok(()),
         }

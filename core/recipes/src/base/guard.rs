@@ -1,9 +1,11 @@
 //! Detects when a session loses the ephemeral znode that represents a lock or claim.
 
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::future::select_all;
-use pinfold_client::Client;
+use pinfold_client::ErrorCode::ConnectionLoss;
+use pinfold_client::{Client, Error, Outcome};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -18,6 +20,8 @@ use crate::base::znode::delete_if_czxid;
 pub(crate) struct Guard {
     client: Client,
     lost: watch::Receiver<Option<String>>,
+    /// The task owns the sender, so that the channel closes when the guard stops.
+    lost_tx: Weak<watch::Sender<Option<String>>>,
     task: JoinHandle<()>,
 }
 
@@ -30,17 +34,19 @@ impl Guard {
     /// Starts monitoring the znodes that one multi has created with `czxid`. The loss of one is the
     /// loss of all, after which the guard deletes the others in the order of `paths`.
     pub(crate) fn start_all(client: &Client, paths: Vec<String>, czxid: i64) -> Guard {
-        let (lost_tx, lost) = watch::channel(None);
+        let (sender, lost) = watch::channel(None);
+        let sender = Arc::new(sender);
+        let (lost_tx, mut marked) = (Arc::downgrade(&sender), lost.clone());
         let task_client = client.clone();
         let task = tokio::spawn(async move {
             let removals = paths.iter().map(|path| wait_for_removal(&task_client, path, czxid));
-            let reason = tokio::select! {
-                reason = wait_for_session_lapse(&task_client) => reason,
+            tokio::select! {
+                _ = marked.changed() => {}
+                reason = wait_for_session_lapse(&task_client) => record_loss(&sender, reason),
                 (_, index, _) = select_all(removals.map(Box::pin)) => {
-                    format!("{} was removed", paths[index])
+                    record_loss(&sender, format!("{} was removed", paths[index]));
                 }
-            };
-            lost_tx.send_replace(Some(reason));
+            }
             // Wait for the safety margin before deleting the znode. This gives the holder as much
             // time to stop as it would have if the session expired.
             tokio::time::sleep(safety_margin(task_client.session_timeout())).await;
@@ -58,12 +64,41 @@ impl Guard {
                 }
             }
         });
-        Guard { client: client.clone(), lost, task }
+        Guard { client: client.clone(), lost, lost_tx, task }
     }
 
     /// Returns `true` if the holder may continue working, based on the local monotonic clock.
+    /// Once it has returned `false`, it never returns `true` again.
     pub(crate) fn is_held(&self) -> bool {
-        self.lost.borrow().is_none() && is_alive(&self.client) && !self.task.is_finished()
+        let is_alive = is_alive(&self.client);
+        if !is_alive && is_open(&self.client) {
+            // A late response could extend the deadline before the task has seen it pass.
+            self.mark_lost(describe_silence(&self.client));
+        }
+        is_alive && self.lost.borrow().is_none() && !self.task.is_finished()
+    }
+
+    /// Reports a loss that the holder has discovered before the background task.
+    pub(crate) fn mark_lost(&self, reason: String) {
+        if let Some(sender) = self.lost_tx.upgrade() {
+            record_loss(&sender, reason);
+        }
+    }
+
+    /// Awaits a write of the holder. Fails with `CONNECTION_LOSS` if the session lapses first,
+    /// because a holder that is waiting cannot react to its loss.
+    pub(crate) async fn await_write<T>(
+        &self,
+        write: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        tokio::select! {
+            biased;
+            written = write => written,
+            reason = wait_for_session_lapse(&self.client) => {
+                self.mark_lost(reason.clone());
+                Err(Error::new(ConnectionLoss, reason).with_outcome(Outcome::MaybeApplied))
+            }
+        }
     }
 
     /// Waits until the holder has lost its claim and must stop working, and returns the reason. If
@@ -98,6 +133,11 @@ impl Drop for Guard {
     }
 }
 
+/// Publishes the reason of a loss, unless it already has one.
+fn record_loss(lost: &watch::Sender<Option<String>>, reason: String) {
+    lost.send_modify(|first| _ = first.get_or_insert(reason));
+}
+
 /// Returns the safety margin for a session timeout. The margin is the time between the moment when
 /// work must stop and the earliest possible expiry of the session. It is a tenth of `timeout`, but
 /// at least 20 ms and at most 2 s.
@@ -120,11 +160,19 @@ fn last_contact(client: &Client) -> Instant {
     Instant::from_std(client.last_contact())
 }
 
+fn describe_silence(client: &Client) -> String {
+    let silence = last_contact(client).elapsed().as_millis();
+    format!("no response from the server to any request of the last {silence} ms")
+}
+
+fn is_open(client: &Client) -> bool {
+    !has_ended(client.state()) && !client.is_closing()
+}
+
 /// Returns `true` if the session is open and its deadline has not passed, so work that depends on
 /// it may continue.
 pub(crate) fn is_alive(client: &Client) -> bool {
-    let is_open = !has_ended(client.state()) && !client.is_closing();
-    let is_alive = is_open && Instant::now() < deadline(client);
+    let is_alive = is_open(client) && Instant::now() < deadline(client);
     is_alive || is_planted(client, Failpoint::ResumeOnNewSession)
 }
 
@@ -142,8 +190,7 @@ pub(crate) async fn wait_for_session_lapse(client: &Client) -> String {
         }
         let expires_at = deadline(client);
         if Instant::now() >= expires_at {
-            let silence = last_contact(client).elapsed().as_millis();
-            return format!("no response from the server to any request of the last {silence} ms");
+            return describe_silence(client);
         }
         tokio::select! {
             () = tokio::time::sleep_until(expires_at) => {}

@@ -13,17 +13,22 @@
 //! is created and deleted during a disconnect is not reported, and changes that arrive faster than
 //! the application consumes them are merged into one event.
 
+mod root_watch;
 mod updater;
+pub(crate) mod view;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use bytes::Bytes;
-use pinfold_client::{Client, Error, Stat};
+use pinfold_client::{Client, Error, SessionState, Stat};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 
-use crate::base::session::invalid_argument;
+use crate::base::retry::Backoff;
+use crate::base::session::{invalid_argument, log_stopped};
+use root_watch::{Part, follow_root};
 use updater::Updater;
 
 /// The number of extra pending events that the cache allows before pruning obsolete events.
@@ -37,6 +42,23 @@ pub struct CachedNode {
     /// The metadata of the znode. The child count may be stale, so use [`TreeCache::children`]
     /// instead.
     pub stat: Stat,
+}
+
+/// The czxid, mzxid and mtime of a znode, which identify its data. The time distinguishes the zxids
+/// of an ensemble that has started again without its data.
+type Version = (i64, i64, i64);
+
+fn version(stat: &Stat) -> Version {
+    (stat.czxid, stat.mzxid, stat.mtime)
+}
+
+/// What a cache copies.
+#[derive(Clone, Copy)]
+enum Scope {
+    /// A znode and its descendants, down to an optional depth.
+    Subtree(Option<usize>),
+    /// One part of one znode.
+    Root(Part),
 }
 
 /// A change reported by a [`TreeCache`].
@@ -84,19 +106,31 @@ impl TreeCache {
     /// # Errors
     /// Returns `INVALID_ARGUMENT` if `path` is not a valid znode path.
     pub fn start(client: Client, path: &str, max_depth: Option<usize>) -> Result<TreeCache, Error> {
+        TreeCache::with_scope(&client, path, Scope::Subtree(max_depth))
+    }
+
+    fn with_scope(client: &Client, path: &str, scope: Scope) -> Result<TreeCache, Error> {
         pinfold_client::path::validate(path)
             .map_err(|error| invalid_argument(format!("cannot cache {path:?}: {error}")))?;
         let shared = Arc::new(Shared::default());
-        let updater = Updater::new(client.living(), path, max_depth, Arc::clone(&shared));
-        Ok(TreeCache { shared, task: tokio::spawn(updater.run()) })
+        let update = keep_current(client.living(), path.to_owned(), scope, Arc::clone(&shared));
+        Ok(TreeCache { shared, task: tokio::spawn(update) })
     }
 
     /// Waits for the next change. The first events report the znodes that already exist.
     ///
-    /// Returns `None` after the client is closed or the server rejects the watch. A rejected watch
-    /// is logged. This method is cancel safe.
+    /// Returns `None` once the cache has stopped with [`TreeCache::error`]. This method is cancel
+    /// safe.
     pub async fn next(&self) -> Option<CacheEvent> {
-        self.shared.next().await
+        self.shared.wait_for(State::next_event).await.ok()
+    }
+
+    /// Returns the error that stopped the cache, or `None` while it is running.
+    ///
+    /// A cache stops if the client is closed, or if the server rejects its watch or a read of its
+    /// root. It omits unreadable descendants, and logs a warning.
+    pub fn error(&self) -> Option<Error> {
+        self.shared.state().error.clone()
     }
 
     /// Waits until the initial load is complete and the cache is ready for lookups.
@@ -121,8 +155,7 @@ impl TreeCache {
 
     /// Returns the sorted names of the cached children of `path`.
     pub fn children(&self, path: &str) -> Vec<String> {
-        let state = self.shared.state();
-        state.children.get(path).map(|names| names.iter().cloned().collect()).unwrap_or_default()
+        self.shared.state().children_of(path)
     }
 }
 
@@ -130,6 +163,39 @@ impl Drop for TreeCache {
     fn drop(&mut self) {
         self.task.abort();
     }
+}
+
+/// Waits for the initial load of a cache that was started with `client`.
+///
+/// # Errors
+/// Returns the error that stopped the cache, or `NOT_CONNECTED` if the session reaches no server.
+pub async fn wait_until_loaded(cache: &TreeCache, client: &Client) -> Result<(), Error> {
+    let session = client.living();
+    let is_connecting = session.state() == SessionState::Connecting;
+    tokio::select! {
+        _ = cache.filled() => cache.error().map_or(Ok(()), Err),
+        Err(error) = session.connected(), if is_connecting => Err(error),
+    }
+}
+
+/// Updates a cache in one session after another, until an error stops it.
+async fn keep_current(mut client: Client, root: String, scope: Scope, shared: Arc<Shared>) {
+    let mut backoff = Backoff::with_max_delay(Duration::from_millis(400));
+    let error = loop {
+        let Err(error) = match scope {
+            Scope::Subtree(max_depth) => {
+                Updater::new(client.clone(), &root, max_depth, Arc::clone(&shared)).run().await
+            }
+            Scope::Root(part) => follow_root(&client, &root, part, &shared).await,
+        };
+        match backoff.retry_across_sessions(&mut client, error).await {
+            Ok(false) => {}
+            Ok(true) => shared.renewed.notify_one(),
+            Err(error) => break error,
+        }
+    };
+    log_stopped("the cache", &root, &error);
+    shared.close(error);
 }
 
 /// A local, automatically updated copy of a single znode.
@@ -151,8 +217,8 @@ impl NodeCache {
 
     /// Waits for the next change. The first call returns the initial state.
     ///
-    /// Returns `Some(None)` if the znode does not exist, and `None` after the client is closed.
-    /// This method is cancel safe.
+    /// Returns `Some(None)` if the znode does not exist, and `None` once the cache has stopped with
+    /// [`NodeCache::error`]. This method is cancel safe.
     pub async fn next(&self) -> Option<Option<CachedNode>> {
         loop {
             match self.tree.next().await? {
@@ -166,6 +232,11 @@ impl NodeCache {
                 CacheEvent::Initialized => {}
             }
         }
+    }
+
+    /// Returns the error that stopped the cache, or `None` while it is running.
+    pub fn error(&self) -> Option<Error> {
+        self.tree.error()
     }
 
     /// Returns the cached znode, or `None` if it does not exist or has not been read yet.
@@ -189,13 +260,14 @@ struct Shared {
 struct State {
     nodes: BTreeMap<String, CachedNode>,
     children: BTreeMap<String, BTreeSet<String>>,
-    /// The czxid and mzxid that were last reported for each znode.
-    reported: BTreeMap<String, (i64, i64)>,
+    /// The version that was last reported for each znode.
+    reported: BTreeMap<String, Version>,
     /// Changes that may produce an event, oldest first. Each path appears at most once.
     pending: VecDeque<PendingEvent>,
     queued: BTreeSet<String>,
     initialized: bool,
-    is_closed: bool,
+    /// The error that stopped the cache.
+    error: Option<Error>,
 }
 
 #[derive(Debug)]
@@ -211,9 +283,9 @@ impl Shared {
 
     fn put(&self, path: &str, node: CachedNode) {
         let mut state = self.state();
-        let version = (node.stat.czxid, node.stat.mzxid);
+        let current = version(&node.stat);
         let previous = state.nodes.insert(path.to_owned(), node);
-        if previous.is_some_and(|previous| (previous.stat.czxid, previous.stat.mzxid) == version) {
+        if previous.is_some_and(|previous| version(&previous.stat) == current) {
             return;
         }
         if let Some((parent, name)) = split(path) {
@@ -221,6 +293,13 @@ impl Shared {
         }
         state.enqueue(path);
         drop(state);
+        self.changed.notify_one();
+    }
+
+    /// Stores the names of a znode's children, without the children themselves.
+    fn put_names(&self, path: &str, names: Vec<String>) {
+        let names = BTreeSet::from_iter(names);
+        self.state().children.insert(path.to_owned(), names);
         self.changed.notify_one();
     }
 
@@ -275,26 +354,23 @@ impl Shared {
         self.changed.notify_one();
     }
 
-    fn close(&self) {
-        self.state().is_closed = true;
+    fn close(&self, error: Error) {
+        self.state().error = Some(error);
         self.filled.send_modify(|filled| *filled = filled.or(Some(false)));
         self.changed.notify_one();
     }
 
-    async fn next(&self) -> Option<CacheEvent> {
+    /// Waits until `take` returns a value. Fails if it has none and the cache has stopped.
+    async fn wait_for<T>(&self, take: impl Fn(&mut State) -> Option<T>) -> Result<T, Error> {
         loop {
             let changed = self.changed.notified();
             {
                 let mut state = self.state();
-                if let Some(event) = state.next_event() {
+                if let Some(outcome) = take(&mut state).map(Ok).or(state.error.clone().map(Err)) {
                     // `notify_one` stores at most one permit, so pass the wakeup on to the next
                     // consumer.
                     self.changed.notify_one();
-                    return Some(event);
-                }
-                if state.is_closed {
-                    self.changed.notify_one();
-                    return None;
+                    return outcome;
                 }
             }
             changed.await;
@@ -303,6 +379,10 @@ impl Shared {
 }
 
 impl State {
+    fn children_of(&self, path: &str) -> Vec<String> {
+        self.children.get(path).into_iter().flatten().cloned().collect()
+    }
+
     fn enqueue(&mut self, path: &str) {
         if self.queued.insert(path.to_owned()) {
             self.pending.push_back(PendingEvent::Path(path.to_owned()));
@@ -337,13 +417,13 @@ impl State {
                 }
                 continue;
             };
-            let version = (node.stat.czxid, node.stat.mzxid);
+            let version = version(&node.stat);
             if reported == Some(version) {
                 continue;
             }
             self.reported.insert(path.clone(), version);
             return Some(match reported {
-                Some((czxid, _)) if czxid == version.0 => CacheEvent::Changed { path, node },
+                Some((czxid, ..)) if czxid == version.0 => CacheEvent::Changed { path, node },
                 _ => CacheEvent::Added { path, node },
             });
         }

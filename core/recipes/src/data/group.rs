@@ -147,7 +147,8 @@ pub struct Members {
 impl Members {
     /// Waits for the next change. The first events report the existing members.
     ///
-    /// Returns `None` after the client is closed. This method is cancel safe.
+    /// Returns `None` once the view has stopped with [`Members::error`]. This method is cancel
+    /// safe.
     pub async fn next(&self) -> Option<GroupEvent> {
         loop {
             let event = match self.cache.next().await? {
@@ -167,6 +168,11 @@ impl Members {
                 return Some(event);
             }
         }
+    }
+
+    /// Returns the error that stopped the view, or `None` while it is running.
+    pub fn error(&self) -> Option<Error> {
+        self.cache.error()
     }
 
     /// Waits until the view switches to a new session. Returns immediately if it has switched since
@@ -236,7 +242,8 @@ impl Membership {
     ///
     /// # Errors
     /// Returns `CLAIM_LOST` if the membership was lost, and `INVALID_ARGUMENT` if `data` exceeds
-    /// [`crate::max_payload`]. Also fails if the session ends.
+    /// [`crate::max_payload`]. Returns `CONNECTION_LOSS` if no server responds before the
+    /// membership is lost. Also fails if the session ends.
     pub async fn update(&self, data: Bytes) -> Result<(), Error> {
         check_payload(&self.client, "the data", &data)?;
         let path = self.path();
@@ -244,8 +251,8 @@ impl Membership {
             return Err(claim_lost(path, "the group membership was lost"));
         }
         let record = encode(&MemberHead { capacity: self.capacity }, &data);
-        let written =
-            retry_on_disconnect(&self.client, || self.registration.write(record.clone())).await?;
+        let write = retry_on_disconnect(&self.client, || self.registration.write(record.clone()));
+        let written = self.guard.await_write(write).await?;
         written.map(drop).ok_or_else(|| claim_lost(path, "the member's znode was removed"))
     }
 

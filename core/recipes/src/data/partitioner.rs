@@ -28,7 +28,7 @@ use tokio::task::JoinHandle;
 
 use crate::base::bulk::window;
 use crate::base::events::EventQueue;
-use crate::base::guard::wait_for_safety_margin;
+use crate::base::guard::{wait_for_safety_margin, wait_for_session_lapse};
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{
     ErrorClass, claim_lost, classify, invalid_argument, wait_for_connection, wait_for_stop,
@@ -209,7 +209,7 @@ impl Partitioner {
     }
 
     /// Waits for the next event. Returns `None` once the partitioner has stopped and all events
-    /// have been read. This method is cancel safe.
+    /// have been read. [`Partitioner::close`] then returns the cause. This method is cancel safe.
     pub async fn next(&self) -> Option<PartitionEvent> {
         self.events.next().await
     }
@@ -229,13 +229,26 @@ impl Partitioner {
     /// A revoked item can be lost and gained again before the application has finished with it. The
     /// release that follows then does nothing, unless the item has also been revoked again.
     ///
+    /// In an outage, the call returns when the member loses its other items, so that the caller can
+    /// read those events. The release then continues in the background.
+    ///
     /// # Errors
-    /// Returns an error if the session ends, which also releases the item.
+    /// Returns an error if the server rejects the release.
     pub async fn release(&self, item: &str) -> Result<(), Error> {
         let Some(entry) = self.owned.take_released(item) else { return Ok(()) };
         // The send fails only if the background task has already stopped.
         let _ = self.released.send(item.to_owned());
-        entry.hold.release_shared_claim().await
+        let client = entry.hold.client.clone();
+        let released = tokio::select! {
+            biased;
+            released = entry.hold.release_shared_claim() => released,
+            _ = wait_for_session_lapse(&client) => Ok(()),
+        };
+        match released {
+            Err(error) if classify(&error) == ErrorClass::Rejected => Err(error),
+            // The end of the session also releases the item.
+            _ => Ok(()),
+        }
     }
 
     /// Applies `ops` atomically, provided that this member owns the item. See [`Hold::write`] for
@@ -312,6 +325,9 @@ impl PartitionLoop {
                 error = self.maintain_share(&membership, &mut released) => error,
             };
             self.report_all_lost(&error);
+            if let Some(error) = self.members.error() {
+                break Err(error);
+            }
             tokio::select! {
                 biased;
                 () = wait_for_stop(&mut stopped) => break Ok(()),
@@ -349,8 +365,8 @@ impl PartitionLoop {
                     None => {}
                 },
                 event = self.members.next() => {
-                    if event.is_none() {
-                        return claim_lost(member_path, "the client is closed");
+                    if let (None, Some(error)) = (event, self.members.error()) {
+                        return error;
                     }
                     while let Some(Some(_)) = self.members.next().now_or_never() {}
                     self.rebalance(member_path);

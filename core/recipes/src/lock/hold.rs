@@ -1,16 +1,25 @@
 //! The handle that represents an acquired lock, lease, claim or leadership.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use pinfold_client::ErrorCode::{BadVersion, NoNode};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp, MultiResult};
+use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::guard::Guard;
 use crate::base::session::claim_lost;
 use crate::lock::claim::EphemeralClaim;
 use crate::lock::contender::Contender;
+
+/// How long work may take to return after it has been told to stop.
+pub(crate) const STOP_GRACE_PERIOD: Duration = Duration::from_secs(5);
+
+/// The reason that a dismissed leader receives.
+pub const DISMISSED: &str = "the candidate is stopping";
 
 /// An acquired lock, semaphore lease, claim or leadership.
 ///
@@ -19,10 +28,12 @@ use crate::lock::contender::Contender;
 #[must_use = "dropping the hold releases it immediately"]
 pub struct Hold {
     kind: Kind,
-    client: Client,
+    pub(crate) client: Client,
     path: String,
     token: i64,
     guard: Guard,
+    /// When the holder was told to stop, although it keeps its znode.
+    pub(super) dismissed_at: watch::Sender<Option<Instant>>,
 }
 
 /// The value that owns the hold's znode. Dropping it deletes the znode.
@@ -38,13 +49,27 @@ impl Hold {
         let (path, token) = contender.znode();
         let path = path.to_owned();
         let guard = Guard::start(&client, &path, token);
-        Hold { kind: Kind::Contender(contender), client, path, token, guard }
+        Hold {
+            kind: Kind::Contender(contender),
+            client,
+            path,
+            token,
+            guard,
+            dismissed_at: watch::Sender::default(),
+        }
     }
 
     pub(crate) fn from_claim(claim: EphemeralClaim) -> Hold {
         let (client, path, token) = (claim.client.clone(), claim.path.clone(), claim.token());
         let guard = Guard::start_all(&client, vec![claim.fence.clone(), path.clone()], token);
-        Hold { kind: Kind::Ephemeral(claim), client, path, token, guard }
+        Hold {
+            kind: Kind::Ephemeral(claim),
+            client,
+            path,
+            token,
+            guard,
+            dismissed_at: watch::Sender::default(),
+        }
     }
 
     /// Returns the fencing token, which is greater than that of every previous holder.
@@ -92,7 +117,7 @@ impl Hold {
     /// - On macOS, the monotonic clock stops while the machine is suspended. After a resume, the
     ///   result can be wrong for up to a third of the session timeout.
     pub fn is_held(&self) -> bool {
-        self.guard.is_held()
+        self.guard.is_held() && self.dismissed_at.borrow().is_none()
     }
 
     /// Waits until the holder must stop working, and returns the reason.
@@ -100,7 +125,12 @@ impl Hold {
     /// If the client loses contact, this completes before the server can grant the hold to another
     /// client. After the loss, every call returns immediately. This method is cancel safe.
     pub async fn lost(&self) -> String {
-        self.guard.lost().await
+        let mut dismissed_at = self.dismissed_at.subscribe();
+        tokio::select! {
+            biased;
+            reason = self.guard.lost() => reason,
+            _ = dismissed_at.wait_for(Option::is_some) => DISMISSED.to_owned(),
+        }
     }
 
     /// Applies `ops` atomically, provided that the hold is still valid.
@@ -110,20 +140,28 @@ impl Hold {
     ///
     /// # Errors
     /// Returns `CLAIM_LOST` if the hold has ended. Also fails if the server rejects one of the
-    /// operations, the connection drops or the session ends.
+    /// operations or the session ends.
+    ///
+    /// Returns `CONNECTION_LOSS` if the connection drops, or if no server responds before the hold
+    /// is lost. The write is not retried, and may have been applied.
     pub async fn write(&self, ops: Vec<MultiOp>) -> Result<Vec<MultiResult>, Error> {
-        if !self.is_held() {
+        // A dismissed leader may finish its step, but work that only writes must end too.
+        if self.dismissed_at.borrow().is_some_and(|at| at.elapsed() >= STOP_GRACE_PERIOD) {
+            return Err(claim_lost(&self.path, DISMISSED));
+        }
+        if !self.guard.is_held() {
             return Err(claim_lost(&self.path, "the lock or claim is no longer held"));
         }
         let mut guarded = self.checks();
         let offset = guarded.len();
         guarded.extend(ops);
-        match self.client.multi(guarded).await {
+        match self.guard.await_write(self.client.multi(guarded)).await {
             Ok(mut results) => Ok(results.split_off(offset)),
             Err(error) => Err(match error.op_index() {
                 Some(index)
                     if index < offset && matches!(error.kind(), Protocol(NoNode | BadVersion)) =>
                 {
+                    self.guard.mark_lost(format!("{} was removed", self.path));
                     claim_lost(&self.path, "the holder's znode was removed or replaced")
                 }
                 Some(index) => error.with_op_index(index.checked_sub(offset)),
@@ -167,7 +205,7 @@ impl Hold {
         }
     }
 
-    /// Returns a future like [`Hold::lost`] that does not borrow the hold.
+    /// Returns a future like [`Hold::lost`] that does not borrow the hold, and ignores a dismissal.
     pub(crate) fn lost_owned(&self) -> impl Future<Output = String> + Send + use<> {
         self.guard.lost_owned()
     }

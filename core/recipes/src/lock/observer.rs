@@ -1,7 +1,7 @@
 //! A stream that reports changes of leader in an election.
 
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 
 use futures::Stream;
@@ -11,7 +11,6 @@ use tokio::task::JoinHandle;
 
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, classify, log_stopped, wait_for_connection};
-use crate::base::znode::create_path;
 use crate::lock::election::{Leader, read_leader};
 use crate::lock::lock_queue::LockQueue;
 
@@ -19,12 +18,13 @@ use crate::lock::lock_queue::LockQueue;
 /// leader.
 ///
 /// The observer survives session expiry. It stops when the client is closed or the server rejects a
-/// request, and it logs the rejection. If the leader changes rapidly, intermediate leaders may be
-/// skipped, but the latest leader is always reported.
+/// request, which [`Observer::error`] reports. If the leader changes rapidly, intermediate leaders
+/// may be skipped, but the latest leader is always reported.
 #[derive(Debug)]
 pub struct Observer {
     leaders: mpsc::Receiver<Option<Leader>>,
     renewed: Arc<Notify>,
+    error: Arc<OnceLock<Error>>,
     task: JoinHandle<()>,
 }
 
@@ -33,6 +33,11 @@ impl Observer {
     /// is cancel safe.
     pub async fn next(&mut self) -> Option<Option<Leader>> {
         self.leaders.recv().await
+    }
+
+    /// Returns the error that stopped the observer, or `None` while it is running.
+    pub fn error(&self) -> Option<Error> {
+        self.error.get().cloned()
     }
 
     /// Waits until the observer switches to a new session. Returns immediately if it has switched
@@ -61,17 +66,22 @@ pub(crate) fn observe(mut queue: LockQueue) -> Observer {
     let (sender, leaders) = mpsc::channel(16);
     let renewed = Arc::new(Notify::new());
     let next_session = renewed.clone();
+    let error = Arc::new(OnceLock::new());
+    let cause = error.clone();
     let task = tokio::spawn(async move {
         let (mut backoff, mut last_sent) = (Backoff::new(), None);
         while let Err(error) = watch_leader(&queue, &sender, &mut last_sent).await {
             match backoff.retry_across_sessions(&mut queue.client, error).await {
                 Ok(true) => next_session.notify_one(),
                 Ok(false) => {}
-                Err(error) => return log_stopped("the election observer", &queue.path, &error),
+                Err(error) => {
+                    let error = cause.get_or_init(|| error);
+                    return log_stopped("the election observer", &queue.path, error);
+                }
             }
         }
     });
-    Observer { leaders, renewed, task }
+    Observer { leaders, renewed, error, task }
 }
 
 /// Sends changes of leader to `sender` until the session ends or a request fails. `last_sent` is
@@ -82,10 +92,8 @@ async fn watch_leader(
     last_sent: &mut Option<Option<Leader>>,
 ) -> Result<(), Error> {
     let LockQueue { client, path, .. } = queue;
-    let added = retry_on_disconnect(client, || async {
-        create_path(client, path).await?;
-        client.add_watch(path, AddWatchMode::PersistentRecursive).await
-    });
+    let added =
+        retry_on_disconnect(client, || client.add_watch(path, AddWatchMode::PersistentRecursive));
     let mut watch = added.await?;
     let mut states = client.states();
     loop {

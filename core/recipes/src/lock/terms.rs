@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use pinfold_client::ErrorKind::ClaimLost;
-use pinfold_client::{Client, Error};
+use pinfold_client::{Client, Error, ErrorCode, SessionState};
 
 use crate::base::retry::Backoff;
 use crate::lock::election::{LeaderElection, Leadership};
@@ -17,14 +17,40 @@ use crate::lock::election::{LeaderElection, Leadership};
 pub struct Terms {
     election: LeaderElection,
     data: Bytes,
+    /// The application's client, which may stay in a session that the campaigns have left.
+    caller: Client,
+    on_expired_client: OnExpiredClient,
+}
+
+/// What a [`Terms`] does once its client has expired for good, so that direct calls on it fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OnExpiredClient {
+    /// Leads in a new session. This suits work that does not use the client.
+    Lead,
+    /// Leads in a new session, and logs one warning.
+    Warn,
+    /// Fails with `SESSION_EXPIRED`.
+    Fail,
+}
+
+/// Returns a sequence of terms in `election`.
+pub fn terms(election: &LeaderElection, data: Bytes, on_expired_client: OnExpiredClient) -> Terms {
+    let caller = election.queue.client.clone();
+    let on_expired_client =
+        if caller.options().renew_session { OnExpiredClient::Lead } else { on_expired_client };
+    let election =
+        LeaderElection { queue: election.queue.on_current_session(), ..election.clone() };
+    Terms { election, data, caller, on_expired_client }
 }
 
 impl LeaderElection {
     /// Returns a [`Terms`] that campaigns for one term after another, switching to a new session
-    /// when necessary.
+    /// when necessary. Most programs should use [`LeaderElection::run`] instead.
+    ///
+    /// Unless the client has `renew_session`, its own calls keep failing after an expiry. The first
+    /// term in that state logs a warning.
     pub fn terms(&self, data: impl Into<Bytes>) -> Terms {
-        let election = LeaderElection { queue: self.queue.on_current_session(), ..self.clone() };
-        Terms { election, data: data.into() }
+        terms(self, data.into(), OnExpiredClient::Warn)
     }
 
     /// Runs `work` as the leader until it completes once, then resigns and returns its result.
@@ -82,6 +108,30 @@ impl Terms {
     /// Returns `CLOSED` if the client was closed, and `AUTH_FAILED` if authentication failed. Also
     /// fails if the server rejects a request.
     pub async fn next(&mut self) -> Result<Leadership, Error> {
+        let (mut states, policy) = (self.caller.states(), self.on_expired_client);
+        let expired = async { states.wait_for(|it| *it == SessionState::Expired).await.is_ok() };
+        let path = self.election.queue.path.clone();
+        let term = tokio::select! {
+            biased;
+            true = expired, if policy == OnExpiredClient::Fail => {
+                let message = "cannot lead, because the client's session has expired; set \
+                               renew_session to continue in a new session";
+                return Err(Error::new(ErrorCode::SessionExpired, message).with_path(path));
+            }
+            term = self.campaign() => term?,
+        };
+        if policy == OnExpiredClient::Warn && self.caller.state() == SessionState::Expired {
+            self.on_expired_client = OnExpiredClient::Lead;
+            tracing::warn!(
+                path,
+                "leading with a client whose session has expired, so its own calls fail; set \
+                 renew_session to let it continue in a new session"
+            );
+        }
+        Ok(term)
+    }
+
+    async fn campaign(&mut self) -> Result<Leadership, Error> {
         let mut backoff = Backoff::new();
         loop {
             // The session may have expired between two terms.

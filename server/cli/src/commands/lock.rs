@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use clap::{Args, Subcommand, ValueEnum};
 use pinfold_client::{Client, Error};
+use pinfold_recipes::internal::{OnExpiredClient, terms};
 use pinfold_recipes::{
     ElectionLayout, Hold, LeaderElection, LockLayout, Participant, ReadWriteLock, Semaphore,
 };
@@ -306,7 +307,7 @@ pub(crate) async fn elect(arguments: &Elect) -> Result<u8, Failure> {
         Some(priority) => election.with_priority(priority),
         None => election,
     };
-    let mut terms = election.terms(identity(&arguments.data));
+    let mut terms = terms(&election, identity(&arguments.data), OnExpiredClient::Lead);
     let outcome = loop {
         let term = tokio::select! {
             biased;

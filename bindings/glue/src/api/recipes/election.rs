@@ -2,7 +2,7 @@
 
 use super::{Arg, Default, Kind, Operation, PARTICIPANT_DATA, PATH, RECIPE, opt};
 
-const LAYOUT: Arg = opt(
+pub(super) const LAYOUT: Arg = opt(
     "layout",
     Kind::ElectionLayout,
     Default::Variant("pinfold"),
@@ -10,7 +10,7 @@ const LAYOUT: Arg = opt(
      election with clients of that library.",
 );
 
-const PRIORITY: Arg = opt(
+pub(super) const PRIORITY: Arg = opt(
     "priority",
     Kind::I32,
     Default::Number(-1),

@@ -93,13 +93,13 @@ pub(super) static CACHE_OPERATIONS: &[Operation] = &[
             ),
         ],
         result: "recipe",
-        errors: &["INVALID_ARGUMENT"],
+        errors: &["INVALID_ARGUMENT", "NO_AUTH"],
     },
     Operation {
         name: "cache_next",
         doc: "Waits for the next change in a cache that was started with `asked`, and returns it \
-              as an event. After the last change, the event is `ended`. Returns null if `wait_ms` \
-              elapses first.",
+              as an event. Returns null if `wait_ms` elapses first. If an error has stopped the \
+              cache, the call fails with that error.",
         args: &[RECIPE, WAIT_MS],
         result: "nullable_recipe_event",
         errors: &["INVALID_HANDLE", "CANCELLED"],

@@ -4,12 +4,15 @@
 //! can change with any release.
 
 use super::claim::{RETRYABLE, TOKEN, TRACE};
+use super::election::{LAYOUT, PRIORITY};
 use super::task_queue::{SUBMIT_OPTIONS, with_options};
-use super::{Arg, Default, Kind, Operation, RECIPE, ROOT, TASK, arg, opt};
+use super::{Arg, Default, Kind, Operation, PARTICIPANT_DATA, PATH, RECIPE, ROOT, TASK, arg, opt};
 
 /// Returns the private operations of a recipe.
 pub(in crate::api) fn operations(recipe: &str) -> &'static [Operation] {
     match recipe {
+        "cache" => CACHE,
+        "election" => ELECTION,
         "schedule" => SCHEDULE,
         "task_queue" => TASK_QUEUE,
         "worker" => WORKER,
@@ -20,6 +23,70 @@ pub(in crate::api) fn operations(recipe: &str) -> &'static [Operation] {
 const NAMES: Arg = arg("names", Kind::TextList, "The name of an App's task, and its aliases.");
 const ERROR_TYPES: Arg =
     arg("error_types", Kind::TextList, "The types of the jobs' last errors, or empty for all.");
+
+static CACHE: &[Operation] = &[
+    Operation {
+        name: "cache_watch_data",
+        doc: "Starts following a znode's data, and waits until it has been read.",
+        args: &[PATH],
+        result: "recipe",
+        errors: &["INVALID_ARGUMENT", "NO_AUTH"],
+    },
+    Operation {
+        name: "cache_watch_children",
+        doc: "Starts following the names of a znode's children, and waits until they are listed.",
+        args: &[PATH],
+        result: "recipe",
+        errors: &["INVALID_ARGUMENT", "NO_AUTH"],
+    },
+    Operation {
+        name: "cache_next_state",
+        doc: "Waits for a new state of a watch, and returns it like `cache_get` or \
+              `cache_children`. If the watch cannot continue, it ends, and the call fails.",
+        args: &[RECIPE],
+        result: "nullable_data",
+        errors: &["INVALID_HANDLE", "NO_AUTH"],
+    },
+    Operation {
+        name: "cache_unwatch",
+        doc: "Stops a watch of data or children.",
+        args: &[RECIPE],
+        result: "done",
+        errors: &["INVALID_HANDLE"],
+    },
+];
+
+static ELECTION: &[Operation] = &[
+    Operation {
+        name: "election_run",
+        doc: "Returns a handle like `election_terms`, which never leads with an expired client.",
+        args: &[PATH, PARTICIPANT_DATA, LAYOUT, PRIORITY],
+        result: "recipe",
+        errors: &[],
+    },
+    Operation {
+        name: "election_stop",
+        doc: "Makes `election_next_term` return null. The current term reports a loss, but keeps \
+              its znode until it is resigned.",
+        args: &[RECIPE],
+        result: "done",
+        errors: &["INVALID_HANDLE"],
+    },
+    Operation {
+        name: "election_wait_lost",
+        doc: "Waits until a term's work must stop.",
+        args: &[RECIPE],
+        result: "done",
+        errors: &["CLAIM_LOST", "INVALID_HANDLE"],
+    },
+    Operation {
+        name: "election_log_overrun",
+        doc: "Logs an error some time after a term has ended. Cancel it when the work returns.",
+        args: &[RECIPE],
+        result: "done",
+        errors: &["CANCELLED"],
+    },
+];
 
 static SCHEDULE: &[Operation] = &[
     Operation {

@@ -1,8 +1,8 @@
-//! The background task that loads a cache and applies the watch events to it.
+//! Loads a subtree into a cache, and applies the watch events to it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::{BoxFuture, FutureExt};
@@ -12,11 +12,11 @@ use pinfold_client::{
 };
 use tokio::sync::watch;
 
-use super::{CachedNode, PRUNE_SLACK, Shared};
+use super::{CachedNode, PRUNE_SLACK, Shared, version};
 use crate::base::bulk::{Reads, ReplySize};
 use crate::base::failpoint::{Failpoint, is_planted};
-use crate::base::retry::{Backoff, retry_on_disconnect};
-use crate::base::session::{log_stopped, session_ended_error, wait_for_connection};
+use crate::base::retry::retry_on_disconnect;
+use crate::base::session::{session_ended_error, wait_for_connection};
 use crate::base::znode::none_if_missing;
 
 /// The progress of updating a znode after a watch event.
@@ -52,7 +52,7 @@ impl ReplySize for Loaded {
     }
 }
 
-/// The background task that keeps the cache up to date.
+/// Keeps the cache of a subtree up to date within one session.
 pub(super) struct Updater {
     client: Client,
     states: watch::Receiver<SessionState>,
@@ -83,27 +83,9 @@ impl Updater {
         }
     }
 
-    pub(super) async fn run(mut self) {
-        let mut backoff = Backoff::with_max_delay(Duration::from_millis(400));
-        while let Err(error) = self.run_session().await {
-            match backoff.retry_across_sessions(&mut self.client, error).await {
-                Ok(false) => {}
-                Ok(true) => {
-                    self.states = self.client.states();
-                    self.shared.renewed.notify_one();
-                }
-                Err(error) => {
-                    log_stopped("the cache", &self.root, &error);
-                    break;
-                }
-            }
-        }
-        self.shared.close();
-    }
-
     /// Updates the cache until the session ends or a request fails. Reloads the subtree after every
     /// reconnect.
-    async fn run_session(&mut self) -> Result<(), Error> {
+    pub(super) async fn run(mut self) -> Result<Infallible, Error> {
         let mode = match self.max_depth {
             Some(0) => AddWatchMode::Persistent,
             _ => AddWatchMode::PersistentRecursive,
@@ -309,8 +291,6 @@ impl Updater {
         if stat.data_length == 0 {
             return Some(Bytes::new());
         }
-        // The time distinguishes the zxids of an ensemble that has started again without its data.
-        let version = |stat: &Stat| (stat.czxid, stat.mzxid, stat.mtime);
         let state = self.shared.state();
         let cached = state.nodes.get(path).filter(|node| version(&node.stat) == version(stat));
         cached.map(|node| node.data.clone())
@@ -320,14 +300,14 @@ impl Updater {
         self.max_depth != Some(0) && self.covers(&format!("{}/x", path.trim_end_matches('/')))
     }
 
-    /// Treats a znode that this session cannot read as missing, and logs a warning.
+    /// Treats a descendant that this session cannot read as missing, and logs a warning.
     fn skip_unreadable<T>(
         &self,
         path: &str,
         outcome: Result<Option<T>, Error>,
     ) -> Result<Option<T>, Error> {
         match outcome {
-            Err(error) if error.is(NoAuth) => {
+            Err(error) if error.is(NoAuth) && path != self.root => {
                 tracing::warn!(%error, path, "omitting an unreadable znode from the cache");
                 Ok(None)
             }

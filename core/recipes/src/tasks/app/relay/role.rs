@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use crate::lock::election::LeaderElection;
+use crate::lock::terms::{OnExpiredClient, terms};
 use crate::tasks::handles::queue::TaskQueue;
 
 /// How long a standby keeps helping after it has last moved a row.
@@ -55,7 +56,8 @@ pub(super) async fn campaign(
     is_leader: watch::Sender<bool>,
 ) -> Infallible {
     let (client, layout) = queue.session();
-    let mut terms = LeaderElection::new(client, &layout.relays(table)).terms("");
+    let election = LeaderElection::new(client, &layout.relays(table));
+    let mut terms = terms(&election, "".into(), OnExpiredClient::Lead);
     loop {
         match terms.next().await {
             Ok(leadership) => {

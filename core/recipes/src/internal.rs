@@ -1,0 +1,7 @@
+//! The exports that only Pinfold's own crates use. They can change with any release.
+
+pub use crate::data::cache::view::View;
+pub use crate::data::cache::wait_until_loaded;
+pub use crate::lock::hold::DISMISSED;
+pub use crate::lock::run::{dismiss, ends_term, log_overrun, resign, wait_for_loss};
+pub use crate::lock::terms::{OnExpiredClient, terms};

@@ -1,0 +1,152 @@
+//! Runs the application's work in one term after another.
+//!
+//! A binding must call the work on the application's thread, so it has a loop of its own. That loop
+//! takes its decisions from the functions of this module.
+
+use std::future::pending;
+use std::pin::pin;
+
+use bytes::Bytes;
+use pinfold_client::ErrorCode::{
+    ConnectionLoss, NotReadOnly, OperationTimeout, RequestTimeout, SessionExpired, SessionMoved,
+};
+use pinfold_client::{Error, ErrorCode, ErrorKind, SessionState};
+use tokio::time::{Instant, sleep};
+
+use crate::lock::election::{LeaderElection, Leadership};
+use crate::lock::hold::{Hold, STOP_GRACE_PERIOD};
+use crate::lock::terms::{OnExpiredClient, terms};
+
+impl LeaderElection {
+    /// Calls `work` each time that this process is elected, until it returns while it leads. Then
+    /// resigns, and returns its result.
+    ///
+    /// `work` must return promptly once [`Hold::is_held`] is `false` or [`Hold::lost`] completes.
+    /// Its result is then discarded, and the process campaigns again. The process also resigns and
+    /// campaigns again if `work` fails because the connection was lost.
+    ///
+    /// ```no_run
+    /// # async fn doc(client: pinfold_client::Client) -> Result<(), pinfold_client::Error> {
+    /// let election = pinfold_recipes::LeaderElection::new(client, "/leader");
+    /// election
+    ///     .run("web-1", async |term| {
+    ///         while term.is_held() {
+    ///             term.write(vec![]).await?;
+    ///         }
+    ///         Ok(())
+    ///     })
+    ///     .await
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// Returns any other error of `work`, and the errors of [`crate::Terms::next`]. Returns
+    /// `SESSION_EXPIRED` if the session expires and the client does not have `renew_session`.
+    pub async fn run<T>(
+        &self,
+        data: impl Into<Bytes>,
+        work: impl AsyncFnMut(&Leadership) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let value = self.run_until(data, pending::<()>(), work).await?;
+        Ok(value.unwrap_or_else(|| unreachable!("only a stop ends the run without a value")))
+    }
+
+    /// Runs like [`LeaderElection::run`] until `stop` completes, for example on a signal.
+    ///
+    /// A stop looks like a loss to `work`, but the process resigns only after `work` has returned.
+    /// [`Hold::write`] works for another 5 seconds, so that the current step can finish. The result
+    /// is `None` if `work` was not running or returns an error.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`LeaderElection::run`].
+    pub async fn run_until<T>(
+        &self,
+        data: impl Into<Bytes>,
+        stop: impl Future,
+        mut work: impl AsyncFnMut(&Leadership) -> Result<T, Error>,
+    ) -> Result<Option<T>, Error> {
+        let mut terms = terms(self, data.into(), OnExpiredClient::Fail);
+        let (mut stop, mut is_stopping) = (pin!(stop), false);
+        while !is_stopping {
+            let term = tokio::select! {
+                biased;
+                _ = &mut stop => break,
+                term = terms.next() => term?,
+            };
+            let dismiss_on_stop = async {
+                stop.as_mut().await;
+                is_stopping = true;
+                dismiss(&term);
+                pending().await
+            };
+            let result = tokio::select! {
+                biased;
+                (never, ()) = futures::future::join(dismiss_on_stop, log_overrun(&term)) => never,
+                result = work(&term) => result,
+            };
+            let is_final = match &result {
+                Ok(_) => is_stopping || term.is_held(),
+                Err(error) => !ends_term(&term, error.code(), error.path()),
+            };
+            resign(term.into()).await;
+            if is_final {
+                return result.map(Some);
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Returns `true` if an error of the leader's work only ends `term`, so that the process should
+/// campaign again. The error has this `code` and `path`.
+pub fn ends_term(term: &Hold, code: i32, path: Option<&str>) -> bool {
+    let client = &term.client;
+    match ErrorCode::from_i32(code) {
+        _ if !term.is_held() => true,
+        Some(ConnectionLoss | SessionMoved | NotReadOnly | OperationTimeout | RequestTimeout) => {
+            true
+        }
+        // The error can arrive before the session's state has been updated.
+        Some(SessionExpired) => client.living() != *client,
+        _ if code == ErrorKind::Timeout.code() => client.state() != SessionState::Connected,
+        _ if code == ErrorKind::ClaimLost.code() => path == Some(term.path()),
+        _ => code == ErrorKind::NotConnected.code(),
+    }
+}
+
+/// Tells the leader's work to stop as if `term` were lost, but does not resign.
+pub fn dismiss(term: &Hold) {
+    term.dismissed_at.send_modify(|at| _ = at.get_or_insert_with(Instant::now));
+}
+
+/// Waits like [`Hold::lost`], but ignores a dismissal.
+pub async fn wait_for_loss(hold: &Hold) -> String {
+    hold.lost_owned().await
+}
+
+/// Logs an error some time after `term` has ended. Drop the future when the work returns.
+pub fn log_overrun(term: &Hold) -> impl Future<Output = ()> + Send + use<> {
+    let (lost, path) = (term.lost_owned(), term.path().to_owned());
+    async move {
+        let reason = lost.await;
+        sleep(STOP_GRACE_PERIOD).await;
+        tracing::error!(
+            path,
+            reason,
+            "work is still running {} s after the leadership was lost; another process may hold \
+             it now",
+            STOP_GRACE_PERIOD.as_secs()
+        );
+    }
+}
+
+/// Resigns `term`. While the client is disconnected, the resignation continues in the background.
+pub async fn resign(term: Hold) {
+    let mut states = term.client.states();
+    // If the release fails or is interrupted, dropping the hold tries again and logs a rejection.
+    tokio::select! {
+        biased;
+        _ = states.wait_for(|state| *state != SessionState::Connected) => {}
+        _ = term.release() => {}
+    }
+}
