@@ -12,7 +12,8 @@
  * - Znodes: pinfold_client_create, pinfold_client_get, pinfold_client_set, pinfold_client_delete.
  * - Results: pinfold_reply_data, pinfold_reply_free, pinfold_last_message.
  * - Locks: pinfold_lock_acquire, pinfold_client_holds, pinfold_hold_release.
- * - Elections: pinfold_election_terms, pinfold_election_next_term, pinfold_client_holds.
+ * - Elections: pinfold_election_run, pinfold_client_holds, pinfold_hold_write.
+ * - Watches: pinfold_watch_data, pinfold_watch_children.
  *
  * Contents. To jump to a section, search for its number including the brackets.
  *
@@ -22,34 +23,35 @@
  *  [4] The library version, and details of the last error.
  *  [5] The App: running and submitting jobs.
  *  [6] The client: connecting, cancelling and closing.
- *  [7] Operations on znodes.
- *  [8] Session operations: credentials, identities and ephemeral znodes.
- *  [9] Persistent watches, and checking and removing watches.
- * [10] Multi: building atomic transactions and batched reads.
- * [11] Replies: reading the results of operations.
- * [12] Named accessors.
- * [13] The embedded server.
- * [14] Fault injection for tests.
- * [15] JSON functions for payloads and results.
- * [16] Logging.
- * [17] Task options.
- * [18] Leader election among the clients that campaign at the same path.
- * [19] Locks, read-write locks and semaphores, granted in request order.
- * [20] Barriers that block clients until they are removed or until enough clients arrive.
- * [21] Shared counters that apply each update exactly once.
- * [22] Groups that track their live members, each with its own data and capacity.
- * [23] Caches that keep a local copy of a znode or subtree and report changes.
- * [24] Recursive operations that create a path, or delete or copy a subtree.
- * [25] Persistent nodes, which recreate a znode whenever it disappears.
- * [26] Partitioners, which assign each item to one live member of a group at a time.
- * [27] FIFO and priority queues that deliver each item to one consumer.
- * [28] Locking queues, which keep each item until a consumer completes it.
- * [29] Task queues, in which every task ends with one result or one dead letter.
- * [30] Retention of the results and dead letters of a task queue.
- * [31] Schedules that submit tasks to a task queue at recurring times.
- * [32] Claims, which let clients take tasks from a task queue without a master.
- * [33] Masters, which assign the tasks of a task queue to workers.
- * [34] Workers, which process the tasks that a master assigns to them.
+ *  [7] Leading, and following a znode.
+ *  [8] Operations on znodes.
+ *  [9] Session operations: credentials, identities and ephemeral znodes.
+ * [10] Persistent watches, and checking and removing watches.
+ * [11] Multi: building atomic transactions and batched reads.
+ * [12] Replies: reading the results of operations.
+ * [13] Named accessors.
+ * [14] The embedded server.
+ * [15] Fault injection for tests.
+ * [16] JSON functions for payloads and results.
+ * [17] Logging.
+ * [18] Task options.
+ * [19] Leader election among the clients that campaign at the same path.
+ * [20] Locks, read-write locks and semaphores, granted in request order.
+ * [21] Barriers that block clients until they are removed or until enough clients arrive.
+ * [22] Shared counters that apply each update exactly once.
+ * [23] Groups that track their live members, each with its own data and capacity.
+ * [24] Caches that keep a local copy of a znode or subtree and report changes.
+ * [25] Recursive operations that create a path, or delete or copy a subtree.
+ * [26] Persistent nodes, which recreate a znode whenever it disappears.
+ * [27] Partitioners, which assign each item to one live member of a group at a time.
+ * [28] FIFO and priority queues that deliver each item to one consumer.
+ * [29] Locking queues, which keep each item until a consumer completes it.
+ * [30] Task queues, in which every task ends with one result or one dead letter.
+ * [31] Retention of the results and dead letters of a task queue.
+ * [32] Schedules that submit tasks to a task queue at recurring times.
+ * [33] Claims, which let clients take tasks from a task queue without a master.
+ * [34] Masters, which assign the tasks of a task queue to workers.
+ * [35] Workers, which process the tasks that a master assigns to them.
  *
  * The following rules apply to every function unless its documentation states otherwise.
  *
@@ -62,9 +64,10 @@
  * Ordering. The callbacks of a client never run concurrently, and they run in the order in which
  * the session observed the events. A watch event arrives before any reply that shows the new data.
  *
- * Callbacks. A callback may call any function, including the blocking forms, with two exceptions
- * that return PINFOLD_ERR_WOULD_DEADLOCK: pinfold_client_poll on the same client, and the drain
- * functions if that client runs a worker.
+ * Callbacks. A callback may call any function, including the blocking forms, with these exceptions
+ * that return PINFOLD_ERR_WOULD_DEADLOCK: pinfold_client_poll and pinfold_election_run on the same
+ * client, and the drain functions if that client runs a worker. While the client is disconnected, a
+ * blocking form fails with PINFOLD_ERR_CONNECTION_LOSS as soon as it delays the notice of a loss.
  *
  * A callback that blocks delays the later callbacks of its client, but the session stays alive. A
  * callback must therefore not wait for anything that depends on a later callback of the same
@@ -619,6 +622,75 @@ typedef struct pinfold_server_t pinfold_server_t;
 typedef pinfold_status_t (*pinfold_handler_fn)(void *user_data, pinfold_attempt_t *attempt);
 
 /**
+ * One term of leadership in `pinfold_election_run`. Future versions may add fields at the end, so
+ * use `size` to check which fields are present.
+ */
+typedef struct pinfold_term_t {
+    /** The size of this struct in the library, in bytes. */
+    size_t size;
+    /** The client that leads. */
+    pinfold_client_t *client;
+    /** The handle of the leadership, for `pinfold_client_holds` and `pinfold_hold_write`. */
+    uint64_t recipe;
+    /** The fencing token, which increases with each new leader. */
+    int64_t token;
+    /** The path of the leader's znode. */
+    const char *path;
+} pinfold_term_t;
+
+/**
+ * Does a leader's work for one term, which is valid until the function returns. Returns
+ * `PINFOLD_OK`, or the status of the call that failed.
+ */
+typedef pinfold_status_t (*pinfold_lead_fn)(void *user_data, const pinfold_term_t *term);
+
+/**
+ * The metadata of a znode, with the same fields as ZooKeeper's `Stat`. The layout of this struct
+ * never changes.
+ */
+typedef struct pinfold_stat_t {
+    /** The zxid of the transaction that created the znode. */
+    int64_t czxid;
+    /** The zxid of the transaction that last modified the data. */
+    int64_t mzxid;
+    /** The creation time, in milliseconds since the Unix epoch. */
+    int64_t ctime;
+    /** The time at which the data was last modified, in milliseconds since the Unix epoch. */
+    int64_t mtime;
+    /** The number of changes to the data. */
+    int32_t version;
+    /** The number of changes to the list of children. */
+    int32_t cversion;
+    /** The number of changes to the ACL. */
+    int32_t aversion;
+    /** The length of the data, in bytes. */
+    int32_t data_length;
+    /** The ID of the session that owns the znode, or 0 if the znode is not ephemeral. */
+    int64_t ephemeral_owner;
+    /** The zxid of the transaction that last changed the list of children. */
+    int64_t pzxid;
+    /** The number of children. */
+    int32_t num_children;
+    /** Reserved. This field is always 0. */
+    int32_t reserved;
+} pinfold_stat_t;
+
+/**
+ * Receives the state of a znode. `data` and `stat` are NULL while the znode does not exist, and are
+ * valid only until the callback returns. The data is not NUL-terminated.
+ */
+typedef void (*pinfold_data_fn)(void *user_data,
+                                const uint8_t *data,
+                                size_t length,
+                                const pinfold_stat_t *stat);
+
+/**
+ * Receives the sorted names of a znode's children, which are valid only until the callback
+ * returns. `count` is 0 while the znode does not exist.
+ */
+typedef void (*pinfold_children_fn)(void *user_data, const char *const *names, size_t count);
+
+/**
  * Receives the reply to an asynchronous operation. The library owns the reply, which is valid only
  * until the callback returns.
  */
@@ -671,37 +743,6 @@ typedef struct pinfold_watcher_t {
     /** The function that destroys `user_data`, or NULL if no cleanup is needed. */
     pinfold_destroy_fn destroy;
 } pinfold_watcher_t;
-
-/**
- * The metadata of a znode, with the same fields as ZooKeeper's `Stat`. The layout of this struct
- * never changes.
- */
-typedef struct pinfold_stat_t {
-    /** The zxid of the transaction that created the znode. */
-    int64_t czxid;
-    /** The zxid of the transaction that last modified the data. */
-    int64_t mzxid;
-    /** The creation time, in milliseconds since the Unix epoch. */
-    int64_t ctime;
-    /** The time at which the data was last modified, in milliseconds since the Unix epoch. */
-    int64_t mtime;
-    /** The number of changes to the data. */
-    int32_t version;
-    /** The number of changes to the list of children. */
-    int32_t cversion;
-    /** The number of changes to the ACL. */
-    int32_t aversion;
-    /** The length of the data, in bytes. */
-    int32_t data_length;
-    /** The ID of the session that owns the znode, or 0 if the znode is not ephemeral. */
-    int64_t ephemeral_owner;
-    /** The zxid of the transaction that last changed the list of children. */
-    int64_t pzxid;
-    /** The number of children. */
-    int32_t num_children;
-    /** Reserved. This field is always 0. */
-    int32_t reserved;
-} pinfold_stat_t;
 
 /** An entry of an access control list (ACL). The layout of this struct never changes. */
 typedef struct pinfold_acl_t {
@@ -777,6 +818,8 @@ typedef struct pinfold_recipe_event_t {
     const char *const *metadata;
     /** The number of elements in `metadata`. */
     size_t metadata_count;
+    /** The error that ended the recipe for `PINFOLD_RECIPE_EVENT_ENDED`, or `PINFOLD_OK`. */
+    pinfold_status_t status;
 } pinfold_recipe_event_t;
 
 /**
@@ -1162,6 +1205,53 @@ typedef struct pinfold_app_options_t {
     /** Reserved for a future option. Must be 0. */
     int32_t reserved;
 } pinfold_app_options_t;
+
+/**
+ * Options for `pinfold_election_run`. Set `size`, and zero the fields that you do not need, as in
+ * `{.size = sizeof options, .stop_on_signals = 1}`. Future versions only add fields at the end.
+ */
+typedef struct pinfold_election_options_t {
+    /** The size of this struct in the caller's header, in bytes. */
+    size_t size;
+    /** Data that other clients can read to identify this candidate, or NULL. */
+    const void *data;
+    /** The length of `data`, in bytes. */
+    size_t data_length;
+    /** The naming scheme for the candidates' znodes, as a `PINFOLD_ELECTION_LAYOUT_*` value. */
+    int32_t layout;
+    /**
+     * Nonzero if SIGTERM and SIGINT act like `pinfold_election_stop`. This works on any thread.
+     * The signals get their previous actions back when the run ends.
+     */
+    int32_t stop_on_signals;
+    /** Nonzero if the candidate has a `priority`. Either all candidates or none must have one. */
+    int32_t has_priority;
+    /** The priority, from 0 to 999. The highest one wins when leadership becomes vacant. */
+    uint32_t priority;
+} pinfold_election_options_t;
+
+/**
+ * Receives the error that has ended a watch. `message` is valid only until the callback returns.
+ */
+typedef void (*pinfold_error_fn)(void *user_data, pinfold_status_t status, const char *message);
+
+/**
+ * Options for `pinfold_watch_data` and `pinfold_watch_children`. Set `size`, and zero the fields
+ * that you do not need. Future versions only add fields at the end.
+ */
+typedef struct pinfold_watch_options_t {
+    /** The size of this struct in the caller's header, in bytes. */
+    size_t size;
+    /**
+     * The function to call if the watch cannot continue. If it is NULL, the error is logged, or
+     * printed to standard error if no log callback is set.
+     */
+    pinfold_error_fn on_error;
+    /** The function that destroys the watch's `user_data`, or NULL if no cleanup is needed. */
+    pinfold_destroy_fn destroy;
+    /** The time limit for the first read, in milliseconds. 0 or a negative value means no limit. */
+    int64_t timeout_ms;
+} pinfold_watch_options_t;
 
 #ifdef __cplusplus
 extern "C" {
@@ -1653,7 +1743,92 @@ pinfold_status_t pinfold_client_fd(pinfold_client_t *client, int *fd);
 pinfold_status_t pinfold_client_poll(pinfold_client_t *client, size_t max, size_t *count);
 
 /* ===============================================================================================
- * [7] Operations on znodes.
+ * [7] Leading, and following a znode.
+ * =============================================================================================== */
+
+/**
+ * Joins the election at `path`, and calls `lead` on this thread each time that the process is
+ * elected. `user_data` is its first argument. `options` may be NULL.
+ *
+ * `lead` must check `pinfold_client_holds` before each step of work, and return once that is 0.
+ * What follows depends on why it returns:
+ *
+ * - The term was lost, or `lead` returns the status of a lost connection: the process campaigns
+ *   again. A write that failed in this way is not repeated, and may have been applied.
+ * - The run was stopped: the process resigns, and this call returns `PINFOLD_OK`.
+ * - The process still leads: it resigns, and this call returns the status of `lead`.
+ *
+ * Errors: `PINFOLD_ERR_SESSION_EXPIRED` if the session expires and the client does not have
+ * `renew_session`. `PINFOLD_ERR_CLOSED` if the client is closed, which resigns without waiting for
+ * `lead`. `PINFOLD_ERR_NO_AUTH`. `PINFOLD_ERR_INVALID_ARGUMENT` if `lead` is NULL or an option is
+ * invalid. `PINFOLD_ERR_INVALID_CALLBACK` if `lead` throws. `PINFOLD_ERR_WOULD_DEADLOCK` in a
+ * callback of `client`.
+ */
+pinfold_status_t pinfold_election_run(pinfold_client_t *client,
+                                      const char *path,
+                                      pinfold_lead_fn lead,
+                                      void *user_data,
+                                      const pinfold_election_options_t *options);
+
+/**
+ * Asks this client's `pinfold_election_run` for `path` to stop, and returns immediately. If it is
+ * not running, its next call returns at once. Any thread may call this function, but a signal
+ * handler must not.
+ *
+ * A stop looks like a loss to the leader's work, but the process resigns only after the work has
+ * returned. `pinfold_hold_write` works for another 5 seconds, so that the current step can finish.
+ */
+pinfold_status_t pinfold_election_stop(pinfold_client_t *client, const char *path);
+
+/**
+ * Blocks until `term` is lost or its run is stopped, and returns 1. Returns 0 if `timeout_ms`
+ * elapses first. A negative timeout means no limit. Use this instead of a sleep between steps.
+ */
+int32_t pinfold_term_wait_lost(const pinfold_term_t *term, int64_t timeout_ms);
+
+/**
+ * Calls `callback` with the data of the znode at `path`, and again after every change. The znode
+ * does not need to exist. This function blocks until it has been read for the first time.
+ *
+ * The watch can skip states, but always reaches the latest, also after an outage or an expired
+ * session. It runs until `pinfold_watch_close` is called or the client is closed.
+ *
+ * - `user_data`: The first argument of `callback` and of the functions in `options`.
+ * - `options`: The options, or NULL for the defaults.
+ * - `watch`: Receives the handle before the first callback, or 0 after a failure. May be NULL.
+ *
+ * Errors: `PINFOLD_ERR_NO_AUTH` if the ACL denies the read. `PINFOLD_ERR_INVALID_ARGUMENT` if
+ * `path` is invalid or `callback` is NULL. `options.on_error` receives any later error.
+ */
+pinfold_status_t pinfold_watch_data(pinfold_client_t *client,
+                                    const char *path,
+                                    pinfold_data_fn callback,
+                                    void *user_data,
+                                    const pinfold_watch_options_t *options,
+                                    uint64_t *watch);
+
+/**
+ * Calls `callback` with the names of the children of `path`, and again after every change. The
+ * watch reads no child's data, and otherwise behaves like `pinfold_watch_data`.
+ */
+pinfold_status_t pinfold_watch_children(pinfold_client_t *client,
+                                        const char *path,
+                                        pinfold_children_fn callback,
+                                        void *user_data,
+                                        const pinfold_watch_options_t *options,
+                                        uint64_t *watch);
+
+/**
+ * Stops a watch from `pinfold_watch_data` or `pinfold_watch_children`, without contacting a server.
+ * No further state is delivered. The watch's own callback may call this function. Any other thread
+ * waits as described under "Removal" at the top of this header.
+ *
+ * Errors: `PINFOLD_ERR_INVALID_HANDLE` if the watch has already ended.
+ */
+pinfold_status_t pinfold_watch_close(pinfold_client_t *client, uint64_t watch);
+
+/* ===============================================================================================
+ * [8] Operations on znodes.
  * =============================================================================================== */
 
 /**
@@ -2087,7 +2262,7 @@ pinfold_status_t pinfold_client_get_all_children_number_async(pinfold_client_t *
                                                               pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [8] Session operations: credentials, identities and ephemeral znodes.
+ * [9] Session operations: credentials, identities and ephemeral znodes.
  * =============================================================================================== */
 
 /**
@@ -2172,7 +2347,7 @@ pinfold_status_t pinfold_client_add_auth_async(pinfold_client_t *client,
                                                pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [9] Persistent watches, and checking and removing watches.
+ * [10] Persistent watches, and checking and removing watches.
  * =============================================================================================== */
 
 /**
@@ -2299,7 +2474,7 @@ pinfold_status_t pinfold_client_check_watches_async(pinfold_client_t *client,
                                                     pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [10] Multi: building atomic transactions and batched reads.
+ * [11] Multi: building atomic transactions and batched reads.
  * =============================================================================================== */
 
 /**
@@ -2379,7 +2554,7 @@ pinfold_status_t pinfold_multi_read_get_children(pinfold_multi_read_t *reads,
                                                  const char *path);
 
 /* ===============================================================================================
- * [11] Replies: reading the results of operations.
+ * [12] Replies: reading the results of operations.
  * =============================================================================================== */
 
 /**
@@ -2649,7 +2824,7 @@ const char *pinfold_reply_result_child(const pinfold_reply_t *reply,
                                        size_t child);
 
 /* ===============================================================================================
- * [12] Named accessors.
+ * [13] Named accessors.
  * =============================================================================================== */
 
 /**
@@ -2707,7 +2882,7 @@ int64_t pinfold_recipe_event_error_code(const pinfold_recipe_event_t *event);
 const char *pinfold_recipe_event_error_name(const pinfold_recipe_event_t *event);
 
 /* ===============================================================================================
- * [13] The embedded server.
+ * [14] The embedded server.
  * =============================================================================================== */
 
 /**
@@ -2752,7 +2927,7 @@ pinfold_status_t pinfold_server_stop(pinfold_server_t *server);
 pinfold_status_t pinfold_server_free(pinfold_server_t *server);
 
 /* ===============================================================================================
- * [14] Fault injection for tests.
+ * [15] Fault injection for tests.
  * =============================================================================================== */
 
 /**
@@ -2842,7 +3017,7 @@ pinfold_status_t pinfold_server_crash(pinfold_server_t *server);
 pinfold_status_t pinfold_server_restart(pinfold_server_t *server);
 
 /* ===============================================================================================
- * [15] JSON functions for payloads and results.
+ * [16] JSON functions for payloads and results.
  * =============================================================================================== */
 
 /**
@@ -2997,7 +3172,7 @@ pinfold_status_t pinfold_json_set_output(pinfold_json_t *json,
 const char *pinfold_json_encode(const pinfold_json_t *json, size_t *length);
 
 /* ===============================================================================================
- * [16] Logging.
+ * [17] Logging.
  * =============================================================================================== */
 
 /**
@@ -3023,7 +3198,7 @@ pinfold_status_t pinfold_log_listen(int32_t level,
                                     pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [17] Task options.
+ * [18] Task options.
  * =============================================================================================== */
 
 /**
@@ -3034,7 +3209,7 @@ pinfold_status_t pinfold_log_listen(int32_t level,
 pinfold_status_t pinfold_submit_options_init(pinfold_submit_options_t *options, size_t size);
 
 /* ===============================================================================================
- * [18] Leader election among the clients that campaign at the same path.
+ * [19] Leader election among the clients that campaign at the same path.
  * =============================================================================================== */
 
 /**
@@ -3336,7 +3511,7 @@ pinfold_status_t pinfold_election_ignore_async(pinfold_client_t *client,
                                                pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [19] Locks, read-write locks and semaphores, granted in request order.
+ * [20] Locks, read-write locks and semaphores, granted in request order.
  * =============================================================================================== */
 
 /**
@@ -3789,7 +3964,7 @@ pinfold_status_t pinfold_hold_release_async(pinfold_client_t *client,
                                             pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [20] Barriers that block clients until they are removed or until enough clients arrive.
+ * [21] Barriers that block clients until they are removed or until enough clients arrive.
  * =============================================================================================== */
 
 /**
@@ -3960,7 +4135,7 @@ pinfold_status_t pinfold_double_barrier_leave_async(pinfold_client_t *client,
                                                     pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [21] Shared counters that apply each update exactly once.
+ * [22] Shared counters that apply each update exactly once.
  * =============================================================================================== */
 
 /**
@@ -4082,7 +4257,7 @@ pinfold_status_t pinfold_counter_compare_and_set_async(pinfold_client_t *client,
                                                        pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [22] Groups that track their live members, each with its own data and capacity.
+ * [23] Groups that track their live members, each with its own data and capacity.
  * =============================================================================================== */
 
 /**
@@ -4272,7 +4447,7 @@ pinfold_status_t pinfold_group_ignore_async(pinfold_client_t *client,
                                             pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [23] Caches that keep a local copy of a znode or subtree and report changes.
+ * [24] Caches that keep a local copy of a znode or subtree and report changes.
  * =============================================================================================== */
 
 /**
@@ -4288,7 +4463,7 @@ pinfold_status_t pinfold_group_ignore_async(pinfold_client_t *client,
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. Read the result with `pinfold_reply_recipe`.
  *
- * Errors: `PINFOLD_ERR_INVALID_ARGUMENT`.
+ * Errors: `PINFOLD_ERR_INVALID_ARGUMENT`, `PINFOLD_ERR_NO_AUTH`.
  */
 pinfold_status_t pinfold_cache_start(pinfold_client_t *client,
                                      const char *path,
@@ -4326,7 +4501,7 @@ pinfold_status_t pinfold_cache_start_async(pinfold_client_t *client,
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
  * - `reply`: Receives the reply. Read the result with `pinfold_reply_recipe`.
  *
- * Errors: `PINFOLD_ERR_INVALID_ARGUMENT`.
+ * Errors: `PINFOLD_ERR_INVALID_ARGUMENT`, `PINFOLD_ERR_NO_AUTH`.
  */
 pinfold_status_t pinfold_cache_start_asked(pinfold_client_t *client,
                                            const char *path,
@@ -4353,8 +4528,8 @@ pinfold_status_t pinfold_cache_start_asked_async(pinfold_client_t *client,
 
 /**
  * Waits for the next change in a cache that was started with `asked`, and returns it as an event.
- * After the last change, the event is `ended`. Fails with `PINFOLD_ERR_TIMEOUT` if `wait_ms`
- * elapses first.
+ * Fails with `PINFOLD_ERR_TIMEOUT` if `wait_ms` elapses first. If an error has stopped the cache,
+ * the call fails with that error.
  *
  * - `recipe`: The handle of the running recipe.
  * - `wait_ms`: The maximum time to wait, in milliseconds. 0 tries once without waiting, and -1
@@ -4477,7 +4652,7 @@ pinfold_status_t pinfold_cache_stop_async(pinfold_client_t *client,
                                           pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [24] Recursive operations that create a path, or delete or copy a subtree.
+ * [25] Recursive operations that create a path, or delete or copy a subtree.
  * =============================================================================================== */
 
 /**
@@ -4572,7 +4747,7 @@ pinfold_status_t pinfold_tree_copy_async(pinfold_client_t *client,
                                          pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [25] Persistent nodes, which recreate a znode whenever it disappears.
+ * [26] Persistent nodes, which recreate a znode whenever it disappears.
  * =============================================================================================== */
 
 /**
@@ -4733,7 +4908,7 @@ pinfold_status_t pinfold_persistent_node_close_async(pinfold_client_t *client,
                                                      pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [26] Partitioners, which assign each item to one live member of a group at a time.
+ * [27] Partitioners, which assign each item to one live member of a group at a time.
  * =============================================================================================== */
 
 /**
@@ -4904,7 +5079,7 @@ pinfold_status_t pinfold_partitioner_close_async(pinfold_client_t *client,
                                                  pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [27] FIFO and priority queues that deliver each item to one consumer.
+ * [28] FIFO and priority queues that deliver each item to one consumer.
  * =============================================================================================== */
 
 /**
@@ -5103,7 +5278,7 @@ pinfold_status_t pinfold_queue_length_async(pinfold_client_t *client,
                                             pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [28] Locking queues, which keep each item until a consumer completes it.
+ * [29] Locking queues, which keep each item until a consumer completes it.
  * =============================================================================================== */
 
 /**
@@ -5303,7 +5478,7 @@ pinfold_status_t pinfold_locking_queue_length_async(pinfold_client_t *client,
                                                     pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [29] Task queues, in which every task ends with one result or one dead letter.
+ * [30] Task queues, in which every task ends with one result or one dead letter.
  * =============================================================================================== */
 
 /**
@@ -5934,7 +6109,7 @@ pinfold_status_t pinfold_task_queue_metrics_async(pinfold_client_t *client,
                                                   pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [30] Retention of the results and dead letters of a task queue.
+ * [31] Retention of the results and dead letters of a task queue.
  * =============================================================================================== */
 
 /**
@@ -6166,7 +6341,7 @@ pinfold_status_t pinfold_task_queue_forget_dead_async(pinfold_client_t *client,
                                                       pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [31] Schedules that submit tasks to a task queue at recurring times.
+ * [32] Schedules that submit tasks to a task queue at recurring times.
  * =============================================================================================== */
 
 /**
@@ -6474,7 +6649,7 @@ pinfold_status_t pinfold_schedule_run_async(pinfold_client_t *client,
                                             pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [32] Claims, which let clients take tasks from a task queue without a master.
+ * [33] Claims, which let clients take tasks from a task queue without a master.
  * =============================================================================================== */
 
 /**
@@ -6689,7 +6864,7 @@ pinfold_status_t pinfold_claim_progress_async(pinfold_client_t *client,
                                               pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [33] Masters, which assign the tasks of a task queue to workers.
+ * [34] Masters, which assign the tasks of a task queue to workers.
  * =============================================================================================== */
 
 /**
@@ -6807,7 +6982,7 @@ pinfold_status_t pinfold_master_stop_async(pinfold_client_t *client,
                                            pinfold_destroy_fn destroy);
 
 /* ===============================================================================================
- * [34] Workers, which process the tasks that a master assigns to them.
+ * [35] Workers, which process the tasks that a master assigns to them.
  * =============================================================================================== */
 
 /**

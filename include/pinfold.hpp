@@ -34,6 +34,7 @@
 // destructor of a handle with a callback waits as the blocking forms in pinfold.h do, so the
 // callback can refer to anything that outlives the handle. A worker waits for its handler without a
 // limit. Any other handle, except a client or a server, releases its resource in the background.
+// The exception is a StateWatch, which runs until it or its client is closed.
 //
 // Contents: enumerations, errors and results, arguments, records, options, calls, recipes, the
 // client, the server and the log, and the App, which runs and submits background jobs.
@@ -2146,7 +2147,8 @@ public:
     using Waiting = typename Mode::Waiting;
 
     /// Waits for the next change in a cache that was started with `asked`, and returns it as an
-    /// event. After the last change, the event is `ended`.
+    /// event. Returns null if `wait_ms` elapses first. If an error has stopped the cache, the call
+    /// fails with that error.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE, PINFOLD_ERR_CANCELLED.
     Answer<RecipeEvent> next() const {
         return this->template invoke<RecipeEvent>(pinfold_cache_next, pinfold_cache_next_async,
@@ -2642,6 +2644,96 @@ protected:
 template <class Mode>
 using BasicWatch = Owned<WatchCalls, Nothing, Mode>;
 
+}  // namespace detail
+
+/// The options of an election's run().
+struct ElectionOptions {
+    /// Data that other clients can read to identify this candidate.
+    std::string data{};
+    /// The naming scheme for the candidates' znodes.
+    ElectionLayout layout = ElectionLayout::pinfold;
+    /// The priority, from 0 to 999. Either all candidates or none must have one.
+    std::optional<std::uint32_t> priority{};
+    /// Whether SIGTERM and SIGINT stop the run.
+    bool stop_on_signals = false;
+};
+
+namespace detail {
+
+/// One term of leadership in an election's run(). It is valid until the work returns.
+template <class Mode>
+class BasicTerm : public HoldFields {
+public:
+    explicit BasicTerm(const pinfold_term_t& term)
+        : HoldFields{term.token, term.path}, term_(term) {}
+
+    /// Returns whether the work may continue. Check this before each step.
+    bool holds() const { return pinfold_client_holds(term_.client, term_.recipe) != 0; }
+    /// Blocks until the term is lost or the run is stopped.
+    void wait_lost() const { pinfold_term_wait_lost(&term_, PINFOLD_FOREVER); }
+    /// Like wait_lost(), but returns false if `limit` elapses first.
+    bool wait_lost(milliseconds limit) const {
+        return pinfold_term_wait_lost(&term_, std::max<std::int64_t>(limit.count(), 0)) != 0;
+    }
+    /// Applies `ops` atomically, but only if this process still leads.
+    typename Mode::template Answer<std::vector<MultiResult>> write(const Multi& ops) const {
+        return HoldCalls<Mode>(term_.client, term_.recipe, Mode{}).write(ops);
+    }
+
+private:
+    pinfold_term_t term_;
+};
+
+/// Runs a leader's work, and carries its errors and exceptions across pinfold_election_run.
+template <class Mode, class Work>
+class Leading {
+public:
+    explicit Leading(Work& work) : work_(work) {}
+
+    Result<void> run(pinfold_client_t* client, const Text& path, const ElectionOptions& from) {
+        pinfold_election_options_t options{};
+        options.size = sizeof options;
+        options.data = from.data.data();
+        options.data_length = from.data.size();
+        options.layout = static_cast<std::int32_t>(from.layout);
+        options.stop_on_signals = from.stop_on_signals;
+        options.has_priority = from.priority.has_value();
+        options.priority = from.priority.value_or(0);
+        const auto status = pinfold_election_run(client, path.c_str(), lead, this, &options);
+        if (exception_) std::rethrow_exception(exception_);
+        if (status == PINFOLD_OK) return {};
+        // After an expiry, the library's own message names the remedy.
+        if (status == result_.status() && status != PINFOLD_ERR_SESSION_EXPIRED) return result_;
+        return last_error(status);
+    }
+
+private:
+    static pinfold_status_t lead(void* data, const pinfold_term_t* term) noexcept {
+        Leading& self = *static_cast<Leading*>(data);
+#ifdef __cpp_exceptions
+        try {
+            self.result_ = self.call(BasicTerm<Mode>(*term));
+        } catch (const Error& error) {
+            self.result_ = error;
+        } catch (...) {
+            self.exception_ = std::current_exception();
+            pinfold_callback_failed("the leader's work threw an exception");
+        }
+#else
+        self.result_ = self.call(BasicTerm<Mode>(*term));
+#endif
+        return self.result_.status();
+    }
+    Result<void> call(BasicTerm<Mode> term) {
+        if constexpr (std::is_void_v<decltype(work_(term))>) return work_(term), Result<void>();
+        else return work_(term);
+    }
+
+    Work& work_;
+    Result<void> result_;
+    std::exception_ptr exception_;
+};
+
 /// Leader election among the clients that campaign at the same path.
 template <class Mode>
 class ElectionCalls : public Caller<ElectionCalls, Mode, Text> {
@@ -2727,6 +2819,15 @@ public:
                                                              static_cast<std::int32_t>(layout),
                                                              listener.give());
     }
+    /// Calls `work(const Term&)` on this thread each time that the process is elected, and returns
+    /// as pinfold_election_run does. `work` returns nothing or a `Result<void>`. An Error that a
+    /// loss has caused only ends the term. Any other exception is rethrown after the resignation.
+    template <class Work>
+    Answer<void> run(Work work, const ElectionOptions& options = {}) const {
+        return Mode::answer(Leading<Mode, Work>(work).run(this->client_, this->target_, options));
+    }
+    /// Asks run() to stop, and returns immediately. See pinfold_election_stop.
+    void stop() const { pinfold_election_stop(this->client_, this->target_.c_str()); }
 };
 
 /// Locks, read-write locks and semaphores, granted in request order.
@@ -3793,7 +3894,7 @@ public:
     /// - `asked`: If true, the handle does not emit changes as events, and the caller fetches them
     ///   with `cache_next`. Pending changes are merged into one change per znode.
     /// - `listener`: Receives the events of the returned handle.
-    /// Errors: PINFOLD_ERR_INVALID_ARGUMENT.
+    /// Errors: PINFOLD_ERR_INVALID_ARGUMENT, PINFOLD_ERR_NO_AUTH.
     Answer<BasicCache<Waiting>> cache(const Text& path, std::int32_t max_depth = -1,
                                       bool asked = false, Listener listener = {}) const {
         return this->template invoke<BasicCache<Waiting>>(pinfold_cache_start_asked,
@@ -3960,7 +4061,49 @@ struct Task {
     std::uint64_t worker;
 };
 
+/// A watch from watch_data() or watch_children(). Destroying this handle does not stop the watch, so
+/// close the watch or its client before you destroy anything that the callback uses.
+class StateWatch {
+public:
+    StateWatch() = default;
+    StateWatch(pinfold_client_t* client, std::uint64_t watch) : client_(client), watch_(watch) {}
+
+    /// Stops the watch, unless it has ended. See pinfold_watch_close.
+    void close() const noexcept { pinfold_watch_close(client_, watch_); }
+
+private:
+    pinfold_client_t* client_ = nullptr;
+    std::uint64_t watch_ = 0;
+};
+
 namespace detail {
+
+using OnError = std::function<void(const Error&)>;
+
+/// Adapts the function objects of a StateWatch to C callbacks.
+template <class Function>
+struct StateCallbacks {
+    static void data(void* self, const std::uint8_t* bytes, std::size_t length, const Stat* stat) {
+        guarded([&] {
+            std::optional<Data> state;
+            if (stat != nullptr) state = Data{std::string(bytes, bytes + length), *stat};
+            static_cast<StateCallbacks*>(self)->function(std::move(state));
+        });
+    }
+    static void children(void* self, const char* const* first, std::size_t count) {
+        guarded([&] {
+            std::vector<std::string> state(first, first + count);
+            static_cast<StateCallbacks*>(self)->function(std::move(state));
+        });
+    }
+    static void error(void* self, pinfold_status_t status, const char* message) {
+        guarded([&] { static_cast<StateCallbacks*>(self)->on_error(Error(status, message)); });
+    }
+    static void destroy(void* self) { delete static_cast<StateCallbacks*>(self); }
+
+    Function function;
+    OnError on_error;
+};
 
 /// A listener that calls a function for each assigned task. The function's return value becomes the
 /// task's result, and an exception fails the attempt.
@@ -4105,10 +4248,40 @@ public:
         return this->worker(root, id, std::move(handler), 1, abilities);
     }
 
+    /// Calls `function(const std::optional<Data>&)` with the znode at `path`, and again after every
+    /// change. The argument is empty while the znode does not exist. If the watch cannot continue,
+    /// the error is passed to `on_error`, or else logged. See pinfold_watch_data.
+    template <class Function>
+    Answer<StateWatch> watch_data(const Text& path, Function function, OnError on_error = {}) const {
+        return follow(pinfold_watch_data, path, &StateCallbacks<Function>::data, function, on_error);
+    }
+    /// Like watch_data(), but calls `function(const std::vector<std::string>&)` with the sorted
+    /// names of the znode's children.
+    template <class Function>
+    Answer<StateWatch> watch_children(const Text& path, Function function,
+                                      OnError on_error = {}) const {
+        const auto adapter = &StateCallbacks<Function>::children;
+        return follow(pinfold_watch_children, path, adapter, function, on_error);
+    }
+
     /// Returns the underlying handle, for use with the functions in pinfold.h.
     pinfold_client_t* native_handle() const noexcept { return this->client_; }
 
 private:
+    template <class Start, class Adapter, class Function>
+    Answer<StateWatch> follow(Start start, const Text& path, Adapter adapter, Function& function,
+                              OnError& on_error) const {
+        using Callbacks = StateCallbacks<Function>;
+        pinfold_watch_options_t options{};
+        options.size = sizeof options;
+        options.on_error = on_error ? &Callbacks::error : nullptr;
+        options.destroy = &Callbacks::destroy;
+        auto* callbacks = new Callbacks{std::move(function), std::move(on_error)};
+        std::uint64_t watch = 0;
+        const auto status = start(this->client_, path.c_str(), adapter, callbacks, &options, &watch);
+        if (status != PINFOLD_OK) return Mode::template refuse<StateWatch>(last_error(status));
+        return StateWatch(this->client_, watch);
+    }
     static ClientOptions options_for(const std::string& hosts) {
         ClientOptions options;
         options.hosts = hosts;
@@ -4267,6 +4440,7 @@ inline void ignore_log() { pinfold_log_listen(0, nullptr, nullptr, nullptr); }
 
 using Client = detail::BasicClient<detail::Throwing>;
 using Server = detail::BasicServer<detail::Throwing>;
+using Term = detail::BasicTerm<detail::Throwing>;
 using Hold = detail::BasicHold<detail::Throwing>;
 using Leadership = detail::BasicLeadership<detail::Throwing>;
 using Terms = detail::BasicTerms<detail::Throwing>;
@@ -4301,6 +4475,7 @@ using Schedules = detail::ScheduleCalls<detail::Throwing>;
 namespace nothrow {
 using Client = detail::BasicClient<detail::Returning>;
 using Server = detail::BasicServer<detail::Returning>;
+using Term = detail::BasicTerm<detail::Returning>;
 using Hold = detail::BasicHold<detail::Returning>;
 using Leadership = detail::BasicLeadership<detail::Returning>;
 using Terms = detail::BasicTerms<detail::Returning>;

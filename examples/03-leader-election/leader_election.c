@@ -1,7 +1,6 @@
 /* Runs an election with two candidates. B becomes the leader when A resigns. */
 
 #include <pinfold.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -18,26 +17,34 @@ static pinfold_client_t *connect_to(const char *hosts)
     pinfold_client_options_t options;
     check(pinfold_client_options_init(&options, sizeof options));
     options.hosts = hosts;
+    options.renew_session = 1;
     pinfold_client_t *client;
     check(pinfold_client_connect(&options, &client));
     return client;
 }
 
-struct candidacy {
-    pthread_mutex_t mutex;
-    pthread_cond_t won;
-    int64_t token; /* 0 until the candidate has won */
-};
-
-/* Runs on the callback thread of client B when B becomes the leader. */
-static void on_won(void *user_data, const pinfold_reply_t *reply)
+/* A's work. Returning while the term is held resigns and ends the run. A service would instead loop
+ * while pinfold_client_holds returns 1, as in guides/leader.c. */
+static pinfold_status_t lead_first(void *token, const pinfold_term_t *term)
 {
-    struct candidacy *candidacy = user_data;
-    check(pinfold_reply_status(reply));
-    pthread_mutex_lock(&candidacy->mutex);
-    candidacy->token = pinfold_reply_token(reply);
-    pthread_cond_signal(&candidacy->won);
-    pthread_mutex_unlock(&candidacy->mutex);
+    printf("A leads\n");
+    *(int64_t *)token = term->token;
+    pinfold_reply_t *reply;
+    pinfold_status_t status = pinfold_election_leader(
+        term->client, "/election", PINFOLD_ELECTION_LAYOUT_PINFOLD, PINFOLD_FOREVER, &reply);
+    size_t length;
+    const uint8_t *data = pinfold_reply_data(reply, &length);
+    if (data != NULL)
+        printf("leader is %.*s\n", (int)length, (const char *)data);
+    pinfold_reply_free(reply);
+    return status;
+}
+
+static pinfold_status_t lead_second(void *token, const pinfold_term_t *term)
+{
+    printf("B leads\n");
+    printf("token grew: %s\n", term->token > *(int64_t *)token ? "true" : "false");
+    return PINFOLD_OK;
 }
 
 int main(int argc, char **argv)
@@ -49,33 +56,12 @@ int main(int argc, char **argv)
     pinfold_client_t *a = connect_to(hosts);
     pinfold_client_t *b = connect_to(hosts);
 
-    pinfold_reply_t *reply;
-    check(pinfold_election_campaign(a, "/election", "A", 1, PINFOLD_ELECTION_LAYOUT_PINFOLD,
-                                    PINFOLD_NO_PRIORITY, NULL, PINFOLD_FOREVER, &reply));
-    uint64_t leadership = pinfold_reply_recipe(reply);
-    int64_t token = pinfold_reply_token(reply);
-    pinfold_reply_free(reply);
-    printf("A leads\n");
-
-    struct candidacy candidacy = {PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER, 0};
-    check(pinfold_election_campaign_async(b, "/election", "B", 1, PINFOLD_ELECTION_LAYOUT_PINFOLD,
-                                          PINFOLD_NO_PRIORITY, NULL, on_won, &candidacy, NULL));
-
-    check(pinfold_election_leader(b, "/election", PINFOLD_ELECTION_LAYOUT_PINFOLD, PINFOLD_FOREVER,
-                                  &reply));
-    size_t length;
-    const uint8_t *data = pinfold_reply_data(reply, &length);
-    printf("leader is %.*s\n", (int)length, (const char *)data);
-    pinfold_reply_free(reply);
-
-    check(pinfold_election_resign(a, leadership, PINFOLD_FOREVER, NULL));
+    int64_t token = 0;
+    pinfold_election_options_t options = {.size = sizeof options, .data = "A", .data_length = 1};
+    check(pinfold_election_run(a, "/election", lead_first, &token, &options));
     printf("A resigned\n");
-    pthread_mutex_lock(&candidacy.mutex);
-    while (candidacy.token == 0)
-        pthread_cond_wait(&candidacy.won, &candidacy.mutex);
-    pthread_mutex_unlock(&candidacy.mutex);
-    printf("B leads\n");
-    printf("token grew: %s\n", candidacy.token > token ? "true" : "false");
+    options.data = "B";
+    check(pinfold_election_run(b, "/election", lead_second, &token, &options));
     printf("done\n");
 
     check(pinfold_client_free(b));

@@ -1,6 +1,5 @@
 // Runs an election with two candidates. B becomes the leader when A resigns.
 
-#include <future>
 #include <iostream>
 #include <optional>
 #include <pinfold.hpp>
@@ -8,22 +7,24 @@
 int main(int argc, char** argv) {
     std::optional<pinfold::Server> server;
     if (argc < 2) server.emplace();
-    const std::string hosts = argc < 2 ? server->address() : argv[1];
-    pinfold::Client a(hosts), b(hosts);
+    pinfold::ClientOptions options;
+    options.hosts = argc < 2 ? server->address() : argv[1];
+    options.renew_session = true;
+    pinfold::Client a(options), b(options);
 
-    pinfold::Leadership first = a.election("/election").campaign("A");
-    std::cout << "A leads\n";
-    std::promise<pinfold::Leadership> won;
-    b.async([&won](pinfold::Result<pinfold::Leadership> result) {
-         won.set_value(std::move(result).value());
-     }).election("/election").campaign("B");
-    std::cout << "leader is " << b.election("/election").leader()->data << '\n';
-
-    first.resign();
+    // Returning while the term is held resigns and ends the run. A service would instead loop while
+    // `term.holds()`.
+    std::int64_t token = 0;
+    a.election("/election").run([&](const pinfold::Term& term) {
+        token = term.token;
+        std::cout << "A leads\nleader is " << b.election("/election").leader().value().data << '\n';
+    }, {"A"});
     std::cout << "A resigned\n";
-    // B resigns when `second` goes out of scope. A storage system can use the fencing token to
-    // block a former leader. It rejects any write whose token is lower than the highest token it
-    // has seen.
-    const pinfold::Leadership second = won.get_future().get();
-    std::cout << "B leads\ntoken grew: " << std::boolalpha << (second.token > first.token) << "\ndone\n";
+
+    // A storage system can use the fencing token to block a former leader. It rejects any write
+    // whose token is lower than the highest token it has seen.
+    b.election("/election").run([&](const pinfold::Term& term) {
+        std::cout << "B leads\ntoken grew: " << std::boolalpha << (term.token > token) << '\n';
+    }, {"B"});
+    std::cout << "done\n";
 }

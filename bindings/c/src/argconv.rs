@@ -11,7 +11,8 @@ use crate::exceptions::{self, Word};
 use crate::failure::{BAD_ARGUMENTS, Failure, INVALID_ARGUMENT};
 use crate::generated::options::{pinfold_client_options_t, pinfold_submit_options_t};
 use crate::kinds::{
-    pinfold_acl_t, pinfold_app_options_t, pinfold_bytes_t, pinfold_destroy_fn, pinfold_status_t,
+    pinfold_acl_t, pinfold_app_options_t, pinfold_bytes_t, pinfold_destroy_fn,
+    pinfold_election_options_t, pinfold_status_t, pinfold_watch_options_t,
 };
 use bytes::Bytes;
 use pinfold_glue::{Acl, Argument};
@@ -250,6 +251,12 @@ unsafe impl Extensible for pinfold_submit_options_t {}
 // Safety: the struct is `repr(C)`, starts with its size, and contains only numbers and pointers.
 unsafe impl Extensible for pinfold_app_options_t {}
 
+// Safety: the struct is `repr(C)`, starts with its size, and contains only numbers and pointers.
+unsafe impl Extensible for pinfold_election_options_t {}
+
+// Safety: the struct is `repr(C)`, starts with its size, and contains only numbers and pointers.
+unsafe impl Extensible for pinfold_watch_options_t {}
+
 /// Copies the caller's options struct. Returns `None` if the pointer is NULL.
 ///
 /// The size of the struct can differ from ours, because the caller may have been compiled against
@@ -300,7 +307,7 @@ fn init_options<T: Extensible>(target: *mut T, size: usize) -> Result<(), Failur
 
 fn check_size(size: usize) -> Result<(), Failure> {
     if size < size_of::<usize>() || size > 1 << 16 {
-        let text = format!("invalid options.size {size}: use the _init function to set it");
+        let text = format!("invalid options.size {size}: use sizeof or the _init function");
         return Err(Failure::argument(text));
     }
     Ok(())
@@ -406,6 +413,35 @@ impl CAppOptions {
     ) -> Result<(pinfold_app_options_t, Option<pinfold_client_options_t>), Failure> {
         let options = read_options(self.0)?.unwrap_or_default();
         Ok((options, read_options(options.client)?))
+    }
+}
+
+/// A `const pinfold_election_options_t *` argument that is borrowed for the duration of the call.
+#[repr(transparent)]
+#[derive(Clone, Copy)]
+pub struct CElectionOptions(*const pinfold_election_options_t);
+
+impl CElectionOptions {
+    /// Copies the options and the data that they point to. Returns the default options if the
+    /// pointer is NULL.
+    pub(crate) fn read(
+        self,
+        limit: SizeLimit,
+    ) -> Result<(pinfold_election_options_t, Bytes), Failure> {
+        let options = read_options(self.0)?.unwrap_or_default();
+        Ok((options, CBytes(options.data).copied(options.data_length, "options.data", limit)?))
+    }
+}
+
+/// A `const pinfold_watch_options_t *` argument that is borrowed for the duration of the call.
+#[repr(transparent)]
+#[derive(Clone, Copy)]
+pub struct CWatchOptions(*const pinfold_watch_options_t);
+
+impl CWatchOptions {
+    /// Copies the options. Returns the default options if the pointer is NULL.
+    pub(crate) fn read(self) -> Result<pinfold_watch_options_t, Failure> {
+        Ok(read_options(self.0)?.unwrap_or_default())
     }
 }
 

@@ -3,17 +3,18 @@
 
 use crate::argconv::UserData;
 use crate::exceptions::{Word, word};
-use crate::failure::{CLOSED, Failure, SESSION_EXPIRED, c_string};
+use crate::failure::{CLOSED, Failure, OK, SESSION_EXPIRED, c_string};
 use crate::kinds::{
-    pinfold_client_t, pinfold_destroy_fn, pinfold_listener_t, pinfold_recipe_event_t,
-    pinfold_recipe_fn, pinfold_reply_fn, pinfold_reply_t, pinfold_state_fn, pinfold_watch_event_t,
-    pinfold_watch_fn, pinfold_watcher_t,
+    pinfold_children_fn, pinfold_client_t, pinfold_data_fn, pinfold_destroy_fn, pinfold_error_fn,
+    pinfold_listener_t, pinfold_recipe_event_t, pinfold_recipe_fn, pinfold_reply_fn,
+    pinfold_reply_t, pinfold_stat_t, pinfold_state_fn, pinfold_watch_event_t, pinfold_watch_fn,
+    pinfold_watcher_t,
 };
 use crate::latch::{Latch, Opener};
-use pinfold_glue::{AttemptDetails, RecipeEvent, WatchEvent};
+use pinfold_glue::{AttemptDetails, Error, RecipeEvent, Value, WatchEvent};
 use rustc_hash::FxHashMap;
 use std::ffi::c_void;
-use std::ptr::null;
+use std::ptr::{null, without_provenance};
 use std::sync::Arc;
 
 /// The callback that receives the reply to an asynchronous operation.
@@ -71,22 +72,91 @@ impl Watcher {
     }
 }
 
-/// The callback that receives the events of a recipe.
+/// The callback that receives the events or the states of a recipe.
 pub(crate) struct Listener {
-    callback: pinfold_recipe_fn,
+    callback: RecipeCallback,
     user_data: UserData,
     /// Whether the recipe is a worker, which receives its tasks through this callback.
     is_worker: bool,
 }
 
+#[derive(Clone, Copy)]
+enum RecipeCallback {
+    Events(pinfold_recipe_fn),
+    States(StateCallback, pinfold_error_fn),
+}
+
+/// The callback of `pinfold_watch_data` or `pinfold_watch_children`.
+#[derive(Clone, Copy)]
+pub(crate) enum StateCallback {
+    Data(pinfold_data_fn),
+    Children(pinfold_children_fn),
+}
+
 impl Listener {
+    pub(crate) fn of_states(
+        callback: StateCallback,
+        on_error: pinfold_error_fn,
+        user_data: UserData,
+    ) -> Listener {
+        Listener {
+            callback: RecipeCallback::States(callback, on_error),
+            user_data,
+            is_worker: false,
+        }
+    }
+
+    /// Returns the function that receives the events or states, unless it is NULL.
+    fn function(&self) -> Option<Word> {
+        Some(match self.callback {
+            RecipeCallback::Events(function) => function? as Word,
+            RecipeCallback::States(StateCallback::Data(function), _) => function? as Word,
+            RecipeCallback::States(StateCallback::Children(function), _) => function? as Word,
+        })
+    }
+
+    /// Delivers a result of `cache_next_state`.
+    pub(crate) fn call_with_state(&self, state: Value) -> Result<(), Failure> {
+        let Some(callback) = self.function() else { return Ok(()) };
+        match state {
+            Value::Data { data, stat } => {
+                let (data, stat) = (data.unwrap_or_default(), pinfold_stat_t::from(&stat));
+                // An empty slice has a dangling pointer, which C must not receive.
+                let first =
+                    if data.is_empty() { c"".as_ptr().cast() } else { data.as_ptr().cast() };
+                let length = without_provenance(data.len());
+                self.user_data.call(callback, [first, length, (&raw const stat).cast()])
+            }
+            Value::Paths(names) => {
+                let names = Vec::from_iter(names.iter().map(|name| c_string(name)));
+                let pointers = Vec::from_iter(names.iter().map(|name| name.as_ptr()));
+                let count = without_provenance(names.len());
+                self.user_data.call(callback, [pointers.as_ptr().cast(), count, null()])
+            }
+            _ => self.user_data.call(callback, [null(); 3]),
+        }
+    }
+
+    /// Reports the error that has ended a watch of states.
+    fn call_with_error(&self, on_error: pinfold_error_fn, error: &Error) -> Result<(), Failure> {
+        let Some(on_error) = on_error else {
+            Failure::new(error.code, &format!("a watch has ended: {error}")).report();
+            return Ok(());
+        };
+        let Failure { code, message, .. } = error.clone().into();
+        self.user_data.call(on_error as Word, [word(code), message.as_ptr().cast(), null()])
+    }
+
     pub(crate) fn call(
         &self,
         recipe: u64,
         event: &RecipeEvent,
         details: Option<AttemptDetails>,
     ) -> Result<(), Failure> {
-        let Some(callback) = self.callback else { return Ok(()) };
+        if let RecipeCallback::States(_, on_error) = self.callback {
+            return event.error.as_ref().map_or(Ok(()), |it| self.call_with_error(on_error, it));
+        }
+        let Some(callback) = self.function() else { return Ok(()) };
         let (task, worker) = (c_string(&event.task), c_string(&event.worker));
         let (reason, path) = (c_string(&event.reason), c_string(&event.path));
         let item = c_string(&event.item);
@@ -109,8 +179,9 @@ impl Listener {
             item: item.as_ptr(),
             metadata: metadata.as_ptr(),
             metadata_count: metadata.len(),
+            status: event.error.as_ref().map_or(OK, |error| error.code),
         };
-        self.user_data.call(callback as Word, [(&raw const event).cast(), null(), null()])
+        self.user_data.call(callback, [(&raw const event).cast(), null(), null()])
     }
 }
 
@@ -179,7 +250,8 @@ impl Armed {
     fn listener(raw: Option<&pinfold_listener_t>, is_worker: bool) -> Armed {
         raw.map_or(Armed::Nothing, |raw| {
             let user_data = UserData::new(raw.user_data, raw.destroy);
-            Armed::Recipe(Listener { callback: raw.callback, user_data, is_worker })
+            let callback = RecipeCallback::Events(raw.callback);
+            Armed::Recipe(Listener { callback, user_data, is_worker })
         })
     }
 
@@ -197,7 +269,7 @@ impl Armed {
     pub(crate) fn check(&self) -> Result<(), Failure> {
         let missing = match self {
             Armed::Watch(watcher) => watcher.callback.is_none(),
-            Armed::Recipe(listener) => listener.callback.is_none(),
+            Armed::Recipe(listener) => listener.function().is_none(),
             Armed::Nothing | Armed::Removal(_) | Armed::PathRemoval | Armed::Ending(_) => false,
         };
         match missing {
@@ -239,6 +311,9 @@ pub(crate) struct Tables {
     /// The pending requests to remove a watch. The key is the request's ticket, and the value is
     /// the ID of the watch.
     removals: FxHashMap<u64, u64>,
+    /// The pending requests for the next state of a watch. The key is the request's ticket, and the
+    /// value is the handle of the watch.
+    pub(crate) state_requests: FxHashMap<u64, u64>,
     /// The ID of the watch or recipe whose callback is running.
     running: Option<u64>,
     /// The threads that wait for the end of a callback, with its ID, or for a completion, with its

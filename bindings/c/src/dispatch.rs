@@ -11,18 +11,20 @@ use crate::argconv::{CText, SizeLimit};
 use crate::callbacks::{Armed, Completion, Removed, StateListener, Tables};
 use crate::exceptions;
 use crate::failure::{
-    CLOSED, Failure, INVALID_ARGUMENT, INVALID_STATE, WOULD_DEADLOCK, catch_panic, guard, guard_or,
-    set_last_error,
+    CLOSED, CONNECTION_LOSS, Failure, INVALID_ARGUMENT, INVALID_STATE, TIMEOUT, WOULD_DEADLOCK,
+    catch_panic, guard, guard_or, set_last_error,
 };
 use crate::kinds::{pinfold_client_t, pinfold_reply_t, pinfold_status_t};
 use crate::registry::{self, HandleType};
 use crate::reply::{Reply, store_reply, with_reply_handle};
 use crate::thread_state::thread_state;
-use pinfold_glue::{self as glue, Item, Op, RecipeEvent, RecipeEventKind};
+use pinfold_glue::{self as glue, Item, Op, RecipeEvent, RecipeEventKind, Value};
+use rustc_hash::FxHashMap;
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::mem::MaybeUninit;
 use std::ptr::without_provenance_mut;
+use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError, TryLockError};
 use std::time::{Duration, Instant};
@@ -39,10 +41,22 @@ const FLUSH_INTERVAL: Duration = Duration::from_millis(1);
 /// limit, because the callback may itself be waiting for the caller.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// How often a call that blocks in a callback checks whether it delays a loss.
+const LOSS_CHECK_INTERVAL: Duration = Duration::from_millis(10);
+
+/// A client that is running a callback.
+struct ActiveClient {
+    /// The memory address of the [`Client`].
+    address: usize,
+    glue: glue::Client,
+    /// The number of losses that have been taken from the inbox and wait for their callbacks.
+    drained_losses: Rc<Cell<usize>>,
+}
+
 thread_state! {
     /// The clients that are currently running a callback on this thread. If callbacks are nested,
-    /// the innermost one comes last. Each entry identifies its `Client` by memory address.
-    static ACTIVE_CLIENTS: Vec<(usize, glue::Client)> = Vec::new();
+    /// the innermost one comes last.
+    static ACTIVE_CLIENTS: Vec<ActiveClient> = Vec::new();
     on_exit = Vec::shrink_to_fit;
 }
 
@@ -63,6 +77,8 @@ pub(crate) struct Client {
     /// that the callback's `user_data` is destroyed before `pinfold_client_free` returns.
     on_state: Mutex<Option<Arc<StateListener>>>,
     tables: Mutex<Tables>,
+    /// Whether `pinfold_election_stop` has been called, by the path of the election.
+    pub(crate) election_stops: Mutex<FxHashMap<String, Arc<AtomicBool>>>,
     /// The client's own handle, which is passed to the state callback.
     handle: OnceLock<usize>,
     /// A lock that a thread holds while it runs callbacks in poll mode. The lock is needed because
@@ -86,12 +102,22 @@ impl HandleType for Client {
 /// Call this function before blocking. The thread might otherwise wait for a request that is still
 /// in a buffer.
 pub(crate) fn flush_batches() {
-    ACTIVE_CLIENTS.with_borrow(|clients| clients.iter().for_each(|(_, client)| client.end_turn()));
+    ACTIVE_CLIENTS.with_borrow(|clients| clients.iter().for_each(|client| client.glue.end_turn()));
 }
 
 /// Returns `true` if this thread is running a callback of any client.
 fn is_in_any_callback() -> bool {
     ACTIVE_CLIENTS.with_borrow(|clients| !clients.is_empty())
+}
+
+/// Returns `true` if the notice of a loss waits for a callback that is running on this thread.
+fn is_delaying_loss() -> bool {
+    let has_loss = |it: &ActiveClient| it.drained_losses.get() > 0 || it.glue.has_losses();
+    ACTIVE_CLIENTS.with_borrow(|clients| clients.iter().any(has_loss))
+}
+
+fn is_loss(item: &Item) -> bool {
+    matches!(item, Item::Recipe { event, .. } if event.kind.is_loss())
 }
 
 /// Locks `mutex` and ignores poisoning. This is safe because a panic in this crate never leaves the
@@ -112,6 +138,7 @@ impl Client {
             is_polled,
             on_state: Mutex::new(Some(on_state)),
             tables: Mutex::default(),
+            election_stops: Mutex::default(),
             handle: OnceLock::new(),
             delivery: Mutex::default(),
             is_freed: AtomicBool::new(false),
@@ -139,7 +166,11 @@ impl Client {
         Client::start(self.glue.renew()?, self.is_polled, on_state)
     }
 
-    fn register(&self, completion: Option<Completion>, armed: Armed) -> Result<u64, Failure> {
+    pub(crate) fn register(
+        &self,
+        completion: Option<Completion>,
+        armed: Armed,
+    ) -> Result<u64, Failure> {
         armed.check()?;
         let ticket = self.glue.reserve();
         LAST_TICKET.set(ticket);
@@ -152,6 +183,76 @@ impl Client {
     fn complete(&self, ticket: u64, error: Option<i32>) -> Option<Completion> {
         let mut retired = lock(&self.tables).complete(ticket, error);
         retired.completion.take()
+    }
+
+    /// Submits the registered operation `ticket`, and blocks until it completes.
+    pub(crate) fn call_as(
+        &self,
+        ticket: u64,
+        op: Op,
+        timeout: Option<Duration>,
+    ) -> Result<Value, Failure> {
+        let is_recipe = matches!(op, Op::Recipe(_));
+        flush_batches();
+        let mut yields_to_loss = false;
+        let result = self.glue.begin(ticket, op).and_then(|call| {
+            if is_in_any_callback() {
+                yields_to_loss = self.wait_in_callback(&call, timeout);
+            } else {
+                call.wait_ready(timeout);
+            }
+            call.wait(Some(Duration::ZERO)).unwrap_or_else(|| call.give_up())
+        });
+        let code = result.as_ref().err().map(|error| error.code);
+        // A session request stays in flight after a timeout, and its reply arrives through the
+        // inbox later. A recipe operation is cancelled instead.
+        if is_recipe || code != Some(TIMEOUT) {
+            self.complete(ticket, code);
+        }
+        result.map_err(|error| {
+            if !yields_to_loss || error.code != TIMEOUT {
+                return error.into();
+            }
+            let text = "the client is disconnected, and this callback delays the notice of a loss";
+            Failure { outcome: error.outcome as i32, ..Failure::new(CONNECTION_LOSS, text) }
+        })
+    }
+
+    /// Blocks until `call` completes or `timeout` elapses. Returns `true` early if the call waits
+    /// for a connection while a loss waits for the caller.
+    ///
+    /// We cannot deliver the loss from here, because the callback may hold a mutex that the loss's
+    /// listener needs.
+    fn wait_in_callback(&self, call: &glue::Call, timeout: Option<Duration>) -> bool {
+        let start = Instant::now();
+        loop {
+            let left = timeout.unwrap_or(Duration::MAX).saturating_sub(start.elapsed());
+            if left.is_zero() || call.wait_ready(Some(left.min(LOSS_CHECK_INTERVAL))) {
+                return false;
+            }
+            if is_delaying_loss() && self.glue.is_suspended() {
+                return true;
+            }
+        }
+    }
+
+    /// Requests the next state of a watch of data or children.
+    pub(crate) fn request_state(&self, watch: u64) {
+        let ticket = self.glue.reserve();
+        lock(&self.tables).state_requests.insert(ticket, watch);
+        // This fails only if the client is closing, which ends the watch and clears the tables.
+        let op = Op::recipe("cache_next_state", vec![watch.into()]);
+        let _ = op.and_then(|op| self.glue.submit_as(ticket, op));
+    }
+
+    /// Passes a state to the callback of `watch`, unless the watch has been closed in the meantime.
+    fn deliver_state(&self, watch: u64, state: Value) -> Result<(), Failure> {
+        let listener = lock(&self.tables).listener(watch, false);
+        let listener = listener.filter(|_| self.glue.holds(watch));
+        let result = listener.map_or(Ok(()), |listener| listener.call_with_state(state));
+        lock(&self.tables).end_callback(self.is_polled);
+        self.request_state(watch);
+        result
     }
 
     /// Blocks until the callbacks that an operation has removed have returned for the last time,
@@ -192,9 +293,9 @@ impl Client {
     }
 
     /// Returns `true` if the current thread is running a callback of this client.
-    fn is_in_callback(&self) -> bool {
+    pub(crate) fn is_in_callback(&self) -> bool {
         let address = std::ptr::from_ref(self).addr();
-        ACTIVE_CLIENTS.with_borrow(|clients| clients.iter().any(|(active, _)| *active == address))
+        ACTIVE_CLIENTS.with_borrow(|clients| clients.iter().any(|active| active.address == address))
     }
 
     /// Runs callbacks until the client is closed and its inbox is empty.
@@ -213,10 +314,14 @@ impl Client {
     fn deliver(&self, batch_size: usize, max: usize) -> (usize, Option<Failure>) {
         let mut items = VecDeque::from(self.glue.drain(batch_size));
         let (mut count, mut urgent) = (0, 0);
-        let active = (std::ptr::from_ref(self).addr(), self.glue.clone());
+        let count_losses = |items: &VecDeque<Item>| items.iter().filter(|it| is_loss(it)).count();
+        let losses = Rc::new(Cell::new(count_losses(&items)));
+        let (address, glue) = (std::ptr::from_ref(self).addr(), self.glue.clone());
+        let active = ActiveClient { address, glue, drained_losses: losses.clone() };
         ACTIVE_CLIENTS.with_borrow_mut(|clients| clients.push(active));
         let (mut last_flush, mut failed) = (Instant::now(), None);
         while let Some(item) = items.pop_front() {
+            losses.update(|count| count - usize::from(is_loss(&item)));
             // A failure in one callback must not prevent the remaining items from being delivered.
             let is_event = matches!(item, Item::Watch { .. } | Item::Recipe { .. });
             if let Err(failure) = catch_panic(|| self.deliver_item(item)) {
@@ -231,8 +336,14 @@ impl Client {
             }
             count += 1;
             let room = max - count - items.len();
-            urgent =
-                if urgent > 1 { urgent - 1 } else { self.glue.prepend_losses(&mut items, room) };
+            if urgent > 1 {
+                urgent -= 1;
+            } else {
+                urgent = self.glue.prepend_losses(&mut items, room);
+                if urgent > 0 {
+                    losses.set(count_losses(&items));
+                }
+            }
         }
         ACTIVE_CLIENTS.with_borrow_mut(|clients| clients.pop());
         self.glue.end_turn();
@@ -242,6 +353,11 @@ impl Client {
     fn deliver_item(&self, item: Item) -> Result<(), Failure> {
         match item {
             Item::Reply { ticket, result } => {
+                let watch = lock(&self.tables).state_requests.remove(&ticket);
+                if let Some(watch) = watch {
+                    // After an error, the watch's last event reports the cause.
+                    return result.map_or(Ok(()), |state| self.deliver_state(watch, state));
+                }
                 let completion = self.complete(ticket, result.as_ref().err().map(|it| it.code));
                 let Some(completion) = completion.filter(Completion::has_callback) else {
                     return Ok(());
@@ -422,18 +538,9 @@ pub(crate) fn call<T: Into<Op>>(
         let removal = armed.removed().map(|removed| (removed, Instant::now()));
         ticket = client.register(None, armed)?;
         let timeout = timeout(timeout_ms);
-        let is_recipe = matches!(op, Op::Recipe(_));
-        flush_batches();
-        let result = client.glue.call_as(ticket, op, timeout).map_err(Failure::from);
-        // A session request stays in flight after a timeout, and its reply arrives through the
-        // inbox later. A recipe operation is cancelled instead.
-        let in_flight = matches!(&result, Err(failure) if failure.code == crate::failure::TIMEOUT)
-            && !is_recipe;
-        if !in_flight {
-            client.complete(ticket, result.as_ref().err().map(|failure| failure.code));
-        }
+        let result = client.call_as(ticket, op, timeout);
         if let Some((removed, since)) = removal
-            && !result.as_ref().is_err_and(|failure| failure.code == crate::failure::TIMEOUT)
+            && !result.as_ref().is_err_and(|failure| failure.code == TIMEOUT)
         {
             let left = timeout.map(|timeout| timeout.saturating_sub(since.elapsed()));
             client.await_removal(removed, left.unwrap_or(REMOVAL_TIMEOUT));

@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The status of a successful call.
 pub(crate) const OK: pinfold_status_t = 0;
+pub(crate) const CONNECTION_LOSS: pinfold_status_t = -4;
 pub(crate) const BAD_ARGUMENTS: pinfold_status_t = -8;
 pub(crate) const INVALID_STATE: pinfold_status_t = -9;
 pub(crate) const SESSION_EXPIRED: pinfold_status_t = -112;
@@ -83,9 +84,11 @@ impl Failure {
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Failure {
+        // C programs print the name of the status themselves.
+        let message = error.message.strip_prefix(error.name).and_then(|it| it.strip_prefix(": "));
         Failure {
             code: error.code,
-            message: c_string(&error.message),
+            message: c_string(message.unwrap_or(&error.message)),
             path: error.path.as_deref().map(c_string),
             outcome: error.outcome as i32,
             op_index: error.op_index,

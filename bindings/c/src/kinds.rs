@@ -256,6 +256,8 @@ pub struct pinfold_recipe_event_t {
     pub metadata: *const *const c_char,
     /// The number of elements in `metadata`.
     pub metadata_count: usize,
+    /// The error that ended the recipe for `PINFOLD_RECIPE_EVENT_ENDED`, or `PINFOLD_OK`.
+    pub status: pinfold_status_t,
 }
 
 /// A summary of a task queue. It contains the number of tasks in each state and the number of
@@ -372,6 +374,85 @@ impl Default for pinfold_app_options_t {
             reserved: 0,
         }
     }
+}
+
+/// One term of leadership in `pinfold_election_run`. Future versions may add fields at the end, so
+/// use `size` to check which fields are present.
+#[repr(C)]
+pub struct pinfold_term_t {
+    /// The size of this struct in the library, in bytes.
+    pub size: usize,
+    /// The client that leads.
+    pub client: *mut pinfold_client_t,
+    /// The handle of the leadership, for `pinfold_client_holds` and `pinfold_hold_write`.
+    pub recipe: u64,
+    /// The fencing token, which increases with each new leader.
+    pub token: i64,
+    /// The path of the leader's znode.
+    pub path: *const c_char,
+}
+
+/// Does a leader's work for one term, which is valid until the function returns. Returns
+/// `PINFOLD_OK`, or the status of the call that failed.
+pub type pinfold_lead_fn =
+    Option<extern "C-unwind" fn(user_data: *mut c_void, term: &pinfold_term_t) -> pinfold_status_t>;
+
+/// Options for `pinfold_election_run`. Set `size`, and zero the fields that you do not need, as in
+/// `{.size = sizeof options, .stop_on_signals = 1}`. Future versions only add fields at the end.
+#[repr(C)]
+#[derive(Clone, Copy, Default)]
+pub struct pinfold_election_options_t {
+    /// The size of this struct in the caller's header, in bytes.
+    pub size: usize,
+    /// Data that other clients can read to identify this candidate, or NULL.
+    pub data: *const c_void,
+    /// The length of `data`, in bytes.
+    pub data_length: usize,
+    /// The naming scheme for the candidates' znodes, as a `PINFOLD_ELECTION_LAYOUT_*` value.
+    pub layout: i32,
+    /// Nonzero if SIGTERM and SIGINT act like `pinfold_election_stop`. This works on any thread.
+    /// The signals get their previous actions back when the run ends.
+    pub stop_on_signals: i32,
+    /// Nonzero if the candidate has a `priority`. Either all candidates or none must have one.
+    pub has_priority: i32,
+    /// The priority, from 0 to 999. The highest one wins when leadership becomes vacant.
+    pub priority: u32,
+}
+
+/// Receives the state of a znode. `data` and `stat` are NULL while the znode does not exist, and are
+/// valid only until the callback returns. The data is not NUL-terminated.
+pub type pinfold_data_fn = Option<
+    extern "C" fn(
+        user_data: *mut c_void,
+        data: *const u8,
+        length: usize,
+        stat: *const pinfold_stat_t,
+    ),
+>;
+
+/// Receives the sorted names of a znode's children, which are valid only until the callback
+/// returns. `count` is 0 while the znode does not exist.
+pub type pinfold_children_fn =
+    Option<extern "C" fn(user_data: *mut c_void, names: *const *const c_char, count: usize)>;
+
+/// Receives the error that has ended a watch. `message` is valid only until the callback returns.
+pub type pinfold_error_fn =
+    Option<extern "C" fn(user_data: *mut c_void, status: pinfold_status_t, message: *const c_char)>;
+
+/// Options for `pinfold_watch_data` and `pinfold_watch_children`. Set `size`, and zero the fields
+/// that you do not need. Future versions only add fields at the end.
+#[repr(C)]
+#[derive(Clone, Copy, Default)]
+pub struct pinfold_watch_options_t {
+    /// The size of this struct in the caller's header, in bytes.
+    pub size: usize,
+    /// The function to call if the watch cannot continue. If it is NULL, the error is logged, or
+    /// printed to standard error if no log callback is set.
+    pub on_error: pinfold_error_fn,
+    /// The function that destroys the watch's `user_data`, or NULL if no cleanup is needed.
+    pub destroy: pinfold_destroy_fn,
+    /// The time limit for the first read, in milliseconds. 0 or a negative value means no limit.
+    pub timeout_ms: i64,
 }
 
 #[cfg(test)]

@@ -19,6 +19,10 @@ void call_member_templates(const Client& client) {
     (void)client.work("/a", [](const pinfold::Task&) {}, "id", texts);
     (void)client.work("/a", [](const pinfold::Task& task) { return task.payload; });
     (void)client.worker("/a", "id", Ignore());
+    (void)client.watch_data("/a", Ignore(), Ignore());
+    (void)client.watch_children("/a", Ignore());
+    (void)client.election("/a").run(Ignore());
+    (void)client.election("/a").run([](const auto&) { return pinfold::Result<void>(); });
     (void)client.set("/a", std::vector<char>());
     (void)client.task_queue("/a").submit_many(texts);
 }

@@ -87,6 +87,26 @@ static void close_notifies_the_holder_before_it_releases(void)
     EXPECT_STATUS(PINFOLD_ERR_NO_NODE, pinfold_client_get(rival, znode, NULL, SOON, NULL));
 }
 
+static void read_in_partition(void *client, const pinfold_reply_t *reply)
+{
+    (void)reply;
+    EXPECT_OK(pinfold_server_pause_link(test_server, pinfold_client_session_id(client)));
+    /* The first read fails with the connection. The second waits for a new connection. */
+    for (int i = 0; i < 2; i++)
+        EXPECT_STATUS(PINFOLD_ERR_CONNECTION_LOSS, pinfold_client_get(client, "/", NULL, -1, NULL));
+}
+
+static void read_in_a_callback_yields_to_a_loss(const char *hosts)
+{
+    pinfold_client_options_t options = options_for(hosts);
+    options.session_timeout_ms = 6000;
+    EXPECT_OK(pinfold_client_connect(&options, &holder));
+    acquire(on_event);
+    EXPECT_OK(pinfold_client_sync_async(holder, "/", read_in_partition, holder, NULL));
+    tally_wait(&lost);
+    EXPECT_OK(pinfold_client_free(holder));
+}
+
 int main(void)
 {
     const char *hosts = start_server(1, NULL);
@@ -98,6 +118,7 @@ int main(void)
     EXPECT_OK(pinfold_server_delay_link(test_server, 2, pinfold_client_session_id(holder)));
     timeout_at_any_step_leaves_the_lock_free();
     close_notifies_the_holder_before_it_releases();
+    read_in_a_callback_yields_to_a_loss(hosts);
     EXPECT_OK(pinfold_client_free(rival));
     stop_server();
     return 0;

@@ -112,6 +112,50 @@ static void test_schedules(pinfold::Client& client) {
     EXPECT(schedules.list().size() == 1 && !schedules.run("hourly").empty());
 }
 
+static void test_run(pinfold::Client& client, pinfold::Client& other) {
+    const auto election = client.election("/run");
+    int terms = 0;
+    EXPECT_ERROR(PINFOLD_ERR_NO_NODE, "/missing", election.run([&](const pinfold::Term& term) {
+        if (++terms == 1) other.remove(term.path);
+        term.write(pinfold::Multi().set("/missing", ""));
+    }));
+    EXPECT(terms == 2 && !election.leader());
+    try {
+        election.run([&](const pinfold::Term& term) {
+            election.stop();
+            term.wait_lost();
+            EXPECT(!term.holds() && election.leader()->data == "me");
+            throw 7;
+        }, {"me"});
+        EXPECT(false);
+    } catch (int thrown) {
+        EXPECT(thrown == 7 && !election.leader());
+    }
+    const auto remove = [&](const auto&) { return client.nothrow().remove("/missing"); };
+    EXPECT(election.nothrow().run(remove).status() == PINFOLD_ERR_NO_NODE);
+}
+
+static void test_state_watches(pinfold::Client& client) {
+    std::promise<void> absent;
+    std::promise<std::string> data, child;
+    const auto of_data = client.watch_data("/state", [&](const std::optional<pinfold::Data>& node) {
+        if (node) return data.set_value(*node->data);
+        absent.set_value();
+        throw std::runtime_error("expected by the test");
+    });
+    const auto of_names = client.watch_children("/state", [&](const auto& names) {
+        if (!names.empty()) child.set_value(names[0]);
+    });
+    wait_for_value(absent.get_future());
+    client.create("/state", "on");
+    client.create("/state/a");
+    EXPECT(wait_for_value(data.get_future()) == "on" && wait_for_value(child.get_future()) == "a");
+    of_data.close();
+    of_names.close();
+    client.set_acl("/state", {{PINFOLD_PERM_WRITE, "world", "anyone"}});
+    EXPECT_ERROR(PINFOLD_ERR_NO_AUTH, "/state", client.watch_data("/state", [](const auto&) {}));
+}
+
 int main() {
     alarm(120);
     pinfold::Server server;
@@ -122,4 +166,6 @@ int main() {
     test_unsettled_claims(client);
     test_worker_waits_for_its_handler(client);
     test_schedules(client);
+    test_run(client, other);
+    test_state_watches(client);
 }

@@ -234,7 +234,8 @@ const PREAMBLE: &str = "\
  * - Znodes: pinfold_client_create, pinfold_client_get, pinfold_client_set, pinfold_client_delete.
  * - Results: pinfold_reply_data, pinfold_reply_free, pinfold_last_message.
  * - Locks: pinfold_lock_acquire, pinfold_client_holds, pinfold_hold_release.
- * - Elections: pinfold_election_terms, pinfold_election_next_term, pinfold_client_holds.
+ * - Elections: pinfold_election_run, pinfold_client_holds, pinfold_hold_write.
+ * - Watches: pinfold_watch_data, pinfold_watch_children.
  *
 @CONTENTS@
  * The following rules apply to every function unless its documentation states otherwise.
@@ -248,9 +249,10 @@ const PREAMBLE: &str = "\
  * Ordering. The callbacks of a client never run concurrently, and they run in the order in which
  * the session observed the events. A watch event arrives before any reply that shows the new data.
  *
- * Callbacks. A callback may call any function, including the blocking forms, with two exceptions
- * that return PINFOLD_ERR_WOULD_DEADLOCK: pinfold_client_poll on the same client, and the drain
- * functions if that client runs a worker.
+ * Callbacks. A callback may call any function, including the blocking forms, with these exceptions
+ * that return PINFOLD_ERR_WOULD_DEADLOCK: pinfold_client_poll and pinfold_election_run on the same
+ * client, and the drain functions if that client runs a worker. While the client is disconnected, a
+ * blocking form fails with PINFOLD_ERR_CONNECTION_LOSS as soon as it delays the notice of a loss.
  *
  * A callback that blocks delays the later callbacks of its client, but the session stays alive. A
  * callback must therefore not wait for anything that depends on a later callback of the same

@@ -54,6 +54,7 @@ fn sections() -> Vec<Section> {
             "The client: connecting, cancelling and closing.",
             &["dispatch", "client"],
         ),
+        Section::handwritten("Leading, and following a znode.", &["election", "state_watch"]),
     ];
     let session = session::MODULES.iter();
     all.extend(

@@ -25,7 +25,7 @@ use std::mem::MaybeUninit;
 /// - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
 /// - `reply`: Receives the reply. Read the result with `pinfold_reply_recipe`.
 ///
-/// Errors: `PINFOLD_ERR_INVALID_ARGUMENT`.
+/// Errors: `PINFOLD_ERR_INVALID_ARGUMENT`, `PINFOLD_ERR_NO_AUTH`.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_cache_start(
     client: *mut pinfold_client_t,
@@ -82,7 +82,7 @@ pub extern "C" fn pinfold_cache_start_async(
 /// - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
 /// - `reply`: Receives the reply. Read the result with `pinfold_reply_recipe`.
 ///
-/// Errors: `PINFOLD_ERR_INVALID_ARGUMENT`.
+/// Errors: `PINFOLD_ERR_INVALID_ARGUMENT`, `PINFOLD_ERR_NO_AUTH`.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_cache_start_asked(
     client: *mut pinfold_client_t,
@@ -128,8 +128,8 @@ pub extern "C" fn pinfold_cache_start_asked_async(
 }
 
 /// Waits for the next change in a cache that was started with `asked`, and returns it as an event.
-/// After the last change, the event is `ended`. Fails with `PINFOLD_ERR_TIMEOUT` if `wait_ms`
-/// elapses first.
+/// Fails with `PINFOLD_ERR_TIMEOUT` if `wait_ms` elapses first. If an error has stopped the cache,
+/// the call fails with that error.
 ///
 /// - `recipe`: The handle of the running recipe.
 /// - `wait_ms`: The maximum time to wait, in milliseconds. 0 tries once without waiting, and -1

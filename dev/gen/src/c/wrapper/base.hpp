@@ -34,6 +34,7 @@
 // destructor of a handle with a callback waits as the blocking forms in pinfold.h do, so the
 // callback can refer to anything that outlives the handle. A worker waits for its handler without a
 // limit. Any other handle, except a client or a server, releases its resource in the background.
+// The exception is a StateWatch, which runs until it or its client is closed.
 //
 // Contents: enumerations, errors and results, arguments, records, options, calls, recipes, the
 // client, the server and the log, and the App, which runs and submits background jobs.

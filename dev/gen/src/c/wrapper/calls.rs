@@ -207,6 +207,7 @@ pub(super) fn source() -> String {
         }
         close_handle_class(&mut out, handle);
     }
+    out.push_str(include_str!("leader.hpp"));
     for (prefix, _) in PATH_RECIPES {
         let own: Vec<&Operation> =
             all_operations().filter(|it| path_prefix(it) == Some(*prefix)).collect();
@@ -214,6 +215,9 @@ pub(super) fn source() -> String {
             own.first().and_then(|it| API.recipe(it.name)).map_or("", |found| found.0.doc);
         open_class(&mut out, &format!("{}Calls", pascal(prefix)), summary, Target::Path);
         own.iter().for_each(|it| method(&mut out, it, method_name(it.name), Target::Path));
+        if *prefix == "election" {
+            out.push_str(ELECTION_METHODS);
+        }
         out.push_str("};\n\n");
     }
     open_class(&mut out, "ClientCalls", "The operations of a client.", Target::Client);
@@ -275,12 +279,25 @@ fn aliases_of(mode: &str) -> String {
     let path_recipes = PATH_RECIPES
         .iter()
         .map(|(prefix, name)| (pascal(name), format!("{}Calls", pascal(prefix))));
-    let own = ["Client", "Server"].map(|name| (name.to_owned(), format!("Basic{name}")));
+    let own = ["Client", "Server", "Term"].map(|name| (name.to_owned(), format!("Basic{name}")));
     for (name, class) in own.into_iter().chain(handles).chain(path_recipes) {
         let _ = writeln!(out, "using {name} = detail::{class}<detail::{mode}>;");
     }
     out
 }
+
+/// The methods of an election that are not in the API table.
+const ELECTION_METHODS: &str = "    \
+    /// Calls `work(const Term&)` on this thread each time that the process is elected, and returns
+    /// as pinfold_election_run does. `work` returns nothing or a `Result<void>`. An Error that a
+    /// loss has caused only ends the term. Any other exception is rethrown after the resignation.
+    template <class Work>
+    Answer<void> run(Work work, const ElectionOptions& options = {}) const {
+        return Mode::answer(Leading<Mode, Work>(work).run(this->client_, this->target_, options));
+    }
+    /// Asks run() to stop, and returns immediately. See pinfold_election_stop.
+    void stop() const { pinfold_election_stop(this->client_, this->target_.c_str()); }
+";
 
 /// The `using` declarations that the methods of every class rely on.
 const USING_DECLARATIONS: &str = "    \

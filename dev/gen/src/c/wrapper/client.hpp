@@ -16,7 +16,49 @@ struct Task {
     std::uint64_t worker;
 };
 
+/// A watch from watch_data() or watch_children(). Destroying this handle does not stop the watch, so
+/// close the watch or its client before you destroy anything that the callback uses.
+class StateWatch {
+public:
+    StateWatch() = default;
+    StateWatch(pinfold_client_t* client, std::uint64_t watch) : client_(client), watch_(watch) {}
+
+    /// Stops the watch, unless it has ended. See pinfold_watch_close.
+    void close() const noexcept { pinfold_watch_close(client_, watch_); }
+
+private:
+    pinfold_client_t* client_ = nullptr;
+    std::uint64_t watch_ = 0;
+};
+
 namespace detail {
+
+using OnError = std::function<void(const Error&)>;
+
+/// Adapts the function objects of a StateWatch to C callbacks.
+template <class Function>
+struct StateCallbacks {
+    static void data(void* self, const std::uint8_t* bytes, std::size_t length, const Stat* stat) {
+        guarded([&] {
+            std::optional<Data> state;
+            if (stat != nullptr) state = Data{std::string(bytes, bytes + length), *stat};
+            static_cast<StateCallbacks*>(self)->function(std::move(state));
+        });
+    }
+    static void children(void* self, const char* const* first, std::size_t count) {
+        guarded([&] {
+            std::vector<std::string> state(first, first + count);
+            static_cast<StateCallbacks*>(self)->function(std::move(state));
+        });
+    }
+    static void error(void* self, pinfold_status_t status, const char* message) {
+        guarded([&] { static_cast<StateCallbacks*>(self)->on_error(Error(status, message)); });
+    }
+    static void destroy(void* self) { delete static_cast<StateCallbacks*>(self); }
+
+    Function function;
+    OnError on_error;
+};
 
 /// A listener that calls a function for each assigned task. The function's return value becomes the
 /// task's result, and an exception fails the attempt.
@@ -161,10 +203,40 @@ public:
         return this->worker(root, id, std::move(handler), 1, abilities);
     }
 
+    /// Calls `function(const std::optional<Data>&)` with the znode at `path`, and again after every
+    /// change. The argument is empty while the znode does not exist. If the watch cannot continue,
+    /// the error is passed to `on_error`, or else logged. See pinfold_watch_data.
+    template <class Function>
+    Answer<StateWatch> watch_data(const Text& path, Function function, OnError on_error = {}) const {
+        return follow(pinfold_watch_data, path, &StateCallbacks<Function>::data, function, on_error);
+    }
+    /// Like watch_data(), but calls `function(const std::vector<std::string>&)` with the sorted
+    /// names of the znode's children.
+    template <class Function>
+    Answer<StateWatch> watch_children(const Text& path, Function function,
+                                      OnError on_error = {}) const {
+        const auto adapter = &StateCallbacks<Function>::children;
+        return follow(pinfold_watch_children, path, adapter, function, on_error);
+    }
+
     /// Returns the underlying handle, for use with the functions in pinfold.h.
     pinfold_client_t* native_handle() const noexcept { return this->client_; }
 
 private:
+    template <class Start, class Adapter, class Function>
+    Answer<StateWatch> follow(Start start, const Text& path, Adapter adapter, Function& function,
+                              OnError& on_error) const {
+        using Callbacks = StateCallbacks<Function>;
+        pinfold_watch_options_t options{};
+        options.size = sizeof options;
+        options.on_error = on_error ? &Callbacks::error : nullptr;
+        options.destroy = &Callbacks::destroy;
+        auto* callbacks = new Callbacks{std::move(function), std::move(on_error)};
+        std::uint64_t watch = 0;
+        const auto status = start(this->client_, path.c_str(), adapter, callbacks, &options, &watch);
+        if (status != PINFOLD_OK) return Mode::template refuse<StateWatch>(last_error(status));
+        return StateWatch(this->client_, watch);
+    }
     static ClientOptions options_for(const std::string& hosts) {
         ClientOptions options;
         options.hosts = hosts;

@@ -1,0 +1,90 @@
+}  // namespace detail
+
+/// The options of an election's run().
+struct ElectionOptions {
+    /// Data that other clients can read to identify this candidate.
+    std::string data{};
+    /// The naming scheme for the candidates' znodes.
+    ElectionLayout layout = ElectionLayout::pinfold;
+    /// The priority, from 0 to 999. Either all candidates or none must have one.
+    std::optional<std::uint32_t> priority{};
+    /// Whether SIGTERM and SIGINT stop the run.
+    bool stop_on_signals = false;
+};
+
+namespace detail {
+
+/// One term of leadership in an election's run(). It is valid until the work returns.
+template <class Mode>
+class BasicTerm : public HoldFields {
+public:
+    explicit BasicTerm(const pinfold_term_t& term)
+        : HoldFields{term.token, term.path}, term_(term) {}
+
+    /// Returns whether the work may continue. Check this before each step.
+    bool holds() const { return pinfold_client_holds(term_.client, term_.recipe) != 0; }
+    /// Blocks until the term is lost or the run is stopped.
+    void wait_lost() const { pinfold_term_wait_lost(&term_, PINFOLD_FOREVER); }
+    /// Like wait_lost(), but returns false if `limit` elapses first.
+    bool wait_lost(milliseconds limit) const {
+        return pinfold_term_wait_lost(&term_, std::max<std::int64_t>(limit.count(), 0)) != 0;
+    }
+    /// Applies `ops` atomically, but only if this process still leads.
+    typename Mode::template Answer<std::vector<MultiResult>> write(const Multi& ops) const {
+        return HoldCalls<Mode>(term_.client, term_.recipe, Mode{}).write(ops);
+    }
+
+private:
+    pinfold_term_t term_;
+};
+
+/// Runs a leader's work, and carries its errors and exceptions across pinfold_election_run.
+template <class Mode, class Work>
+class Leading {
+public:
+    explicit Leading(Work& work) : work_(work) {}
+
+    Result<void> run(pinfold_client_t* client, const Text& path, const ElectionOptions& from) {
+        pinfold_election_options_t options{};
+        options.size = sizeof options;
+        options.data = from.data.data();
+        options.data_length = from.data.size();
+        options.layout = static_cast<std::int32_t>(from.layout);
+        options.stop_on_signals = from.stop_on_signals;
+        options.has_priority = from.priority.has_value();
+        options.priority = from.priority.value_or(0);
+        const auto status = pinfold_election_run(client, path.c_str(), lead, this, &options);
+        if (exception_) std::rethrow_exception(exception_);
+        if (status == PINFOLD_OK) return {};
+        // After an expiry, the library's own message names the remedy.
+        if (status == result_.status() && status != PINFOLD_ERR_SESSION_EXPIRED) return result_;
+        return last_error(status);
+    }
+
+private:
+    static pinfold_status_t lead(void* data, const pinfold_term_t* term) noexcept {
+        Leading& self = *static_cast<Leading*>(data);
+#ifdef __cpp_exceptions
+        try {
+            self.result_ = self.call(BasicTerm<Mode>(*term));
+        } catch (const Error& error) {
+            self.result_ = error;
+        } catch (...) {
+            self.exception_ = std::current_exception();
+            pinfold_callback_failed("the leader's work threw an exception");
+        }
+#else
+        self.result_ = self.call(BasicTerm<Mode>(*term));
+#endif
+        return self.result_.status();
+    }
+    Result<void> call(BasicTerm<Mode> term) {
+        if constexpr (std::is_void_v<decltype(work_(term))>) return work_(term), Result<void>();
+        else return work_(term);
+    }
+
+    Work& work_;
+    Result<void> result_;
+    std::exception_ptr exception_;
+};
+
