@@ -676,8 +676,8 @@ typedef struct pinfold_stat_t {
 } pinfold_stat_t;
 
 /**
- * Receives the state of a znode. `data` and `stat` are NULL while the znode does not exist, and are
- * valid only until the callback returns. The data is not NUL-terminated.
+ * Receives the state of a znode. `data` and `stat` are NULL while the znode does not exist, and
+ * are valid only until the callback returns. The data is not NUL-terminated.
  */
 typedef void (*pinfold_data_fn)(void *user_data,
                                 const uint8_t *data,
@@ -1819,9 +1819,9 @@ pinfold_status_t pinfold_watch_children(pinfold_client_t *client,
                                         uint64_t *watch);
 
 /**
- * Stops a watch from `pinfold_watch_data` or `pinfold_watch_children`, without contacting a server.
- * No further state is delivered. The watch's own callback may call this function. Any other thread
- * waits as described under "Removal" at the top of this header.
+ * Stops a watch from `pinfold_watch_data` or `pinfold_watch_children`, without contacting a
+ * server. No further state is delivered. The watch's own callback may call this function. Any
+ * other thread waits as described under "Removal" at the top of this header.
  *
  * Errors: `PINFOLD_ERR_INVALID_HANDLE` if the watch has already ended.
  */

@@ -4061,8 +4061,8 @@ struct Task {
     std::uint64_t worker;
 };
 
-/// A watch from watch_data() or watch_children(). Destroying this handle does not stop the watch, so
-/// close the watch or its client before you destroy anything that the callback uses.
+/// A watch from watch_data() or watch_children(). Destroying this handle does not stop the watch,
+/// so close the watch or its client before you destroy anything that the callback uses.
 class StateWatch {
 public:
     StateWatch() = default;
@@ -4252,8 +4252,10 @@ public:
     /// change. The argument is empty while the znode does not exist. If the watch cannot continue,
     /// the error is passed to `on_error`, or else logged. See pinfold_watch_data.
     template <class Function>
-    Answer<StateWatch> watch_data(const Text& path, Function function, OnError on_error = {}) const {
-        return follow(pinfold_watch_data, path, &StateCallbacks<Function>::data, function, on_error);
+    Answer<StateWatch> watch_data(const Text& path, Function function,
+                                  OnError on_error = {}) const {
+        const auto adapter = &StateCallbacks<Function>::data;
+        return follow(pinfold_watch_data, path, adapter, function, on_error);
     }
     /// Like watch_data(), but calls `function(const std::vector<std::string>&)` with the sorted
     /// names of the znode's children.
@@ -4278,7 +4280,8 @@ private:
         options.destroy = &Callbacks::destroy;
         auto* callbacks = new Callbacks{std::move(function), std::move(on_error)};
         std::uint64_t watch = 0;
-        const auto status = start(this->client_, path.c_str(), adapter, callbacks, &options, &watch);
+        const auto status =
+            start(this->client_, path.c_str(), adapter, callbacks, &options, &watch);
         if (status != PINFOLD_OK) return Mode::template refuse<StateWatch>(last_error(status));
         return StateWatch(this->client_, watch);
     }

@@ -419,8 +419,8 @@ pub struct pinfold_election_options_t {
     pub priority: u32,
 }
 
-/// Receives the state of a znode. `data` and `stat` are NULL while the znode does not exist, and are
-/// valid only until the callback returns. The data is not NUL-terminated.
+/// Receives the state of a znode. `data` and `stat` are NULL while the znode does not exist, and
+/// are valid only until the callback returns. The data is not NUL-terminated.
 pub type pinfold_data_fn = Option<
     extern "C" fn(
         user_data: *mut c_void,

@@ -74,9 +74,9 @@ fn start(
     Ok(())
 }
 
-/// Stops a watch from `pinfold_watch_data` or `pinfold_watch_children`, without contacting a server.
-/// No further state is delivered. The watch's own callback may call this function. Any other thread
-/// waits as described under "Removal" at the top of this header.
+/// Stops a watch from `pinfold_watch_data` or `pinfold_watch_children`, without contacting a
+/// server. No further state is delivered. The watch's own callback may call this function. Any
+/// other thread waits as described under "Removal" at the top of this header.
 ///
 /// Errors: `PINFOLD_ERR_INVALID_HANDLE` if the watch has already ended.
 #[unsafe(no_mangle)]

@@ -6,6 +6,7 @@
 
 static pinfold_client_t *client, *rival;
 static int terms;
+static tally_t logged;
 
 static pinfold_status_t write_to(const char *path, const pinfold_term_t *term)
 {
@@ -130,7 +131,8 @@ static void bad_input_is_rejected(void)
         EXPECT_STATUS(invalid, pinfold_election_run(client, "/run", give_up, NULL, &options[i]));
     pinfold_acl_t read = {PINFOLD_PERM_READ, "world", "anyone"};
     EXPECT_OK(pinfold_client_create(rival, "/denied", "", 0, 0, &read, 1, SOON, NULL));
-    EXPECT_STATUS(PINFOLD_ERR_NO_AUTH, pinfold_election_run(client, "/denied", give_up, NULL, NULL));
+    EXPECT_STATUS(PINFOLD_ERR_NO_AUTH,
+                  pinfold_election_run(client, "/denied", give_up, NULL, NULL));
 }
 
 static pinfold_status_t close_client(void *user_data, const pinfold_term_t *term)
@@ -144,7 +146,41 @@ static void run_ends_with_its_client(void)
     EXPECT_STATUS(PINFOLD_ERR_SESSION_EXPIRED,
                   pinfold_election_run(rival, "/run", expire, NULL, NULL));
     EXPECT(strstr(pinfold_last_message(), "renew_session") != NULL);
-    EXPECT_STATUS(PINFOLD_ERR_CLOSED, pinfold_election_run(client, "/run", close_client, NULL, NULL));
+    EXPECT_STATUS(PINFOLD_ERR_CLOSED,
+                  pinfold_election_run(client, "/run", close_client, NULL, NULL));
+}
+
+static void on_log(void *fragment, int32_t level, const char *source, const char *message)
+{
+    (void)level, (void)source;
+    if (strstr(message, fragment) != NULL)
+        tally_post(&logged);
+}
+
+static pinfold_status_t ignore_loss(void *user_data, const pinfold_term_t *term)
+{
+    EXPECT_OK(pinfold_client_delete(rival, term->path, PINFOLD_ANY_VERSION, SOON, NULL));
+    tally_wait(&logged);
+    return give_up(user_data, term);
+}
+
+static void work_that_outlives_its_term_is_logged(void)
+{
+    EXPECT_OK(pinfold_log_listen(PINFOLD_LOG_LEVEL_ERROR, on_log, "still running", NULL));
+    EXPECT_STATUS(7, pinfold_election_run(client, "/run", ignore_loss, NULL, NULL));
+}
+
+static void terms_warn_once(pinfold_client_t *expired)
+{
+    EXPECT_OK(pinfold_log_listen(PINFOLD_LOG_LEVEL_WARNING, on_log, "renew_session", NULL));
+    pinfold_reply_t *reply;
+    EXPECT_OK(pinfold_election_terms(expired, "/run", NULL, 0, 0, -1, NULL, SOON, &reply));
+    uint64_t candidate = recipe_of(reply);
+    for (int i = 0; i < 3; i++)
+        EXPECT_OK(pinfold_election_next_term(expired, candidate, NULL, SOON, NULL));
+    tally_wait(&logged);
+    EXPECT_OK(pinfold_log_listen(0, NULL, NULL, NULL));
+    EXPECT(!tally_take(&logged, 0));
 }
 
 int main(void)
@@ -153,12 +189,15 @@ int main(void)
     options.renew_session = 1;
     EXPECT_OK(pinfold_client_connect(&options, &client));
     rival = connect_to(options.hosts);
+    tally_init(&logged);
     create_node(rival, "/status", "");
     only_an_unrelated_error_ends_the_run();
     signal_resigns_after_the_step_on_any_thread();
     stop_ends_one_run_that_does_not_lead();
     bad_input_is_rejected();
+    work_that_outlives_its_term_is_logged();
     run_ends_with_its_client();
+    terms_warn_once(rival);
     EXPECT_OK(pinfold_client_free(client));
     EXPECT_OK(pinfold_client_free(rival));
     stop_server();

@@ -49,7 +49,7 @@ pub(crate) fn after_partial_write(error: Error, has_applied: bool) -> Error {
     }
 }
 
-/// Logs the error that stopped a cache or observer, in case the application does not ask for it.
+/// Logs the error that stopped a background recipe, in case the application does not ask for it.
 pub(crate) fn log_stopped(what: &str, path: &str, error: &Error) {
     match classify(error) {
         ErrorClass::Rejected => {

@@ -25,7 +25,7 @@ use crate::base::guard::{is_alive, wait_for_removal, wait_for_session_lapse};
 use crate::base::payload::{check_payload, check_size_limit, max_payload};
 use crate::base::retry::{Backoff, create_once, retry_on_disconnect};
 use crate::base::session::{
-    ErrorClass, claim_lost, classify, has_ended, invalid_argument, is_own_session,
+    ErrorClass, claim_lost, classify, has_ended, invalid_argument, is_own_session, log_stopped,
     session_ended_error, unique_id, wait_for_connection, wait_for_end, wait_for_stop,
     wait_for_watch,
 };
@@ -269,7 +269,10 @@ impl NodeLoop {
                 resumed = backoff.retry_across_sessions(&mut self.client, error) => match resumed {
                     // A znode from the previous session is deleted with that session.
                     Ok(is_new_session) => self.may_exist &= !is_new_session,
-                    Err(error) => break Err(error),
+                    Err(error) => {
+                        log_stopped("the persistent node", &self.target_path, &error);
+                        break Err(error);
+                    }
                 }
             }
         };

@@ -9,8 +9,8 @@ use tokio::task::JoinHandle;
 use crate::data::cache::CachedNode;
 use crate::data::cache::view::View;
 
-/// Calls `callback` with the znode at `path`, and again after every change of its data. The argument
-/// is `None` while the znode does not exist.
+/// Calls `callback` with the znode at `path`, and again after every change of its data. The
+/// argument is `None` while the znode does not exist.
 ///
 /// The watch can skip states, but always reaches the latest, also after an outage or an expired
 /// session. It runs until the handle or the client is closed, even if both are dropped. The calls

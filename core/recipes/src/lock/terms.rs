@@ -115,7 +115,7 @@ impl Terms {
             biased;
             true = expired, if policy == OnExpiredClient::Fail => {
                 let message = "cannot lead, because the client's session has expired; set \
-                               renew_session to continue in a new session";
+                               renew_session (renewSession) to continue in a new session";
                 return Err(Error::new(ErrorCode::SessionExpired, message).with_path(path));
             }
             term = self.campaign() => term?,
@@ -125,7 +125,7 @@ impl Terms {
             tracing::warn!(
                 path,
                 "leading with a client whose session has expired, so its own calls fail; set \
-                 renew_session to let it continue in a new session"
+                 renew_session (renewSession) to let it continue in a new session"
             );
         }
         Ok(term)

@@ -18,6 +18,7 @@ mod data {
     mod partitioner;
     mod persistent_node;
     mod tree;
+    mod watch;
 }
 
 mod lock {
@@ -25,6 +26,7 @@ mod lock {
     mod election;
     mod lock;
     mod removal;
+    mod run;
 }
 
 mod queue {

@@ -269,3 +269,17 @@ async fn many_items_are_claimed_within_a_small_limit_on_requests() {
         client.exists(&path).await.unwrap();
     }
 }
+
+#[tokio::test]
+async fn release_in_an_outage_returns_when_the_other_items_are_lost() {
+    let fixture = Fixture::start();
+    let relay = fixture.proxy();
+    let client = connect_with_short_session(relay.address()).await;
+    // The session never ends by itself, so only the loss can end the release.
+    client.outlast_outages();
+    let member = join(&client, &fixture.root("partitions"), "a", 1).await;
+    process_events(&member, |held| held == ITEMS).await;
+    relay.close();
+    member.release("item-00").await.unwrap();
+    while !matches!(member.next().await.unwrap(), PartitionEvent::Lost { .. }) {}
+}

@@ -267,3 +267,15 @@ async fn interrupted_work_restarts_in_the_next_term() {
     assert_eq!(done.await.unwrap(), 2);
     assert_eq!(election.leader().await.unwrap(), None);
 }
+
+#[tokio::test]
+async fn observer_waits_for_an_election_without_creating_it() {
+    let fixture = Fixture::start();
+    let (root, client) = (fixture.root("election"), fixture.client().await);
+    let election = LeaderElection::new(client.clone(), &format!("{root}/nested"));
+    let mut observer = election.observe();
+    assert_eq!(observer.next().await, Some(None));
+    assert_eq!(client.exists(&root).await.unwrap(), None);
+    let leadership = election.campaign(Bytes::new()).await.unwrap();
+    assert_eq!(observer.next().await.flatten().unwrap().token, leadership.token());
+}
