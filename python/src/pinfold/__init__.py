@@ -72,6 +72,7 @@ from .recipes import Results as Results
 from .recipes import Round as Round
 from .recipes import Schedules as Schedules
 from .recipes import Semaphore as Semaphore
+from .recipes import StateWatch as StateWatch
 from .recipes import TaskQueue as TaskQueue
 from .recipes import Term as Term
 from .recipes import TreeCache as TreeCache
@@ -84,6 +85,8 @@ from .recipes import persistent_node as persistent_node
 from .recipes import submit as submit
 from .recipes import to_json as to_json
 from .recipes import tree_cache as tree_cache
+from .recipes import watch_children as watch_children
+from .recipes import watch_data as watch_data
 from .server import Server as Server
 
 __version__: str = _native.VERSION

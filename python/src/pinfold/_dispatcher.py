@@ -12,8 +12,10 @@ from contextlib import suppress
 from typing import Any
 
 from . import _native
+from ._client.callback_thread import CallbackThread, current_callback_thread, wait_in_callback
 from ._client.limit import BACKLOG_TRIES, LATE, SERVED, TRIES, seconds
 from ._router import FORKED, Router
+from ._stream import take_item
 from ._vocabulary import CallTimeoutError, ForkedError, Outcome, WouldDeadlockError
 from .errors import Error
 
@@ -40,12 +42,11 @@ class Dispatcher:
     def __init__(self, native: _native.Client) -> None:
         self._native = native
         self._process = os.getpid()
-        self.router = Router(native, self.call_now, self._unawaited)
+        self.router = Router(native, self.call_now, lambda *_: None)
         self._is_started = False
         # Holds the thread that runs the callbacks. A thread claims that role with `setdefault`
         # instead of a lock, which would deadlock a signal handler that closes the client.
         self._role: dict[None, threading.Thread] = {}
-        self._receivers: dict[int, Callable[[bool, Any], object]] = {}
 
     def connect(self, timeout: float | None) -> None:
         """Waits for the first connection."""
@@ -71,23 +72,14 @@ class Dispatcher:
         return self._wait(ticket, op, timeout, abandon)
 
     def submit(self, op: _native.Op, receive: Callable[[bool, Any], object]) -> int:
-        """Submits an operation without waiting, and returns its ticket.
-
-        The dispatcher's thread calls ``receive`` with ``True`` and the result, or with ``False``
-        and the error.
-        """
+        """Calls :meth:`Router.submit`, and starts the thread that delivers the result."""
         self.start()
-        ticket = self._native.reserve()
-        self._receivers[ticket] = receive
-        try:
-            self._native.submit_as(ticket, op)
-        except BaseException:
-            del self._receivers[ticket]
-            raise
-        self._native.end_turn()
-        return ticket
+        return self.router.submit(op, receive)
 
     def _wait(self, ticket: int, op: _native.Op, timeout: float | None, _: Abandon) -> Any:
+        if current_callback_thread() is not None:
+            call = self.begin(ticket or self._native.reserve(), op)
+            return call.answer(wait_in_callback(call.wait, timeout))
         if ticket == 0:
             return self._native.call(op, timeout)
         return self._native.call_as(ticket, op, timeout)
@@ -145,9 +137,11 @@ class Dispatcher:
     def take(self, events: queue.SimpleQueue[Any], timeout: float | None) -> Any:
         """Waits for an event that a callback puts into ``events``, or raises ``queue.Empty``."""
         self.guard()
-        return events.get(timeout=timeout)
+        return take_item(events, timeout)
 
     def _is_in_callback(self) -> bool:
+        if (thread := current_callback_thread()) is not None and thread.router is self.router:
+            return True
         return self._role.get(None) is threading.current_thread()
 
     def _wait_closed(self) -> bool:
@@ -157,14 +151,15 @@ class Dispatcher:
     def _serve(self) -> None:
         thread = threading.current_thread()
         if self._role.setdefault(None, thread) is thread:
-            self._drain()
+            CallbackThread(self.router, self.call_now).run(self._drain)
 
-    def _drain(self) -> None:
+    def _drain(self, thread: CallbackThread) -> None:
         # A callback may fork, and the child must leave the parent's items alone.
         while not self.router.closed and os.getpid() == self._process:
             # Take one item at a time, so that a loss only waits for the running callback.
             if items := self._native.drain(1):
                 self.router.route(items)
+                thread.join_substitute()
             elif not self._native.wait(None):
                 # Nothing more will come: an interruption has dropped the last item.
                 self.router.route([_native.CLOSED, 0, None])
@@ -182,8 +177,3 @@ class Dispatcher:
                 raise
             # The thread serves other callbacks too, so even SystemExit ends only this one.
             logger.exception("callback %r raised", callback)
-
-    def _unawaited(self, ticket: int, succeeded: bool, value: Any) -> None:
-        """Delivers the result of :meth:`submit`. Other results do not pass through the inbox."""
-        if (receive := self._receivers.pop(ticket, None)) is not None:
-            receive(succeeded, value)

@@ -28,6 +28,7 @@ Callback = Callable[[Any], object]
 
 _EVENT_KINDS = {kind.value: kind for kind in EventKind}
 _RECIPE_EVENT_KINDS = {kind.value: kind for kind in RecipeEventKind}
+_EVENT_FIELD_COUNT = len(RecipeEvent._fields)
 _STATES = {state.value: state for state in SessionState}
 REMOVALS = frozenset(
     (
@@ -45,7 +46,7 @@ FINAL_STATES = frozenset((SessionState.EXPIRED, SessionState.AUTH_FAILED, Sessio
 
 def recipe_event(value: tuple[Any, ...]) -> RecipeEvent:
     """The event of a recipe, from its plain fields."""
-    return RecipeEvent(_RECIPE_EVENT_KINDS[value[0]], *value[1:])
+    return RecipeEvent(_RECIPE_EVENT_KINDS[value[0]], *value[1:_EVENT_FIELD_COUNT])
 
 
 class _WhileOpen:
@@ -65,14 +66,18 @@ class _WhileOpen:
 class _Follower:
     """The receiver of a recipe's events, and the events that wait for their turn."""
 
-    def __init__(self, callback: Callback, end: Callable[[], object]) -> None:
+    def __init__(self, callback: Callback, end: Callable[..., object]) -> None:
         self.callback, self.end = callback, end
-        self.events: deque[RecipeEvent] = deque()
+        self.events: deque[tuple[Any, ...]] = deque()
 
     def __call__(self) -> None:
         """Delivers the oldest event, unless :meth:`Router.report_losses` has delivered them all."""
         if self.events:
-            self.callback(self.events.popleft())
+            value = self.events.popleft()
+            # The last event of a recipe that has failed is followed by the exception.
+            if len(value) > _EVENT_FIELD_COUNT:
+                self.end(value[-1])
+            self.callback(recipe_event(value))
 
     def __repr__(self) -> str:
         return repr(self.callback)
@@ -102,6 +107,7 @@ class Router:
         """Whether an expired session is followed by another, which has its watches."""
         self._run = run
         self._settle = settle
+        self._receivers: dict[int, Callable[[bool, Any], object]] = {}
         self._once: dict[int, Callback] = {}
         self._lasting: dict[int, Callback] = {}
         # Who hears of a recipe, and what ends with the client.
@@ -112,6 +118,27 @@ class Router:
         # What ends lasting watches, by their ticket.
         self._watch_endings: dict[int, Callable[[Error | None], object]] = {}
         self._endings: deque[Callable[[], object]] = deque()
+
+    @property
+    def runs_coroutines(self) -> bool:
+        """Whether a callback can be an ``async def`` function."""
+        return self._tasks is not None
+
+    def submit(self, op: _native.Op, receive: Callable[[bool, Any], object]) -> int:
+        """Submits an operation without waiting, from any thread, and returns its ticket.
+
+        The thread that drains the inbox calls ``receive`` with ``True`` and the result, or with
+        ``False`` and the error.
+        """
+        ticket = self._native.reserve()
+        self._receivers[ticket] = receive
+        try:
+            self._native.submit_as(ticket, op)
+        except Error:
+            del self._receivers[ticket]
+            raise
+        self._native.end_turn()
+        return ticket
 
     def checked(self, callback: Callback) -> Callback:
         """Validates an application's callback, and binds it to the current context."""
@@ -141,10 +168,11 @@ class Router:
         self._recipes.pop(ticket, None)
 
     def follow(
-        self, recipe: int, callback: Callback, end: Callable[[], object] = lambda: None
+        self, recipe: int, callback: Callback, end: Callable[..., object] = lambda *_: None
     ) -> None:
         """Registers for the events of a recipe, before its operation leaves under this ticket.
-        ``end`` is called when the client ends before the recipe does."""
+        ``end`` is called when the client ends before the recipe does, and with the error if the
+        recipe fails."""
         self._recipes[recipe] = _Follower(callback, end)
 
     def on_state(self, callback: Callback) -> None:
@@ -166,7 +194,9 @@ class Router:
         """Hands over a batch of the inbox: kind, number and value of each item, in a flat list."""
         fields, reply, settle = iter(items), _native.REPLY, self._settle
         for kind, number, value in zip(fields, fields, fields, strict=True):
-            if kind == reply:
+            if number in self._receivers and kind in (reply, _native.FAILURE):
+                self._receivers.pop(number)(kind == reply, value)
+            elif kind == reply:
                 settle(number, True, value)
             elif kind == _native.FAILURE:
                 self.disarm(number)
@@ -185,12 +215,20 @@ class Router:
 
         If ``run`` schedules its callbacks, the client calls this method before each of them.
         """
-        if losses := self._native.drain_losses():
-            self.route(losses)
-        while self._losses:
+        while self._losses or self.collect_losses():
             follower = self._losses.popleft()
             while follower.events:
                 call(follower)
+
+    def collect_losses(self) -> bool:
+        """Takes the losses from the inbox. Returns whether :meth:`report_losses` has any."""
+        fields = iter(self._native.drain_losses())
+        for kind, number, value in zip(fields, fields, fields, strict=True):
+            if kind not in (_native.RECIPE, _native.LOSS):
+                self.route([kind, number, value])
+            elif follower := self._enqueue(number, value):
+                self._losses.append(follower)
+        return bool(self._losses)
 
     def _watch(self, number: int, value: tuple[str, str, int]) -> None:
         event = WatchEvent(_EVENT_KINDS[value[0]], value[1], value[2])
@@ -201,16 +239,18 @@ class Router:
             self._run(callback, event)
 
     def _recipe(self, number: int, value: tuple[Any, ...], is_loss: bool) -> None:
-        event = recipe_event(value)
-        follower = self._recipes.get(number)
-        if follower is None:
-            return
-        if event.kind is RecipeEventKind.ENDED:
-            self._recipes.pop(number, None)
-        follower.events.append(event)
-        self._run(follower)
-        if is_loss and follower.events:
-            self._losses.append(follower)
+        if follower := self._enqueue(number, value):
+            self._run(follower)
+            if is_loss and follower.events:
+                self._losses.append(follower)
+
+    def _enqueue(self, number: int, value: tuple[Any, ...]) -> _Follower | None:
+        """Adds an event to those that wait for the recipe's follower, and returns the follower."""
+        if follower := self._recipes.get(number):
+            if value[0] == RecipeEventKind.ENDED:
+                self._recipes.pop(number, None)
+            follower.events.append(value)
+        return follower
 
     def _state(self, state: SessionState) -> None:
         for callback in tuple(self._states):

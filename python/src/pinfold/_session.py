@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from ._client.backlog import Backlog, removal_error
 from ._client.table import Constructor
+from ._dispatcher import logger
 from ._native import Op
 from ._operations import Operations
 from ._router import GONE, REMOVALS
@@ -68,18 +69,25 @@ class Session(Constructor, Operations):
         exist. Events go to ``callback``, or else are read from the returned watch: that raises
         :class:`SessionExpiredError` at its end when the session expires, as changes may be missed.
         It raises :class:`NoWatcherError` if its unread events reached ``unread_event_limit``.
+        A watch with a callback also logs these errors.
         """
         tell = None if callback is None else self._router.watcher(callback)
         ticket = self._native.reserve()
         watch = self._watch(self, ticket, path, mode)
-        self._router.on_session_end(ticket, watch.end)
+
+        def end(error: Exception | None) -> None:
+            if error is not None and callback is not None:
+                logger.error("the persistent watch on %s has ended: %s", path, error)
+            watch.end(error)
+
+        self._router.on_session_end(ticket, end)
 
         def deliver(event: WatchEvent) -> None:
             try:
                 (tell or watch.put)(event)
             finally:
                 if event.kind in REMOVALS:
-                    watch.end(removal_error(event, self._unread_event_limit))
+                    end(removal_error(event, self._unread_event_limit))
 
         def overflow(error: Exception) -> None:
             watch.end(error)

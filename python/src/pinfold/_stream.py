@@ -21,7 +21,15 @@ class _End:
         self.error = error
 
 
-def _take(items: queue.SimpleQueue[Any], timeout: float | None) -> Any:
+def take_item(items: queue.SimpleQueue[Any], timeout: float | None) -> Any:
+    """Waits for an item of the queue, or raises ``queue.Empty`` after ``timeout`` seconds."""
+    # Before Python 3.13, `get` can wake once without an item, and then waits forever if its timeout
+    # has passed. `get_nowait` consumes that wake-up.
+    try:
+        return items.get_nowait()
+    except queue.Empty:
+        if timeout == 0:
+            raise
     return items.get(timeout=timeout)
 
 
@@ -31,10 +39,13 @@ class Stream(Generic[T]):
     _on_taken: Callable[[], None] | None = None
     _backlog: Backlog | None = None
 
-    def __init__(self, take: Callable[[queue.SimpleQueue[Any], float | None], Any] = _take) -> None:
+    def __init__(
+        self, take: Callable[[queue.SimpleQueue[Any], float | None], Any] = take_item
+    ) -> None:
         """``take`` waits for an item of the queue, and raises where the wait could never end."""
         self._take = take
         self._queue: queue.SimpleQueue[Any] = queue.SimpleQueue()
+        self._end: _End | None = None
 
     def put(self, event: T) -> None:
         """Adds an event."""
@@ -43,7 +54,13 @@ class Stream(Generic[T]):
 
     def end(self, error: Exception | None = None) -> None:
         """After the events that are there, the iterator ends, or raises ``error``."""
-        self._queue.put(_End(error))
+        self._end = self._end or _End(error)
+        self._queue.put(self._end)
+
+    @property
+    def has_ended(self) -> bool:
+        """Whether no more events will be added."""
+        return self._end is not None
 
     def next(self, timeout: float | None = None) -> T | None:
         """The next event, or ``None`` at the end or after ``timeout`` seconds."""

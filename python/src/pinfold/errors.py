@@ -43,6 +43,9 @@ class Error(Exception):
 
     def __init_subclass__(cls, **arguments: Any) -> None:
         super().__init_subclass__(**arguments)
+        if cls.__module__ == "pinfold._vocabulary":
+            # Tracebacks show the name under which applications import the class.
+            cls.__module__ = "pinfold"
         # A class of an application that inherits a code must not take the place of ours.
         if "code" in cls.__dict__:
             Error._by_code.setdefault(cls.code, cls)

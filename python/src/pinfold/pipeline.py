@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
+from ._client.callback_thread import wait_in_callback
 from ._client.signatures import tell_types
 from ._operations import Operations
 from ._vocabulary import InFlightFullError
@@ -56,7 +57,7 @@ class Answer:
 
     def _answer(self, call: _native.Call, timeout: float | None) -> Any:
         try:
-            return call.answer(timeout)
+            return call.answer(wait_in_callback(call.wait, timeout))
         except Exception:
             if self._disarm is not None:
                 self._disarm()
@@ -109,7 +110,7 @@ class Pipeline(Operations):
                 # Not by waiting for an answer: each is for one thread to ask, and those that are in
                 # the way may be another pipeline's.
                 native.end_turn()
-                time.sleep(_PAUSE)
+                time.sleep(wait_in_callback(time.sleep, _PAUSE) or 0)
 
 
 tell_types(globals())

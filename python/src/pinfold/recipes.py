@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import inspect
 import threading
-from collections.abc import Iterable, Iterator
-from contextlib import suppress
+from collections.abc import Callable, Generator, Iterable
+from contextlib import closing, suppress
 from contextvars import copy_context
 from typing import Any
 
 from . import _recipes
+from ._client.coroutines import cannot_await
 from ._client.limit import seconds
 from ._client.signatures import tell_types
 from ._native import Guarded, Op
@@ -27,15 +29,20 @@ from ._recipes import (
     submit,
     to_json,
 )
+from ._recipes.election import Candidate
+from ._recipes.followed import STOPPED
+from ._recipes.listener import OnError
 from ._recipes.tasks.coroutines import CoroutineRunner
 from ._recipes.tasks.shutdown import SHUTDOWN_GRACE_SECONDS, run_blocking
 from ._stream import Stream
 from ._vocabulary import (
+    CancelledError,
     ClosedError,
     CreateMode,
     FreeWorker,
     InvalidHandleError,
     RecipeEvent,
+    Stat,
     WaitingTask,
 )
 from .errors import Error
@@ -68,6 +75,7 @@ __all__ = [
     "Round",
     "Schedules",
     "Semaphore",
+    "StateWatch",
     "TaskQueue",
     "Term",
     "TreeCache",
@@ -80,7 +88,11 @@ __all__ = [
     "submit",
     "to_json",
     "tree_cache",
+    "watch_children",
+    "watch_data",
 ]
+
+_SIGNAL_CHECK_SECONDS = 0.1
 
 
 class _ContextManager(_recipes.Held):
@@ -105,10 +117,12 @@ class _ContextManager(_recipes.Held):
         # A term can be lost just before its block, which must not end the loop over `terms()`.
         if self._released or not self._ends_quietly:
             self._check_entry()
+        self._alarm.enter()
         return self
 
     def _exit(self, kind: object, error: BaseException | None = None, _: object = None) -> bool:
-        is_end = self._is_end(error)
+        self._alarm.exit()
+        is_end = self._absorb(error)
         if self._is_open:
             with self._leaving(kind is not None):
                 self._leave(error)
@@ -168,7 +182,7 @@ class _RecipeStream(Stream[Any], _recipes.Followed):
 
     def __exit__(self, *_: object) -> None:
         # What has ended by itself needs no end.
-        with suppress(InvalidHandleError):
+        with suppress(*STOPPED):
             self.close()
 
 
@@ -184,25 +198,65 @@ class LeaderElection(_recipes.LeaderElection):
     _term = Term
     _scope = Scope
 
-    def terms(self, data: bytes = b"", timeout: float | None = None) -> Iterator[Term]:
+    def run(
+        self, work: Callable[[Term], Any], data: bytes = b"", *, stop_on_signals: bool = False
+    ) -> Any:
+        """Calls ``work(term)`` on the calling thread each time that this client is elected.
+
+        ``work`` must return once ``term.held`` is false. This method then campaigns again, as it
+        does if ``work`` raises because the term or the connection was lost.
+
+        If ``work`` returns or raises another error while it leads, this method resigns, and returns
+        the value or raises the error. After :meth:`stop`, it notifies ``work`` as for a loss, waits
+        for it, and only then resigns. It returns ``None`` if no call of ``work`` has returned a
+        value after the stop, and if the client is closed.
+
+        :param data: The data that identifies this candidate to other clients.
+        :param stop_on_signals: Whether SIGINT and SIGTERM stop this call, which must then run on
+            the main thread. A second signal raises ``KeyboardInterrupt``.
+        :raises SessionExpiredError: If the session expires on a client without ``renew_session``.
+        """
+        with (
+            self._stoppable(work, stop_on_signals) as candidate,
+            closing(self._terms(candidate, data, None)) as terms,
+        ):
+            for term in terms:
+                if candidate.is_stopped or not term.held:
+                    continue
+                with term._working():
+                    value = work(term)
+                    if inspect.iscoroutine(value):
+                        value.close()
+                        raise TypeError(cannot_await(work))
+                    if candidate.is_stopped or not term._was_cut_short:
+                        return value
+        return None
+
+    def terms(self, data: bytes = b"", timeout: float | None = None) -> Generator[Term, None, None]:
         """Leads again and again: waits for each :class:`Term` as a new candidate, also after the
         session's end, in the client's next one. Ends with the client, and by
         :class:`CallTimeoutError` when a term does not come within ``timeout`` seconds.
 
         A term's session may be another than the client's: write by :meth:`Hold.write`."""
-        terms, term = self._begin_terms(data), None
+        return self._terms(self._looping(), data, timeout)
+
+    def _terms(
+        self, candidate: Candidate, data: bytes, timeout: float | None
+    ) -> Generator[Term, None, None]:
+        candidate.begin(data)
         try:
-            while True:
-                yield (term := self._next_term(terms, term, timeout))
-        except ClosedError:
-            return
+            while not candidate.is_stopped and (term := candidate.next_term(timeout)):
+                candidate.term = term
+                yield term
+        except Error:
+            if self._client._native.is_open():
+                raise
         finally:
             try:
                 with suppress(Error):
-                    self._end_terms(terms, term)
+                    candidate.end()
             except BaseException:
-                if term is not None:
-                    term._abandon()
+                candidate.abandon()
                 raise
 
 
@@ -262,22 +316,104 @@ class TreeCache(_RecipeStream, _recipes.TreeCache):
 
     def next(self, timeout: float | None = None) -> RecipeEvent | None:
         """The next change, or ``None`` at the end or after ``timeout`` seconds."""
-        left = self._next_left()
-        if left is not None:
-            return left
-        with suppress(ClosedError, InvalidHandleError):
-            change: RecipeEvent | None = self._change(timeout)
-            return change
-        return None
+        if self._listener is not None:
+            return super().next(timeout)
+        self._client._guard()
+        change, is_new = None, False
+        with suppress(*STOPPED):
+            while change is None and not is_new:
+                with self._waiting(timeout) as (call, is_new):
+                    while not call.wait(_SIGNAL_CHECK_SECONDS):
+                        pass
+                with suppress(CancelledError):
+                    change = self._change(call.answer())
+        return change
+
+    def _submit_request(self, op: Op) -> tuple[int, Any]:
+        ticket = self._client._native.reserve()
+        return ticket, self._client._dispatcher.begin(ticket, op)
 
 
 def tree_cache(
-    client: Any, path: str, max_depth: int | None = None, timeout: float | None = None
+    client: Any,
+    path: str,
+    max_depth: int | None = None,
+    timeout: float | None = None,
+    *,
+    callback: Callable[[RecipeEvent], object] | None = None,
+    on_error: OnError = None,
 ) -> Any:
     """Begins to follow a znode, which need not be there, and what is below it down to
     ``max_depth`` levels; gives the :class:`TreeCache` when that is filled. Waits for ``timeout``
-    seconds at most: then it raises :class:`CallTimeoutError`."""
-    return _recipes.start_cache(client, TreeCache, path, max_depth, timeout)
+    seconds at most: then it raises :class:`CallTimeoutError`.
+
+    With ``callback``, each change is passed to that function instead. See :func:`watch_data` for
+    how it is called, and for ``on_error``.
+    """
+    return _recipes.start_cache(client, TreeCache, path, max_depth, timeout, callback, on_error)
+
+
+class StateWatch(_recipes.StateWatch):
+    """A running :func:`watch_data` or :func:`watch_children`. ``with`` closes it on exit."""
+
+    def close(self, timeout: float | None = None) -> None:
+        """Stops the watch, unless it has ended. A running callback is not waited for."""
+        with suppress(*STOPPED):
+            super().close(timeout)
+
+    def wait(self, timeout: float | None = None) -> bool:
+        """Waits until the watch ends, and raises the error if it has failed.
+
+        Returns ``False`` if the watch is still running after ``timeout`` seconds.
+        """
+        self._over.next(timeout)
+        return bool(self._over.has_ended)
+
+    def __enter__(self) -> Any:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+def watch_data(
+    client: Any,
+    path: str,
+    callback: Callable[[bytes | None, Stat | None], object],
+    *,
+    on_error: OnError = None,
+    timeout: float | None = None,
+) -> Any:
+    """Calls ``callback(data, stat)`` with a znode's current state, and again after each change.
+
+    Both arguments are ``None`` while the znode does not exist. The watch can skip states, but
+    always reaches the latest one, also after an outage or an expired session. Calls never overlap,
+    and their exceptions are logged. The first call can come after this function has returned.
+
+    Returns a :class:`StateWatch`, which runs until it or the client is closed.
+
+    :param on_error: Receives the error if the watch cannot continue. By default, it is logged.
+    :param timeout: The time limit for the first read, in seconds.
+    """
+    call = ("cache_watch_data", path)
+    return _recipes.start_watch(client, StateWatch, *call, callback, on_error, timeout)
+
+
+def watch_children(
+    client: Any,
+    path: str,
+    callback: Callable[[list[str]], object],
+    *,
+    on_error: OnError = None,
+    timeout: float | None = None,
+) -> Any:
+    """Calls ``callback(names)`` with a znode's sorted children, and again after each change.
+
+    The list is empty while the znode does not exist. See :func:`watch_data` for the guarantees,
+    the other arguments and the result.
+    """
+    call = ("cache_watch_children", path)
+    return _recipes.start_watch(client, StateWatch, *call, callback, on_error, timeout)
 
 
 class PersistentNode(_RecipeStream, _recipes.PersistentNode):

@@ -351,3 +351,77 @@ def test_close_does_not_replace_the_exception_of_a_block(hosts: str) -> None:
         with pinfold.Client(hosts) as other:
             other.create("/a")
         assert isinstance(raised.get(timeout=30), LookupError)
+
+
+@pytest.mark.parametrize("is_pipelined", [False, True])
+def test_a_call_in_a_callback_does_not_delay_a_loss(hosts: str, is_pipelined: bool) -> None:
+    mutex, is_reading = threading.Lock(), threading.Event()
+    steps: queue.SimpleQueue[str] = queue.SimpleQueue()
+
+    def read(_: object) -> None:
+        is_reading.set()
+        slow.pipeline().get("/").result() if is_pipelined else slow.get("/")
+        steps.put("read")
+
+    def read_with_mutex(event: object) -> None:
+        with mutex:
+            read(event)
+
+    def take_mutex(_: str) -> None:
+        steps.put("lost")
+        with mutex:
+            steps.put("locked")
+
+    with (
+        pinfold.Server() as server,
+        pinfold.Client(server.address, session_timeout_ms=40_000) as slow,
+        pinfold.Client(hosts) as client,
+    ):
+        first, second = (pinfold.Lock(client, path).acquire() for path in ("/first", "/second"))
+        first.on_lost(read)
+        second.on_lost(take_mutex)
+        server.pause_link()
+        client.exists("/a", watch=read_with_mutex)
+        client.create("/a")
+        is_reading.wait()
+        for hold in (first, second):
+            client.delete(hold.path)
+            assert hold.wait_lost()
+        assert steps.get() == "lost"
+        server.restore_link()
+        assert sorted(steps.get() for _ in range(3)) == ["locked", "read", "read"]
+
+
+@pytest.mark.parametrize("wait", [lambda it: it, lambda it: asyncio.wait_for(it, 60)])
+async def test_clean_up_after_an_except_clause_is_not_interrupted(hosts: str, wait: Any) -> None:
+    cleaned = asyncio.Event()
+    async with pinfold.asyncio.Client(hosts) as client:
+        with pytest.raises(pinfold.ClaimLostError):
+            async with pinfold.asyncio.Lock(client, "/lock").hold() as hold:
+                client.delete(hold.path)
+                with suppress(asyncio.CancelledError):
+                    await wait(asyncio.Event().wait())
+                # Several times the interval at which a dropped cancellation is repeated.
+                await asyncio.sleep(0.1)
+                cleaned.set()
+    assert cleaned.is_set()
+
+
+async def test_try_acquire_times_out_in_an_outage(flavour: Flavour) -> None:
+    with pinfold.Server() as server:
+        async with flavour.open(server.address) as client:
+            lock = flavour.module.Lock(client, "/lock")
+            server.pause_link()
+            await refused(lambda: lock.try_acquire(timeout=0.05), pinfold.CallTimeoutError)
+            server.restore_link()
+            assert (await settle(lock.acquire())).held
+
+
+def test_errors_use_public_names(hosts: str) -> None:
+    assert repr(pinfold.ClaimLostError) == "<class 'pinfold.ClaimLostError'>"
+    with (
+        pinfold.Client(hosts) as client,
+        pytest.raises(TypeError, match=r"Lock\(...\).hold\(\)"),
+        pinfold.Lock(client, "/lock"),
+    ):
+        pass

@@ -83,6 +83,7 @@ PROGRAMS: dict[str, Callable[[pinfold.Client], object]] = {
     "election": lambda client: use(pinfold.LeaderElection(client, "/it").lead()),
     "round": lambda client: use(pinfold.DoubleBarrier(client, "/it", 1).round()),
     "terms": lead_one_term,
+    "run": lambda client: pinfold.LeaderElection(client, "/it").run(lambda _: None),
     "item": consume,
 }
 

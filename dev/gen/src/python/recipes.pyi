@@ -1,5 +1,5 @@
-from collections.abc import AsyncIterator  # asyncio
-from collections.abc import Iterator  # sync
+from collections.abc import AsyncGenerator  # asyncio
+from collections.abc import Generator  # sync
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Any, Generic, TypeAlias, TypedDict, TypeVar, overload
 
@@ -11,6 +11,7 @@ from pinfold._recipes import Fatal as Fatal, GiveBack as GiveBack, to_json as to
 from pinfold._stream import Stream  # sync
 from pinfold._stream import AsyncStream  # asyncio
 # vocabulary
+from pinfold.errors import Error
 from .answer import Answer  # asyncio
 from .client import Client
 
@@ -26,7 +27,7 @@ class _ContextManager:
     async def __aenter__(self) -> Self: ...  # asyncio
     async def __aexit__(  # asyncio
         self, kind: object, error: BaseException | None, _: object  # asyncio
-    ) -> bool: ...  # asyncio
+    ) -> bool | None: ...  # asyncio
 
 class Hold(_ContextManager, _recipes.Hold):
     def __init__(self, client: Client, recipe: int, token: int, path: str) -> None: ...
@@ -44,6 +45,9 @@ class Term(_ContextManager, _recipes.Term):
     def __exit__(  # sync
         self, kind: object, error: BaseException | None = None, _: object = None  # sync
     ) -> bool: ...  # sync
+    async def __aexit__(  # asyncio
+        self, kind: object, error: BaseException | None, _: object  # asyncio
+    ) -> bool: ...  # asyncio
     def resign(self, timeout: float | None = None) -> Reply[None]: ...
     def release(self, timeout: float | None = None) -> Reply[None]: ...
     def write(self, ops: Sequence[MultiOp]) -> Reply[list[Created | Stat | None]]: ...
@@ -58,7 +62,7 @@ class Scope(Generic[_T]):
     async def __aenter__(self) -> _T: ...  # asyncio
     async def __aexit__(  # asyncio
         self, kind: object, error: BaseException | None, trace: object  # asyncio
-    ) -> bool: ...  # asyncio
+    ) -> bool | None: ...  # asyncio
 
 class _RecipeStream(Stream[_T]):  # sync
 class _RecipeStream(AsyncStream[_T]):  # asyncio
@@ -82,13 +86,27 @@ class LeaderElection(_recipes.LeaderElection):
     ) -> None: ...
     def campaign(self, data: bytes = b"", timeout: float | None = None) -> Reply[Leadership]: ...
     def lead(self, data: bytes = b"", timeout: float | None = None) -> Scope[Leadership]: ...
-    def terms(self, data: bytes = b"", timeout: float | None = None) -> Iterator[Term]: ...  # sync
-    def terms(  # asyncio
-        self, data: bytes = b"", timeout: float | None = None  # asyncio
-    ) -> AsyncIterator[Term]: ...  # asyncio
+    def run(  # sync
+    async def run(  # asyncio
+        self,
+        work: Callable[[Term], _T],  # sync
+        work: Callable[[Term], Awaitable[_T]],  # asyncio
+        data: bytes = b"",
+        *,
+        stop_on_signals: bool = False,
+    ) -> _T | None: ...
+    def terms(
+        self, data: bytes = b"", timeout: float | None = None
+    ) -> Generator[Term, None, None]: ...  # sync
+    ) -> AsyncGenerator[Term, None]: ...  # asyncio
     def leader(self) -> Reply[Leader | None]: ...
     def candidates(self) -> Reply[list[Participant]]: ...
-    def observe(self) -> Reply[Observer]: ...
+    def observe(
+        self,
+        callback: Callable[[Leader], object] | None = None,
+        *,
+        on_error: Callable[[Error], object] | None = None,
+    ) -> Reply[Observer]: ...
 
 class Lock(_recipes.Lock):
     def __init__(
@@ -100,7 +118,9 @@ class Lock(_recipes.Lock):
         remove_when_empty: bool = False,
     ) -> None: ...
     def acquire(self, data: bytes = b"", timeout: float | None = None) -> Reply[Hold]: ...
-    def try_acquire(self, data: bytes = b"") -> Reply[Hold | None]: ...
+    def try_acquire(
+        self, data: bytes = b"", timeout: float | None = None
+    ) -> Reply[Hold | None]: ...
     def hold(self, data: bytes = b"", timeout: float | None = None) -> Scope[Hold]: ...
     def participants(self) -> Reply[list[Participant]]: ...
 
@@ -115,8 +135,12 @@ class ReadWriteLock(_recipes.ReadWriteLock):
     ) -> None: ...
     def acquire_read(self, data: bytes = b"", timeout: float | None = None) -> Reply[Hold]: ...
     def acquire_write(self, data: bytes = b"", timeout: float | None = None) -> Reply[Hold]: ...
-    def try_acquire_read(self, data: bytes = b"") -> Reply[Hold | None]: ...
-    def try_acquire_write(self, data: bytes = b"") -> Reply[Hold | None]: ...
+    def try_acquire_read(
+        self, data: bytes = b"", timeout: float | None = None
+    ) -> Reply[Hold | None]: ...
+    def try_acquire_write(
+        self, data: bytes = b"", timeout: float | None = None
+    ) -> Reply[Hold | None]: ...
     def read(self, data: bytes = b"", timeout: float | None = None) -> Scope[Hold]: ...
     def write(self, data: bytes = b"", timeout: float | None = None) -> Scope[Hold]: ...
     def participants(self) -> Reply[list[Participant]]: ...
@@ -126,7 +150,9 @@ class Semaphore(_recipes.Semaphore):
         self, client: Client, path: str, permits: int, *, remove_when_empty: bool = False
     ) -> None: ...
     def acquire(self, data: bytes = b"", timeout: float | None = None) -> Reply[Hold]: ...
-    def try_acquire(self, data: bytes = b"") -> Reply[Hold | None]: ...
+    def try_acquire(
+        self, data: bytes = b"", timeout: float | None = None
+    ) -> Reply[Hold | None]: ...
     def hold(self, data: bytes = b"", timeout: float | None = None) -> Scope[Hold]: ...
     def participants(self) -> Reply[list[Participant]]: ...
 
@@ -169,7 +195,12 @@ class Group(_recipes.Group):
         self, id: str, data: bytes = b"", capacity: int = 1, timeout: float | None = None
     ) -> Reply[Membership]: ...
     def members(self) -> Reply[list[Member]]: ...
-    def watch(self) -> Reply[Members]: ...
+    def watch(
+        self,
+        callback: Callable[[RecipeEvent], object] | None = None,
+        *,
+        on_error: Callable[[Error], object] | None = None,
+    ) -> Reply[Members]: ...
 
 class TreeCache(_RecipeStream[RecipeEvent], _recipes.TreeCache):
     def close(self, timeout: float | None = None) -> Reply[None]: ...
@@ -177,8 +208,41 @@ class TreeCache(_RecipeStream[RecipeEvent], _recipes.TreeCache):
     def children(self, path: str) -> Reply[list[str]]: ...
 
 def tree_cache(
-    client: Client, path: str, max_depth: int | None = None, timeout: float | None = None
+    client: Client,
+    path: str,
+    max_depth: int | None = None,
+    timeout: float | None = None,
+    *,
+    callback: Callable[[RecipeEvent], object] | None = None,
+    on_error: Callable[[Error], object] | None = None,
 ) -> Reply[TreeCache]: ...
+
+class StateWatch:
+    def __init__(self, client: Client, recipe: int) -> None: ...
+    def close(self, timeout: float | None = None) -> Reply[None]: ...
+    def wait(self, timeout: float | None = None) -> bool: ...  # sync
+    def __enter__(self) -> Self: ...  # sync
+    def __exit__(self, *_: object) -> None: ...  # sync
+    async def wait(self, timeout: float | None = None) -> bool: ...  # asyncio
+    async def __aenter__(self) -> Self: ...  # asyncio
+    async def __aexit__(self, *_: object) -> None: ...  # asyncio
+
+def watch_data(
+    client: Client,
+    path: str,
+    callback: Callable[[bytes | None, Stat | None], object],
+    *,
+    on_error: Callable[[Error], object] | None = None,
+    timeout: float | None = None,
+) -> Reply[StateWatch]: ...
+def watch_children(
+    client: Client,
+    path: str,
+    callback: Callable[[list[str]], object],
+    *,
+    on_error: Callable[[Error], object] | None = None,
+    timeout: float | None = None,
+) -> Reply[StateWatch]: ...
 
 def ensure_path(client: Client, path: str, timeout: float | None = None) -> Reply[None]: ...
 def delete_tree(client: Client, path: str, timeout: float | None = None) -> Reply[None]: ...

@@ -26,6 +26,7 @@ from .._dispatcher import Abandon, Dispatcher
 from .._router import Router
 from .._vocabulary import CallTimeoutError, CancelledError, ClosedError, Outcome
 from ..errors import Error
+from .callback_thread import CallbackThread, wait_in_callback
 from .limit import LATE, seconds
 
 _BATCH = 256
@@ -51,6 +52,11 @@ class Call:
         """Returns ``True`` if the operation has completed."""
         return self._settled.is_set()
 
+    def wait(self, timeout: float) -> bool:
+        """Waits for the operation to complete. Returns ``False`` after ``timeout`` seconds."""
+        self._native.end_turn()
+        return self._settled.wait(timeout)
+
     def settle(self, succeeded: bool, value: Any) -> Callable[[], object] | None:
         """Stores the result of the operation and wakes the caller.
 
@@ -71,7 +77,7 @@ class Call:
         """Waits for the operation and returns its result. Must be called only once."""
         self._native.end_turn()
         try:
-            timed_out = not self._settled.wait(seconds(timeout))
+            timed_out = not self._settled.wait(wait_in_callback(self.wait, seconds(timeout)))
             if timed_out and self._native.cancel(self._ticket):
                 # Wait for the final result, which arrives immediately after a cancellation. The
                 # operation might have succeeded just before we cancelled it.
@@ -160,12 +166,13 @@ class GreenletDispatcher(Dispatcher):
         time.sleep(_POLL_SECONDS)
         return self._native.close_and_wait(0)
 
-    def _drain(self) -> None:
+    def _drain(self, thread: CallbackThread) -> None:
         threading.Thread(target=self._read_inbox, name="pinfold-inbox", daemon=True).start()
         while not self.router.closed or not self._callbacks.empty():
             callback = self._callbacks.get()
-            self.router.report_losses(self.call_now)
+            thread.report_losses()
             self.call_now(*callback)
+            thread.join_substitute()
 
     def _read_inbox(self) -> None:
         with selectors.DefaultSelector() as selector:
@@ -181,7 +188,6 @@ class GreenletDispatcher(Dispatcher):
         self._callbacks.put((callback, *arguments))
 
     def _settle(self, ticket: int, succeeded: bool, value: Any) -> None:
-        self._unawaited(ticket, succeeded, value)
         call = self._calls.pop(ticket, None)
         release = call and call.settle(succeeded, value)
         if release:

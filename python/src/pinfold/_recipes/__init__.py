@@ -19,6 +19,7 @@ from .partitioner import Partitioner, start_partitioner
 from .persistent_node import PersistentNode, start_persistent_node
 from .queue import PriorityQueue, Queue
 from .recipe import Recipe, ended_error
+from .state_watch import StateWatch, start_watch
 from .tasks.claim import Claim
 from .tasks.failure import Fatal, GiveBack
 from .tasks.master import Master, Strategy, one_of
@@ -61,6 +62,7 @@ __all__ = [
     "Schedules",
     "Scope",
     "Semaphore",
+    "StateWatch",
     "Strategy",
     "TaskQueue",
     "Term",
@@ -76,6 +78,7 @@ __all__ = [
     "start_cache",
     "start_partitioner",
     "start_persistent_node",
+    "start_watch",
     "submit",
     "to_json",
 ]

@@ -2,24 +2,39 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, nullcontext, suppress
 from typing import Any
 
 from .. import _conversion as to
+from .._dispatcher import logger
 from .._native import Op
-from .._vocabulary import ElectionLayout, Leader, RecipeEvent, RecipeEventKind
+from .._vocabulary import (
+    ClaimLostError,
+    ClosedError,
+    ConnectionLossError,
+    ElectionLayout,
+    Leader,
+    RecipeEvent,
+    SessionExpiredError,
+)
+from ..errors import Error
 from .followed import Followed, follow
-from .given import own_client
+from .given import ScopeFactory, check_function, own_client
 from .held import Acquisition, Hold, Scope
+from .listener import OnError
+from .tasks.signals import on_signal
 
 
-class LeaderElection:
+class LeaderElection(ScopeFactory):
     """A leader election among the clients that campaign at the same path."""
 
     _leadership: Callable[..., Any]
     _scope: type[Scope]
     _observer: Callable[..., Any]
     _term: Callable[..., Any]
+    _scope_call = "lead()"
 
     def __init__(
         self,
@@ -29,7 +44,7 @@ class LeaderElection:
         layout: ElectionLayout = ElectionLayout.PINFOLD,
         priority: int | None = None,
     ) -> None:
-        """Creates a handle for the election at ``path``. Call :meth:`campaign` to join it.
+        """Creates a handle for the election at ``path``. Call :meth:`run` to join it.
 
         :param layout: The naming scheme for the candidates' znodes. Use another library's layout to
             share the election with clients of that library.
@@ -39,6 +54,8 @@ class LeaderElection:
         """
         self._client, self.path = own_client(type(self), client), path
         self.layout, self.priority = layout, priority
+        self._is_stopped = False
+        self._running: set[Candidate] = set()
 
     def campaign(self, data: bytes = b"", timeout: float | None = None) -> Any:
         """Joins the election, waits to be elected and returns the :class:`Leadership`.
@@ -57,24 +74,41 @@ class LeaderElection:
         """Returns a context manager that campaigns on entry and resigns on exit."""
         return self._scope._of(lambda: self._candidacy(data, timeout))
 
-    def _begin_terms(self, data: bytes) -> Any:
-        op = Op.recipe("election_terms", self.path, data, self.layout, self.priority)
-        return self._client._submit(op)
+    def stop(self) -> None:
+        """Stops :meth:`run`, which notifies its work, waits for it to return, and then resigns.
 
-    def _next_term(self, terms: int, previous: Term | None, timeout: float | None) -> Any:
-        self._supersede(previous)
-        call = ("election_next_term", terms)
-        return Acquisition(self._client, self._term, "", *call, timeout=timeout).run()
+        This method does not wait. Any thread, a signal handler or the work itself can call it.
+        Later calls of :meth:`run` on this object return at once.
+        """
+        self._is_stopped = True
+        for candidate in self._running.copy():
+            candidate.stop()
 
-    def _end_terms(self, terms: int, last: Term | None) -> Any:
-        self._supersede(last)
-        return self._client._submit(Op.recipe("election_end_terms", terms))
+    @contextmanager
+    def _stoppable(self, work: object, stop_on_signals: bool) -> Iterator[Candidate]:
+        """Validates the arguments of :meth:`run`, and provides the candidate for that call."""
+        check_function(self._client, "work", work)
+        if stop_on_signals and threading.current_thread() is not threading.main_thread():
+            raise ValueError(
+                "stop_on_signals only works on the main thread; "
+                "call run() there, or call stop() from your own signal handler"
+            )
+        candidate = Candidate(self, "election_run", "the work has ended")
+        try:
+            self._running.add(candidate)
+            if self._is_stopped:
+                candidate.stop()
+            with on_signal(candidate.on_signal) if stop_on_signals else nullcontext():
+                yield candidate
+        except BaseException:
+            candidate.abandon()
+            raise
+        finally:
+            self._running.discard(candidate)
 
-    def _supersede(self, term: Term | None) -> None:
-        """Notifies the work of a term that is still held, before the Rust core resigns it."""
-        if term is not None and term._is_open:
-            self._client._call_now(lambda: term._lose("the loop over terms() has left this term"))
-            term._released = True
+    def _looping(self) -> Candidate:
+        """Returns the candidate for a call of :meth:`terms`."""
+        return Candidate(self, "election_terms", "the loop over terms() has left this term")
 
     def leader(self) -> Any:
         """Returns the current :class:`Leader`, or ``None`` if there is no leader."""
@@ -86,14 +120,80 @@ class LeaderElection:
         op = Op.recipe("election_candidates", self.path, self.layout)
         return self._client._submit(op, to.participants)
 
-    def observe(self) -> Any:
+    def observe(
+        self, callback: Callable[[Leader], object] | None = None, *, on_error: OnError = None
+    ) -> Any:
         """Returns an iterator that yields the current :class:`Leader` and each later leader.
 
         While there is no leader, the iterator yields a :class:`Leader` with token 0 and empty data.
         The iterator ends when :meth:`Observer.close` is called or the client is closed.
+
+        With ``callback``, each item is passed to that function instead. See :func:`watch_data` for
+        how it is called, and for ``on_error``.
         """
         call = ("election_observe", self.path, self.layout)
-        return follow(self._client, self._observer, *call)
+        return follow(self._client, self._observer, *call, callback=callback, on_error=on_error)
+
+
+class Candidate:
+    """A candidate that campaigns repeatedly, for one call of ``run`` or ``terms``."""
+
+    def __init__(self, election: LeaderElection, operation: str, leave_reason: str) -> None:
+        self._election, self._client = election, election._client
+        self._operation, self._leave_reason = operation, leave_reason
+        self._recipe = 0
+        self._has_signal = False
+        self.is_stopped = False
+        self.term: Any = None
+        """The latest term."""
+
+    def begin(self, data: bytes) -> Any:
+        """Creates the native candidate, which campaigns in :meth:`next_term`."""
+
+        def register(recipe: int) -> None:
+            self._recipe = recipe
+
+        election = self._election
+        op = Op.recipe(self._operation, election.path, data, election.layout, election.priority)
+        return self._client._submit(op, register)
+
+    def next_term(self, timeout: float | None) -> Any:
+        """Resigns the latest term, and waits for the next one. Returns ``None`` once stopped."""
+        self._client._guard()
+        self._leave_term()
+        call = ("election_next_term", self._recipe)
+        return Acquisition(self._client, self._election._term, None, *call, timeout=timeout).run()
+
+    def end(self) -> Any:
+        """Resigns the latest term, and leaves the election."""
+        self._leave_term()
+        return self._client._submit(Op.recipe("election_end_terms", self._recipe))
+
+    def abandon(self) -> None:
+        """Resigns the latest term in the background, in case :meth:`end` was interrupted."""
+        if self.term is not None:
+            self.term._abandon()
+
+    def stop(self) -> None:
+        """Ends the campaign, or notifies the work of the current term without resigning it."""
+        self.is_stopped = True
+        if self.term is not None and self.term.held:
+            self.term._expects_stop = True
+        if self._recipe:
+            with suppress(ClosedError):
+                op = Op.recipe("election_stop", self._recipe)
+                self._client._router.submit(op, lambda *_: None)
+
+    def on_signal(self) -> None:
+        """Stops at the first signal. A second one interrupts work that does not return."""
+        if self._has_signal:
+            raise KeyboardInterrupt
+        self._has_signal = True
+        self.stop()
+
+    def _leave_term(self) -> None:
+        if self.term is not None:
+            self.term._supersede(self._leave_reason)
 
 
 class Leadership(Hold):
@@ -109,14 +209,79 @@ class Leadership(Hold):
 
 
 class Term(Leadership):
-    """One term of leadership from :meth:`LeaderElection.terms`.
+    """One term of leadership from :meth:`LeaderElection.run` or :meth:`LeaderElection.terms`.
 
-    If the client loses leadership, the term's ``with`` block ends without an exception. The
-    caller's loop can then continue with the next term.
+    If the client loses leadership or its connection, the term's ``with`` block ends without an
+    exception. The caller's loop can then continue with the next term.
     """
 
     _given_by = "LeaderElection(client, path).terms()"
     _ends_quietly = True
+    _has_lapsed = False
+    _expects_stop = False
+    """Whether the next event reports a stop, after which no rival is elected until we resign."""
+
+    @property
+    def _was_cut_short(self) -> bool:
+        """Whether the term has ended without the application resigning it."""
+        return self._has_lapsed or self.reason is not None or not (self._released or self.held)
+
+    @contextmanager
+    def _working(self) -> Iterator[None]:
+        """Wraps the work of ``run``. Unlike ``with term``, it leaves resigning to the candidate."""
+        self._alarm.enter()
+        try:
+            yield
+        except Exception as error:
+            if not self._absorb(error):
+                raise
+        finally:
+            self._alarm.exit()
+
+    def _let_go(self) -> None:
+        # The clock can show a loss before its event arrives, which a release then suppresses.
+        self._has_lapsed = self._was_cut_short
+        super()._let_go()
+
+    def _on_event(self, event: RecipeEvent) -> None:
+        if self._expects_stop:
+            self._expects_stop = False
+            self._lose(event.reason)
+        else:
+            super()._on_event(event)
+
+    def _supersede(self, reason: str) -> None:
+        """Notifies the work of a term that is still held, before the Rust core resigns it."""
+        if self._is_open:
+            self._client._call_now(lambda: self._lose(reason))
+            self._released = True
+
+    def _absorb(self, error: BaseException | None) -> bool:
+        if not self._is_ended_by(error):
+            return False
+        logger.info("the term at %s has ended with an error: %s", self.path, error)
+        if self.held:
+            self._supersede(str(error))
+            # Resign in the background, because no server may be reachable.
+            self._abandon()
+        else:
+            self._client._call_now(lambda: self._lose(str(error)))
+        return True
+
+    def _is_ended_by(self, error: BaseException | None, seen: tuple[int, ...] = ()) -> bool:
+        """Returns ``True`` if a lost term or connection explains ``error``, or its whole group."""
+        if not isinstance(error, Exception) or id(error) in seen:
+            return False
+        if isinstance(error, Error):
+            if self._released and not self._was_cut_short:
+                # The work has resigned its own term, which explains no other error.
+                return isinstance(error, (ClaimLostError, ConnectionLossError, SessionExpiredError))
+            native = self._client._native
+            return not native.is_open() or native.ends_term(self._recipe, error.code, error.path)
+        # Python 3.10 has exception groups only as a backport.
+        group = getattr(error, "exceptions", None)
+        causes = group if group and isinstance(group, tuple) else (error.__cause__,)
+        return all(self._is_ended_by(cause, (*seen, id(error))) for cause in causes)
 
 
 class Observer(Followed):
@@ -124,12 +289,7 @@ class Observer(Followed):
 
     _stop_op = "election_ignore"
     _given_by = "LeaderElection(client, path).observe()"
-
-    def _on_event(self, event: RecipeEvent) -> None:
-        # Do not yield `SESSION_RENEWED` events. After a renewal, a separate event reports the
-        # current leader.
-        if event.kind is not RecipeEventKind.SESSION_RENEWED:
-            super()._on_event(event)
+    _called = "observer"
 
     def _item(self, event: RecipeEvent) -> Leader:
         return Leader(event.data, event.token)

@@ -3,17 +3,27 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from .._client.backlog import Backlog
 from .._native import Op
-from .._vocabulary import RecipeEvent, RecipeEventKind
+from .._vocabulary import ClosedError, InvalidHandleError, RecipeEvent, RecipeEventKind
+from ..errors import Error
 from .given import RecipeHandle, own_client
+from .listener import Listener, OnError
 from .startup import Startup
+
+STOPPED = (ClosedError, InvalidHandleError)
+"""The errors of an operation whose recipe or client has been closed."""
 
 
 class Followed(RecipeHandle):
-    """The base class for synchronous and asynchronous iterators over a recipe's events."""
+    """The base class for synchronous and asynchronous iterators over a recipe's events.
+
+    If the recipe fails, the iterator raises the error. If the recipe has a callback, the iterator
+    yields nothing, and only reports the end.
+    """
 
     put: Callable[[Any], None]
     end: Callable[..., None]
@@ -21,15 +31,22 @@ class Followed(RecipeHandle):
     _client: Any
     _recipe: int
     _backlog: Backlog | None
+    _listener: Listener | None = None
+    _called = "watch"
 
     def close(self, timeout: float | None = None) -> Any:
-        """Stops the recipe. The iterator ends after yielding the events already received."""
+        """Stops the recipe. The iterator ends after yielding the events already received.
+
+        A callback is not called again, but a call that has started is not waited for.
+        """
+        if self._listener is not None:
+            self._listener.close()
         op = Op.recipe(self._stop_op, self._recipe)
         return self._client._submit(op, timeout=timeout)
 
     def _begin(self) -> None:
         """Bounds the unread events. This runs before the iterator receives its first event."""
-        self._backlog = Backlog(self._client._unread_event_limit, self.end)
+        self._backlog = Backlog(self._client._unread_event_limit, self._on_end)
 
     def _on_started(self) -> None:
         """A hook that runs once the recipe's handle is valid."""
@@ -37,21 +54,70 @@ class Followed(RecipeHandle):
     def _on_event(self, event: RecipeEvent) -> None:
         if event.kind is RecipeEventKind.ENDED:
             self.end()
-        else:
+        elif self._listener is None:
             self.put(self._item(event))
+        elif self._backlog is not None and self._backlog.admit(event):
+            self._listener.call((self._item(event),), partial(self._backlog.mark_read, event))
+
+    def _on_end(self, error: Exception | None = None) -> None:
+        self.end(error)
+        if error is not None and self._listener is not None:
+            self._listener.fail(error)
 
     def _item(self, event: RecipeEvent) -> Any:
         """Converts an event to the value that the iterator yields."""
         return event
 
 
+class Pulled(Followed):
+    """A recipe whose next item is only requested once the callback has finished.
+
+    The Rust core merges the changes in the meantime, so a slow callback causes no backlog.
+    """
+
+    _next_call: tuple[str] | tuple[str, int]
+    """The operation that waits for an item, and its arguments after the handle."""
+    _arguments: Callable[[Any], tuple[Any, ...]]
+    """Converts that operation's result to the callback's arguments."""
+
+    def _on_started(self) -> None:
+        if self._listener is not None:
+            self._request(self._listener)
+
+    def _request(self, listener: Listener) -> None:
+        router, (name, *arguments) = self._client._router, self._next_call
+        receive = partial(router._run, self._receive, listener)
+        try:
+            router.submit(Op.recipe(name, self._recipe, *arguments), receive)
+        except Error as error:
+            receive(False, error)
+
+    def _receive(self, listener: Listener, succeeded: bool, value: Any) -> None:
+        if succeeded:
+            listener.call(self._arguments(value), partial(self._request, listener))
+        elif not isinstance(value, STOPPED):
+            self._on_end(value)
+
+
 def follow(
-    client: Any, kind: Callable[..., Any], *call: object, timeout: float | None = None
+    client: Any,
+    kind: Any,
+    operation: str,
+    path: str,
+    *arguments: object,
+    timeout: float | None = None,
+    callback: Callable[..., object] | None = None,
+    on_error: OnError = None,
 ) -> Any:
     """Submits an operation that starts a recipe, and returns an iterator over its events."""
-    own_client(kind, client)  # type: ignore[arg-type]
-    op = Op.recipe(*call)  # type: ignore[arg-type]
-    return _StreamStartup(client, kind, op, timeout).run()
+    own_client(kind, client)
+    startup = _StreamStartup(client, kind, Op.recipe(operation, path, *arguments), timeout)
+    if callback is not None:
+        subject = f"the {kind._called} of {path}"
+        startup.stream._listener = Listener(client, subject, callback, on_error)
+    elif on_error is not None:
+        raise TypeError("on_error requires a callback; an iterator raises its error")
+    return startup.run()
 
 
 class _StreamStartup(Startup):
@@ -59,12 +125,12 @@ class _StreamStartup(Startup):
 
     def __init__(self, client: Any, kind: Any, op: Op, timeout: float | None) -> None:
         super().__init__(client, op, kind._stop_op, timeout)
-        self._stream = kind(client, self._ticket)
+        self.stream = kind(client, self._ticket)
 
     def _follow(self) -> None:
-        self._stream._begin()
-        self._client._router.follow(self._ticket, self._stream._on_event, self._stream.end)
+        self.stream._begin()
+        self._client._router.follow(self._ticket, self.stream._on_event, self.stream._on_end)
 
     def _convert(self, _: Any) -> Any:
-        self._stream._on_started()
-        return self._stream
+        self.stream._on_started()
+        return self.stream

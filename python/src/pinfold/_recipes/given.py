@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING, Any, NoReturn
 
+from .._client.coroutines import cannot_await, is_async
 from .._session import Session
 
 _PACKAGES = ("pinfold", "pinfold.asyncio")
@@ -23,6 +24,28 @@ class RecipeHandle:
         if len(arguments) < 2 or not isinstance(arguments[1], int):
             raise TypeError(f"{cls.__name__} cannot be created directly; call {cls._given_by}")
         return super().__new__(cls)
+
+
+class ScopeFactory:
+    """The base class for recipes that are easily mistaken for their own context managers."""
+
+    _scope_call: str
+
+    def _reject_block(self, *_: object) -> NoReturn:
+        name = type(self).__name__
+        raise TypeError(f"{name} is not a context manager; use {name}(...).{self._scope_call}")
+
+    # Type checkers must keep rejecting the `with` statement.
+    if not TYPE_CHECKING:
+        __enter__ = __exit__ = __aenter__ = __aexit__ = _reject_block
+
+
+def check_function(client: Any, name: str, function: Any) -> None:
+    """Raises :class:`TypeError` if ``client`` cannot run the argument ``name``."""
+    if not callable(function):
+        raise TypeError(f"{name} must be callable, not {type(function).__name__}")
+    if is_async(function) and not client._router.runs_coroutines:
+        raise TypeError(cannot_await(function))
 
 
 def own_client(recipe: type, client: Any) -> Any:

@@ -7,9 +7,11 @@ from typing import Any
 
 from .. import _conversion as to
 from .._native import Op
+from .._vocabulary import RecipeEvent
 from .followed import Followed, follow
 from .given import own_client
 from .held import Acquisition, Held
+from .listener import OnError
 
 
 class Group:
@@ -37,12 +39,18 @@ class Group:
         """Returns the current members as a list of :class:`Member`, sorted by ID."""
         return self._client._submit(Op.recipe("group_members", self.path), to.members)
 
-    def watch(self) -> Any:
+    def watch(
+        self, callback: Callable[[RecipeEvent], object] | None = None, *, on_error: OnError = None
+    ) -> Any:
         """Returns a :class:`Members` iterator that reports the current members, then each change.
 
         No change is missed, even if the connection is lost.
+
+        With ``callback``, each item is passed to that function instead. See :func:`watch_data` for
+        how it is called, and for ``on_error``.
         """
-        return follow(self._client, self._members, "group_watch", self.path)
+        call = ("group_watch", self.path)
+        return follow(self._client, self._members, *call, callback=callback, on_error=on_error)
 
 
 class Membership(Held):

@@ -9,9 +9,16 @@ from typing import Any
 
 from .. import _conversion as to
 from .._native import MultiOp, Op
-from .._vocabulary import CallTimeoutError, ClaimLostError, RecipeEvent, SessionExpiredError
+from .._vocabulary import (
+    CallTimeoutError,
+    ClaimLostError,
+    ConnectionLossError,
+    RecipeEvent,
+    SessionExpiredError,
+)
 from ..errors import Error
 from .given import RecipeHandle
+from .overrun import OverrunAlarm
 from .startup import Startup
 
 
@@ -31,6 +38,7 @@ class Held(RecipeHandle):
         """The reason why the resource was lost, or ``None`` if it has not been lost."""
         self._released = False
         self._callbacks: list[Callable[[str], object]] = []
+        self._alarm = OverrunAlarm()
         self._prepare()
 
     @property
@@ -125,13 +133,19 @@ class Held(RecipeHandle):
             if not (has_failed or self._ends_quietly):
                 message = f"the {self._called} was lost: {error}"
                 raise ClaimLostError(message, outcome=error.outcome) from error
-        except Error:
+        except Error as error:
+            if self._ends_quietly and isinstance(error, ConnectionLossError):
+                return
             # Closing the client releases the resource, so the block's exception matters more.
-            if not has_failed or self._client._native.is_open():
+            if not (has_failed or self._ends_quietly) or self._client._native.is_open():
                 raise
 
     def _on_event(self, event: RecipeEvent) -> None:
-        self._lose(event.reason or "the client is closed")
+        reason = event.reason or "the client is closed"
+        if not self._released:
+            place = f" at {self.path}" if hasattr(self, "path") else ""
+            self._alarm.lose(f"the {self._called}{place} was lost ({reason})")
+        self._lose(reason)
 
     def _lose(self, reason: str) -> None:
         if self._is_open:
@@ -146,15 +160,9 @@ class Held(RecipeHandle):
             while True:
                 callbacks.callback(self._callbacks.pop(), self.reason or "")
 
-    def _is_end(self, error: BaseException | None) -> bool:
-        """Returns ``True`` if the ``with`` block should suppress ``error``.
-
-        This is the case if ``_ends_quietly`` is set and ``error`` reports this resource's loss.
-        """
-        if not self._ends_quietly or not isinstance(error, (ClaimLostError, SessionExpiredError)):
-            return False
-        # A failed write can reveal the loss before the loss event arrives.
-        return error.path == getattr(self, "path", None) or not self.held
+    def _absorb(self, error: BaseException | None) -> bool:
+        """Handles the exception of a ``with`` block. Returns ``True`` to suppress it."""
+        return False
 
     def _lost(self) -> None:
         """A hook that runs when the resource is released or lost.
@@ -198,7 +206,8 @@ class Hold(Held):
         """Applies ``ops`` atomically, but only if this client is still the holder.
 
         Returns the same results as :meth:`Client.multi`. If the hold has been lost, applies nothing
-        and raises :class:`ClaimLostError`.
+        and raises :class:`ClaimLostError`. A write that fails in an outage is not repeated, and
+        the error's ``outcome`` says whether it may have been applied.
         """
         op = Op.recipe("hold_write", self._recipe, ops)
         return self._client._submit(op, to.multi_results)

@@ -9,15 +9,16 @@ from .. import _conversion as to
 from .._client.limit import milliseconds
 from .._native import Op
 from .._vocabulary import LockLayout, LockMode
-from .given import own_client
+from .given import ScopeFactory, own_client
 from .held import Acquisition, Scope
 
 
-class LockQueue:
+class LockQueue(ScopeFactory):
     """The base class for locks and semaphores, whose clients wait in a queue."""
 
     _hold: Callable[..., Any]
     _scope: type[Scope]
+    _scope_call = "hold()"
 
     def __init__(self, client: Any, path: str, remove_when_empty: bool) -> None:
         self._client, self.path = own_client(type(self), client), path
@@ -31,8 +32,9 @@ class LockQueue:
         call = (*call, wait_ms, self.remove_when_empty)
         return Acquisition(self._client, self._hold, timeout_message, *call, timeout=limit)
 
-    def _try_acquire(self, *call: object) -> Any:
-        return Acquisition(self._client, self._hold, None, *call, 0, self.remove_when_empty).run()
+    def _try_acquire(self, timeout: float | None, *call: object) -> Any:
+        call = (*call, 0, self.remove_when_empty)
+        return Acquisition(self._client, self._hold, None, *call, timeout=timeout).run()
 
     def _holding(self, timeout: float | None, call: Callable[[], tuple[object, ...]]) -> Any:
         return self._scope._of(lambda: self._acquisition(timeout, *call()))
@@ -67,12 +69,13 @@ class Lock(LockQueue):
         """
         return self._acquisition(timeout, "lock_acquire", self.path, data, self.layout).run()
 
-    def try_acquire(self, data: bytes = b"") -> Any:
+    def try_acquire(self, data: bytes = b"", timeout: float | None = None) -> Any:
         """Acquires the lock without waiting, and returns the :class:`Hold`.
 
-        Returns ``None`` if the lock is held or other clients are waiting for it.
+        Returns ``None`` if the lock is held or other clients are waiting for it. Raises
+        :class:`CallTimeoutError` if no server responds within ``timeout`` seconds.
         """
-        return self._try_acquire("lock_acquire", self.path, data, self.layout)
+        return self._try_acquire(timeout, "lock_acquire", self.path, data, self.layout)
 
     def hold(self, data: bytes = b"", timeout: float | None = None) -> Any:
         """Returns a context manager that acquires the lock on entry and releases it on exit."""
@@ -85,6 +88,8 @@ class Lock(LockQueue):
 
 class ReadWriteLock(LockQueue):
     """A lock that can be held by many readers or by one writer, granted in request order."""
+
+    _scope_call = "read() or .write()"
 
     def __init__(
         self,
@@ -115,19 +120,19 @@ class ReadWriteLock(LockQueue):
         """
         return self._acquisition(timeout, *self._call(LockMode.WRITE, data)).run()
 
-    def try_acquire_read(self, data: bytes = b"") -> Any:
+    def try_acquire_read(self, data: bytes = b"", timeout: float | None = None) -> Any:
         """Acquires the lock for reading without waiting, and returns the :class:`Hold`.
 
         Returns ``None`` if a writer holds the lock or is waiting for it.
         """
-        return self._try_acquire(*self._call(LockMode.READ, data))
+        return self._try_acquire(timeout, *self._call(LockMode.READ, data))
 
-    def try_acquire_write(self, data: bytes = b"") -> Any:
+    def try_acquire_write(self, data: bytes = b"", timeout: float | None = None) -> Any:
         """Acquires the lock for writing without waiting, and returns the :class:`Hold`.
 
         Returns ``None`` if the lock is held or other clients are waiting for it.
         """
-        return self._try_acquire(*self._call(LockMode.WRITE, data))
+        return self._try_acquire(timeout, *self._call(LockMode.WRITE, data))
 
     def read(self, data: bytes = b"", timeout: float | None = None) -> Any:
         """Returns a context manager that holds the lock for reading."""
@@ -159,9 +164,9 @@ class Semaphore(LockQueue):
         """Acquires a lease, waiting if necessary. See :meth:`Lock.acquire`."""
         return self._acquisition(timeout, "semaphore_acquire", self.path, self.permits, data).run()
 
-    def try_acquire(self, data: bytes = b"") -> Any:
+    def try_acquire(self, data: bytes = b"", timeout: float | None = None) -> Any:
         """Acquires a lease and returns its :class:`Hold`, or returns ``None`` if none is free."""
-        return self._try_acquire("semaphore_acquire", self.path, self.permits, data)
+        return self._try_acquire(timeout, "semaphore_acquire", self.path, self.permits, data)
 
     def hold(self, data: bytes = b"", timeout: float | None = None) -> Any:
         """Returns a context manager that acquires a lease on entry and releases it on exit."""

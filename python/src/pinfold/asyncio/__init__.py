@@ -31,6 +31,7 @@ from .recipes import (
     Round,
     Schedules,
     Semaphore,
+    StateWatch,
     TaskQueue,
     Term,
     TreeCache,
@@ -43,6 +44,8 @@ from .recipes import (
     submit,
     to_json,
     tree_cache,
+    watch_children,
+    watch_data,
 )
 from .server import Server
 
@@ -78,6 +81,7 @@ __all__ = [
     "Schedules",
     "Semaphore",
     "Server",
+    "StateWatch",
     "TaskQueue",
     "Term",
     "TreeCache",
@@ -91,4 +95,6 @@ __all__ = [
     "submit",
     "to_json",
     "tree_cache",
+    "watch_children",
+    "watch_data",
 ]

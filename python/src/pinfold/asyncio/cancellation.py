@@ -11,10 +11,14 @@ attributes of ``Task``. Older versions need two more workarounds:
 from __future__ import annotations
 
 import asyncio
+import inspect
 import itertools
 import sys
 import weakref
+from collections.abc import Iterator
 from typing import Any
+
+from .._recipes import overrun
 
 _CHECK_SECONDS = 0.02
 """How often to check whether the block has dropped its cancellation."""
@@ -48,6 +52,30 @@ class _CountingCancel:
 def cancelling(task: Any) -> int:
     """Returns the number of a task's pending cancellations, or 0 on Python 3.10."""
     return task.cancelling() if _IS_COUNTED and task is not None else 0
+
+
+def _timed_futures(future: Any) -> Iterator[Any]:
+    """Yields the future of each ``wait_for`` call that a cancellation of ``future`` reaches.
+
+    Yields ``None`` for code that cannot be inspected, such as an asynchronous generator.
+    """
+    for child in getattr(future, "_children", ()):
+        yield from _timed_futures(child)
+    if not isinstance(future, asyncio.Task):
+        return
+    awaited: Any = future.get_coro()
+    while inspect.iscoroutine(awaited) or inspect.isgenerator(awaited):
+        if inspect.isgenerator(awaited):
+            awaited = awaited.gi_yieldfrom
+            continue
+        if awaited.cr_code.co_name == "wait_for" and awaited.cr_frame is not None:
+            timed = awaited.cr_frame.f_locals.get("fut")
+            if asyncio.isfuture(timed):
+                yield timed
+        awaited = awaited.cr_await
+    if awaited is not None and type(awaited).__name__ != "FutureIter":
+        yield None
+    yield from _timed_futures(getattr(future, "_fut_waiter", None))
 
 
 class _Cancellation:
@@ -89,10 +117,19 @@ class _Cancellation:
         if _IS_COUNTED or not task._must_cancel:
             type(task).cancel(task, notice)
         if _MAY_DROP:
-            self._check_later()
+            timed = list(_timed_futures(task))
+            self._timer = task.get_loop().call_later(_CHECK_SECONDS, self._check_dropped, timed)
 
-    def _check_later(self) -> None:
-        self._timer = self._task.get_loop().call_later(_CHECK_SECONDS, self._check)
+    def _check_dropped(self, timed: list[Any]) -> None:
+        # A `wait_for` that passes a cancellation on also cancels its future.
+        if any(future is None or (future.done() and not future.cancelled()) for future in timed):
+            self._check()
+        else:
+            # The block has received the cancellation, and may clean up after its `except` clause.
+            self._check_later(overrun.OVERRUN_SECONDS)
+
+    def _check_later(self, delay: float = _CHECK_SECONDS) -> None:
+        self._timer = self._task.get_loop().call_later(delay, self._check)
 
     def _stop_timer(self) -> None:
         if self._timer is not None:
@@ -137,9 +174,20 @@ class Block:
         self._entered = next(_sequence)
         self._cancellation: _Cancellation | None = None
 
+    def __enter__(self) -> Block:
+        return self
+
+    def __exit__(self, kind: object, error: BaseException | None, trace: object) -> bool:
+        return self.exit(error)
+
     def cancel(self, reason: str) -> None:
         """Cancels the block. Its clean-up is not interrupted, however long it takes."""
         if self._task is None or self._task.done():
+            return
+        loop = self._task.get_loop()
+        if self._task is asyncio.current_task(loop):
+            # The task's next `await` may be outside the block.
+            loop.call_soon(self.cancel, reason)
             return
         others = _cancellations.setdefault(self._task, weakref.WeakSet())
         for other in others:
@@ -156,6 +204,7 @@ class Block:
 
         If an enclosing block is lost too, returns ``False`` so that the cancellation reaches it.
         """
+        self._task = None
         if self._cancellation is None:
             return False
         is_ours = self._cancellation.leave(self._baseline, error)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-from collections.abc import AsyncIterator, Callable, Iterable
-from contextlib import suppress
+from collections.abc import AsyncGenerator, Callable, Iterable
+from contextlib import aclosing, suppress
 from functools import partial
 from typing import Any
 
@@ -28,19 +28,25 @@ from .._recipes import (
     submit,
     to_json,
 )
+from .._recipes.election import Candidate
+from .._recipes.followed import STOPPED
+from .._recipes.listener import OnError
 from .._recipes.tasks.shutdown import SHUTDOWN_GRACE_SECONDS, run_async
 from .._stream import AsyncStream
 from .._vocabulary import (
     CallTimeoutError,
+    CancelledError,
     ClosedError,
     CreateMode,
     FreeWorker,
     InvalidHandleError,
     Outcome,
     RecipeEvent,
+    Stat,
     WaitingTask,
 )
 from ..errors import Error
+from .answer import Answer
 from .cancellation import Block, cancelling
 
 __all__ = [
@@ -71,6 +77,7 @@ __all__ = [
     "Round",
     "Schedules",
     "Semaphore",
+    "StateWatch",
     "TaskQueue",
     "Term",
     "TreeCache",
@@ -83,6 +90,8 @@ __all__ = [
     "submit",
     "to_json",
     "tree_cache",
+    "watch_children",
+    "watch_data",
 ]
 
 
@@ -117,15 +126,17 @@ class _ContextManager(_recipes.Held):
         else:
             self._check_entry()
         self._block = Block()
+        self._alarm.enter()
         return self
 
     async def __aexit__(self, kind: object, error: BaseException | None, _: object) -> bool:
+        self._alarm.exit()
         block, self._block = self._block, None
         if block is not None and block.exit(error):
             if self._ends_quietly:
                 return True
             raise self._lost_error() from error
-        is_end = self._is_end(error)
+        is_end = self._absorb(error)
         if self._is_open:
             with self._leaving(kind is not None):
                 await self._leave(error)
@@ -181,7 +192,7 @@ class _RecipeStream(AsyncStream[Any], _recipes.Followed):
 
     async def __aexit__(self, *_: object) -> None:
         # What has ended by itself needs no end.
-        with suppress(InvalidHandleError):
+        with suppress(*STOPPED):
             await self.close()
 
 
@@ -197,21 +208,59 @@ class LeaderElection(_recipes.LeaderElection):
     _term = Term
     _scope = Scope
 
-    async def terms(self, data: bytes = b"", timeout: float | None = None) -> AsyncIterator[Term]:
+    async def run(
+        self, work: Callable[[Term], Any], data: bytes = b"", *, stop_on_signals: bool = False
+    ) -> Any:
+        """Calls ``work(term)`` in the calling task each time that this client is elected.
+
+        ``work`` is cancelled when its term is lost. Once it has ended, this method campaigns again,
+        as it does if ``work`` raises because the term or the connection was lost.
+
+        If ``work`` returns or raises another error while it leads, this method resigns, and returns
+        the value or raises the error. After :meth:`stop`, it notifies ``work`` as for a loss, waits
+        for it, and only then resigns. It returns ``None`` if no call of ``work`` has returned a
+        value after the stop, and if the client is closed.
+
+        :param data: The data that identifies this candidate to other clients.
+        :param stop_on_signals: Whether SIGINT and SIGTERM stop this call, which must then run on
+            the main thread. A second signal raises ``KeyboardInterrupt``.
+        :raises SessionExpiredError: If the session expires on a client without ``renew_session``.
+        """
+        with self._stoppable(work, stop_on_signals) as candidate:
+            async with aclosing(self._terms(candidate, data, None)) as terms:
+                async for term in terms:
+                    if candidate.is_stopped or not term.held:
+                        continue
+                    with term._working(), Block() as block:
+                        term.on_lost(block.cancel)
+                        value = work(term)
+                        value = await value if inspect.isawaitable(value) else value
+                        if candidate.is_stopped or not term._was_cut_short:
+                            return value
+        return None
+
+    def terms(self, data: bytes = b"", timeout: float | None = None) -> AsyncGenerator[Term, None]:
         """Leads again and again: waits for each :class:`Term` as a new candidate, also after the
         session's end, in the client's next one. Ends with the client, and by
         :class:`CallTimeoutError` when a term does not come within ``timeout`` seconds.
 
         A term's session may be another than the client's: write by :meth:`Hold.write`."""
-        terms, term = await self._begin_terms(data), None
+        return self._terms(self._looping(), data, timeout)
+
+    async def _terms(
+        self, candidate: Candidate, data: bytes, timeout: float | None
+    ) -> AsyncGenerator[Term, None]:
+        await candidate.begin(data)
         try:
-            while True:
-                yield (term := await self._next_term(terms, term, timeout))
-        except ClosedError:
-            return
+            while not candidate.is_stopped and (term := await candidate.next_term(timeout)):
+                candidate.term = term
+                yield term
+        except Error:
+            if self._client._native.is_open():
+                raise
         finally:
             with suppress(Error):
-                await self._end_terms(terms, term)
+                await candidate.end()
 
 
 class Lock(_recipes.Lock):
@@ -270,22 +319,117 @@ class TreeCache(_RecipeStream, _recipes.TreeCache):
 
     async def next(self, timeout: float | None = None) -> RecipeEvent | None:
         """The next change, or ``None`` at the end or after ``timeout`` seconds."""
-        left = self._next_left()
-        if left is not None:
-            return left
-        with suppress(ClosedError, InvalidHandleError):
-            change: RecipeEvent | None = await self._change(timeout)
-            return change
-        return None
+        if self._listener is not None:
+            return await super().next(timeout)
+        self._client._attend()
+        change, is_new = None, False
+        with suppress(*STOPPED):
+            while change is None and not is_new:
+                with self._waiting(timeout) as (reply, is_new):
+                    succeeded, value = await reply.next()
+                if succeeded:
+                    change = self._change(value)
+                elif not isinstance(value, CancelledError):
+                    raise value
+        return change
+
+    def _submit_request(self, op: Op) -> tuple[int, Any]:
+        # Unlike a future, a stream survives a cancellation and the end of its event loop.
+        reply = self._client._new_stream()
+        return self._client._router.submit(op, lambda *result: reply.put(result)), reply
 
 
 def tree_cache(
-    client: Any, path: str, max_depth: int | None = None, timeout: float | None = None
+    client: Any,
+    path: str,
+    max_depth: int | None = None,
+    timeout: float | None = None,
+    *,
+    callback: Callable[[RecipeEvent], object] | None = None,
+    on_error: OnError = None,
 ) -> Any:
     """Begins to follow a znode, which need not be there, and what is below it down to
     ``max_depth`` levels; gives the :class:`TreeCache` when that is filled. Waits for ``timeout``
-    seconds at most: then it raises :class:`CallTimeoutError`."""
-    return _recipes.start_cache(client, TreeCache, path, max_depth, timeout)
+    seconds at most: then it raises :class:`CallTimeoutError`.
+
+    With ``callback``, each change is passed to that function instead. See :func:`watch_data` for
+    how it is called, and for ``on_error``.
+    """
+    return _recipes.start_cache(client, TreeCache, path, max_depth, timeout, callback, on_error)
+
+
+class StateWatch(_recipes.StateWatch):
+    """A running :func:`watch_data` or :func:`watch_children`. ``async with`` closes it on exit."""
+
+    def close(self, timeout: float | None = None) -> Any:
+        """Stops the watch at once, unless it has ended. A running callback is not waited for."""
+        closed: Answer[None] = Answer(loop=asyncio.get_running_loop())
+
+        def finish(reply: asyncio.Future[None]) -> None:
+            # Stopping a watch only fails if it has already ended.
+            reply.exception()
+            if not closed.done():
+                closed.set_result(None)
+
+        try:
+            super().close(timeout).add_done_callback(finish)
+        except ClosedError:
+            closed.set_result(None)
+        return closed
+
+    async def wait(self, timeout: float | None = None) -> bool:
+        """Waits until the watch ends, and raises the error if it has failed.
+
+        Returns ``False`` if the watch is still running after ``timeout`` seconds.
+        """
+        await self._over.next(timeout)
+        return bool(self._over.has_ended)
+
+    async def __aenter__(self) -> Any:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+
+def watch_data(
+    client: Any,
+    path: str,
+    callback: Callable[[bytes | None, Stat | None], object],
+    *,
+    on_error: OnError = None,
+    timeout: float | None = None,
+) -> Any:
+    """Calls ``callback(data, stat)`` with a znode's current state, and again after each change.
+
+    Both arguments are ``None`` while the znode does not exist. The watch can skip states, but
+    always reaches the latest one, also after an outage or an expired session. Calls never overlap,
+    and their exceptions are logged. The first call can come after this function has returned.
+
+    Returns a :class:`StateWatch`, which runs until it or the client is closed.
+
+    :param on_error: Receives the error if the watch cannot continue. By default, it is logged.
+    :param timeout: The time limit for the first read, in seconds.
+    """
+    call = ("cache_watch_data", path)
+    return _recipes.start_watch(client, StateWatch, *call, callback, on_error, timeout)
+
+
+def watch_children(
+    client: Any,
+    path: str,
+    callback: Callable[[list[str]], object],
+    *,
+    on_error: OnError = None,
+    timeout: float | None = None,
+) -> Any:
+    """Calls ``callback(names)`` with a znode's sorted children, and again after each change.
+
+    The list is empty while the znode does not exist. See :func:`watch_data` for the guarantees,
+    the other arguments and the result.
+    """
+    call = ("cache_watch_children", path)
+    return _recipes.start_watch(client, StateWatch, *call, callback, on_error, timeout)
 
 
 class PersistentNode(_RecipeStream, _recipes.PersistentNode):
