@@ -64,6 +64,8 @@ export const {
   TlsVerify,
   TreeCache,
   Watch,
+  watchChildren,
+  watchData,
   WatchMode,
   WatchType,
   Worker,

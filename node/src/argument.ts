@@ -122,10 +122,13 @@ export function bool(name: string, value: unknown): boolean {
 
 /** @internal A function, or undefined where it may be left out. */
 export function listener<F>(name: string, value: F | undefined): F | undefined {
-  if (value !== undefined && typeof value !== "function") {
-    throw invalid(`${name} must be a function, not ${describe(value)}`);
-  }
-  return value;
+  return value === undefined ? value : callback(name, value);
+}
+
+/** @internal A function that is required. */
+export function callback<F>(name: string, value: F | undefined): F {
+  if (typeof value === "function") return value;
+  throw invalid(`${name} must be a function, not ${describe(value)}`);
 }
 
 /** @internal The names of an options object: each is a key, whatever its value. */

@@ -299,11 +299,19 @@ export class Client extends EventEmitter<ClientEvents> {
     );
   }
 
+  /** Sets a persistent watch on one znode, whose events go to `listener`. */
+  addWatch(path: string, listener: WatchListener): Promise<Watch>;
   /**
    * Arms a watch that lasts until it is closed; the znode need not exist. Events go to `listener`
    * if there is one, otherwise iterate over the watch.
    */
-  addWatch(path: string, mode: WatchMode = "persistent", listener?: WatchListener): Promise<Watch> {
+  addWatch(path: string, mode?: WatchMode, listener?: WatchListener): Promise<Watch>;
+  addWatch(
+    path: string,
+    mode: WatchMode | WatchListener = "persistent",
+    listener?: WatchListener,
+  ): Promise<Watch> {
+    if (typeof mode === "function") return this.addWatch(path, "persistent", mode);
     const watch = new Watch(this, path, mode);
     return this.inbox.call(
       (to) => {

@@ -40,6 +40,8 @@ export interface RecipeSink {
   event(event: RecipeEvent): void;
   /** Called when the client starts to close, before anything is released. */
   closing?(): void;
+  /** Called before the `ended` event of a recipe that has failed. */
+  fail?(error: PinfoldError): void;
   /** The client was closed. */
   end(): void;
 }
@@ -146,6 +148,7 @@ function deliver(sink: RecipeSink, item: NativeItem): void {
     item: item[10] as string,
   };
   try {
+    if (item[11]) sink.fail?.(PinfoldError.fromNative(item[11] as NativeError));
     // A worker only completes the event of a task if it has a listener.
     sink.event(kind === "assigned" ? (event as RecipeEvent) : publicEvent(event));
   } catch (error) {
@@ -165,7 +168,7 @@ function deliverEntry(events: EventBatch, index: number): void {
  * The native side wakes it once when its queue becomes non-empty. `#drain` then takes the items
  * and settles promises and queues callbacks as microtasks **in the order of the items**, so code
  * sees replies and events in the order in which the session saw them. Only a loss overtakes the
- * other items: see `#reportLosses`.
+ * other items: see `reportLosses`.
  */
 export class Inbox {
   readonly #native: NativeClient;
@@ -184,6 +187,7 @@ export class Inbox {
   #items: NativeItem[] = [];
   #next = 0;
   #isClosing = false;
+  #isConnecting = true;
   #inTurn = false;
   /** The recipe events that the last queued microtask delivers, unless it has begun to run. */
   #events: EventBatch | undefined;
@@ -329,6 +333,7 @@ export class Inbox {
     this.#recipes.set(recipe, {
       event: (event) => context(() => sink.event(event)),
       closing: () => sink.closing && context(() => sink.closing?.()),
+      fail: (error) => sink.fail?.(error),
       end: () => context(() => sink.end()),
     });
   }
@@ -343,6 +348,10 @@ export class Inbox {
 
   get isClosing(): boolean {
     return this.#isClosing;
+  }
+
+  get isConnecting(): boolean {
+    return this.#isConnecting;
   }
 
   /** Delivers no further event of a watch. */
@@ -482,7 +491,7 @@ export class Inbox {
    * whatever a listener asked for would be refused.
    */
   #tell(sink: WatchSink, event: WatchEvent): void {
-    this.#reportLosses();
+    this.reportLosses();
     if (this.#isClosing) return;
     const done: unknown = this.#contexts.get(sink)?.(() => sink.event(event));
     if (!types.isPromise(done)) return;
@@ -507,7 +516,7 @@ export class Inbox {
       queueMicrotask(() => {
         if (this.#events === events) this.#events = undefined;
         for (let index = 0; index < events.length; index++) {
-          this.#reportLosses();
+          this.reportLosses();
           deliverEntry(events, index);
         }
         this.#batches.delete(events);
@@ -520,7 +529,7 @@ export class Inbox {
    * Delivers every loss that has occurred, after the earlier events of its recipe. We call this
    * before each listener, because the microtasks of one turn can take longer than a session.
    */
-  #reportLosses(): void {
+  reportLosses(): void {
     const count = this.#native.promoteLosses();
     if (count > 0) this.#dispatchLosses(count);
     if (this.#lost.size === 0) return;
@@ -549,8 +558,9 @@ export class Inbox {
   }
 
   #change(state: SessionState): void {
+    this.#isConnecting = state === "connecting" || state === "suspended";
     queueMicrotask(() => {
-      this.#reportLosses();
+      this.reportLosses();
       this.#state(state);
     });
     if (state === "expired" && !this.#renews)

@@ -51,7 +51,7 @@ export type { MultiOp, MultiResult, ReadOp, ReadResult } from "./multi";
 export { Barrier, DoubleBarrier, Round } from "./recipes/barrier";
 export { type CacheOptions, TreeCache } from "./recipes/cache";
 export { Counter, type Int64Like } from "./recipes/counter";
-export { type ElectionOptions, LeaderElection, Leadership } from "./recipes/election";
+export { type ElectionOptions, LeaderElection, type LeadOptions } from "./recipes/election";
 export type {
   CacheEvent,
   EventOf,
@@ -63,6 +63,7 @@ export { Followed } from "./recipes/followed";
 export { Group, type JoinOptions, Membership } from "./recipes/group";
 export { Held } from "./recipes/held";
 export { type AcquireOptions, Hold, type TimedOptions, type WaitOptions } from "./recipes/hold";
+export { Leadership } from "./recipes/leadership";
 export {
   Lock,
   type LockOptions,
@@ -75,6 +76,13 @@ export { Partitioner, type PartitionerOptions } from "./recipes/partitioner";
 export { type NodeOptions, PersistentNode } from "./recipes/persistent-node";
 export { PriorityQueue, Queue } from "./recipes/queue";
 export { Recipe, type RecipeEvents } from "./recipes/recipe";
+export {
+  type ListenerOptions,
+  type StateWatch,
+  type StateWatchOptions,
+  watchChildren,
+  watchData,
+} from "./recipes/state-watch";
 export { Claim, type FailOptions } from "./recipes/tasks/claim";
 export { FatalError, GiveBackError, RetryError } from "./recipes/tasks/failure";
 export { Master, type MasterOptions, type Strategy } from "./recipes/tasks/master";

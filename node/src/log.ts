@@ -24,19 +24,25 @@ function updateLevel(): void {
 }
 
 function dispatch(): void {
-  for (let next = log.next(); next; next = log.next()) {
-    const [level, source, message] = next;
-    // Without a listener, only the warnings of recipes arrive here, such as those about dead
-    // letters. Any other record was meant for a listener that has been removed.
-    if (listeners.size === 0 && isShownByDefault(level, source)) {
-      process.emitWarning(message, "PinfoldWarning");
-    }
-    const record = { level: LOG_LEVEL_NAMES[level] as LogLevel, source, message };
-    for (const [listener, maxLevel] of listeners) {
-      // Run each listener in its own microtask. If one listener throws, the other listeners still
-      // receive the record.
-      if (level <= maxLevel) queueMicrotask(() => listener(record));
-    }
+  for (let next = log.next(); next; next = log.next()) publish(...next);
+}
+
+/** @internal Logs an error that the application has no other way to receive. */
+export function logError(message: string): void {
+  publish(LOG_LEVEL_VALUES.error, "recipes", message);
+}
+
+function publish(level: number, source: string, message: string): void {
+  // Without a listener, only the warnings of recipes arrive here, such as those about dead
+  // letters. Any other record was meant for a listener that has been removed.
+  if (listeners.size === 0 && isShownByDefault(level, source)) {
+    process.emitWarning(message, "PinfoldWarning");
+  }
+  const record = { level: LOG_LEVEL_NAMES[level] as LogLevel, source, message };
+  for (const [listener, maxLevel] of listeners) {
+    // Run each listener in its own microtask. If one listener throws, the other listeners still
+    // receive the record.
+    if (level <= maxLevel) queueMicrotask(() => listener(record));
   }
 }
 

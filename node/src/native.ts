@@ -143,6 +143,8 @@ export interface NativeClient {
   holds(recipe: number): boolean;
   /** The same of a task that a worker was given. */
   holdsTask(worker: number, task: string, token: bigint): boolean;
+  /** Returns whether an error of a term's work only ends that term, and not the candidacy. */
+  endsTerm(term: number, code: number, path: string | null): boolean;
   /** Returns the details of an assigned task as JSON, if its handler may be called now. */
   admitTask(worker: number, token: bigint): string | null;
   /** Commits the result of a task without a reply. */

@@ -2,6 +2,7 @@ import type { Client } from "./client";
 import type { PinfoldError } from "./error";
 import { Backlog } from "./host/backlog";
 import type { WatchSink } from "./inbox";
+import { logError } from "./log";
 import { EventStream } from "./stream";
 import type { ErrorName, WatchEvent, WatchMode } from "./vocabulary";
 
@@ -26,7 +27,8 @@ export class OneShot implements WatchSink {
  *
  * With a listener, events go to the listener. Without one, iterate: `for await (const event of
  * watch)`. If the session ends by expiry the iterator rejects, because changes may be missed.
- * It rejects with NO_WATCHER if its unread events reached `unreadEventLimit`.
+ * It rejects with NO_WATCHER if its unread events reached `unreadEventLimit`. A watch with a
+ * listener also logs these errors.
  */
 export class Watch extends EventStream<WatchEvent> {
   /** The znode it was armed on. */
@@ -80,7 +82,11 @@ export class Watch extends EventStream<WatchEvent> {
     return {
       once: false,
       event: listener ?? ((event) => this.push(event)),
-      end: (error: PinfoldError | undefined) => this.end(error),
+      end: (error: PinfoldError | undefined) => {
+        if (error && listener)
+          logError(`the persistent watch on ${this.path} has ended: ${error.message}`);
+        this.end(error);
+      },
     };
   }
 }

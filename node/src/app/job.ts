@@ -1,5 +1,6 @@
 import * as argument from "../argument";
 import { PinfoldError } from "../error";
+import { within } from "../host/timeout";
 import type { NativeValue } from "../native";
 import type { WaitOptions } from "../recipes/hold";
 import * as record from "../record";
@@ -11,7 +12,6 @@ import { refuseWhileLoading } from "./loading";
 import { roundUp } from "./options";
 import { createOutput } from "./output";
 import type { Conversions } from "./serializer";
-import { within } from "./timeout";
 import { decodeValue } from "./values";
 
 /** Options for `Job.result`. */

@@ -3,6 +3,7 @@
 import * as argument from "../argument";
 import type { Client } from "../client";
 import { PinfoldError } from "../error";
+import { within } from "../host/timeout";
 import { cancelled, SIGNAL } from "../inbox";
 import type { NativeValue } from "../native";
 import { submitOptions, TaskQueue } from "../recipes/tasks/queue";
@@ -24,7 +25,6 @@ import { encodeInputs, type Input } from "./output";
 import type { Conversions } from "./serializer";
 import { management, type TaskManagement } from "./task-management";
 import { appOptions, failureHandler, type Template, templates } from "./template";
-import { within } from "./timeout";
 import { encodeCall } from "./values";
 
 /** The result of a job whose handler returns `Returned`. JSON has null in place of undefined. */

@@ -1,6 +1,14 @@
-// Runs a master or a worker until the process receives SIGTERM or SIGINT.
+// Runs a leader, a master or a worker until the process receives SIGTERM or SIGINT.
 
 const SIGNALS = ["SIGTERM", "SIGINT"] as const;
+
+/** @internal Calls `listener` for each signal. Returns a function that removes it. */
+export function onSignal(listener: () => void): () => void {
+  for (const signal of SIGNALS) process.on(signal, listener);
+  return () => {
+    for (const signal of SIGNALS) process.off(signal, listener);
+  };
+}
 
 /**
  * @internal Waits for `ended`, and calls `stop` for each signal that arrives in the meantime.
@@ -11,14 +19,13 @@ export async function runUntilSignal(
   stop: (isRepeated: boolean) => Promise<void>,
 ): Promise<void> {
   let count = 0;
-  let onSignal = (): void => {};
+  let ignoreSignals = (): void => {};
   const stopped = new Promise<void>((resolve, reject) => {
-    onSignal = () => void stop(count++ > 0).then(resolve, reject);
+    ignoreSignals = onSignal(() => void stop(count++ > 0).then(resolve, reject));
   });
-  for (const signal of SIGNALS) process.on(signal, onSignal);
   try {
     await Promise.race([ended, stopped]);
   } finally {
-    for (const signal of SIGNALS) process.off(signal, onSignal);
+    ignoreSignals();
   }
 }

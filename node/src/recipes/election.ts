@@ -1,15 +1,19 @@
+import { isMainThread } from "node:worker_threads";
 import type { DataLike } from "../argument";
 import * as argument from "../argument";
 import type { Client } from "../client";
-import type { PinfoldError } from "../error";
-import { Inbox, SIGNAL } from "../inbox";
+import { onSignal } from "../host/signals";
+import { queueMicrotask } from "../host/timers";
+import { cancelled, Inbox, SIGNAL } from "../inbox";
 import { jsonable } from "../json";
 import type { NativeValue } from "../native";
 import * as record from "../record";
 import type { EventStream } from "../stream";
 import type { ElectionLayout, Leader, Participant, RecipeEvent } from "../vocabulary";
 import { end, follow } from "./followed";
-import { type AcquireOptions, Hold } from "./hold";
+import { ACQUIRE, type AcquireOptions } from "./hold";
+import { Leadership, LoopTerm, Term } from "./leadership";
+import { type ListenerOptions, listenTo, type StateWatch } from "./state-watch";
 
 /** Options of `LeaderElection`. */
 export interface ElectionOptions {
@@ -23,6 +27,21 @@ export interface ElectionOptions {
 }
 
 const ELECTION: argument.Names<ElectionOptions> = { layout: 1, priority: 1 };
+
+/** Options of `LeaderElection.run`. */
+export interface LeadOptions {
+  /** The data that identifies this candidate to other clients. Default: none. */
+  readonly data?: DataLike | undefined;
+  /** Stops `run` when it aborts. */
+  readonly signal?: AbortSignal | undefined;
+  /**
+   * Whether SIGINT and SIGTERM stop `run`, which must then be called on the main thread. A second
+   * signal has its usual effect. Default: false.
+   */
+  readonly stopOnSignals?: boolean | undefined;
+}
+
+const LEAD: argument.Names<LeadOptions> = { ...ACQUIRE, stopOnSignals: 1 };
 
 /** Elects one leader among the clients that campaign on the same znode. */
 export class LeaderElection {
@@ -38,6 +57,52 @@ export class LeaderElection {
     const { layout, priority } = argument.options("options", options, ELECTION);
     this.#layout = argument.choice("layout", layout);
     this.#priority = priority;
+  }
+
+  /**
+   * Calls `work` each time that this client is elected.
+   *
+   * `work` must settle once `term.signal` aborts. This method then campaigns again, as it does if
+   * `work` rejects because the term or the connection was lost. If `work` resolves or rejects with
+   * another error while it leads, this method resigns and settles in the same way.
+   *
+   * A stop aborts `term.signal`, waits for `work`, and only then resigns. The result is undefined
+   * if `work` has returned no value after the stop, and if the client is closed. If the session
+   * expires on a client without `renewSession`, this method rejects with SESSION_EXPIRED.
+   */
+  async run<Result>(
+    work: (term: Leadership) => Result | PromiseLike<Result>,
+    options?: LeadOptions,
+  ): Promise<Result | undefined> {
+    argument.callback("work", work);
+    const { data, signal, stopOnSignals = false } = argument.options("options", options, LEAD);
+    if (argument.bool("stopOnSignals", stopOnSignals) && !isMainThread) {
+      throw argument.invalid("stopOnSignals only works on the main thread; pass a signal instead");
+    }
+    if (argument.signal("options.signal", signal)?.aborted) return undefined;
+    const stopping = new AbortController();
+    const stop = (): void => {
+      // Libraries such as signal-exit kill the process if they find no other listener.
+      if (ignoreSignals) queueMicrotask(ignoreSignals);
+      signal?.removeEventListener("abort", stop);
+      stopping.abort();
+    };
+    const ignoreSignals = stopOnSignals ? onSignal(stop) : undefined;
+    signal?.addEventListener("abort", stop);
+    try {
+      for await (const term of this.#terms("election_run", Term, data, stopping.signal)) {
+        if (!term.isHeld) continue;
+        try {
+          const result = await work(term);
+          if (stopping.signal.aborted || !term.wasCutShort) return result;
+        } catch (error) {
+          if (!term.isEndedBy(error)) throw error;
+        }
+      }
+      return undefined;
+    } finally {
+      stop();
+    }
   }
 
   /**
@@ -60,18 +125,41 @@ export class LeaderElection {
    *         if (!term.signal.aborted) throw error;
    *       });
    *     }
+   *
+   * Aborting the signal of the options aborts that of the current term, and the loop then rejects
+   * with CANCELLED.
    */
   async *terms(
     data?: DataLike,
     options?: Pick<AcquireOptions, "signal">,
   ): AsyncGenerator<Leadership, void, undefined> {
-    argument.options("options", options, SIGNAL);
+    const given = argument.options("options", options, SIGNAL);
+    const signal = argument.signal("options.signal", given.signal);
+    yield* this.#terms("election_terms", LoopTerm, data, signal);
+    if (signal?.aborted) throw cancelled(signal, "the campaign was aborted");
+  }
+
+  /** Yields each term of a new candidate, until `signal` aborts or the client closes. */
+  async *#terms(
+    operation: string,
+    kind: typeof Term,
+    data: DataLike | undefined,
+    signal: AbortSignal | undefined,
+  ): AsyncGenerator<Term, void, undefined> {
     const inbox = this.#inbox;
-    const terms = await inbox.recipe("election_terms", this.#candidate(data), (value) => value);
-    const next = (): unknown[] => [terms[1]];
+    const recipe = await inbox.recipe(operation, this.#candidate(data), (_, ticket) => ticket);
+    const decode = (value: NativeValue) => (value[1] === null ? null : new kind(inbox, value));
+    let term: Term | null = null;
+    const stop = (): void => {
+      term?.announceStop();
+      void end(inbox, recipe, "election_stop");
+    };
+    signal?.addEventListener("abort", stop);
     try {
-      for (;;) {
-        const term = await inbox.recipe("election_next_term", next, this.#won, options, SIGNAL);
+      while (!signal?.aborted) {
+        term = await inbox.recipe("election_next_term", () => [recipe], decode);
+        if (!term || signal?.aborted) return;
+        term.startWork();
         try {
           yield term;
         } finally {
@@ -79,9 +167,10 @@ export class LeaderElection {
         }
       }
     } catch (error) {
-      if ((error as PinfoldError).codeName !== "CLOSED") throw error;
+      if (!inbox.isClosing) throw error;
     } finally {
-      await end(inbox, terms[1] as number, "election_end_terms");
+      signal?.removeEventListener("abort", stop);
+      await end(inbox, recipe, "election_end_terms");
     }
   }
 
@@ -95,11 +184,26 @@ export class LeaderElection {
     return this.#inbox.recipe("election_candidates", () => this.#place(), record.participants);
   }
 
+  /** Calls `listener` with the leader and each later one. See `watchData` for how it is called. */
+  observe(listener: (leader: Leader) => unknown, options?: ListenerOptions): Promise<StateWatch>;
   /**
    * Who leads, now and after each change; the token is 0 while nobody does. Changes that follow
    * each other fast may be skipped, the latest never is.
    */
-  observe(): Promise<EventStream<Leader>> {
+  observe(): Promise<EventStream<Leader>>;
+  observe(
+    listener?: (item: Leader) => unknown,
+    options?: ListenerOptions,
+  ): Promise<EventStream<Leader> | StateWatch> {
+    if (listener !== undefined || options !== undefined) {
+      return listenTo(
+        this.#inbox,
+        `the observer of ${this.#path}`,
+        () => this.observe(),
+        listener,
+        options,
+      );
+    }
     const leader = ({ payload, token }: RecipeEvent): Leader => jsonable({ data: payload, token });
     return follow(this.#inbox, "election_observe", "election_ignore", () => this.#place(), leader);
   }
@@ -117,18 +221,5 @@ export class LeaderElection {
 
   #place(): unknown[] {
     return [argument.text("path", this.#path), this.#layout];
-  }
-}
-
-/** A won election; it holds until `signal` aborts, which is before the server could expire us. */
-export class Leadership extends Hold {
-  /** @internal */
-  constructor(inbox: Inbox, value: NativeValue) {
-    super(inbox, value, "election_resign");
-  }
-
-  /** Gives the leadership up; resolves when the next candidate can lead. */
-  resign(): Promise<void> {
-    return this.release();
   }
 }

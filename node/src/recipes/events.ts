@@ -25,7 +25,7 @@ interface FieldsByKind {
 
 type Accessor = keyof typeof ACCESSORS & keyof RecipeEvent;
 
-/** The names of the accessors that events of this kind have. */
+/** The names of the accessors that events of any of these kinds have. */
 type AccessorOf<Kind> = {
   [Name in Accessor]: Kind extends (typeof ACCESSORS)[Name][number] ? Name : never;
 }[Accessor];
@@ -53,7 +53,9 @@ export type EventOf<Kind extends RecipeEventKind> = {
         : RecipeEvent[Field];
   } & {
     // A required property would break released programs that write an event as a literal.
-    readonly [Name in AccessorOf<K>]?: NonNullable<RecipeEvent[Name]>;
+    readonly [Name in AccessorOf<Kind>]?: Name extends AccessorOf<K>
+      ? NonNullable<RecipeEvent[Name]>
+      : never;
   };
 }[Kind];
 

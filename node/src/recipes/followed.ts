@@ -43,6 +43,24 @@ export function isOver({ codeName }: PinfoldError): boolean {
   return codeName === "INVALID_HANDLE" || codeName === "CLOSED";
 }
 
+/** @internal Requests the next item of a recipe that merges its changes until then. */
+export async function pull(
+  inbox: Inbox,
+  recipe: number,
+  operation: string,
+): Promise<IteratorResult<NativeValue>> {
+  try {
+    return await inbox.recipe(
+      operation,
+      () => [recipe],
+      (value) => ({ value }),
+    );
+  } catch (error) {
+    if (!isOver(error as PinfoldError)) throw error;
+    return { done: true, value: undefined };
+  }
+}
+
 /** A recipe as the stream of its events; leaving the `for await` over it ends it, too. */
 export abstract class Followed extends EventStream<RecipeEvent> {
   /** @internal */
@@ -69,6 +87,7 @@ export abstract class Followed extends EventStream<RecipeEvent> {
 export function sink<T>(events: EventStream<T>, convert: (event: RecipeEvent) => T): RecipeSink {
   return {
     event: (event) => (event.kind === "ended" ? events.end() : events.push(convert(event))),
+    fail: (error) => events.end(error),
     end: () => events.end(),
   };
 }

@@ -10,6 +10,7 @@ import type { MemberEvent } from "./events";
 import { follow } from "./followed";
 import { Held } from "./held";
 import { ACQUIRE, type AcquireOptions } from "./hold";
+import { type ListenerOptions, listenTo, type StateWatch } from "./state-watch";
 
 /** How to join a group. */
 export interface JoinOptions extends AcquireOptions {
@@ -54,12 +55,27 @@ export class Group {
     return this.#inbox.recipe("group_members", () => this.#args(), record.members);
   }
 
+  /** Calls `listener` with each event of the group. See `watchData` for how it is called. */
+  watch(listener: (event: MemberEvent) => unknown, options?: ListenerOptions): Promise<StateWatch>;
   /**
    * Follows who is there: an event for each that is, `initialized`, and then who comes, changes
    * and goes. The member's name is `member`, with its `data` and its `capacity`. Nothing
    * is missed, also not over a broken connection.
    */
-  watch(): Promise<EventStream<MemberEvent>> {
+  watch(): Promise<EventStream<MemberEvent>>;
+  watch(
+    listener?: (item: MemberEvent) => unknown,
+    options?: ListenerOptions,
+  ): Promise<EventStream<MemberEvent> | StateWatch> {
+    if (listener !== undefined || options !== undefined) {
+      return listenTo(
+        this.#inbox,
+        `the watch of ${this.#path}`,
+        () => this.watch(),
+        listener,
+        options,
+      );
+    }
     const args = (): unknown[] => this.#args();
     const member = (event: RecipeEvent): MemberEvent => event as MemberEvent;
     return follow(this.#inbox, "group_watch", "group_ignore", args, member);

@@ -1,12 +1,9 @@
 import { lost } from "../error";
-import { setTimeout } from "../host/timers";
 import type { Inbox, RecipeSink } from "../inbox";
 import { json } from "../json";
 import * as record from "../record";
 import type { RecipeEvent } from "../vocabulary";
-
-/** The longest time for which the core keeps the znode of a lost resource, in milliseconds. */
-const SAFETY_MARGIN_MS = 2_000;
+import { OverrunAlarm } from "./overrun";
 
 /**
  * Something that this client has until it is given up or lost; `signal` aborts at either, and at
@@ -19,6 +16,7 @@ export abstract class Held {
   declare protected readonly recipe: number;
   readonly #giveUp: string;
   readonly #lost = new AbortController();
+  readonly #alarm = new OverrunAlarm();
   #isReleased = false;
 
   /** @internal `giveUp` is the operation that ends it. */
@@ -27,6 +25,16 @@ export abstract class Held {
     Object.defineProperties(this, { inbox: { value: inbox }, recipe: { value: recipe } });
     this.#giveUp = giveUp;
     inbox.attach(recipe, this.#sink);
+    // `await using` reads this method when its block starts, and calls it when the block ends.
+    const dispose = this[Symbol.asyncDispose];
+    const get = (): typeof dispose => {
+      this.startWork();
+      return () => {
+        this.#alarm.exit();
+        return dispose.call(this);
+      };
+    };
+    Object.defineProperty(this, Symbol.asyncDispose, { get, configurable: true });
   }
 
   /**
@@ -65,10 +73,28 @@ export abstract class Held {
     return this.inbox.recipe(this.#giveUp, () => [this.recipe], record.done);
   }
 
+  /** @internal Records that a block of work has started, which a loss must end. */
+  startWork(): void {
+    if (!this.#isReleased) this.#alarm.enter();
+  }
+
   /** @internal Aborts `signal`. Call this before an operation that lets another client in. */
   stopWork(): void {
     this.#isReleased = true;
-    this.#lost.abort(lost("released"));
+    this.#alarm.exit();
+    this.abort("released");
+  }
+
+  /** @internal Tells the work to stop, without releasing the resource. */
+  protected abort(reason: string): void {
+    this.#lost.abort(lost(reason));
+  }
+
+  /** @internal Handles the loss of the resource. */
+  protected lose(reason: string): void {
+    const place = "path" in this ? ` on ${this.path}` : "";
+    this.#alarm.lose(`the hold${place} was lost (${reason})`);
+    this.abort(reason);
   }
 
   /**
@@ -84,11 +110,6 @@ export abstract class Held {
       if (isChecked && !inherited("aborted") && !this.inbox.native.holds(this.recipe)) {
         isChecked = false;
         this.#lost.abort(lost("it is no longer held"));
-        // A late response can keep the session alive. The core then never notices a loss.
-        const giveUp = (): void => {
-          if (this.inbox.native.holds(this.recipe)) this.release().catch(() => {});
-        };
-        setTimeout(giveUp, SAFETY_MARGIN_MS).unref();
       }
       return inherited(name);
     };
@@ -107,8 +128,9 @@ export abstract class Held {
   }
 
   readonly #sink: RecipeSink = {
-    event: (event: RecipeEvent) => this.#lost.abort(lost(event.reason || "it has ended")),
-    closing: () => this.#lost.abort(lost("the client was closed")),
-    end: () => this.#lost.abort(lost("the client was closed")),
+    event: ({ kind, reason }: RecipeEvent) =>
+      kind === "ended" ? this.abort(reason || "it has ended") : this.lose(reason),
+    closing: () => this.lose("the client was closed"),
+    end: () => this.lose("the client was closed"),
   };
 }

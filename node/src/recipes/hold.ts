@@ -1,5 +1,6 @@
 import type { DataLike } from "../argument";
 import * as argument from "../argument";
+import * as timeout from "../host/timeout";
 import type { Inbox } from "../inbox";
 import { type MultiOp, type MultiResult, multiOps } from "../multi";
 import type { NativeValue } from "../native";
@@ -45,7 +46,8 @@ export class Hold extends Held {
 
   /**
    * Applies several operations while this is held, all of them or none: then it rejects with
-   * CLAIM_LOST.
+   * CLAIM_LOST. A write that fails in an outage is not repeated, and the error's `outcome` says
+   * whether it may have been applied.
    */
   write(ops: readonly MultiOp[]): Promise<MultiResult[]> {
     return this.inbox.recipe("hold_write", () => [this.recipe, multiOps(ops)], record.multi);
@@ -54,7 +56,10 @@ export class Hold extends Held {
 
 /** How to wait for something, and for how long. */
 export interface TimedOptions extends AcquireOptions {
-  /** How long to wait, milliseconds; the promise then rejects with TIMEOUT. Default: no limit. */
+  /**
+   * How long to wait, in milliseconds; the promise then rejects with TIMEOUT. 0 makes a single
+   * attempt. For `tryAcquire`, it limits the wait for a server. Default: no limit.
+   */
   readonly timeoutMs?: number | undefined;
 }
 
@@ -77,8 +82,9 @@ export async function within<T, Options extends LimitOptions>(
 ): Promise<T> {
   const limited = (given: Partial<Options>): unknown[] => {
     const { timeoutMs } = given;
-    const limit = timeoutMs === undefined ? -1 : argument.uint32("timeoutMs", timeoutMs) || 1;
-    return [...args(given), limit, ...trailing];
+    const limit = timeoutMs === undefined ? -1 : argument.uint32("timeoutMs", timeoutMs);
+    // A single attempt would wait for a connection, so it gets the shortest time limit instead.
+    return [...args(given), limit === 0 && inbox.isConnecting ? 1 : limit, ...trailing];
   };
   const got = await inbox.recipe(operation, limited, decode, options, names);
   if (got !== null) return got;
@@ -97,7 +103,7 @@ export function acquire(
 }
 
 /** @internal Acquires something if nobody has it, else null. */
-export function tryAcquire(
+export async function tryAcquire(
   inbox: Inbox,
   operation: string,
   args: (options: TimedOptions) => unknown[],
@@ -105,7 +111,17 @@ export function tryAcquire(
   trailing: readonly unknown[] = [],
 ): Promise<Hold | null> {
   const now = (given: TimedOptions): unknown[] => [...args(given), 0, ...trailing];
-  return inbox.recipe(operation, now, (value) => held(inbox, value), options, TIMED);
+  const { data, signal, timeoutMs = 0 } = argument.options("options", options, TIMED);
+  const attempt = (limit: AbortSignal | undefined): Promise<Hold | null> =>
+    inbox.recipe(operation, now, (value) => held(inbox, value), { data, signal: limit }, ACQUIRE);
+  if (argument.uint32("timeoutMs", timeoutMs) === 0) return attempt(signal);
+  const result = await timeout.within(
+    timeoutMs,
+    argument.signal("options.signal", signal),
+    attempt,
+  );
+  if (result) return result.value;
+  throw argument.late(`no server responded within ${timeoutMs} ms`);
 }
 
 function held(inbox: Inbox, value: NativeValue): Hold | null {

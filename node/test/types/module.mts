@@ -15,6 +15,8 @@ import {
   TreeCache,
   type WatchEvent,
   Worker,
+  watchChildren,
+  watchData,
 } from "pinfold";
 import { withServer } from "pinfold/testing";
 
@@ -106,3 +108,18 @@ export const ofOnesOwn = withServer(
   },
   { server: { tickTimeMs: 250 } },
 );
+
+export async function leadAndWatch(client: Client): Promise<bigint | undefined> {
+  await using watch = await watchData(client, "/a", (data, stat) => [data?.length, stat?.version]);
+  await watchChildren(client, "/a", async (names) => names.join(), {
+    onError: () => watch.close(),
+  });
+  await client.addWatch("/a", ({ kind }) => kind);
+  await TreeCache.start(client, "/a", ({ path }) => path);
+  for await (const change of await TreeCache.start(client, "/a")) {
+    if (change.path) change.data satisfies Buffer | undefined;
+  }
+  const election = new LeaderElection(client, "/election");
+  await election.observe(({ token }) => token);
+  return election.run(async ({ token }) => token, { stopOnSignals: true });
+}

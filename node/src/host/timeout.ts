@@ -2,7 +2,7 @@
 
 import { LONGEST_MS } from "../anchor";
 import { PinfoldError } from "../error";
-import { clearTimeout, setTimeout } from "../host/timers";
+import { clearTimeout, setTimeout } from "./timers";
 
 /** Runs `operation` with a signal that also aborts after `ms`, and resolves to undefined then. */
 export async function within<Value>(

@@ -1,0 +1,86 @@
+import { PinfoldError } from "../error";
+import type { Inbox } from "../inbox";
+import type { MultiOp, MultiResult } from "../multi";
+import type { NativeValue } from "../native";
+import type { ErrorName } from "../vocabulary";
+import { Hold } from "./hold";
+
+/** A won election; it holds until `signal` aborts, which is before the server could expire us. */
+export class Leadership extends Hold {
+  /** @internal */
+  constructor(inbox: Inbox, value: NativeValue) {
+    super(inbox, value, "election_resign");
+  }
+
+  /** Gives the leadership up; resolves when the next candidate can lead. */
+  resign(): Promise<void> {
+    return this.release();
+  }
+}
+
+/** @internal One leadership of a candidate that campaigns repeatedly. */
+export class Term extends Leadership {
+  #hasResigned = false;
+  /** Whether the next event reports a stop, after which no rival is elected until we resign. */
+  #expectsStop = false;
+
+  /** Whether the term has ended without the application resigning it. */
+  get wasCutShort(): boolean {
+    return !this.#hasResigned && !this.isHeld;
+  }
+
+  override release(): Promise<void> {
+    this.#hasResigned ||= this.isHeld;
+    return super.release();
+  }
+
+  /** Notifies the work that the candidate is stopping. */
+  announceStop(): void {
+    this.#expectsStop = this.isHeld;
+    this.abort("the candidate is stopping");
+  }
+
+  protected override lose(reason: string): void {
+    if (this.#expectsStop) this.#expectsStop = false;
+    else super.lose(reason);
+  }
+
+  /** Returns whether a lost term or connection explains `error`, or all errors that it wraps. */
+  isEndedBy(error: unknown, seen: readonly unknown[] = []): boolean {
+    if (typeof error !== "object" || error === null || seen.includes(error)) return false;
+    if (error instanceof PinfoldError) {
+      if (this.#hasResigned) return LOSS_ERRORS.has(error.codeName);
+      return !this.isHeld || this.inbox.native.endsTerm(this.recipe, error.code, error.path);
+    }
+    const { name, cause, errors } = error as Partial<AggregateError>;
+    if (ABORT_ERRORS.has(name) && this.signal.aborted) return true;
+    const causes = Array.isArray(errors) && errors.length > 0 ? errors : [cause];
+    return causes.every((each) => this.isEndedBy(each, [...seen, error]));
+  }
+}
+
+/** The errors that are still absorbed after the work has resigned its own term. */
+const LOSS_ERRORS: ReadonlySet<ErrorName> = new Set([
+  "CANCELLED",
+  "CLAIM_LOST",
+  "CONNECTION_LOSS",
+  "SESSION_EXPIRED",
+]);
+
+/** The names of the errors with which libraries report an aborted signal. The second is axios's. */
+const ABORT_ERRORS: ReadonlySet<unknown> = new Set(["AbortError", "CanceledError"]);
+
+/**
+ * @internal A term of `terms()`. A generator cannot catch the errors of the loop's body, so the
+ * body recognizes an ended term by its signal.
+ */
+export class LoopTerm extends Term {
+  override async write(ops: readonly MultiOp[]): Promise<MultiResult[]> {
+    try {
+      return await super.write(ops);
+    } catch (error) {
+      if (this.isEndedBy(error)) this.abort((error as Error).message);
+      throw error;
+    }
+  }
+}
