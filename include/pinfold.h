@@ -4528,8 +4528,8 @@ pinfold_status_t pinfold_cache_start_asked_async(pinfold_client_t *client,
 
 /**
  * Waits for the next change in a cache that was started with `asked`, and returns it as an event.
- * Fails with `PINFOLD_ERR_TIMEOUT` if `wait_ms` elapses first. If an error has stopped the cache,
- * the call fails with that error.
+ * If an error has stopped the cache, the call fails with that error. Fails with
+ * `PINFOLD_ERR_TIMEOUT` if `wait_ms` elapses first.
  *
  * - `recipe`: The handle of the running recipe.
  * - `wait_ms`: The maximum time to wait, in milliseconds. 0 tries once without waiting, and -1

@@ -2147,8 +2147,7 @@ public:
     using Waiting = typename Mode::Waiting;
 
     /// Waits for the next change in a cache that was started with `asked`, and returns it as an
-    /// event. Returns null if `wait_ms` elapses first. If an error has stopped the cache, the call
-    /// fails with that error.
+    /// event. If an error has stopped the cache, the call fails with that error.
     /// Errors: PINFOLD_ERR_INVALID_HANDLE, PINFOLD_ERR_CANCELLED.
     Answer<RecipeEvent> next() const {
         return this->template invoke<RecipeEvent>(pinfold_cache_next, pinfold_cache_next_async,

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use pinfold_client::ErrorCode::{BadVersion, NoAuth, NoNode, NodeExists};
 use pinfold_client::ErrorKind::Protocol;
-use pinfold_client::{Acl, Client, CreateMode, Created, Error, MultiOp};
+use pinfold_client::{Acl, Client, CreateMode, Created, Error, ErrorCode, MultiOp, Stat};
 
 /// Converts a `NO_NODE` error to `Ok(None)`.
 pub(crate) fn none_if_missing<T>(outcome: Result<T, Error>) -> Result<Option<T>, Error> {
@@ -139,4 +139,25 @@ pub(crate) fn create_at_version_ops(
     ops.extend((1..version).map(|_| set(Bytes::new())));
     ops.push(set(data));
     ops
+}
+
+/// Reads the stat of `path` once per session timeout, until `has_changed` accepts it or the ACL
+/// denies the read.
+///
+/// A server discards the events of a znode that the client may not read. Without this check, a
+/// watcher that has lost its permission would neither be updated nor stop.
+pub(crate) async fn poll_stat(
+    client: &Client,
+    path: &str,
+    has_changed: impl Fn(Option<Stat>) -> bool,
+) -> Result<(), Error> {
+    loop {
+        tokio::time::sleep(client.session_timeout()).await;
+        match client.exists(path).await {
+            Ok(stat) if has_changed(stat) => return Ok(()),
+            Err(error) if error.is(ErrorCode::NoAuth) => return Err(error),
+            // The watcher handles disconnects and the end of the session itself.
+            _ => {}
+        }
+    }
 }

@@ -28,6 +28,7 @@ use tokio::task::JoinHandle;
 
 use crate::base::retry::Backoff;
 use crate::base::session::{invalid_argument, log_stopped};
+use crate::base::znode::poll_stat;
 use root_watch::{Part, follow_root};
 use updater::Updater;
 
@@ -184,7 +185,12 @@ async fn keep_current(mut client: Client, root: String, scope: Scope, shared: Ar
     let error = loop {
         let Err(error) = match scope {
             Scope::Subtree(max_depth) => {
-                Updater::new(client.clone(), &root, max_depth, Arc::clone(&shared)).run().await
+                let updater = Updater::new(client.clone(), &root, max_depth, Arc::clone(&shared));
+                tokio::select! {
+                    biased;
+                    failed = updater.run() => failed,
+                    Err(denied) = poll_stat(&client, &root, |_| false) => Err(denied),
+                }
             }
             Scope::Root(part) => follow_root(&client, &root, part, &shared).await,
         };

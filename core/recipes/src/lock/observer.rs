@@ -11,6 +11,7 @@ use tokio::task::JoinHandle;
 
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, classify, log_stopped, wait_for_connection};
+use crate::base::znode::poll_stat;
 use crate::lock::election::{Leader, read_leader};
 use crate::lock::lock_queue::LockQueue;
 
@@ -135,6 +136,7 @@ async fn watch_leader(
                     wait_for_connection(client).await?;
                     break;
                 }
+                Err(denied) = poll_stat(client, path, |_| false) => return Err(denied),
                 () = sender.closed() => return Ok(()),
             }
         }

@@ -36,6 +36,11 @@ impl Fixture {
         if let Ok(hosts) = std::env::var("PINFOLD_TEST_HOSTS") {
             return Fixture { _server: None, hosts };
         }
+        Fixture::embedded()
+    }
+
+    /// Starts an embedded server, even if `PINFOLD_TEST_HOSTS` is set.
+    pub(crate) fn embedded() -> Fixture {
         let builder = Server::builder().tick_time_ms(100).property("maxSessionTimeout", "20000");
         let server = builder.and_then(Builder::start).expect("failed to start the server");
         let hosts = server.address();

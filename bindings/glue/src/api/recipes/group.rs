@@ -98,8 +98,8 @@ pub(super) static CACHE_OPERATIONS: &[Operation] = &[
     Operation {
         name: "cache_next",
         doc: "Waits for the next change in a cache that was started with `asked`, and returns it \
-              as an event. Returns null if `wait_ms` elapses first. If an error has stopped the \
-              cache, the call fails with that error.",
+              as an event. If an error has stopped the cache, the call fails with that error. \
+              Returns null if `wait_ms` elapses first.",
         args: &[RECIPE, WAIT_MS],
         result: "nullable_recipe_event",
         errors: &["INVALID_HANDLE", "CANCELLED"],

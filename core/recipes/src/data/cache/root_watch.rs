@@ -9,8 +9,7 @@ use std::convert::Infallible;
 use pinfold_client::{Client, Error, Stat, Watch};
 
 use super::{CachedNode, Shared};
-use crate::base::retry::retry_on_disconnect;
-use crate::base::znode::none_if_missing;
+use crate::base::znode::{none_if_missing, poll_stat};
 
 /// The part of a znode that a cache holds.
 #[derive(Clone, Copy)]
@@ -74,29 +73,11 @@ pub(super) async fn follow_root(
             }
         };
         shared.mark_initialized();
+        let has_changed = |stat: Option<Stat>| stat.map(|stat| part.zxid(&stat)) != zxid;
         tokio::select! {
             biased;
             _ = watch.next() => {}
-            changed = poll_for_change(client, path, part, zxid) => changed?,
-        }
-    }
-}
-
-/// Reads the stat once per session timeout, until `part` has another zxid.
-///
-/// A server discards the event of a znode that the client may not read. Without this check, a cache
-/// that has lost its permission would neither be updated nor stop.
-async fn poll_for_change(
-    client: &Client,
-    path: &str,
-    part: Part,
-    zxid: Option<i64>,
-) -> Result<(), Error> {
-    loop {
-        tokio::time::sleep(client.session_timeout()).await;
-        let stat = retry_on_disconnect(client, || client.exists(path)).await?;
-        if stat.map(|stat| part.zxid(&stat)) != zxid {
-            return Ok(());
+            changed = poll_stat(client, path, has_changed) => changed?,
         }
     }
 }

@@ -117,3 +117,18 @@ async fn readers_of_a_denied_path_report_the_reason() {
     let mut observer = LeaderElection::new(direct, &path).observe();
     assert!(observer.next().await.is_none() && observer.error().unwrap().is(NoAuth));
 }
+
+/// This needs a server that withholds events, which older releases of ZooKeeper do not.
+#[tokio::test]
+async fn cache_and_observer_stop_when_their_events_are_withheld() {
+    let fixture = Fixture::embedded();
+    let (direct, client) =
+        (fixture.client().await, connect_with_short_session(&fixture.hosts).await);
+    let cache = TreeCache::start(client.clone(), "/denied", None).unwrap();
+    let mut observer = LeaderElection::new(client, "/denied").observe();
+    assert!(cache.next().await.is_some() && observer.next().await.is_some());
+    let unreadable = [Acl::new(Perms::WRITE, "world", "anyone")];
+    direct.create("/denied", "", CreateMode::Persistent, &unreadable).await.unwrap();
+    assert!(cache.next().await.is_none() && cache.error().unwrap().is(NoAuth));
+    assert!(observer.next().await.is_none() && observer.error().unwrap().is(NoAuth));
+}
