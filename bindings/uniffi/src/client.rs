@@ -58,6 +58,12 @@ impl NativeClient {
         self.0.holds(recipe.cast_unsigned())
     }
 
+    /// Returns `true` if a leader whose work in `term` has failed with this error should campaign
+    /// again.
+    pub fn ends_term(&self, term: i64, code: i32, path: Option<String>) -> bool {
+        self.0.ends_term(term.cast_unsigned(), code, path.as_deref())
+    }
+
     /// Returns `true` if `task` is still assigned to `worker` under the fencing token `token`.
     pub fn holds_task(&self, worker: i64, task: String, token: i64) -> bool {
         self.0.holds_task(worker.cast_unsigned(), &task, token)

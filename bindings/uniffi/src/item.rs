@@ -1,6 +1,6 @@
 //! Converts inbox items for Kotlin.
 
-use crate::Value;
+use crate::{Failure, Value};
 use pinfold_glue as glue;
 
 /// An entry in the inbox. Items are delivered in the order in which the session observed them.
@@ -19,10 +19,11 @@ pub enum Item {
         state: i32,
     },
     /// A recipe has emitted an event. `event` contains the fields of the API table's `recipe_event`
-    /// record.
+    /// record. `failure` is set on the last event of a recipe that has failed.
     Recipe {
         recipe: i64,
         event: Value,
+        failure: Option<Failure>,
     },
     /// The client has closed. This is the final item.
     Closed,
@@ -44,9 +45,10 @@ impl From<glue::Item> for Item {
                 Item::Watch { watch: watch.cast_signed(), event }
             }
             glue::Item::State(state) => Item::State { state: state as i32 },
-            glue::Item::Recipe { recipe, event } => {
+            glue::Item::Recipe { recipe, mut event } => {
+                let failure = event.error.take().map(|error| Failure::from(*error));
                 let event = glue::Record::from(event).into();
-                Item::Recipe { recipe: recipe.cast_signed(), event }
+                Item::Recipe { recipe: recipe.cast_signed(), event, failure }
             }
             glue::Item::Closed => Item::Closed,
         }

@@ -1,5 +1,6 @@
 package pinfold
 
+import pinfold.internal.LossListener
 import pinfold.internal.barrierIsSet
 import pinfold.internal.barrierRemove
 import pinfold.internal.barrierSet
@@ -9,6 +10,7 @@ import pinfold.internal.counterCompareAndSet
 import pinfold.internal.counterGet
 import pinfold.internal.counterSet
 import pinfold.internal.doubleBarrierEnter
+import kotlin.time.Duration
 
 /** A distributed barrier. While the barrier is set, [await] suspends in every client. */
 public class Barrier(
@@ -50,9 +52,14 @@ public class DoubleBarrier(
      * Enters the barrier and suspends until [members] clients have entered. These clients form one
      * [Round].
      */
-    public suspend fun enter(): Round {
+    public suspend fun enter(): Round = Round(join())
+
+    /** Like [enter], but returns `null` if [wait], which must be positive, elapses first. */
+    public suspend fun tryEnter(wait: Duration): Round? = acquireWithin(wait, ::join)?.let(::Round)
+
+    private suspend fun join(): Held {
         val loss = LossListener("double_barrier_leave")
-        return Round(Held(session, session.doubleBarrierEnter(loss, path, members), loss))
+        return Held(session, session.doubleBarrierEnter(loss, path, members), loss)
     }
 }
 

@@ -2,6 +2,7 @@ package pinfold
 
 import kotlinx.coroutines.flow.Flow
 import pinfold.internal.EventBroadcaster
+import pinfold.internal.LossListener
 import pinfold.internal.Session
 import pinfold.internal.eventFlow
 import pinfold.internal.groupJoin
@@ -13,6 +14,7 @@ import pinfold.internal.partitionerRelease
 import pinfold.internal.partitionerStart
 import pinfold.internal.partitionerWrite
 import pinfold.internal.stop
+import kotlin.time.Duration
 
 /** A change to the membership of a [Group]. */
 public sealed interface MemberEvent {
@@ -61,6 +63,14 @@ public class Group(
         val loss = LossListener("group_leave")
         return Membership(session, session.groupJoin(loss, path, id, data, capacity), loss)
     }
+
+    /** Like [join], but returns `null` if [wait], which must be positive, elapses first. */
+    public suspend fun tryJoin(
+        wait: Duration,
+        id: String,
+        data: ByteArray = ByteArray(0),
+        capacity: Int = 1,
+    ): Membership? = acquireWithin(wait) { join(id, data, capacity) }
 
     /** Returns the current members, sorted by ID. */
     public suspend fun members(): List<Member> = session.groupMembers(path)
@@ -138,8 +148,9 @@ public class Partitioner private constructor(
      * A hot flow that reports when this member gains an item, must release an item or loses an
      * item.
      *
-     * A new collector first receives the 64 most recent events. If a collector lags by more than
-     * 128 events, it misses the oldest ones.
+     * The first collector receives every event since the start, and a later one begins with the 64
+     * most recent. The flow throws the error that ends the recipe, or [NoWatcherException] if its
+     * uncollected events reach [unreadEventLimit][ClientOptions.unreadEventLimit].
      */
     public val events: Flow<PartitionEvent> = broadcaster.events
 

@@ -1,51 +1,17 @@
 package pinfold
 
-import kotlinx.coroutines.CompletableDeferred
+import kotlinx.coroutines.CancellationException
 import kotlinx.coroutines.CoroutineScope
-import kotlinx.coroutines.CoroutineStart
 import kotlinx.coroutines.NonCancellable
-import kotlinx.coroutines.coroutineScope
-import kotlinx.coroutines.launch
 import kotlinx.coroutines.withContext
-import pinfold.internal.Running
+import kotlinx.coroutines.withTimeoutOrNull
+import pinfold.internal.LossListener
 import pinfold.internal.Session
-import pinfold.internal.ffi.Failure
+import pinfold.internal.claimLostException
 import pinfold.internal.holdWrite
 import pinfold.internal.stop
-
-/** Records the loss or release of a [Held] resource. */
-internal class LossListener(
-    override val stopOperation: String,
-) : Running {
-    /** Completes with the reason for the loss, or with `null` if the resource was released. */
-    private val reason = CompletableDeferred<String?>()
-
-    /**
-     * Whether this client is releasing the resource on purpose. If `true`, the end of the hold is
-     * not reported as a loss.
-     */
-    @Volatile
-    var isEnding: Boolean = false
-
-    val hasEnded: Boolean get() = reason.isCompleted
-
-    override fun onEvent(
-        handle: Long,
-        event: RecipeEvent,
-    ) {
-        reason.complete(event.reason.ifEmpty { if (isEnding) null else "the hold has ended" })
-    }
-
-    fun markLost(why: String) {
-        reason.complete(why)
-    }
-
-    fun markReleased() {
-        reason.complete(null)
-    }
-
-    suspend fun await(): String? = reason.await()
-}
+import pinfold.internal.value
+import kotlin.time.Duration
 
 /**
  * A resource that this client holds until it is released or lost.
@@ -56,7 +22,7 @@ internal class LossListener(
 public open class Held internal constructor(
     internal val session: Session,
     internal val handle: Long,
-    private val loss: LossListener,
+    internal val loss: LossListener,
 ) {
     /** Whether this client still holds the resource. The check uses the local clock. */
     public val isHeld: Boolean get() = !loss.hasEnded && session.native.holds(handle)
@@ -69,25 +35,24 @@ public open class Held internal constructor(
 
     /**
      * Runs [block] and returns its result. If the resource is lost in the meantime, the block and
-     * all of its child coroutines are cancelled.
+     * all of its child coroutines are cancelled. An error is logged if the block is still running
+     * 5 seconds later.
      *
      * @throws ClaimLostException if the resource is lost before the block completes. If it has
      *   already been lost or released, the block does not run.
      */
     public suspend fun <R> whileHeld(block: suspend CoroutineScope.() -> R): R =
-        coroutineScope {
-            if (loss.hasEnded) {
-                throw ClaimLostException(lossFailure(loss.await() ?: "the hold has been released"))
-            }
-            val guard =
-                launch(start = CoroutineStart.UNDISPATCHED) {
-                    loss.await()?.let { throw ClaimLostException(lossFailure(it)) }
-                }
-            try {
-                coroutineScope(block)
-            } finally {
-                guard.cancel()
-            }
+        // The local clock or a failed call can reveal the loss before its event arrives.
+        try {
+            val result = loss.guard(this, block)
+            if (isLost) throw claimLostException(loss.await() ?: "the hold has been lost")
+            result
+        } catch (failure: PinfoldException) {
+            if (!isEndedBy(failure)) throw failure
+            val reason = "the hold has been lost: ${failure.message}"
+            loss.markLost(reason)
+            if (failure is ClaimLostException) throw failure
+            throw claimLostException(reason, failure.outcome).initCause(failure)
         }
 
     /** Runs [block] like [whileHeld], but returns `null` if the resource is lost. */
@@ -98,9 +63,17 @@ public open class Held internal constructor(
             if (isHeld) throw lost else null
         }
 
+    private val isLost: Boolean get() = !isHeld && !loss.isEnding
+
+    /** Returns `true` if the [failure] of a block means that the resource is lost. */
+    internal open fun isEndedBy(failure: PinfoldException): Boolean = isLost
+
     /**
      * Releases the resource. Once this function returns, another client can acquire it. Does
      * nothing if the resource has already been lost or released.
+     *
+     * A running [whileHeld] block is cancelled as for a loss, unless it is the caller. This
+     * function does not wait for the block. To let it finish its step, cancel and join it first.
      */
     public suspend fun release() {
         if (loss.hasEnded) return
@@ -117,7 +90,8 @@ public open class Held internal constructor(
         try {
             operation()
         } catch (failure: Exception) {
-            loss.isEnding = false
+            // A rejected operation can still have released the resource.
+            loss.isEnding = loss.hasEnded && loss.await() == null
             throw failure
         }
     }
@@ -129,13 +103,27 @@ public open class Held internal constructor(
         } finally {
             withContext(NonCancellable) { release() }
         }
+}
 
-    private fun lossFailure(reason: String) =
-        Failure(CLAIM_LOST, reason, null, Outcome.NOT_APPLIED.value, null)
-
-    private companion object {
-        const val CLAIM_LOST = -1005
+/**
+ * Returns the result of [acquire], or `null` if [wait] elapses first.
+ *
+ * `withTimeoutOrNull` discards the value of a block that returns just as the time ends, so the
+ * resource leaves the block through a variable.
+ */
+internal suspend fun <T : Held> acquireWithin(
+    wait: Duration,
+    acquire: suspend () -> T,
+): T? {
+    require(wait.isPositive()) { "wait is $wait, but must be positive" }
+    var held: T? = null
+    try {
+        withTimeoutOrNull(wait) { held = acquire() }
+    } catch (cancelled: CancellationException) {
+        held?.let { it.session.send(it.loss.stopOperation, value(it.handle)) }
+        throw cancelled
     }
+    return held
 }
 
 /** A lock, lease, leadership, group membership or queue item that this client holds. */
@@ -162,7 +150,8 @@ public open class Hold internal constructor(
     public fun check(): MultiOp = MultiOp.Check(checkPath)
 
     /**
-     * Applies [ops] atomically, but only if this client is still the holder.
+     * Applies [ops] atomically, but only if this client is still the holder. If the connection is
+     * lost, the write is not repeated, and may have been applied.
      *
      * @throws ClaimLostException if the hold has been lost.
      */

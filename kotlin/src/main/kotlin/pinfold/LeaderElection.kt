@@ -5,6 +5,7 @@ import kotlinx.coroutines.NonCancellable
 import kotlinx.coroutines.flow.Flow
 import kotlinx.coroutines.flow.flow
 import kotlinx.coroutines.withContext
+import pinfold.internal.LossListener
 import pinfold.internal.Running
 import pinfold.internal.Session
 import pinfold.internal.electionCampaign
@@ -15,6 +16,7 @@ import pinfold.internal.electionObserve
 import pinfold.internal.electionTerms
 import pinfold.internal.eventFlow
 import pinfold.internal.stop
+import kotlin.time.Duration
 
 /**
  * Elects one leader among the clients that campaign at the same path.
@@ -51,6 +53,12 @@ public class LeaderElection(
         )
     }
 
+    /** Like [campaign], but returns `null` if [wait], which must be positive, elapses first. */
+    public suspend fun tryCampaign(
+        wait: Duration,
+        data: ByteArray = ByteArray(0),
+    ): Leadership? = acquireWithin(wait) { campaign(data) }
+
     /**
      * Suspends until this client becomes the leader, runs [block] and then resigns. The block is
      * cancelled if leadership is lost.
@@ -71,6 +79,10 @@ public class LeaderElection(
      *
      * When the collector has finished processing a term, the flow resigns and rejoins the election
      * as a new candidate. The flow survives session expiry and completes when the client is closed.
+     *
+     * Work inside [Held.whileHeldOrNull], which also ends the term and returns `null` if the block
+     * throws because the connection was lost. Set [renewSession][ClientOptions.renewSession] if the
+     * block calls the client directly.
      *
      *     election.terms().collect { term ->
      *         term.whileHeldOrNull { runScheduler() }
@@ -99,7 +111,7 @@ public class LeaderElection(
         loss: LossListener,
     ): Leadership? =
         try {
-            Leadership(session, session.electionNextTerm(loss, terms), loss)
+            Leadership(session, session.electionNextTerm(loss, terms), loss, isRepeated = true)
         } catch (_: ClosedException) {
             null
         }
@@ -113,7 +125,8 @@ public class LeaderElection(
     /**
      * Returns a cold flow that emits the current leader and each later leader. While there is no
      * leader, the flow emits a value whose token is 0. If leaders change quickly, the flow might
-     * skip some of them, but it always emits the latest one.
+     * skip some of them, but it always emits the latest one. The flow survives session expiry, and
+     * throws if it cannot read the election.
      */
     public fun observe(): Flow<Leader> =
         session.eventFlow("election_ignore", { electionObserve(it, path, layout) }) { event ->
@@ -139,7 +152,19 @@ public class Leadership internal constructor(
     session: Session,
     fields: HoldFields,
     loss: LossListener,
+    /** Whether this is a term of [LeaderElection.terms], which campaigns again after it. */
+    private val isRepeated: Boolean = false,
 ) : Hold(session, fields, loss) {
-    /** Resigns leadership. Once this function returns, the next candidate can become the leader. */
+    override fun isEndedBy(failure: PinfoldException): Boolean =
+        if (isRepeated && !loss.isEnding) {
+            session.native.endsTerm(handle, failure.code, failure.path)
+        } else {
+            super.isEndedBy(failure)
+        }
+
+    /**
+     * Resigns leadership. Once this function returns, the next candidate can become the leader. See
+     * [release] for the effect on a running block.
+     */
     public suspend fun resign(): Unit = release()
 }

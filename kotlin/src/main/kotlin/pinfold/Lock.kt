@@ -1,6 +1,7 @@
 package pinfold
 
 import kotlinx.coroutines.CoroutineScope
+import pinfold.internal.LossListener
 import pinfold.internal.Running
 import pinfold.internal.lockAcquire
 import pinfold.internal.lockParticipants
@@ -69,7 +70,9 @@ public class Lock private constructor(
     )
 
     /**
-     * Acquires the lock, suspending until it is available. Use `withTimeout` to limit the wait.
+     * Acquires the lock, suspending until it is available.
+     *
+     * To limit the wait, use [tryAcquire]. `withTimeout` can discard a hold without releasing it.
      *
      * @param data Data to publish to other clients. They can read the data while this client waits
      *   for the lock or holds it.
@@ -78,6 +81,12 @@ public class Lock private constructor(
 
     /** Acquires the lock if it is available without waiting, and returns `null` otherwise. */
     public suspend fun tryAcquire(data: ByteArray = ByteArray(0)): Hold? = queue.tryAcquire(data)
+
+    /** Acquires the lock, or returns `null` if [wait] elapses first. */
+    public suspend fun tryAcquire(
+        wait: Duration,
+        data: ByteArray = ByteArray(0),
+    ): Hold? = queue.hold(data, wait)
 
     /**
      * Acquires the lock, runs [block] and then releases the lock. The block is cancelled if the
@@ -140,11 +149,21 @@ public class Semaphore(
             override suspend fun participants() = session.semaphoreParticipants(path, permits)
         }
 
-    /** Acquires a lease, suspending until one is available. Use `withTimeout` to limit the wait. */
+    /**
+     * Acquires a lease, suspending until one is available.
+     *
+     * To limit the wait, use [tryAcquire]. `withTimeout` can discard a hold without releasing it.
+     */
     public suspend fun acquire(data: ByteArray = ByteArray(0)): Hold = queue.acquire(data)
 
     /** Acquires a lease if one is available without waiting, and returns `null` otherwise. */
     public suspend fun tryAcquire(data: ByteArray = ByteArray(0)): Hold? = queue.tryAcquire(data)
+
+    /** Acquires a lease, or returns `null` if [wait] elapses first. */
+    public suspend fun tryAcquire(
+        wait: Duration,
+        data: ByteArray = ByteArray(0),
+    ): Hold? = queue.hold(data, wait)
 
     /**
      * Acquires a lease, runs [block] and then releases the lease. The block is cancelled if the
@@ -189,7 +208,7 @@ private abstract class LockQueue(
 
     suspend fun tryAcquire(data: ByteArray): Hold? = hold(data, Duration.ZERO)
 
-    private suspend fun hold(
+    suspend fun hold(
         data: ByteArray,
         wait: Duration?,
     ): Hold? {

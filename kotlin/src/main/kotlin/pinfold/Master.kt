@@ -3,10 +3,11 @@ package pinfold
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.Dispatchers
 import kotlinx.coroutines.SupervisorJob
-import kotlinx.coroutines.cancel
 import kotlinx.coroutines.flow.Flow
+import kotlinx.coroutines.job
 import kotlinx.coroutines.launch
 import pinfold.internal.EventBroadcaster
+import pinfold.internal.Notifier
 import pinfold.internal.Running
 import pinfold.internal.Session
 import pinfold.internal.each
@@ -93,7 +94,9 @@ public class Master private constructor(
     private val broadcaster: EventBroadcaster<MasterEvent>,
 ) {
     /**
-     * A hot flow of this master's events. A new collector first receives the 64 most recent events.
+     * A hot flow of this master's events. The first collector receives every event since the start,
+     * unless they exceed [unreadEventLimit][ClientOptions.unreadEventLimit] before it begins. Any
+     * other collector begins with the 64 most recent events.
      */
     public val events: Flow<MasterEvent> = broadcaster.events
 
@@ -155,7 +158,7 @@ public class Master private constructor(
             choose: Strategy? = null,
         ): Master {
             val session = client.session
-            val broadcaster = EventBroadcaster(session, "master_stop", ::masterEvent)
+            val broadcaster = EventBroadcaster(session, "master_stop", ::masterEvent, isLog = true)
             val running =
                 if (choose == null) broadcaster else StrategyRunner(session, broadcaster, choose)
             val effectiveStrategy = if (choose == null) strategy else AssignmentStrategy.OWN
@@ -193,7 +196,7 @@ private class StrategyRunner(
             }
 
             RecipeEventKind.ENDED -> {
-                scope.cancel()
+                Notifier.end(scope.coroutineContext.job) { cancel() }
             }
 
             else -> {}

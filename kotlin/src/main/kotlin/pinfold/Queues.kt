@@ -1,5 +1,6 @@
 package pinfold
 
+import pinfold.internal.LossListener
 import pinfold.internal.Session
 import pinfold.internal.ffi.Value
 import pinfold.internal.lockingQueueComplete
@@ -62,6 +63,12 @@ public class Queue(
     /** Removes and returns the first item, or returns `null` if the queue is empty. */
     public suspend fun tryTake(): QueueItem? = take(Duration.ZERO)
 
+    /**
+     * Removes and returns the first item, or returns `null` if [wait] elapses first. Unlike
+     * `withTimeout` around [take], this never discards an item.
+     */
+    public suspend fun tryTake(wait: Duration): QueueItem? = take(wait)
+
     private suspend fun take(wait: Duration?): QueueItem? =
         session
             .take("queue_take", value(path), value("wait", wait), giveBack = ::putBack)
@@ -114,6 +121,9 @@ public class LockingQueue(
 
     /** Locks and returns the first unlocked item, or returns `null` if there is no such item. */
     public suspend fun tryConsume(): Consumption? = consume(Duration.ZERO)
+
+    /** Locks and returns the first unlocked item, or returns `null` if [wait] elapses first. */
+    public suspend fun tryConsume(wait: Duration): Consumption? = consume(wait)
 
     private suspend fun consume(wait: Duration?): Consumption? {
         val loss = LossListener("hold_release")

@@ -2,6 +2,7 @@ package pinfold
 
 import kotlinx.coroutines.flow.Flow
 import kotlinx.coroutines.flow.map
+import pinfold.internal.LossListener
 import pinfold.internal.Session
 import pinfold.internal.claimComplete
 import pinfold.internal.claimFail
@@ -56,7 +57,8 @@ public sealed interface TaskEnd {
  *
  * Either a [Master] assigns the tasks to workers, or clients take tasks directly with [claim].
  *
- * Use `withTimeout` to limit a call. A write may still take effect after the timeout.
+ * Use [tryClaim] to limit the wait for a task, and `withTimeout` to limit any other call. A write
+ * may still take effect after the timeout.
  *
  * @param root The root znode of the task queue. It is created if it does not exist.
  */
@@ -162,6 +164,13 @@ public class TaskQueue(
         val loss = LossListener("claim_release")
         return Claim(session, session.taskQueueClaim(loss, root, worker, abilities), loss)
     }
+
+    /** Like [claim], but returns `null` if [wait], which must be positive, elapses first. */
+    public suspend fun tryClaim(
+        wait: Duration,
+        worker: String = "",
+        abilities: List<String> = emptyList(),
+    ): Claim? = acquireWithin(wait) { claim(worker, abilities) }
 
     /** Pauses the queue. No tasks are assigned or claimed until the queue is resumed. */
     public suspend fun pause(): Unit = session.taskQueuePause(root)

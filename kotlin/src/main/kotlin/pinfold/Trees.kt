@@ -53,8 +53,9 @@ public class TreeCache private constructor(
      * A hot flow of the changes to the cache. The flow continues across lost connections and
      * expired sessions, and rapid changes may be merged into one event.
      *
-     * A new collector first receives the 64 most recent events. If a collector lags by more than
-     * 128 events, it misses the oldest ones.
+     * The first collector receives every event since the start, and a later one begins with the 64
+     * most recent. The flow throws the error that ends the recipe, or [NoWatcherException] if its
+     * uncollected events reach [unreadEventLimit][ClientOptions.unreadEventLimit].
      */
     public val events: Flow<CacheEvent> = broadcaster.events
 

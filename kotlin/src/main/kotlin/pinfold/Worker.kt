@@ -7,10 +7,11 @@ import kotlinx.coroutines.ExperimentalCoroutinesApi
 import kotlinx.coroutines.Job
 import kotlinx.coroutines.SupervisorJob
 import kotlinx.coroutines.async
-import kotlinx.coroutines.cancel
 import kotlinx.coroutines.flow.Flow
 import kotlinx.coroutines.isActive
+import kotlinx.coroutines.job
 import pinfold.internal.EventBroadcaster
+import pinfold.internal.Notifier
 import pinfold.internal.Running
 import pinfold.internal.Session
 import pinfold.internal.isAlreadyEnded
@@ -68,7 +69,9 @@ public class Worker private constructor(
     private val broadcaster: EventBroadcaster<WorkerEvent>,
 ) {
     /**
-     * A hot flow of this worker's events. A new collector first receives the 64 most recent events.
+     * A hot flow of this worker's events. The first collector receives every event since the start,
+     * unless they exceed [unreadEventLimit][ClientOptions.unreadEventLimit] before it begins. Any
+     * other collector begins with the 64 most recent events.
      */
     public val events: Flow<WorkerEvent> = broadcaster.events
 
@@ -175,7 +178,7 @@ public class Worker private constructor(
         ): Worker {
             require(handlers.isNotEmpty()) { "a worker requires at least one handler" }
             val session = client.session
-            val broadcaster = EventBroadcaster(session, "worker_stop", ::workerEvent)
+            val broadcaster = EventBroadcaster(session, "worker_stop", ::workerEvent, isLog = true)
             val marker = HandlerMarker(session, root)
             val runner = HandlerRunner(session, broadcaster, handlers, marker, context)
             val reply =
@@ -228,20 +231,24 @@ private class HandlerRunner(
             }
 
             RecipeEventKind.REVOKED -> {
-                activeTasks.remove(event.token)?.cancel()
+                revoke(event.token)
             }
 
             RecipeEventKind.SESSION_LOST -> {
-                activeTasks.keys.forEach { activeTasks.remove(it)?.cancel() }
+                activeTasks.keys.forEach(::revoke)
             }
 
             RecipeEventKind.ENDED -> {
-                scope.cancel()
+                Notifier.end(scope.coroutineContext.job) { cancel() }
             }
 
             else -> {}
         }
         broadcaster.onEvent(handle, event)
+    }
+
+    private fun revoke(token: Long) {
+        activeTasks.remove(token)?.let { Notifier.end(it) { cancel() } }
     }
 
     @OptIn(ExperimentalCoroutinesApi::class)

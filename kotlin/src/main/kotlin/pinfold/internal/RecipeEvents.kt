@@ -1,17 +1,11 @@
 package pinfold.internal
 
 import kotlinx.coroutines.CompletableDeferred
-import kotlinx.coroutines.CoroutineStart
-import kotlinx.coroutines.Dispatchers
 import kotlinx.coroutines.NonCancellable
-import kotlinx.coroutines.coroutineScope
 import kotlinx.coroutines.flow.Flow
-import kotlinx.coroutines.flow.MutableSharedFlow
 import kotlinx.coroutines.flow.emitAll
 import kotlinx.coroutines.flow.flow
 import kotlinx.coroutines.flow.mapNotNull
-import kotlinx.coroutines.flow.takeWhile
-import kotlinx.coroutines.launch
 import kotlinx.coroutines.withContext
 import pinfold.ClaimLostException
 import pinfold.ClosedException
@@ -42,6 +36,8 @@ internal fun <T : Any> Session.eventFlow(
         val running =
             object : Running {
                 override val stopOperation = stopOperation
+
+                override fun onFailure(failure: Exception) = backlog.close(failure)
 
                 override fun onEvent(
                     handle: Long,
@@ -74,44 +70,76 @@ internal suspend fun Session.stop(
     }
 }
 
-/** Broadcasts a recipe's events to all collectors of [events]. */
+/**
+ * Broadcasts a recipe's events to all collectors of [events].
+ *
+ * @param isLog Whether an event is useful without the earlier ones. If so, a first collector that
+ *   begins after an overflow is treated as a later one, instead of failing.
+ */
 internal class EventBroadcaster<T : Any>(
     private val session: Session,
     override val stopOperation: String,
     private val convert: (RecipeEvent) -> T?,
+    private val isLog: Boolean = false,
 ) : Running {
-    /**
-     * The converted events and their sizes. A `null` element marks the end of the flow. Each
-     * collector moves them to its own backlog. Without a collector, only the replayed events are
-     * kept.
-     */
-    private val shared =
-        MutableSharedFlow<Pair<T, Int>?>(replay = REPLAY_SIZE, extraBufferCapacity = Int.MAX_VALUE)
+    /** The backlog of the first collector, which cannot subscribe before the start. */
+    private var first: Backlog<T>? = Backlog(session.unreadEventLimit)
+    private val backlogs = listOfNotNull(first).toMutableList()
+
+    /** The events that a later collector begins with, and their sizes. */
+    private val recent = ArrayDeque<Pair<T, Int>>()
+    private var failure: Exception? = null
 
     /** Completes with the error that ended the recipe, or with an empty string on a normal stop. */
     private val ended = CompletableDeferred<String>()
 
     val events: Flow<T> =
         flow {
-            val backlog = Backlog<T>(session.unreadEventLimit)
-            coroutineScope {
-                launch(Dispatchers.Default, CoroutineStart.UNDISPATCHED) {
-                    shared.takeWhile { it != null && backlog.add(it.first, it.second) }.collect {}
-                    backlog.close()
-                }
+            val backlog = subscribe()
+            try {
                 emitAll(backlog.events.offInboxThread())
+            } finally {
+                unsubscribe(backlog)
             }
         }
 
+    @Synchronized
+    private fun subscribe(): Backlog<T> {
+        first?.let {
+            first = null
+            return it
+        }
+        val backlog = Backlog<T>(session.unreadEventLimit)
+        recent.forEach { (event, bytes) -> backlog.add(event, bytes) }
+        if (ended.isCompleted) backlog.close(failure)
+        backlogs += backlog
+        return backlog
+    }
+
+    @Synchronized
+    private fun unsubscribe(backlog: Backlog<T>) {
+        backlogs -= backlog
+    }
+
+    @Synchronized
+    override fun onFailure(failure: Exception) {
+        this.failure = failure
+    }
+
+    @Synchronized
     override fun onEvent(
         handle: Long,
         event: RecipeEvent,
     ) {
-        convert(event)?.let { shared.tryEmit(it to event.bytes) }
         if (event.kind == RecipeEventKind.ENDED) {
-            ended.complete(event.reason)
-            shared.tryEmit(null)
+            backlogs.forEach { it.close(failure) }
+            Notifier.end(ended) { complete(event.reason) }
         }
+        val converted = convert(event) ?: return
+        if (recent.size == REPLAY_SIZE) recent.removeFirst()
+        recent.addLast(converted to event.bytes)
+        backlogs.retainAll { it.add(converted, event.bytes) }
+        if (isLog && backlogs.isEmpty()) first = null
     }
 
     suspend fun join() {

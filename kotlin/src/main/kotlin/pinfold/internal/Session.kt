@@ -62,6 +62,9 @@ internal interface Running {
         handle: Long,
         event: RecipeEvent,
     )
+
+    /** Called just before the last event if the recipe ends because of an error. */
+    fun onFailure(failure: Exception) {}
 }
 
 /**
@@ -213,11 +216,11 @@ internal class Session(
                 override val isOneShot = true
 
                 override fun onEvent(event: WatchEvent) {
-                    change.complete(event)
+                    Notifier.end(change) { complete(event) }
                 }
 
                 override fun onEnd(failure: PinfoldException?) {
-                    change.completeExceptionally(failure ?: closedException())
+                    Notifier.end(change) { completeExceptionally(failure ?: closedException()) }
                 }
             }
         return Watched(convert(register(native.reserve(), listener, operation, *arguments)), change)
@@ -289,6 +292,7 @@ internal class Session(
                 val event = recipeEventOf(item.event)
                 val isLast = event.kind == RecipeEventKind.ENDED
                 val running = if (isLast) recipes.remove(item.recipe) else recipes[item.recipe]
+                item.failure?.let { running?.onFailure(exceptionOf(it)) }
                 running?.onEvent(item.recipe, event)
             }
 
@@ -346,7 +350,7 @@ internal class Session(
     fun close() {
         native.shut()
         // The inbox thread must not join itself. Note that this function can run on the inbox
-        // thread if the calling coroutine has no dispatcher.
+        // thread if the caller's dispatcher runs its tasks directly.
         if (Thread.currentThread() !== inbox) inbox.join()
     }
 
@@ -401,6 +405,6 @@ internal fun <T> Flow<T>.offInboxThread(): Flow<T> =
         // The explicit buffer prevents operator fusion. Without the buffer, `flowOn` would merge
         // with an upstream flow that is backed by a channel. The collector would then read directly
         // from that channel.
-        val dispatched = buffer(Channel.RENDEZVOUS).flowOn(Dispatchers.Default)
+        val dispatched = buffer(Channel.RENDEZVOUS).flowOn(Notifier.dispatcher)
         emitAll(if (coroutineContext.isDispatched()) this@offInboxThread else dispatched)
     }

@@ -680,6 +680,8 @@ internal object IntegrityCheckingUniffiLib {
     ): Int
     external fun uniffi_pinfold_uniffi_checksum_method_nativeclient_connect(
     ): Int
+    external fun uniffi_pinfold_uniffi_checksum_method_nativeclient_ends_term(
+    ): Int
     external fun uniffi_pinfold_uniffi_checksum_method_nativeclient_holds(
     ): Int
     external fun uniffi_pinfold_uniffi_checksum_method_nativeclient_holds_task(
@@ -742,6 +744,8 @@ internal object UniffiLib {
     ): Byte
     external fun uniffi_pinfold_uniffi_fn_method_nativeclient_connect(`ptr`: Long,`ticket`: Long,uniffi_out_err: UniffiRustCallStatus,
     ): Unit
+    external fun uniffi_pinfold_uniffi_fn_method_nativeclient_ends_term(`ptr`: Long,`term`: Long,`code`: Int,`path`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    ): Byte
     external fun uniffi_pinfold_uniffi_fn_method_nativeclient_holds(`ptr`: Long,`recipe`: Long,uniffi_out_err: UniffiRustCallStatus,
     ): Byte
     external fun uniffi_pinfold_uniffi_fn_method_nativeclient_holds_task(`ptr`: Long,`worker`: Long,`task`: RustBuffer.ByValue,`token`: Long,uniffi_out_err: UniffiRustCallStatus,
@@ -908,6 +912,9 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_pinfold_uniffi_checksum_method_nativeclient_connect() and 0xFFFF) != 38412) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_pinfold_uniffi_checksum_method_nativeclient_ends_term() and 0xFFFF) != 46813) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_pinfold_uniffi_checksum_method_nativeclient_holds() and 0xFFFF) != 12289) {
@@ -1442,6 +1449,12 @@ public interface NativeClientInterface {
     fun `connect`(`ticket`: kotlin.Long)
 
     /**
+     * Returns `true` if a leader whose work in `term` has failed with this error should campaign
+     * again.
+     */
+    fun `endsTerm`(`term`: kotlin.Long, `code`: kotlin.Int, `path`: kotlin.String?): kotlin.Boolean
+
+    /**
      * Returns `true` if the client still holds the resource identified by the handle `recipe`,
      * judging by the local clock.
      */
@@ -1622,6 +1635,26 @@ open class NativeClient: Disposable, AutoCloseable, NativeClientInterface
 }
     }
 
+
+
+
+    /**
+     * Returns `true` if a leader whose work in `term` has failed with this error should campaign
+     * again.
+     */override fun `endsTerm`(`term`: kotlin.Long, `code`: kotlin.Int, `path`: kotlin.String?): kotlin.Boolean {
+            return FfiConverterBoolean.lift(
+    callWithHandle {
+    uniffiRustCall() { _status ->
+    UniffiLib.uniffi_pinfold_uniffi_fn_method_nativeclient_ends_term(
+        it,
+
+        FfiConverterLong.lower(`term`),
+        FfiConverterInt.lower(`code`),
+        FfiConverterOptionalString.lower(`path`),_status)
+}
+    }
+    )
+    }
 
 
 
@@ -2564,11 +2597,12 @@ sealed class Item {
 
     /**
      * A recipe has emitted an event. `event` contains the fields of the API table's `recipe_event`
-     * record.
+     * record. `failure` is set on the last event of a recipe that has failed.
      */
     data class Recipe(
         val `recipe`: kotlin.Long,
-        val `event`: pinfold.internal.ffi.Value) : Item()
+        val `event`: pinfold.internal.ffi.Value,
+        val `failure`: pinfold.internal.ffi.Failure?) : Item()
 
     {
 
@@ -2612,6 +2646,7 @@ public object FfiConverterTypeItem : FfiConverterRustBuffer<Item>{
             4 -> Item.Recipe(
                 FfiConverterLong.read(buf),
                 FfiConverterTypeValue.read(buf),
+                FfiConverterOptionalTypeFailure.read(buf),
                 )
             5 -> Item.Closed
             else -> throw RuntimeException("invalid enum value, something is very wrong!!")
@@ -2648,6 +2683,7 @@ public object FfiConverterTypeItem : FfiConverterRustBuffer<Item>{
                 4UL
                 + FfiConverterLong.allocationSize(value.`recipe`)
                 + FfiConverterTypeValue.allocationSize(value.`event`)
+                + FfiConverterOptionalTypeFailure.allocationSize(value.`failure`)
             )
         }
         is Item.Closed -> {
@@ -2681,6 +2717,7 @@ public object FfiConverterTypeItem : FfiConverterRustBuffer<Item>{
                 buf.putInt(4)
                 FfiConverterLong.write(value.`recipe`, buf)
                 FfiConverterTypeValue.write(value.`event`, buf)
+                FfiConverterOptionalTypeFailure.write(value.`failure`, buf)
                 Unit
             }
             is Item.Closed -> {
@@ -3042,6 +3079,38 @@ public object FfiConverterOptionalString: FfiConverterRustBuffer<kotlin.String?>
         } else {
             buf.put(1)
             FfiConverterString.write(value, buf)
+        }
+    }
+}
+
+
+
+
+/**
+ * @suppress
+ */
+public object FfiConverterOptionalTypeFailure: FfiConverterRustBuffer<Failure?> {
+    override fun read(buf: ByteBuffer): Failure? {
+        if (buf.get().toInt() == 0) {
+            return null
+        }
+        return FfiConverterTypeFailure.read(buf)
+    }
+
+    override fun allocationSize(value: Failure?): ULong {
+        if (value == null) {
+            return 1UL
+        } else {
+            return 1UL + FfiConverterTypeFailure.allocationSize(value)
+        }
+    }
+
+    override fun write(value: Failure?, buf: ByteBuffer) {
+        if (value == null) {
+            buf.put(0)
+        } else {
+            buf.put(1)
+            FfiConverterTypeFailure.write(value, buf)
         }
     }
 }

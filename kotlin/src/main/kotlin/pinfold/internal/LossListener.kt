@@ -1,0 +1,127 @@
+package pinfold.internal
+
+import kotlinx.coroutines.CompletableDeferred
+import kotlinx.coroutines.CompletableJob
+import kotlinx.coroutines.CoroutineScope
+import kotlinx.coroutines.Job
+import kotlinx.coroutines.coroutineScope
+import kotlinx.coroutines.currentCoroutineContext
+import kotlinx.coroutines.job
+import kotlinx.coroutines.withContext
+import pinfold.ClaimLostException
+import pinfold.Held
+import pinfold.Outcome
+import pinfold.RecipeEvent
+import pinfold.RecipeEventKind
+import pinfold.internal.ffi.Failure
+import java.util.concurrent.CompletableFuture
+import java.util.concurrent.ConcurrentHashMap
+import java.util.concurrent.TimeUnit
+import kotlin.coroutines.AbstractCoroutineContextElement
+import kotlin.coroutines.CoroutineContext
+
+private const val RELEASED = "the hold has been released"
+
+/** How long a closing client waits for a holder to be notified. */
+private const val NOTICE_TIMEOUT_SECONDS = 1L
+
+/** How long a block may outlive its resource before an error is logged. */
+private const val OVERRUN_SECONDS = 5L
+
+/** Records the loss or release of a held resource, and cancels the blocks that depend on it. */
+internal class LossListener(
+    override val stopOperation: String,
+) : Running {
+    /** Completes with the reason for the loss, or with `null` if the resource was released. */
+    private val reason = CompletableDeferred<String?>()
+
+    /**
+     * A child job of each running block. Failing it cancels the block, and needs no thread of the
+     * block's dispatcher.
+     */
+    private val guards = ConcurrentHashMap<CompletableJob, Held>()
+
+    /**
+     * Whether this client is releasing the resource on purpose. If `true`, the end of the hold is
+     * not reported as a loss.
+     */
+    @Volatile
+    var isEnding: Boolean = false
+
+    val hasEnded: Boolean get() = reason.isCompleted
+
+    override fun onEvent(
+        handle: Long,
+        event: RecipeEvent,
+    ) {
+        if (hasEnded) return
+        val why = event.reason.ifEmpty { if (isEnding) null else "the hold has ended" }
+        val notified = Notifier.end(reason) { complete(why) }
+        cancelBlocks(why ?: return)
+        // Only a closing client ends a hold without a loss event. It releases the hold next.
+        if (event.kind == RecipeEventKind.ENDED) {
+            notified.completeOnTimeout(null, NOTICE_TIMEOUT_SECONDS, TimeUnit.SECONDS).join()
+        }
+    }
+
+    fun markLost(why: String) {
+        if (reason.complete(why)) cancelBlocks(why)
+    }
+
+    /** Records a release, and cancels every block except those that the caller runs in. */
+    suspend fun markReleased() {
+        isEnding = true
+        if (reason.complete(null)) cancelBlocks(RELEASED, except = enclosingGuards())
+    }
+
+    suspend fun await(): String? = reason.await()
+
+    /** Runs [block], and cancels it with [ClaimLostException] if [resource] is lost. */
+    suspend fun <R> guard(
+        resource: Held,
+        block: suspend CoroutineScope.() -> R,
+    ): R =
+        coroutineScope {
+            val guard = Job(coroutineContext.job)
+            guards[guard] = resource
+            try {
+                if (!resource.isHeld) throw claimLostException(await() ?: RELEASED)
+                withContext(Enclosing(enclosingGuards().plusElement(guard)), block)
+            } finally {
+                guards.remove(guard)
+                guard.complete()
+            }
+        }
+
+    private fun cancelBlocks(
+        why: String,
+        except: List<Job> = emptyList(),
+    ) {
+        for (guard in guards.keys.filter { it !in except }) {
+            Notifier.end(guard) { completeExceptionally(claimLostException(why)) }
+            val later = CompletableFuture.delayedExecutor(OVERRUN_SECONDS, TimeUnit.SECONDS)
+            later.execute { guards[guard]?.let(::logOverrun) }
+        }
+    }
+
+    private fun logOverrun(resource: Held) {
+        val message =
+            "work is still running $OVERRUN_SECONDS s after $resource was lost; " +
+                "another process may hold it now"
+        System.getLogger("pinfold").log(System.Logger.Level.ERROR, message)
+    }
+}
+
+/** The guards of the blocks that a coroutine runs in. */
+private class Enclosing(
+    val guards: List<Job>,
+) : AbstractCoroutineContextElement(Enclosing) {
+    companion object : CoroutineContext.Key<Enclosing>
+}
+
+private suspend fun enclosingGuards() = currentCoroutineContext()[Enclosing]?.guards.orEmpty()
+
+internal fun claimLostException(
+    reason: String,
+    outcome: Outcome = Outcome.NOT_APPLIED,
+) = ClaimLostException(Failure(-1005, reason, null, outcome.value, null))
