@@ -4,7 +4,7 @@ import asyncio
 import sys
 
 from pinfold import WatchEvent, WatchMode
-from pinfold.asyncio import Client, Server
+from pinfold.asyncio import Client, Server, watch_data
 
 
 async def watch(hosts: str) -> None:
@@ -15,18 +15,18 @@ async def watch(hosts: str) -> None:
 
 
 async def once(client: Client, other: Client) -> None:
-    """A one-shot watch, armed by the read that it belongs to."""
+    """Follows a znode's value with `watch_data`, and its next change with a one-shot watch."""
     await client.create("/config", b"v1")
     print("created /config")
+    values: asyncio.Queue[bytes] = asyncio.Queue()
     changed: asyncio.Future[WatchEvent] = asyncio.get_running_loop().create_future()
-    data, _ = await client.get("/config", watch=changed.set_result)
-    # None is ZooKeeper's null, which is not stored here.
-    print("watching /config =", (data or b"").decode())
-    await other.set("/config", b"v2")
-    event = await changed
-    print("event:", event.kind.value, event.path)
-    data, _ = await client.get("/config")
-    print("now /config =", (data or b"").decode())
+    async with await watch_data(client, "/config", lambda data, _: values.put_nowait(data or b"")):
+        print("watching /config =", (await values.get()).decode())
+        await client.get("/config", watch=changed.set_result)
+        await other.set("/config", b"v2")
+        event = await changed
+        print("event:", event.kind.value, event.path)
+        print("now /config =", (await values.get()).decode())
     await client.delete("/config")
 
 

@@ -1,24 +1,35 @@
-import { Client, LeaderElection, Server } from "pinfold";
+import { Client, ensurePath, LeaderElection, Server } from "pinfold";
 
 const server = process.argv[2] ? null : await Server.start();
-const hosts = process.argv[2] ?? server.address;
-const clients = [await Client.connect(hosts), await Client.connect(hosts)];
+const hosts = server?.address ?? process.argv[2];
+const connect = () => Client.connect(hosts, { renewSession: true });
+const clients = [await connect(), await connect()];
 const [electionOfA, electionOfB] = clients.map((client) => new LeaderElection(client, "/election"));
+await ensurePath(clients[1], "/report");
 
-const a = await electionOfA.campaign("A");
-console.log("A leads");
-const campaignOfB = electionOfB.campaign("B");
-const leader = await electionOfB.leader();
-console.log(`leader is ${leader.data}`);
-
-await a.resign();
+// `run` calls its function when elected, and again after a loss. It resigns when that returns.
+const first = await electionOfA.run(
+  async (term) => {
+    console.log("A leads");
+    console.log(`leader is ${(await electionOfB.leader())?.data}`);
+    return term.token;
+  },
+  { data: "A", stopOnSignals: true },
+);
 console.log("A resigned");
-const b = await campaignOfB;
-console.log("B leads");
-// The token fences off a former leader: storage that has seen a larger one refuses it.
-console.log(`token grew: ${b.token > a.token}`);
 
-await b.resign();
+await electionOfB.run(
+  async (term) => {
+    console.log("B leads");
+    // The server rejects this write if B is no longer the leader.
+    await term.write([{ op: "set", path: "/report", data: "from B" }]);
+    // The token fences off a former leader: storage that has seen a larger one refuses it.
+    console.log(`token grew: ${term.token > (first ?? 0n)}`);
+  },
+  { data: "B", stopOnSignals: true },
+);
+
+await clients[1].delete("/report");
 console.log("done");
 await Promise.all(clients.map((client) => client.close()));
 await server?.stop();

@@ -3,23 +3,32 @@
 import asyncio
 import sys
 
-from pinfold.asyncio import Client, LeaderElection, Server
+from pinfold import MultiOp
+from pinfold.asyncio import Client, LeaderElection, Server, Term, ensure_path
 
 
 async def election(hosts: str) -> None:
-    async with Client(hosts) as a, Client(hosts) as b:
-        first = await LeaderElection(a, "/election").campaign(b"A")
+    async def lead_a(term: Term) -> int:
         print("A leads")
-        candidacy = LeaderElection(b, "/election").campaign(b"B")
         leader = await LeaderElection(b, "/election").leader()
         print("leader is", leader.data.decode() if leader else "nobody")
-        await first.resign()
+        return term.token
+
+    async def lead_b(term: Term) -> None:
+        print("B leads")
+        # The server rejects this write if B is no longer the leader.
+        await term.write([MultiOp.set("/report", b"from B")])
+        # Other storage can reject a former leader's writes by their lower token.
+        print("token grew:", str(term.token > (first or 0)).lower())
+
+    async with Client(hosts, renew_session=True) as a, Client(hosts, renew_session=True) as b:
+        await ensure_path(b, "/report")
+        # `run` calls its function when elected, and resigns when that returns. After a loss, it
+        # cancels the function and campaigns again.
+        first = await LeaderElection(a, "/election").run(lead_a, b"A", stop_on_signals=True)
         print("A resigned")
-        # The block is cancelled if the leadership is lost, and resigns it at its end.
-        async with await candidacy as second:
-            print("B leads")
-            # What keeps the highest token it has seen can refuse a former leader's writes.
-            print("token grew:", str(second.token > first.token).lower())
+        await LeaderElection(b, "/election").run(lead_b, b"B", stop_on_signals=True)
+        await b.delete("/report")
     print("done")
 
 

@@ -1,8 +1,7 @@
-// Prints the current value of a setting, and prints it again after every change.
-import { Client, ensurePath, TreeCache } from "pinfold";
+// Prints a setting and the number of candidates, at the start and after every change.
+import { Client, watchChildren, watchData } from "pinfold";
 
-const client = await Client.connect(process.env.PINFOLD_HOSTS ?? "127.0.0.1:2181");
-await ensurePath(client, "/color");
-for await (const change of await TreeCache.start(client, "/color", { maxDepth: 0 })) {
-  if (change.path) console.log(`color: ${change.data}`);
-}
+const hosts = process.env.PINFOLD_HOSTS ?? "127.0.0.1:2181";
+const client = await Client.connect(hosts, { renewSession: true });
+await watchData(client, "/color", (data) => console.log(`color: ${data ?? "none"}`));
+await watchChildren(client, "/guide/leader", (names) => console.log(`candidates: ${names.length}`));

@@ -1,17 +1,24 @@
 // A service that works only while it is the leader. Run several copies.
 import { setTimeout } from "node:timers/promises";
-import { Client, LeaderElection } from "pinfold";
+import { Client, ensurePath, LeaderElection } from "pinfold";
 
-const client = await Client.connect(process.env.PINFOLD_HOSTS ?? "127.0.0.1:2181");
-process.once("SIGINT", () => client.close()); // resigns, and ends the loop
-console.log(`process ${process.pid} is a candidate`);
+const hosts = process.env.PINFOLD_HOSTS ?? "127.0.0.1:2181";
 
 // [readme election
-for await (const term of new LeaderElection(client, "/guide/leader").terms()) {
-  console.log(`leading with token ${term.token}`);
-  while (term.isHeld) {
-    await setTimeout(100); // Do the leader's work here, in short steps.
-  }
-  console.log("lost leadership");
-}
+const client = await Client.connect(hosts, { renewSession: true });
+await ensurePath(client, "/guide/status");
+console.log(`process ${process.pid} is a candidate`);
+
+await new LeaderElection(client, "/guide/leader").run(
+  async (term) => {
+    console.log(`leading with token ${term.token}`);
+    while (term.isHeld) {
+      await term.write([{ op: "set", path: "/guide/status", data: `${term.token}` }]);
+      await setTimeout(100); // Do the leader's work here, in short steps.
+      console.log(`finished a step with token ${term.token}`);
+    }
+  },
+  { stopOnSignals: true },
+);
+await client.close();
 // readme]

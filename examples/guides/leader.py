@@ -2,23 +2,23 @@
 
 import os
 import time
-from contextlib import suppress
 
 import pinfold
 
-
-def serve(client: pinfold.Client) -> None:
-    # [readme election
-    for term in pinfold.LeaderElection(client, "/guide/leader").terms():
-        with term:
-            print(f"leading with token {term.token}", flush=True)
-            while term.held:  # false before another process can be elected
-                time.sleep(0.1)  # Do the leader's work here, in short steps.
-        print("lost leadership", flush=True)
-    # readme]
-
-
 hosts = os.environ.get("PINFOLD_HOSTS", "127.0.0.1:2181")
-with pinfold.Client(hosts) as client, suppress(KeyboardInterrupt):
+
+
+# [readme election
+def lead(term: pinfold.Term) -> None:
+    print(f"leading with token {term.token}", flush=True)
+    while term.held:  # false before another process can be elected
+        term.write([pinfold.MultiOp.set("/guide/status", str(term.token).encode())])
+        time.sleep(0.1)  # Do the leader's work here, in short steps.
+        print(f"finished a step with token {term.token}", flush=True)
+
+
+with pinfold.Client(hosts, renew_session=True) as client:
+    pinfold.ensure_path(client, "/guide/status")
     print(f"process {os.getpid()} is a candidate", flush=True)
-    serve(client)
+    pinfold.LeaderElection(client, "/guide/leader").run(lead, stop_on_signals=True)
+# readme]

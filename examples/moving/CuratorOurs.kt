@@ -1,3 +1,8 @@
+import kotlinx.coroutines.CoroutineScope
+import kotlinx.coroutines.Dispatchers
+import kotlinx.coroutines.cancelAndJoin
+import kotlinx.coroutines.channels.Channel
+import kotlinx.coroutines.launch
 import kotlinx.coroutines.runBlocking
 import pinfold.BadVersionException
 import pinfold.Client
@@ -10,12 +15,14 @@ import pinfold.MultiOp
 import pinfold.ReadWriteLock
 import pinfold.Semaphore
 import pinfold.TreeCache
+import kotlin.time.Duration.Companion.seconds
 
 // The Pinfold side of docs/zookeeper/curator.md. Each example matches the method of the same name
 // in curator_theirs.java.
 
 private val data = "data".encodeToByteArray()
-private val done = mutableListOf<String>()
+private val done = Channel<String>(Channel.UNLIMITED)
+private val scope = CoroutineScope(Dispatchers.Default)
 
 private suspend fun create(client: Client): Any? {
     client.ensurePath("/a")
@@ -80,25 +87,38 @@ private suspend fun cache(client: Client): Any? {
 private suspend fun lock(client: Client): Any? {
     Lock(client, "/lock").withLock { work() }
 
-    return done.last()
+    return done.receive()
+}
+
+private suspend fun lockInTime(client: Client): Any? {
+    val hold = Lock(client, "/lock").tryAcquire(10.seconds)
+
+    return hold != null
 }
 
 private suspend fun readLock(client: Client): Any? {
     ReadWriteLock(client, "/lock").readLock.withLock { work() }
 
-    return done.last()
+    return done.receive()
 }
 
 private suspend fun semaphore(client: Client): Any? {
     Semaphore(client, "/pool", 3).withPermit { work() }
 
-    return done.last()
+    return done.receive()
 }
 
 private suspend fun lead(client: Client): Any? {
     LeaderElection(client, "/leader").lead { work() }
 
-    return done.last()
+    return done.receive()
+}
+
+private suspend fun leadRepeatedly(client: Client): Any? {
+    val terms = LeaderElection(client, "/leader").terms()
+    val job = scope.launch { terms.collect { it.whileHeldOrNull { work() } } }
+
+    return List(2) { done.receive() }.also { job.cancelAndJoin() }
 }
 
 private suspend fun count(client: Client): Any? {
@@ -114,7 +134,7 @@ private suspend fun group(client: Client): Any? {
 }
 
 private fun work() {
-    done += "worked"
+    done.trySend("worked")
 }
 
 private val rows: List<Pair<String, suspend (Client) -> Any?>> =
@@ -130,9 +150,11 @@ private val rows: List<Pair<String, suspend (Client) -> Any?>> =
         "watchOnce" to ::watchOnce,
         "cache" to ::cache,
         "lock" to ::lock,
+        "lockInTime" to ::lockInTime,
         "readLock" to ::readLock,
         "semaphore" to ::semaphore,
         "lead" to ::lead,
+        "leadRepeatedly" to ::leadRepeatedly,
         "count" to ::count,
         "group" to ::group,
     )

@@ -1,4 +1,5 @@
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.BlockingQueue;
@@ -10,6 +11,8 @@ import org.apache.curator.framework.api.CuratorWatcher;
 import org.apache.curator.framework.recipes.atomic.DistributedAtomicLong;
 import org.apache.curator.framework.recipes.cache.CuratorCache;
 import org.apache.curator.framework.recipes.leader.LeaderLatch;
+import org.apache.curator.framework.recipes.leader.LeaderSelector;
+import org.apache.curator.framework.recipes.leader.LeaderSelectorListenerAdapter;
 import org.apache.curator.framework.recipes.locks.InterProcessMutex;
 import org.apache.curator.framework.recipes.locks.InterProcessReadWriteLock;
 import org.apache.curator.framework.recipes.locks.InterProcessSemaphoreV2;
@@ -122,6 +125,11 @@ final class CuratorTheirs {
         return seen.poll();
     }
 
+    /** Wait up to ten seconds for a lock */
+    static Object lockInTime(CuratorFramework client) throws Exception {
+        return new InterProcessMutex(client, "/lock").acquire(10, TimeUnit.SECONDS);
+    }
+
     /** Hold a read lock */
     static Object readLock(CuratorFramework client) throws Exception {
         InterProcessMutex lock = new InterProcessReadWriteLock(client, "/lock").readLock();
@@ -157,6 +165,19 @@ final class CuratorTheirs {
         }
 
         return seen.poll();
+    }
+
+    /** Lead again after each term */
+    static Object leadRepeatedly(CuratorFramework client) throws Exception {
+        var selector = new LeaderSelector(client, "/leader", new LeaderSelectorListenerAdapter() {
+            public void takeLeadership(CuratorFramework leader) { work(); }
+        });
+        selector.autoRequeue();
+        selector.start();
+
+        try (selector) {
+            return List.of(seen.take(), seen.take());
+        }
     }
 
     /** Add to a counter */
@@ -199,9 +220,11 @@ final class CuratorTheirs {
         rows.put("watchOnce", CuratorTheirs::watchOnce);
         rows.put("cache", CuratorTheirs::cache);
         rows.put("lock", CuratorTheirs::lock);
+        rows.put("lockInTime", CuratorTheirs::lockInTime);
         rows.put("readLock", CuratorTheirs::readLock);
         rows.put("semaphore", CuratorTheirs::semaphore);
         rows.put("lead", CuratorTheirs::lead);
+        rows.put("leadRepeatedly", CuratorTheirs::leadRepeatedly);
         rows.put("count", CuratorTheirs::count);
         rows.put("group", CuratorTheirs::group);
         for (Map.Entry<String, Row> row : rows.entrySet()) {

@@ -99,25 +99,25 @@ def watch_once(client: Client) -> object:
 
 
 def watch_data(client: Client) -> object:
-    changes = pinfold.tree_cache(client, "/app", max_depth=0)
-    first = next(changes).payload  # Keep iterating to get later values.
+    pinfold.watch_data(client, "/app", lambda data, stat: seen.put(data))
 
+    first = seen.get(timeout=10)
     client.set("/app", b"off")
-    return first, next(change.data for change in changes if change.path)
+    return first, seen.get(timeout=10)
 
 
 def watch_children(client: Client) -> object:
-    cache = pinfold.tree_cache(client, "/app", max_depth=1)  # Iterate to get the changes.
-    names = cache.children("/app")
+    pinfold.watch_children(client, "/app", seen.put)
 
+    first = seen.get(timeout=10)
     client.create("/app/two")
-    return names, next(sorted(cache.children("/app")) for change in cache if "two" in change.path)
+    return first, seen.get(timeout=10)
 
 
 def cache(client: Client) -> object:
-    cache = pinfold.tree_cache(client, "/app")
-    one = cache.get("/app/one")
+    cache = pinfold.tree_cache(client, "/app", callback=seen.put)
 
+    one = cache.get("/app/one")
     return one and one.data
 
 
@@ -159,8 +159,7 @@ def semaphore(client: Client) -> object:
 
 
 def election(client: Client) -> object:
-    with pinfold.LeaderElection(client, "/election").lead(b"me"):
-        work()
+    pinfold.LeaderElection(client, "/election").run(lambda term: work(), b"me")
 
     return done
 

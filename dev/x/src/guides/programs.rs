@@ -1,4 +1,6 @@
 //! Runs the programs in `examples/guides` as a reader would, with a new server for each scenario.
+//!
+//! `cargo x chaos outages` runs the tutorials' leaders.
 
 use super::{Args, start_server};
 use crate::build::{cache, node, python, workspace};
@@ -54,7 +56,7 @@ const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         background: None,
-        programs: &["hold.py", "lock.py", "lock.mjs", "fencing.py"],
+        programs: &["hold.py", "lock.py", "lock.mjs", "fencing.py", "event_loop.c"],
         reactions: &[],
     },
     Scenario { background: None, programs: &["test_leader.py", "leader.test.mjs"], reactions: &[] },
@@ -64,9 +66,6 @@ const SCENARIOS: &[Scenario] = &[
         reactions: &[],
     },
 ];
-
-/// The services that take part in an election.
-const LEADERS: &[&str] = &["leader.py", "leader.mjs", "leader.c"];
 
 /// The tutorials' files with a task, each with the program that submits it.
 const TUTORIALS: &[(&str, &str)] = &[
@@ -85,8 +84,8 @@ pub(super) fn run(args: &Args, failures: &mut Vec<String>) {
         steps.next(format!("running {names}"));
         step::record_result(&names, run_scenario(scenario), failures);
     }
-    for name in LEADERS.iter().copied().filter(|name| args.selects(name)) {
-        step::record_result(name, check_leadership(name), failures);
+    if args.selects("tsconfig.json") {
+        step::record_result("tsconfig.json", check_types(), failures);
     }
     for (tasks, caller) in TUTORIALS.iter().filter(|(_, caller)| args.selects(caller)) {
         step::record_result(caller, check_tutorial(tasks, caller), failures);
@@ -115,32 +114,11 @@ fn run_scenario(scenario: &Scenario) -> Result<()> {
     background.map_or(Ok(()), Background::interrupt)
 }
 
-/// Checks that a service notices a lost leadership and leads again, and that a second instance
-/// takes over when the first one is interrupted.
-fn check_leadership(name: &'static str) -> Result<()> {
-    let (_data, server) = start_server()?;
-    let first = Background::start(name, &server)?;
-    first.expect("is a candidate")?;
-    first.expect("leading")?;
-    // Deleting the leader's znode ends its term without a wait for the session timeout.
-    let program = workspace::server_binary()?;
-    let pinfold = |arguments: [&str; 2]| {
-        step::output(Command::new(&program).args(arguments).env("PINFOLD_HOSTS", server.address()))
-    };
-    let candidate = pinfold(["ls", "/guide/leader"])?;
-    pinfold(["delete", &format!("/guide/leader/{}", candidate.trim())])?;
-    first.expect("lost leadership")?;
-    first.expect("leading")?;
-
-    let second = Background::start(name, &server)?;
-    second.expect("is a candidate")?;
-    // The C program handles the signals itself, so it is tested with both.
-    match name.ends_with(".c") {
-        true => first.terminate()?,
-        false => first.interrupt()?,
-    }
-    second.expect("leading")?;
-    second.interrupt()
+/// Checks the coordination examples for Node with strict TypeScript.
+fn check_types() -> Result<()> {
+    node::prepare()?;
+    let tsc = workspace::root().join("node/node_modules/typescript/bin/tsc");
+    step::run(Command::new("node").arg(tsc).arg("-p").arg(path("tsconfig.json")))
 }
 
 /// Runs the task of a tutorial on `pinfold work`, and checks what its caller prints.
@@ -199,18 +177,9 @@ impl Background {
         self.lines.recv_timeout(TIMEOUT).with_context(|| format!("{} printed no line", self.name))
     }
 
-    /// Checks that the next line contains `text`.
+    /// Waits until the program prints the line `text`.
     fn expect(&self, text: &str) -> Result<()> {
-        let line = self.next_line()?;
-        ensure!(line.contains(text), "{}: expected {text:?}, got {line:?}", self.name);
-        Ok(())
-    }
-
-    /// Sends SIGTERM, and checks that the program handles it.
-    fn terminate(self) -> Result<()> {
-        self.process.signal(Signal::TERM)?;
-        let status = self.process.wait(TIMEOUT)?;
-        ensure!(status.success(), "{} failed after SIGTERM ({status})", self.name);
+        while self.next_line().with_context(|| format!("expected {text:?}"))? != text {}
         Ok(())
     }
 
