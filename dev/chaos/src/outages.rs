@@ -5,6 +5,8 @@
 //! program exercises every recipe with that text and prints `ok` or an error. The harness also
 //! compares each program's memory, threads and file descriptors over time to detect leaks.
 
+mod tutorials;
+
 use crate::cluster::{Cluster, Config};
 use crate::harness::ScenarioArgs;
 use anyhow::{Context, Result, ensure};
@@ -34,7 +36,8 @@ const WARM_UP_ROUNDS: u32 = 12;
 ///
 /// The server is paused, or killed and restarted with or without its data. Some outages are shorter
 /// than the session timeout and some are longer. After each outage, all recipes that the programs
-/// created at startup must work again.
+/// created at startup must work again. The tutorials' leaders and watchers then go through kills,
+/// partitions and outages in one election.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Number of outages
@@ -124,7 +127,7 @@ pub fn run(args: &Args) -> Result<()> {
         }
         args.scenario.print(&report)?;
         ensure!(leaks.is_empty(), "these programs leak resources: {}", leaks.join(", "));
-        Ok(())
+        tutorials::run(&server, &dir.join("tutorials")).await.context("the tutorials' election")
     })
 }
 
