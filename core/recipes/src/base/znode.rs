@@ -1,5 +1,8 @@
 //! Helpers that read, create and delete individual znodes.
 
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
 use bytes::Bytes;
 use pinfold_client::ErrorCode::{BadVersion, NoAuth, NoNode, NodeExists};
 use pinfold_client::ErrorKind::Protocol;
@@ -141,8 +144,11 @@ pub(crate) fn create_at_version_ops(
     ops
 }
 
-/// Reads the stat of `path` once per session timeout, until `has_changed` accepts it or the ACL
-/// denies the read.
+/// The least average time between two reads of [`poll_stat`] in one process.
+const POLL_SPACING: Duration = Duration::from_millis(20);
+
+/// Reads the stat of `path` at most once per session timeout, until `has_changed` accepts it or the
+/// ACL denies the read.
 ///
 /// A server discards the events of a znode that the client may not read. Without this check, a
 /// watcher that has lost its permission would neither be updated nor stop.
@@ -151,8 +157,12 @@ pub(crate) async fn poll_stat(
     path: &str,
     has_changed: impl Fn(Option<Stat>) -> bool,
 ) -> Result<(), Error> {
+    /// Each running call holds one reference.
+    static POLLERS: LazyLock<Arc<()>> = LazyLock::new(Arc::default);
+    let poller = Arc::clone(&POLLERS);
     loop {
-        tokio::time::sleep(client.session_timeout()).await;
+        let share = POLL_SPACING * u32::try_from(Arc::strong_count(&poller)).unwrap_or(u32::MAX);
+        tokio::time::sleep(client.session_timeout().max(share)).await;
         match client.exists(path).await {
             Ok(stat) if has_changed(stat) => return Ok(()),
             Err(error) if error.is(ErrorCode::NoAuth) => return Err(error),
