@@ -1776,7 +1776,7 @@ pinfold_status_t pinfold_election_run(pinfold_client_t *client,
  * handler must not.
  *
  * A stop looks like a loss to the leader's work, but the process resigns only after the work has
- * returned. `pinfold_hold_write` works for another 5 seconds, so that the current step can finish.
+ * returned. `pinfold_hold_write` works until 5 seconds after its next call, so a step can finish.
  */
 pinfold_status_t pinfold_election_stop(pinfold_client_t *client, const char *path);
 

@@ -137,7 +137,7 @@ fn lead_terms(
 /// handler must not.
 ///
 /// A stop looks like a loss to the leader's work, but the process resigns only after the work has
-/// returned. `pinfold_hold_write` works for another 5 seconds, so that the current step can finish.
+/// returned. `pinfold_hold_write` works until 5 seconds after its next call, so a step can finish.
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_election_stop(
     client: *mut pinfold_client_t,

@@ -1,6 +1,6 @@
 //! The handle that represents an acquired lock, lease, claim or leadership.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use pinfold_client::ErrorCode::{BadVersion, NoNode};
@@ -31,9 +31,11 @@ pub struct Hold {
     pub(crate) client: Client,
     path: String,
     token: i64,
-    guard: Guard,
-    /// When the holder was told to stop, although it keeps its znode.
-    pub(super) dismissed_at: watch::Sender<Option<Instant>>,
+    pub(super) guard: Guard,
+    /// Whether the holder was told to stop, although it keeps its znode.
+    pub(super) is_dismissed: watch::Sender<bool>,
+    /// The time of the first write after the dismissal.
+    finishing_since: OnceLock<Instant>,
 }
 
 /// The value that owns the hold's znode. Dropping it deletes the znode.
@@ -44,32 +46,23 @@ enum Kind {
 }
 
 impl Hold {
+    fn new(kind: Kind, client: Client, path: String, token: i64, guard: Guard) -> Hold {
+        let (is_dismissed, finishing_since) = (watch::Sender::new(false), OnceLock::new());
+        Hold { kind, client, path, token, guard, is_dismissed, finishing_since }
+    }
+
     pub(crate) fn from_contender(contender: Contender) -> Hold {
         let client = contender.client.clone();
         let (path, token) = contender.znode();
         let path = path.to_owned();
         let guard = Guard::start(&client, &path, token);
-        Hold {
-            kind: Kind::Contender(contender),
-            client,
-            path,
-            token,
-            guard,
-            dismissed_at: watch::Sender::default(),
-        }
+        Hold::new(Kind::Contender(contender), client, path, token, guard)
     }
 
     pub(crate) fn from_claim(claim: EphemeralClaim) -> Hold {
         let (client, path, token) = (claim.client.clone(), claim.path.clone(), claim.token());
         let guard = Guard::start_all(&client, vec![claim.fence.clone(), path.clone()], token);
-        Hold {
-            kind: Kind::Ephemeral(claim),
-            client,
-            path,
-            token,
-            guard,
-            dismissed_at: watch::Sender::default(),
-        }
+        Hold::new(Kind::Ephemeral(claim), client, path, token, guard)
     }
 
     /// Returns the fencing token, which is greater than that of every previous holder.
@@ -117,7 +110,7 @@ impl Hold {
     /// - On macOS, the monotonic clock stops while the machine is suspended. After a resume, the
     ///   result can be wrong for up to a third of the session timeout.
     pub fn is_held(&self) -> bool {
-        self.guard.is_held() && self.dismissed_at.borrow().is_none()
+        self.guard.is_held() && !*self.is_dismissed.borrow()
     }
 
     /// Waits until the holder must stop working, and returns the reason.
@@ -125,11 +118,11 @@ impl Hold {
     /// If the client loses contact, this completes before the server can grant the hold to another
     /// client. After the loss, every call returns immediately. This method is cancel safe.
     pub async fn lost(&self) -> String {
-        let mut dismissed_at = self.dismissed_at.subscribe();
+        let mut is_dismissed = self.is_dismissed.subscribe();
         tokio::select! {
             biased;
             reason = self.guard.lost() => reason,
-            _ = dismissed_at.wait_for(Option::is_some) => DISMISSED.to_owned(),
+            _ = is_dismissed.wait_for(|it| *it) => DISMISSED.to_owned(),
         }
     }
 
@@ -145,8 +138,16 @@ impl Hold {
     /// Returns `CONNECTION_LOSS` if the connection drops, or if no server responds before the hold
     /// is lost. The write is not retried, and may have been applied.
     pub async fn write(&self, ops: Vec<MultiOp>) -> Result<Vec<MultiResult>, Error> {
-        // A dismissed leader may finish its step, but work that only writes must end too.
-        if self.dismissed_at.borrow().is_some_and(|at| at.elapsed() >= STOP_GRACE_PERIOD) {
+        // A dismissed leader may store the result of a step of any length. However, work that only
+        // ends when a write fails must end too.
+        if *self.is_dismissed.borrow()
+            && self.finishing_since.get_or_init(Instant::now).elapsed() >= STOP_GRACE_PERIOD
+        {
+            tracing::warn!(
+                path = self.path,
+                "rejected a write, because the leader has kept writing for {} s after a stop",
+                STOP_GRACE_PERIOD.as_secs()
+            );
             return Err(claim_lost(&self.path, DISMISSED));
         }
         if !self.guard.is_held() {

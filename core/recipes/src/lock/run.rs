@@ -11,7 +11,7 @@ use pinfold_client::ErrorCode::{
     ConnectionLoss, NotReadOnly, OperationTimeout, RequestTimeout, SessionExpired, SessionMoved,
 };
 use pinfold_client::{Error, ErrorCode, ErrorKind, SessionState};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::lock::election::{LeaderElection, Leadership};
 use crate::lock::hold::{Hold, STOP_GRACE_PERIOD};
@@ -54,8 +54,8 @@ impl LeaderElection {
     /// Runs like [`LeaderElection::run`] until `stop` completes, for example on a signal.
     ///
     /// A stop looks like a loss to `work`, but the process resigns only after `work` has returned.
-    /// [`Hold::write`] works for another 5 seconds, so that the current step can finish. The result
-    /// is `None` if `work` was not running or returns an error.
+    /// [`Hold::write`] works until 5 seconds after its next call, so that the current step can
+    /// finish. The result is `None` if `work` was not running, or fails because of the stop.
     ///
     /// # Errors
     /// Returns the same errors as [`LeaderElection::run`].
@@ -102,12 +102,14 @@ impl LeaderElection {
 pub fn ends_term(term: &Hold, code: i32, path: Option<&str>) -> bool {
     let client = &term.client;
     match ErrorCode::from_i32(code) {
-        _ if !term.is_held() => true,
+        _ if !term.guard.is_held() => true,
         Some(ConnectionLoss | SessionMoved | NotReadOnly | OperationTimeout | RequestTimeout) => {
             true
         }
         // The error can arrive before the session's state has been updated.
         Some(SessionExpired) => client.living() != *client,
+        // A stop can cancel the work's calls, but cannot make a server reject one.
+        None if !term.is_held() => true,
         _ if code == ErrorKind::Timeout.code() => client.state() != SessionState::Connected,
         _ if code == ErrorKind::ClaimLost.code() => path == Some(term.path()),
         _ => code == ErrorKind::NotConnected.code(),
@@ -116,7 +118,7 @@ pub fn ends_term(term: &Hold, code: i32, path: Option<&str>) -> bool {
 
 /// Tells the leader's work to stop as if `term` were lost, but does not resign.
 pub fn dismiss(term: &Hold) {
-    term.dismissed_at.send_modify(|at| _ = at.get_or_insert_with(Instant::now));
+    term.is_dismissed.send_replace(true);
 }
 
 /// Waits like [`Hold::lost`], but ignores a dismissal.

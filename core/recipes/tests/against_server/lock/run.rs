@@ -92,6 +92,8 @@ async fn stop_resigns_only_after_the_work_has_returned() {
     let run = election.run_until("", stop.notified(), async |term| {
         stop.notify_one();
         term.lost().await;
+        // The step takes longer than the grace period for writes.
+        tokio::time::sleep(Duration::from_secs(6)).await;
         term.write(set(&path)).await?;
         // Work that ignores the stop ends when its writes fail.
         while term.write(set(&path)).await.is_ok() {
@@ -102,6 +104,18 @@ async fn stop_resigns_only_after_the_work_has_returned() {
     });
     assert_eq!(run.await.unwrap(), Some(false));
     assert_eq!(election.leader().await.unwrap(), None);
+}
+
+#[tokio::test]
+async fn stop_does_not_hide_a_rejected_write() {
+    let (fixture, stop) = (Fixture::start(), Notify::new());
+    let election = LeaderElection::new(fixture.client().await, &fixture.root("run"));
+    let run = election.run_until("", stop.notified(), async |term| {
+        stop.notify_one();
+        term.lost().await;
+        term.write(set("/missing")).await
+    });
+    assert!(run.await.unwrap_err().is(NoNode));
 }
 
 #[tokio::test]
