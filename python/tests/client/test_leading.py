@@ -111,6 +111,39 @@ async def test_run_raises_an_error_that_the_loss_did_not_cause(
             await run(flavour.module.LeaderElection(client, "/election"), work)
 
 
+async def test_a_loss_and_a_stop_cancel_asyncio_work(hosts: str) -> None:
+    tokens: list[int] = []
+
+    async def work(term: pinfold.asyncio.Term) -> None:
+        tokens.append(term.token)
+        await settle(client.delete(term.path) if len(tokens) == 1 else election.stop())
+        await asyncio.Event().wait()
+
+    async with pinfold.asyncio.Client(hosts) as client:
+        election = pinfold.asyncio.LeaderElection(client, "/election")
+        await election.run(work)
+    assert len(tokens) == 2
+
+
+if sys.version_info >= (3, 11):
+
+    async def test_run_survives_a_loss_after_a_failed_task_group(hosts: str) -> None:
+        tokens: list[int] = []
+
+        async def work(term: pinfold.asyncio.Term) -> None:
+            tokens.append(term.token)
+            if len(tokens) == 1:
+                with suppress(Exception):
+                    async with asyncio.TaskGroup() as group:
+                        group.create_task(client.get("/absent"))
+                await client.delete(term.path)
+                await asyncio.Event().wait()
+
+        async with pinfold.asyncio.Client(hosts) as client:
+            await pinfold.asyncio.LeaderElection(client, "/election").run(work)
+        assert len(tokens) == 2
+
+
 async def test_run_survives_an_outage_during_a_write(
     flavour: Flavour, server: pinfold.Server
 ) -> None:
@@ -166,6 +199,20 @@ async def test_a_stopped_leader_resigns_after_its_last_step(flavour: Flavour, ho
         assert await settle(election.candidates()) == []
         assert await run(election, work) is None
         assert (await settle(client.get("/"))).stat.version == 1
+
+
+async def test_a_stop_does_not_hide_a_rejected_write(flavour: Flavour, hosts: str) -> None:
+    async def work(term: Any) -> None:
+        election.stop()
+        try:
+            await settle(term.wait_lost())
+        finally:
+            await settle(term.write([MultiOp.delete("/absent")]))
+
+    async with flavour.open(hosts) as client:
+        election = flavour.module.LeaderElection(client, "/election")
+        with pytest.raises(pinfold.NoNodeError):
+            await run(election, work)
 
 
 @pytest.mark.parametrize("ending", ["stop", "close"])
@@ -341,3 +388,17 @@ async def test_work_that_outlives_its_loss_is_logged(
             else:
                 async with scope as hold:
                     await work(hold)
+
+
+async def test_a_late_release_is_logged_once(
+    flavour: Flavour, hosts: str, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("pinfold._recipes.overrun.OVERRUN_SECONDS", 0)
+    async with flavour.open(hosts) as client:
+        hold = await settle(flavour.module.Lock(client, "/lock").acquire())
+        await settle(client.delete(hold.path))
+        await settle(hold.wait_lost())
+        for _ in range(2):
+            with suppress(pinfold.ClaimLostError):
+                await settle(hold.release())
+    assert sum("unprotected" in text and hold.path in text for text in caplog.messages) == 1

@@ -78,6 +78,8 @@ class Held(RecipeHandle):
         try:
             if self._released and not self._client._native.is_open():
                 return self._client.close()
+            if not self._released and isinstance(self, Hold):
+                self._alarm.release()
             return self._end_with(Op.recipe(self._release_op, self._recipe), timeout)
         except BaseException:
             self._abandon()

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import threading
+import time
 from contextlib import suppress
 
 from .._dispatcher import logger
@@ -18,6 +20,7 @@ class OverrunAlarm:
     def __init__(self) -> None:
         self._depth = 0
         self._loss: str | None = None
+        self._lost_at = math.inf
         self._timer: threading.Timer | asyncio.TimerHandle | None = None
 
     def enter(self) -> None:
@@ -34,7 +37,15 @@ class OverrunAlarm:
     def lose(self, loss: str) -> None:
         """Records the loss, which ``loss`` describes."""
         self._loss = self._loss or loss
+        self._lost_at = min(self._lost_at, time.monotonic())
         self._start_timer()
+
+    def release(self) -> None:
+        """Reports a late release, which is the only sign of work in a ``try`` block."""
+        seconds = time.monotonic() - self._lost_at
+        if self._timer is None and seconds >= OVERRUN_SECONDS:
+            message = "released %d s after %s; any work in that time was unprotected"
+            logger.error(message, seconds, self._loss)
 
     def _start_timer(self) -> None:
         if self._depth <= 0 or self._loss is None or self._timer is not None:

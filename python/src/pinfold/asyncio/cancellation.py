@@ -2,8 +2,9 @@
 
 Nested blocks share one cancellation, because a second one would interrupt their clean-up. Asyncio
 has no public way to tell whether a task still handles a cancellation, so this module uses private
-attributes of ``Task``. Older versions need two more workarounds:
+attributes of ``Task``. Older versions need more workarounds:
 
+- Before 3.13, a ``TaskGroup`` that has failed can leave its task's count of cancellations too high.
 - Before 3.12, ``asyncio.wait_for`` drops a cancellation that coincides with its result.
 - Before 3.11, a task does not count its cancellations, so ours looks like the application's.
 """
@@ -23,6 +24,7 @@ from .._recipes import overrun
 _CHECK_SECONDS = 0.02
 """How often to check whether the block has dropped its cancellation."""
 
+_MAY_MISCOUNT = sys.version_info < (3, 13)
 _MAY_DROP = sys.version_info < (3, 12)
 _IS_COUNTED = sys.version_info >= (3, 11)
 
@@ -89,7 +91,10 @@ class _Cancellation:
         self._timer: asyncio.TimerHandle | None = None
         if not _IS_COUNTED and not isinstance(task.cancel, _CountingCancel):
             task.cancel = _CountingCancel(task)
-        self._foreign_count = 0 if _IS_COUNTED else task.cancel.count
+        # If a cancellation is on its way, it is no miscount, and our notice replaces its message.
+        self._foreign_count = (
+            cancelling(task) - task._must_cancel if _IS_COUNTED else task.cancel.count
+        )
         self._send()
 
     def join(self) -> None:
@@ -104,10 +109,11 @@ class _Cancellation:
         if self.block_count > 0:
             return False
         self._stop_timer()
-        if _IS_COUNTED:
-            # Withdraw our request even if the block has turned it into another exception.
-            return bool(self._task.uncancel() <= baseline)
-        return self._task.cancel.count == self._foreign_count and self._began_with_notice(error)
+        # Withdraw our request even if the block has turned it into another exception.
+        count: int = self._task.uncancel() if _IS_COUNTED else self._task.cancel.count
+        if _IS_COUNTED and count <= baseline:
+            return True
+        return _MAY_MISCOUNT and count <= self._foreign_count and self._began_with_notice(error)
 
     def _send(self) -> None:
         task, notice = self._task, _Notice(self._reason)
