@@ -122,7 +122,7 @@ export class LeaderElection {
    *
    *     for await (const term of election.terms("web-1")) {
    *       await work(term.signal).catch((error) => {
-   *         if (!term.signal.aborted) throw error;
+   *         if (!term.signal.aborted && error.codeName !== "CONNECTION_LOSS") throw error;
    *       });
    *     }
    *

@@ -69,6 +69,7 @@ export abstract class Held {
    */
   release(): Promise<void> {
     if (this.#isReleased && this.inbox.isClosing) return Promise.resolve();
+    if (!this.#isReleased && "token" in this) this.#alarm.release();
     this.stopWork();
     return this.inbox.recipe(this.#giveUp, () => [this.recipe], record.done);
   }

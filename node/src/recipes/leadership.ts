@@ -49,17 +49,25 @@ export class Term extends Leadership {
   isEndedBy(error: unknown, seen: readonly unknown[] = []): boolean {
     if (typeof error !== "object" || error === null || seen.includes(error)) return false;
     if (error instanceof PinfoldError) {
-      if (this.#hasResigned) return LOSS_ERRORS.has(error.codeName);
-      return !this.isHeld || this.inbox.native.endsTerm(this.recipe, error.code, error.path);
+      if (this.signal.aborted && LOSS_ERRORS.has(error.codeName)) return true;
+      if (this.#hasResigned) return false;
+      const { inbox } = this;
+      return inbox.isClosing || inbox.native.endsTerm(this.recipe, error.code, error.path);
     }
-    const { name, cause, errors } = error as Partial<AggregateError>;
-    if (ABORT_ERRORS.has(name) && this.signal.aborted) return true;
-    const causes = Array.isArray(errors) && errors.length > 0 ? errors : [cause];
-    return causes.every((each) => this.isEndedBy(each, [...seen, error]));
+    if (ABORT_ERRORS.has((error as Error).name) && this.signal.aborted) return true;
+    return causesOf(error).every((each) => this.isEndedBy(each, [...seen, error]));
   }
 }
 
-/** The errors that are still absorbed after the work has resigned its own term. */
+/** Returns the errors that `error` wraps, or `[undefined]` if it wraps none. */
+function causesOf(error: object): readonly unknown[] {
+  // `await using` throws a `SuppressedError` if both its block and the release fail.
+  if ("suppressed" in error && "error" in error) return [error.suppressed, error.error];
+  const { cause, errors } = error as Partial<AggregateError>;
+  return Array.isArray(errors) && errors.length > 0 ? errors : [cause];
+}
+
+/** The errors that an aborted signal explains, even if the work has resigned its own term. */
 const LOSS_ERRORS: ReadonlySet<ErrorName> = new Set([
   "CANCELLED",
   "CLAIM_LOST",

@@ -9,6 +9,7 @@ const OVERRUN_SECONDS = 5;
 export class OverrunAlarm {
   #isRunning = false;
   #loss: string | undefined;
+  #lostAt = Number.POSITIVE_INFINITY;
   #timer: NodeJS.Timeout | undefined;
 
   /** Records that the block has started. */
@@ -26,7 +27,15 @@ export class OverrunAlarm {
   /** Records the loss, which `loss` describes. */
   lose(loss: string): void {
     this.#loss ??= loss;
+    this.#lostAt = Math.min(this.#lostAt, process.uptime());
     this.#startTimer();
+  }
+
+  /** Reports a late release, which is the only sign of work in a `try` block. */
+  release(): void {
+    const seconds = Math.floor(process.uptime() - this.#lostAt);
+    if (this.#timer || seconds < OVERRUN_SECONDS) return;
+    logError(`released ${seconds} s after ${this.#loss}; any work in that time was unprotected`);
   }
 
   #startTimer(): void {

@@ -49,9 +49,11 @@ test("run absorbs the errors of a loss, and no others", async (t) => {
     (term) => write(term),
     (term) => Promise.any([write(term), write(term)]),
     (term) => write(term).catch((cause) => Promise.reject(new Error("failed", { cause }))),
+    // This has the shape of a `SuppressedError`, which Node 20 lacks.
+    (term) => write(term).catch((error) => Promise.reject({ error, suppressed: error })),
     ({ signal }) => sleep(3_600_000, null, { signal }),
   ];
-  assert.deepEqual(await Promise.all(reactions.map(afterLoss)), [2, 2, 2, 2, 2]);
+  assert.deepEqual(await Promise.all(reactions.map(afterLoss)), [2, 2, 2, 2, 2, 2]);
   await assert.rejects(
     afterLoss((term) => term.lost().then(() => JSON.parse(""))),
     SyntaxError,
@@ -93,6 +95,24 @@ test("SIGTERM lets the leader finish its step before it resigns", async (t) => {
   );
   const stdout = "finished false\nnull 0\n";
   assert.deepEqual(await ended, { stdout, stderr: "", status: 0, signal: null });
+});
+
+test("a stop absorbs a cancellation, but not a rejected write", async (t) => {
+  const { client, election, path } = await candidate(t);
+  const afterStop = (react) => {
+    const stop = new AbortController();
+    const work = (term) => {
+      stop.abort();
+      return react(term);
+    };
+    return election.run(work, { signal: stop.signal });
+  };
+  await afterStop(({ signal }) => signal.throwIfAborted());
+  await afterStop(({ signal }) => new Lock(client, `${path}/lock`).acquire({ signal }));
+  await assert.rejects(
+    afterStop((term) => write(term, `${path}/absent`)),
+    failing("NO_NODE"),
+  );
 });
 
 test("a waiting run ends when its signal aborts or its client closes", async (t) => {
@@ -160,10 +180,19 @@ test("only work that outlives its loss is logged", async (t) => {
       await Promise.all([client.delete(hold.path), hold.lost()]);
       if (hold === left) await leave();
     }
-    const expected = [scoped.path, term.path];
+    const expected = [
+      `still running.*${scoped.path}`,
+      `still running.*${term.path}`,
+      `released.*${unscoped.path}`,
+    ];
     for await (const [{ level, message }] of records) {
       if (level !== "error" || !message.includes(path)) continue;
-      assert.match(message, new RegExp(`still running.*${expected.shift()}`));
+      assert.match(message, new RegExp(expected.shift()));
+      if (expected.length === 1) {
+        // A timer can fire slightly early.
+        await sleep(100);
+        await assert.rejects(unscoped.release(), failing("CLAIM_LOST"));
+      }
       if (expected.length === 0) return stop.abort();
     }
   };
