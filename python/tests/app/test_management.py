@@ -178,6 +178,21 @@ def test_examples(hosts: str, running: Mode, monkeypatch: pytest.MonkeyPatch) ->
     search["app"].close()
 
 
+def test_job_fails_although_its_traceback_cannot_be_formatted(
+    app: pinfold.App, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    @app.task(max_attempts=1)
+    def charge() -> None:
+        raise ConnectionError("the gateway is down")
+
+    def warn(*_: object) -> None:
+        raise DeprecationWarning("the module has no loader")
+
+    with monkeypatch.context() as patch, app.worker():
+        patch.setattr("linecache.lazycache", warn)
+        assert failure(charge.submit()).error_type == "ConnectionError"
+
+
 def test_replacement_restarts_the_delay(app: pinfold.App) -> None:
     task = app.task(echo, key="one", replace=True, delay=60)
     before = task.submit(1).info()

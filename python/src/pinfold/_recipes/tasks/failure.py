@@ -108,7 +108,12 @@ def log_failure(
     elif isinstance(decisive, Declined):
         logger.warning("task %s was declined %s: %s", task, where, decisive)
     elif not isinstance(decisive, GiveBack | Forward):
-        logger.error("attempt %d of task %s failed %s", attempt, task, where, exc_info=error)
+        message = "attempt %d of task %s failed %s"
+        try:
+            logger.error(message, attempt, task, where, exc_info=error)
+        except Exception:
+            # The attempt must be settled even if its traceback cannot be formatted.
+            logger.error(message, attempt, task, f"{where}: {failure_reason(error)}")
 
 
 def _decisive(error: BaseException, unlisted: BaseException | None = None) -> BaseException:
@@ -157,7 +162,11 @@ def trace(error: BaseException) -> str:
     frame = error.__traceback__
     while frame and frame.tb_next and frame.tb_frame.f_code.co_filename.startswith(_PACKAGE):
         frame = frame.tb_next
-    return _replace_surrogates("".join(traceback.format_exception(type(error), error, frame)))
+    try:
+        return _replace_surrogates("".join(traceback.format_exception(type(error), error, frame)))
+    except Exception as cause:
+        # Reading the source lines runs each module's loader, and can warn from Python 3.15.
+        return f"<cannot format the traceback: {failure_reason(cause)}>\n{failure_reason(error)}\n"
 
 
 def _replace_surrogates(text: str) -> str:
