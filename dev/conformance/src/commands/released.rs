@@ -67,6 +67,8 @@ const ACCEPTED: &[(&str, &str)] = &[
     ("55977a68", "pub fn pinfold_server::embedded::Server::set_link(&self, Option<i64>, Link)"),
     ("4478510d", "pub use pinfold_server::embedded::Link"),
     ("4478510d", "pub fn pinfold_server::embedded::Server::set_link(&self, Option<i64>, Link)"),
+    ("c7a74b13", "pub use pinfold_server::embedded::Link"),
+    ("c7a74b13", "pub fn pinfold_server::embedded::Server::set_link(&self, Option<i64>, Link)"),
     // The default is still one day. It is a constant, so that an explicit value can be recognized.
     ("55977a68", "pinfold._app.app.App.__init__: Parameter default was changed (keep_results)"),
     ("4478510d", "pinfold._app.app.App.__init__: Parameter default was changed (keep_results)"),

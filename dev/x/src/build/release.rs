@@ -10,7 +10,7 @@ use std::time::SystemTime;
 use tempfile::TempDir;
 
 /// The released commits, oldest first.
-pub const RELEASES: &[&str] = &["267d2b5", "10b8943", "55977a68", "4478510d"];
+pub const RELEASES: &[&str] = &["267d2b5", "10b8943", "55977a68", "4478510d", "c7a74b13"];
 
 /// The sources of a released commit, extracted into a temporary directory.
 pub struct Release {

@@ -2,7 +2,8 @@
 //!
 //! An archive is named `COMMIT-KIND.tar.gz` or `.tar.xz`. It contains an `expected.json` and a file
 //! `N.cfg` for each server. It also contains either the data directories, as the servers left them
-//! when they were killed, or a directory `backup` that `pinfold backup` created.
+//! when they were killed, or a directory `backup` that `pinfold backup` created. The later
+//! archives add `till.db`, the outbox of the App that `till.py` describes.
 
 use super::{Comparison, fixtures, read};
 use anyhow::{Context, Result, anyhow, bail, ensure};
@@ -22,7 +23,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread;
 use std::time::Duration;
-use xtask::build::workspace;
+use xtask::build::{python, workspace};
 use xtask::files;
 use xtask::step;
 
@@ -68,7 +69,7 @@ struct Flows {
 }
 
 pub(super) fn prepare() -> Result<Comparison> {
-    let binary = workspace::server_binary()?;
+    let (binary, python) = (workspace::server_binary()?, python::interpreter()?);
     Ok(Box::new(move |release| {
         let prefix = fixtures().join(&release.commit).to_string_lossy().into_owned();
         let mut archives = files::below(&fixtures())?;
@@ -76,7 +77,7 @@ pub(super) fn prepare() -> Result<Comparison> {
         ensure!(!archives.is_empty(), "no data archive matches {prefix}-*");
         // The archives are checked concurrently, because each check mostly waits.
         let errors = concurrently(&archives, |archive| {
-            let error = check_archive(&binary, archive).err()?;
+            let error = check_archive(&binary, &python, archive).err()?;
             Some(format!("{}: {error:#}", archive.display()))
         });
         Ok(errors.into_iter().flatten().collect())
@@ -91,7 +92,7 @@ fn concurrently<T: Send>(paths: &[PathBuf], task: impl Fn(&Path) -> T + Sync) ->
     })
 }
 
-fn check_archive(binary: &Path, archive: &Path) -> Result<()> {
+fn check_archive(binary: &Path, python: &Path, archive: &Path) -> Result<()> {
     let unpacked = tempfile::tempdir()?;
     files::unpack(archive, unpacked.path())?;
     let files = files::below(unpacked.path())?;
@@ -118,6 +119,9 @@ fn check_archive(binary: &Path, archive: &Path) -> Result<()> {
         run_waiting_tasks(address, QUEUE, &expected.waiting, double).await?;
         let triple = |call: Value| Some(3 * call["args"][0].as_i64()?);
         run_waiting_tasks(address, APP, &expected.jobs, triple).await?;
+        if let Some(database) = files.iter().find(|file| file.ends_with("till.db")) {
+            relay_outbox(python, address, database).await?;
+        }
         let Some(flows) = &expected.flows else { return Ok(()) };
         finish_workflows(address, flows).await
     };
@@ -230,6 +234,15 @@ async fn resume_session(servers: &[ServerProcess], expected: &Expected) -> Resul
         }
     }
     Ok(other.close().await?)
+}
+
+/// Checks that a current App obeys the stored pause, receipts and class labels.
+async fn relay_outbox(python: &Path, address: &str, database: &Path) -> Result<()> {
+    let mut command = tokio::process::Command::new(python);
+    command.args(["-c", include_str!("till.py"), address]).arg(database);
+    let output = command.kill_on_drop(true).output().await?;
+    ensure!(output.status.success(), "till.py: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(())
 }
 
 /// Retries the failed job, and checks that every job of the workflows reaches its result.
