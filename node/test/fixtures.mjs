@@ -1,10 +1,11 @@
 // What the tests share: a server, clients that are closed with their test, a znode of their own.
+import "./environment.mjs";
 import { spawn } from "node:child_process";
 import { after } from "node:test";
 import { Client, Server } from "../index.mjs";
 
-/** The server that PINFOLD_HOSTS names; otherwise each test file has an embedded one. */
-export const given = process.env.PINFOLD_HOSTS;
+/** The server that PINFOLD_TEST_HOSTS names; otherwise each test file has an embedded one. */
+export const given = process.env.PINFOLD_TEST_HOSTS;
 const server = given ? null : await Server.start();
 after(() => server?.stop());
 

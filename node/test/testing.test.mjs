@@ -1,4 +1,5 @@
 // Tests of `withServer`, written as a user would test a service that runs on one host at a time.
+import "./environment.mjs";
 import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
 import { after, test } from "node:test";

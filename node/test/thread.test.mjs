@@ -8,7 +8,9 @@ import { connect, hosts, room } from "./fixtures.mjs";
 /** The kernel's id of the thread that runs this very line. */
 const here = () => Number(readlinkSync("/proc/thread-self").split("/").at(-1));
 
-test("all JavaScript runs on the thread that made the client", async (t) => {
+const linux = { skip: process.platform !== "linux" && "needs /proc" };
+
+test("all JavaScript runs on the thread that made the client", linux, async (t) => {
   assert.ok(isMainThread);
   const main = here();
   assert.equal(main, process.pid);
@@ -41,7 +43,7 @@ test("all JavaScript runs on the thread that made the client", async (t) => {
   assert.deepEqual([...threads], [main]);
 });
 
-test("the runtime has threads of its own, and no JavaScript ever ran on them", () => {
+test("the runtime has threads of its own, and no JavaScript ever ran on them", linux, () => {
   const tasks = readdirSync("/proc/self/task").map((task) => ({
     id: Number(task),
     name: readFileSync(`/proc/self/task/${task}/comm`, "utf8").trim(),
@@ -51,7 +53,7 @@ test("the runtime has threads of its own, and no JavaScript ever ran on them", (
   assert.ok(runtime.every(({ id }) => id !== here()));
 });
 
-test("a client made in a worker thread is served on that thread", async () => {
+test("a client made in a worker thread is served on that thread", linux, async () => {
   const code = `
     import { readlinkSync } from "node:fs";
     import { parentPort, workerData } from "node:worker_threads";

@@ -13,9 +13,11 @@ import asyncio
 import inspect
 import itertools
 import os
+import re
 import sys
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -31,6 +33,14 @@ pytest_plugins = ["pinfold.pytest_plugin"]
 collect_ignore = [] if sys.platform == "linux" else ["test_resources.py"]
 
 _numbers = itertools.count(1)
+
+
+def pytest_configure() -> None:
+    """Removes the variables of a developer's real deployment, so that no test uses them."""
+    listing = Path(__file__).parents[2] / "dev/process/production-variables.txt"
+    prefixes = tuple(re.findall(r"(?m)^\w+", listing.read_text()))
+    for name in [name for name in os.environ if name.startswith(prefixes)]:
+        del os.environ[name]
 
 
 @pytest.hookimpl(tryfirst=True)

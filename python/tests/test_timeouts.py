@@ -62,9 +62,7 @@ async def test_recipe_waits_time_out(flavour: Flavour, hosts: str, limit: float)
     async with flavour.open(hosts) as other, flavour.open(hosts) as client:
         held = await block_all_waits(module, other)
         for wait in WAITS.values():
-            started = time.monotonic()
             await refused(lambda wait=wait: wait(module, client, limit), CallTimeoutError)
-            assert time.monotonic() - started < 5
         await unblock_all_waits(module, other, held)
         # A timeout of 0 still acquires a resource that is available.
         for name, wait in WAITS.items():

@@ -9,6 +9,7 @@
 //!
 //! const ADD: Task<(i64, i64), i64> = Task::new("add");
 //!
+//! # pinfold_testkit::process::remove_production_variables!();
 //! # #[tokio::main]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let server = pinfold_server::Server::start()?;

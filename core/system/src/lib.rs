@@ -7,6 +7,9 @@
 //! A function returns `None` or an empty list if the process has exited, or if the system does not
 //! let the caller examine it.
 
+#[cfg(windows)]
+compile_error!("Pinfold does not support Windows. Build it in WSL 2, which `wsl --install` adds.");
+
 mod allocator;
 #[cfg(not(target_os = "macos"))]
 mod cgroup;

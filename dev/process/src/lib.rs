@@ -3,6 +3,7 @@
 //! This crate links no part of the product, so that `cargo x` can use it without compiling the
 //! server. Tests use it through `pinfold-testkit`.
 
+pub mod environment;
 mod server;
 
 use std::io::{self, ErrorKind, Read, Write};

@@ -18,17 +18,17 @@ pub struct Target {
     pub address: String,
     /// The path of the test's root znode.
     pub root: String,
-    /// The in-process server, or `None` if the `ZOOKEEPER_ADDRESS` environment variable is set.
+    /// The in-process server, or `None` if the `PINFOLD_TEST_HOSTS` environment variable is set.
     ///
     /// The variable lets the same tests run against Apache ZooKeeper.
     pub server: Option<Server>,
 }
 
 impl Target {
-    /// Starts a server unless `ZOOKEEPER_ADDRESS` is set, and creates the test's root znode.
+    /// Starts a server unless `PINFOLD_TEST_HOSTS` is set, and creates the test's root znode.
     pub fn start() -> Target {
         static NEXT: AtomicU32 = AtomicU32::new(0);
-        let server = std::env::var("ZOOKEEPER_ADDRESS").is_err().then(|| {
+        let server = std::env::var("PINFOLD_TEST_HOSTS").is_err().then(|| {
             let listen = "127.0.0.1:0".to_owned();
             let mut config = Config { listen, ..Config::default() };
             config.properties("test", PROPERTIES).unwrap();
@@ -36,7 +36,7 @@ impl Target {
         });
         let address = match &server {
             Some(server) => server.address(),
-            None => std::env::var("ZOOKEEPER_ADDRESS").unwrap(),
+            None => std::env::var("PINFOLD_TEST_HOSTS").unwrap(),
         };
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         let nanos = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_nanos();

@@ -1,6 +1,7 @@
 //! `cargo x check`: runs the formatters, linters and type checkers for every language.
 
 mod linters;
+mod macos;
 
 pub(crate) use linters::FRAMEWORK_SOURCES;
 
@@ -51,7 +52,7 @@ enum Check {
     Tidy,
     /// Run clippy
     Clippy,
-    /// Check the licences and sources of the dependencies with cargo-deny
+    /// Check the licences and sources of the dependencies, and that they link for macOS
     Deny,
 }
 
@@ -89,17 +90,17 @@ fn run_check(check: Check, &Args { fix, advisories, no_harnesses, .. }: &Args) -
         Check::Generated => tools::generate(!fix),
         Check::Tidy => tidy::check(),
         Check::Clippy => clippy(no_harnesses),
-        Check::Deny => deny(advisories),
+        Check::Deny => deny(advisories).and(macos::check_dependencies()),
     }
 }
 
-/// Builds the crates with their tests, and fails on any warning. Clippy is the compiler, and cargo
-/// replays the warnings of up-to-date crates.
+/// Builds the crates with their tests. Clippy is the compiler, and cargo replays the warnings of
+/// up-to-date crates. A warning is an error only in CI, because each Rust release adds some.
 fn clippy(no_harnesses: bool) -> Result<()> {
-    ensure!(workspace::has_clippy(), "clippy is not installed: run `rustup component add clippy`");
+    step::require(&["clippy"])?;
     let mut build = workspace::development("build", &[]);
     // `--all-targets` would also select the unit tests of targets that set `test = false`.
-    build.args(["--lib", "--bins", "--tests", "--examples"]);
+    build.args(["--lib", "--bins", "--tests", "--examples", "--color=never"]);
     if no_harnesses {
         build.args(workspace::HARNESSES.iter().flat_map(|name| ["--exclude", name]));
     } else {
@@ -115,7 +116,10 @@ fn clippy(no_harnesses: bool) -> Result<()> {
     }
     let status = child.wait()?;
     ensure!(status.success(), "cargo build: {status}");
-    ensure!(warnings == 0, "clippy and cargo printed {warnings} warnings");
+    if warnings > 0 {
+        ensure!(!step::is_ci(), "clippy and cargo printed {warnings} warnings");
+        eprintln!("clippy and cargo printed {warnings} warnings, which are errors with CI=true");
+    }
     Ok(())
 }
 

@@ -1,7 +1,7 @@
 //! The command line of `cargo x`.
 
 use crate::build::{capi, console, docs, kotlin, node, python};
-use crate::{check, examples, fuzz, guides, packages, test, tools};
+use crate::{check, environment, examples, fuzz, guides, packages, test, tools};
 use anyhow::Result;
 use clap::{Parser, Subcommand};
 
@@ -68,7 +68,11 @@ enum Part {
 
 /// Parses the process's arguments and runs the selected command.
 pub fn run() -> Result<()> {
-    match Command::parse() {
+    let command = Command::parse();
+    if !matches!(command, Command::Serve(_)) {
+        environment::prepare()?;
+    }
+    match command {
         Command::Demo(args) => tools::demo(args),
         Command::Serve(args) => tools::serve(args),
         Command::Build(Language::Python(args)) => python::run(args),

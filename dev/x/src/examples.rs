@@ -1,7 +1,7 @@
 //! `cargo x test examples`: runs each example in each language and checks its output.
 
 use crate::build::languages::{self, LANGUAGES};
-use crate::build::{kotlin, workspace};
+use crate::build::{kotlin, node, workspace};
 use crate::{files, step};
 use anyhow::Result;
 use std::process::Command;
@@ -24,7 +24,13 @@ pub(crate) fn run(args: Args) -> Result<()> {
         if !args.languages.is_empty() && !args.languages.iter().any(|name| name == language) {
             continue;
         }
-        if language == "kotlin" && step::skip_without(kotlin::TOOLS, "the Kotlin examples") {
+        let tools = match language {
+            "kotlin" => kotlin::TOOLS,
+            "node" => node::TOOLS,
+            "python" => &["python3"],
+            _ => &[],
+        };
+        if step::skip_without(tools, format!("the {language} examples")) {
             continue;
         }
         eprintln!("running the {language} examples");

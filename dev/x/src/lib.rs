@@ -9,6 +9,7 @@
 pub mod build;
 mod check;
 pub mod cli;
+mod environment;
 mod examples;
 pub mod files;
 mod fuzz;

@@ -1,4 +1,4 @@
-//! The entry point of `cargo x`.
+//! The program behind `cargo x`, which `dev/prerequisites` builds and starts.
 
 fn main() -> std::process::ExitCode {
     xtask::step::finish(xtask::cli::run())

@@ -41,6 +41,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use toolchain::Build;
 
+pub(crate) use toolchain::CRATES;
+
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The files of the repository that every package must contain.
@@ -139,7 +141,7 @@ enum Package {
     Python,
     /// An npm tarball
     Node,
-    /// The npm tarball, tested with npm, pnpm and Bun against a registry on loopback
+    /// The npm tarball, tested with npm, pnpm, Yarn and Bun against a registry on loopback
     NpmRegistry,
     /// An archive with the library, the headers and a pkg-config file; without --target, also a
     /// client-only one

@@ -7,10 +7,12 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use std::fmt::Display;
 use std::fs::OpenOptions;
 use std::io::{BufRead, BufReader, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 use std::sync::{Mutex, OnceLock};
 use std::time::Instant;
+
+pub use pinfold_prerequisites::{find_on_path, is_ci};
 
 /// The environment variable that holds the path of the report file.
 pub(crate) const REPORT_VARIABLE: &str = "PINFOLD_REPORT";
@@ -105,18 +107,9 @@ pub fn is_on_path(program: &str) -> bool {
     find_on_path(program).is_some()
 }
 
-/// Searches the `PATH` for `program` and returns the first match.
-pub fn find_on_path(program: &str) -> Option<PathBuf> {
-    let paths = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&paths).map(|dir| dir.join(program)).find(|path| path.is_file())
-}
-
-/// Fails unless all of `programs` are on the `PATH`.
-pub(crate) fn require(programs: &[&str]) -> Result<()> {
-    match programs.iter().find(|program| !is_on_path(program)) {
-        Some(program) => bail!("{program} is not on the PATH"),
-        None => Ok(()),
-    }
+/// Fails unless all of `tools` are usable. The error says how to install the first missing one.
+pub(crate) fn require(tools: &[&str]) -> Result<()> {
+    tools.iter().copied().try_for_each(pinfold_prerequisites::check).map_err(anyhow::Error::msg)
 }
 
 /// Adds `dir` to the front of a command's `PATH`.
@@ -145,9 +138,33 @@ pub fn skip(check: impl Display, reason: impl Display) {
     }
 }
 
-/// Records `check` as skipped and returns `true` if any of `programs` is not on the `PATH`.
-pub(crate) fn skip_without(programs: &[&str], check: impl Display) -> bool {
-    require(programs).inspect_err(|reason| skip(check, reason)).is_err()
+/// Records `check` as skipped and returns `true` if any of `tools` is missing.
+pub(crate) fn skip_without(tools: &[&str], check: impl Display) -> bool {
+    require(tools).inspect_err(|reason| skip(check, reason)).is_err()
+}
+
+/// Records `check` as omitted and returns `true` unless this is the platform that it needs.
+///
+/// An omitted check is listed like a skipped one, but is no failure in CI.
+pub(crate) fn omit_unless(platform: Platform, check: impl Display) -> bool {
+    let (name, is_present) = match platform {
+        Platform::Linux => ("Linux", cfg!(target_os = "linux")),
+        Platform::Glibc => ("glibc", cfg!(target_env = "gnu")),
+        Platform::NotMusl => ("glibc or macOS", !cfg!(target_env = "musl")),
+    };
+    if !is_present {
+        eprintln!("skipped: {check} (needs {name})");
+        append_to_report(&format!("omitted {check} (needs {name})"));
+    }
+    !is_present
+}
+
+/// The platform that a check needs.
+#[derive(Clone, Copy)]
+pub(crate) enum Platform {
+    Linux,
+    Glibc,
+    NotMusl,
 }
 
 /// Adds test counts to the report for `cargo x test`. Does nothing outside of `cargo x test`.
@@ -181,9 +198,10 @@ fn append_to_report(line: &str) -> bool {
     file.and_then(|mut file| writeln!(file, "{line}")).is_ok()
 }
 
-/// Returns `true` if skipped checks count as failures, which they do with `CI=true`.
-pub(crate) fn skips_are_failures() -> bool {
-    std::env::var("CI").as_deref() == Ok("true")
+/// Returns the flag that makes the warnings of a C or Java compiler errors, but only in CI. A newer
+/// compiler than ours may have new warnings.
+pub(crate) fn deny_warnings() -> Option<&'static str> {
+    is_ci().then_some("-Werror")
 }
 
 /// Reports the result of a command and returns the process's exit code.
@@ -194,7 +212,7 @@ pub fn finish(result: Result<()>) -> ExitCode {
     // The skipped checks are printed last so that they cannot scroll out of view.
     let skipped = SKIPPED.lock().expect("the lock is not poisoned");
     skipped.iter().for_each(|line| eprintln!("skipped: {line}"));
-    let is_complete = skipped.is_empty() || !skips_are_failures();
+    let is_complete = skipped.is_empty() || !is_ci();
     if result.is_ok() && is_complete { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
@@ -204,6 +222,8 @@ pub(crate) struct Report {
     pub(crate) passed: usize,
     pub(crate) failed: usize,
     pub(crate) skipped: Vec<String>,
+    /// The checks that need another platform.
+    pub(crate) omitted: Vec<String>,
 }
 
 impl Report {
@@ -213,6 +233,8 @@ impl Report {
         for line in std::fs::read_to_string(path).unwrap_or_default().lines() {
             if let Some(check) = line.strip_prefix("skipped ") {
                 report.skipped.push(check.to_owned());
+            } else if let Some(check) = line.strip_prefix("omitted ") {
+                report.omitted.push(check.to_owned());
             } else if let Some(counts) = line.strip_prefix("count ") {
                 let mut numbers = counts.split(' ').filter_map(|word| word.parse::<usize>().ok());
                 report.passed += numbers.next().unwrap_or(0);

@@ -134,12 +134,13 @@ impl Runner<'_> {
         let result = self.run_command(part, &log, &report);
         let mut report = Report::read(&report);
         // If a part fails without reporting a failed test, we count one failure. If a part succeeds
-        // without reporting any tests, we count one pass. The exception is a run with arguments
-        // from the user. In that case we count no pass, because a test filter might have matched no
-        // tests.
+        // without reporting or skipping any test, we count one pass, unless the user gave
+        // arguments: a test filter might have matched no tests.
         if result.is_err() {
             report.failed = report.failed.max(1);
-        } else if report.passed + report.failed == 0 && self.args.arguments.is_empty() {
+        } else if report.passed + report.failed + report.skipped.len() == 0
+            && self.args.arguments.is_empty()
+        {
             report.passed = 1;
         }
         let output = String::from_utf8_lossy(&fs::read(&log).unwrap_or_default()).into_owned();
@@ -187,9 +188,12 @@ fn print_summary(outcomes: &[Outcome], seconds: u64) -> Result<()> {
         total_failed += failed;
     }
     println!("{:16} {seconds:39} s", "all");
+    for check in outcomes.iter().flat_map(|outcome| &outcome.report.omitted) {
+        println!("skipped: {check}");
+    }
     for check in outcomes.iter().flat_map(|outcome| &outcome.report.skipped) {
         println!("skipped: {check}");
-        total_failed += usize::from(step::skips_are_failures());
+        total_failed += usize::from(step::is_ci());
     }
     println!("{total_passed} passed, {total_failed} failed");
     // The error goes to standard error, so the totals remain the last line of standard output. It

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { test } from "node:test";
+import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { withApp, withServer } from "../../dist/testing.js";
 import { App, Server } from "../../index.mjs";
@@ -42,7 +43,7 @@ test(
       { perms: 31 - 4, scheme: "world", id: "anyone" },
     ]);
     const script = `
-      const { App } = require(${JSON.stringify(new URL("../..", import.meta.url).pathname)});
+      const { App } = require(${JSON.stringify(fileURLToPath(new URL("../..", import.meta.url)))});
       const add = new App("/shop").remote("add", { delayMs: 200 });
       add.submit(1, 2).then((job) => job.result()).then(console.log);`;
     const run = (auth) => {

@@ -1,4 +1,5 @@
 // Tests of the eager and recording modes, which need no server.
+import "../environment.mjs";
 import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { test } from "node:test";

@@ -6,7 +6,6 @@ import asyncio
 import socket
 import subprocess
 import sys
-import time
 from collections.abc import Callable
 from contextlib import closing
 from datetime import timedelta, timezone
@@ -20,8 +19,9 @@ import pinfold
 
 
 def test_timeouts_hold_while_the_server_does_not_respond() -> None:
-    with pinfold.Server() as server:
-        app = pinfold.App("/shop", server.address, submit_timeout=0.2)
+    # The session outlasts the test's own time limit, so a call that ignores its timeout hangs.
+    with pinfold.Server(tick_time_ms=30_000) as server:
+        app = pinfold.App("/shop", server.address, submit_timeout=0.2, session_timeout_ms=600_000)
         ping = app.remote("ping")
         job = ping.options(submit_timeout=60).submit()
         calls: list[Callable[[], object]] = [
@@ -34,10 +34,8 @@ def test_timeouts_hold_while_the_server_does_not_respond() -> None:
         ]
         server.pause_link()
         for call in calls:
-            start = time.monotonic()
             with pytest.raises(pinfold.CallTimeoutError):
                 call()
-            assert time.monotonic() - start < 3
         server.restore_link()
         app.close()
 

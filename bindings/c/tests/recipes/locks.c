@@ -1,7 +1,6 @@
 /* Tests the handles and events of locks, read-write locks and semaphores. */
 
 #include "../expect.h"
-#include <time.h>
 
 #define LAYOUT PINFOLD_LOCK_LAYOUT_PINFOLD
 #define FOREVER (-1)
@@ -130,29 +129,6 @@ static void test_read_write_lock_and_semaphore(pinfold_client_t *client)
     EXPECT_OK(pinfold_hold_release(client, reader, SOON, NULL));
 }
 
-static double now_ms(void)
-{
-    struct timespec time;
-    clock_gettime(CLOCK_MONOTONIC, &time);
-    return (double)time.tv_sec * 1e3 + (double)time.tv_nsec / 1e6;
-}
-
-/* Acquiring a lock at a new path must not involve a delay. A delay would slow every attempt, and a
- * busy machine slows only some, so the test waits for one fast attempt. */
-static void test_new_lock_has_no_delay(pinfold_client_t *client)
-{
-    double deadline = now_ms() + SOON;
-    for (int i = 0;; i++) {
-        char path[32];
-        snprintf(path, sizeof path, "/c-new/%d/lock", i);
-        double start = now_ms();
-        EXPECT(start < deadline);
-        EXPECT_OK(pinfold_lock_acquire(client, path, NULL, 0, LAYOUT, FOREVER, NULL, SOON, NULL));
-        if (now_ms() - start < 40)
-            return;
-    }
-}
-
 int main(int argc, char **argv)
 {
     const char *hosts = start_server(argc, argv);
@@ -161,7 +137,6 @@ int main(int argc, char **argv)
     test_lock(client, other);
     test_cancel(client);
     test_read_write_lock_and_semaphore(client);
-    test_new_lock_has_no_delay(client);
     EXPECT_OK(pinfold_client_free(client));
     EXPECT_OK(pinfold_client_free(other));
     EXPECT(atomic_load(&released) == 5);

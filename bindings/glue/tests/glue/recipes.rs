@@ -381,15 +381,24 @@ fn stalled_host_never_gets_a_revocation_without_its_assignment() {
         let start = vec!["/app".into(), "w".into(), 2_i64.into()];
         let worker = call(&client, "worker_start", start).unwrap().handle().unwrap();
         let hung = submit();
-        assert_eq!(event(&client, worker).task, hung);
+        let assigned = event(&client, worker);
+        assert_eq!(assigned.task, hung);
         let mut tasks = [submit(), hung.clone()];
-        std::thread::sleep(Duration::from_millis(200));
+        // The second assignment stays in the inbox.
+        assert!(client.wait(TIMEOUT));
         tasks.rotate_left(cancelled_first);
-        for task in &tasks {
+        let cancellations = tasks.map(|task| {
             let cancel = Op::recipe("task_queue_cancel", vec!["/app".into(), task.as_str().into()]);
-            other.submit(cancel.unwrap()).unwrap();
+            other.begin(other.reserve(), cancel.unwrap()).unwrap()
+        });
+        for cancellation in cancellations {
+            cancellation.wait(TIMEOUT).unwrap().unwrap();
         }
-        std::thread::sleep(Duration::from_millis(500));
+        // The worker's session receives the events of both cancellations before this reply.
+        call(&client, "task_queue_counts", vec!["/app".into()]).unwrap();
+        while client.holds_task(worker, &hung, assigned.token) {
+            std::thread::yield_now();
+        }
         call(&client, "worker_stop", vec![worker.into()]).unwrap();
         let mut delivered = vec![hung];
         loop {

@@ -81,6 +81,19 @@ pub(crate) async fn connect_with_short_session(hosts: &str) -> Client {
     Client::connect(options).await.expect("failed to connect")
 }
 
+/// Connects with a session that survives an [`advance_clock`] by 10 s.
+pub(crate) async fn connect_with_long_session(hosts: &str) -> Client {
+    let options = Options { session_timeout: Duration::from_secs(40), ..Options::new(hosts) };
+    Client::connect(options).await.expect("failed to connect")
+}
+
+/// Moves the clock of this test's clients and recipes forward.
+pub(crate) async fn advance_clock(by: Duration) {
+    tokio::time::pause();
+    tokio::time::advance(by).await;
+    tokio::time::resume();
+}
+
 /// Starts a master with the default options.
 pub(crate) async fn start_master(client: &Client, root: &str, id: &str) -> Master {
     let options = MasterOptions::new(id);

@@ -10,6 +10,7 @@ mod client_limits;
 mod fixture;
 mod outage;
 mod released;
+mod warnings;
 
 mod data {
     mod cache;
@@ -24,6 +25,7 @@ mod data {
 mod lock {
     mod barrier;
     mod election;
+    mod latency;
     mod lock;
     mod removal;
     mod run;
@@ -61,3 +63,5 @@ mod tasks {
     mod waiting;
     mod workflows;
 }
+
+pinfold_testkit::process::remove_production_variables!();

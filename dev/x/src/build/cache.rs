@@ -3,13 +3,13 @@
 //! The cache is located at `$PINFOLD_CACHE`, or at `pinfold` in the user's cache directory. It is
 //! safe to delete, because missing entries are downloaded again.
 
-use crate::build::workspace;
+use crate::build::{python, workspace};
 use crate::{files, step};
 use anyhow::{Context, Result};
 use fs_err as fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Once;
+use std::sync::{Once, OnceLock};
 
 /// The file that marks a cache entry as complete. It contains the entry's key.
 const STAMP: &str = ".content";
@@ -60,9 +60,9 @@ pub fn contains(name: &str) -> bool {
 /// Returns the interpreter of a cached Python virtual environment with `requirements` installed.
 pub fn venv(name: &str, requirements: &[&str]) -> Result<PathBuf> {
     step::require(&["python3"])?;
-    let entry = get_or_create(&format!("venv-{name}"), &requirements.join("\n"), |dir| {
+    let entry = get_or_create(&format!("venv-{name}"), &environment_key(requirements)?, |dir| {
         eprintln!("creating the Python environment {}", dir.display());
-        step::run(Command::new("python3").args(["-m", "venv", "--without-pip"]).arg(dir))?;
+        step::run(Command::new(base_python()?.0).args(["-m", "venv", "--without-pip"]).arg(dir))?;
         if requirements.is_empty() {
             return Ok(());
         }
@@ -71,6 +71,23 @@ pub fn venv(name: &str, requirements: &[&str]) -> Result<PathBuf> {
         step::run(pip.args(["install", "--no-compile"]).args(requirements))
     })?;
     Ok(entry.join("bin/python"))
+}
+
+/// Returns the key of a Python environment. It changes when `python3` is upgraded or replaced.
+fn environment_key(requirements: &[&str]) -> Result<String> {
+    let (path, version) = base_python()?;
+    Ok(format!("{path}\n{version}\n{}", requirements.join("\n")))
+}
+
+/// Returns the path and the version of the interpreter behind `python3`. `python3` itself may
+/// belong to an activated environment that is about to be recreated.
+fn base_python() -> Result<(String, String)> {
+    const SCRIPT: &str = "import os, sys; print(os.path.realpath(sys.executable), sys.hexversion)";
+    static OUTPUT: OnceLock<Result<String>> = OnceLock::new();
+    let output =
+        step::once(&OUTPUT, || step::output(Command::new("python3").args(["-c", SCRIPT])))?;
+    let (path, version) = output.trim().rsplit_once(' ').context("python3 printed no version")?;
+    Ok((path.to_owned(), version.to_owned()))
 }
 
 /// Returns a quiet pip command. All environments share it, because installing pip takes seconds.
@@ -82,8 +99,9 @@ pub(crate) fn pip() -> Result<Command> {
         pip.args(["-m", "pip", "--quiet", "--disable-pip-version-check"]);
         pip
     };
-    let entry = get_or_create("pip", PIP, |dir| {
-        step::run(Command::new("python3").args(["-m", "venv"]).arg(dir))?;
+    step::require(python::TOOLS)?;
+    let entry = get_or_create("pip", &environment_key(&[PIP])?, |dir| {
+        step::run(Command::new(base_python()?.0).args(["-m", "venv"]).arg(dir))?;
         step::run(command(dir).args(["install", PIP]))
     })?;
     Ok(command(&entry))

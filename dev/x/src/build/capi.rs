@@ -14,6 +14,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+pub(crate) use programs::package_flags;
+
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The number in the library's soname or install name. `bindings/c/build.rs` sets both.
 pub(crate) const ABI_VERSION: &str = "0";

@@ -52,7 +52,7 @@ pub(crate) fn run() -> Result<()> {
 
 /// Checks that every relative link in a Markdown file leads to an existing file and anchor.
 pub(crate) fn check_markdown_links() -> Result<()> {
-    if step::skip_without(&["python3"], "the link checker") {
+    if step::skip_without(super::python::TOOLS, "the link checker") {
         return Ok(());
     }
     let mut pages = workspace::files()?;

@@ -53,7 +53,8 @@ pub fn compile(name: &str, sources: &[PathBuf], jars: &Path) -> Result<PathBuf> 
     let key = sources.iter().map(fs::read_to_string).collect::<Result<String, _>>()?;
     let entry = cache::get_or_create(name, &key, |dir| {
         let mut compiler = Command::new("javac");
-        compiler.args(["-Xlint:all,-processing,-classfile", "-Werror", "-encoding", "UTF-8"]);
+        compiler.args(["-Xlint:all,-processing,-classfile", "-encoding", "UTF-8"]);
+        compiler.args(step::deny_warnings());
         compiler.arg("-cp").arg(jars.join("*")).arg("-d").arg(dir.join("classes"));
         step::output(compiler.args(sources)).map(drop)
     })?;

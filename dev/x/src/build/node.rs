@@ -7,7 +7,7 @@ use crate::build::release::{Release, run_cargo};
 use crate::build::target::Target;
 use crate::build::{cache, workspace};
 use crate::files;
-use crate::step::{self, Steps};
+use crate::step::{self, Platform, Steps};
 use anyhow::Result;
 use fs_err as fs;
 use std::env::consts::{DLL_PREFIX, DLL_SUFFIX};
@@ -55,7 +55,7 @@ pub(crate) fn run(args: Args) -> Result<()> {
 
 /// Returns the reason why the Node package cannot be built, or `None` if it can.
 pub fn unavailable_reason() -> Option<&'static str> {
-    step::require(TOOLS).is_err().then_some("node or npm is not on the PATH")
+    step::require(TOOLS).is_err().then_some("Node 20 or npm is missing")
 }
 
 /// Builds the package in place, so that programs under `examples/` can import `pinfold`.
@@ -183,8 +183,8 @@ fn test(filter: &str) -> Result<()> {
     for dir in files::list(&package().join("test"), "")?.iter().filter(|path| path.is_dir()) {
         files.extend(files::list(dir, ".test.mjs")?);
     }
-    // These tests read thread IDs from /proc.
-    files.retain(|file| cfg!(target_os = "linux") || !file.ends_with("thread.test.mjs"));
+    // These tests skip themselves.
+    step::omit_unless(Platform::Linux, "the Node tests of threads");
     let matches =
         |file: &PathBuf| file.file_name().unwrap_or_default().to_string_lossy().contains(filter);
     if files.iter().any(matches) {

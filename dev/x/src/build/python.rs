@@ -2,13 +2,16 @@
 
 use crate::build::{cache, workspace};
 use crate::files;
-use crate::step::{self, Steps};
+use crate::step::{self, Platform, Steps};
 use anyhow::Result;
 use std::env::consts::DLL_SUFFIX;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
+
+/// The tools that are needed to install packages from PyPI.
+pub(crate) const TOOLS: &[&str] = &[pinfold_prerequisites::PYTHON_VENV];
 
 /// The pip requirement for mypy, which checks the package's types and its stubs.
 pub const MYPY: &str = "mypy==2.5.0";
@@ -33,9 +36,12 @@ const TEST_REQUIREMENTS: &[&str] = &[
     PYDANTIC,
     PYTEST,
     PYTEST_TIMEOUT,
+    // Alpine and many containers have no time zone database.
+    "tzdata==2025.2",
 ];
 
-/// Build the Python package in python/ and print the path of an interpreter that can import it
+/// Build the Python package in python/, create the environment target/venv with the package and
+/// pytest, and print the path of its interpreter
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Check the type stubs and run pytest
@@ -48,22 +54,23 @@ pub(crate) struct Args {
 
 pub(crate) fn run(args: Args) -> Result<()> {
     if !args.test {
-        println!("{}", interpreter()?.display());
+        println!("{}", test_interpreter()?.display());
         return Ok(());
     }
-    if step::skip_without(&["python3"], "the Python package") {
+    if step::skip_without(TOOLS, "the Python package") {
         return Ok(());
     }
     let mut steps = Steps::new(2 + usize::from(args.pytest.is_empty()));
     steps.next("building the Python package");
-    let python =
-        install(&workspace::library("pinfold-python")?, "python-tests", TEST_REQUIREMENTS)?;
+    let python = test_interpreter()?;
     if args.pytest.is_empty() {
         steps.next("checking the stubs against the native module");
         check_stubs(&python)?;
         step::count(1, 0);
     }
     steps.next("running pytest");
+    // conftest.py leaves out these tests.
+    step::omit_unless(Platform::Linux, "the Python tests of resource leaks");
     pytest(&python, &args.pytest)
 }
 
@@ -73,6 +80,15 @@ pub(crate) fn run(args: Args) -> Result<()> {
 pub fn interpreter() -> Result<PathBuf> {
     static INTERPRETER: OnceLock<Result<PathBuf>> = OnceLock::new();
     step::once(&INTERPRETER, || install(&workspace::library("pinfold-python")?, "python", &[]))
+}
+
+/// Like [`interpreter`], but with [`TEST_REQUIREMENTS`]. `target/venv` links to the environment.
+fn test_interpreter() -> Result<PathBuf> {
+    let built = workspace::library("pinfold-python")?;
+    let python = install(&built, "python-tests", TEST_REQUIREMENTS)?;
+    let environment = python.ancestors().nth(2).expect("the interpreter is in bin/");
+    files::symlink(environment, &workspace::target_dir()?.join("venv"))?;
+    Ok(python)
 }
 
 /// Like [`interpreter`], but with optimisations. The next development build replaces the module.
@@ -119,6 +135,8 @@ fn check_stubs(python: &Path) -> Result<()> {
     let mut stubtest = Command::new(python);
     stubtest.current_dir(package()).args(["-m", "mypy.stubtest", "pinfold", "--concise"]);
     stubtest.args(["--mypy-config-file", "pyproject.toml"]);
+    // Each version of Python needs only some of the entries.
+    stubtest.arg("--ignore-unused-allowlist");
     step::run(stubtest.args(["--allowlist", "tests/stubtest-allowlist.txt"]))
 }
 

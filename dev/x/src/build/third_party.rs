@@ -30,7 +30,8 @@ pub fn zookeeper_mt_program(source: &Path) -> Result<PathBuf> {
     fs_err::create_dir_all(&dir)?;
     let program = dir.join(source.file_stem().unwrap_or_default());
     let mut gcc = Command::new("gcc");
-    gcc.args(["-O2", "-Wall", "-Wextra", "-Werror", "-DTHREADED", "-I"]).arg(usr.join("include"));
+    gcc.args(["-O2", "-Wall", "-Wextra", "-DTHREADED"]).args(step::deny_warnings());
+    gcc.arg("-I").arg(usr.join("include"));
     gcc.arg("-o").arg(&program).arg(source).arg(&library).arg("-lpthread");
     step::run(gcc.arg(format!("-Wl,-rpath,{}", library.parent().unwrap_or(&usr).display())))?;
     Ok(program)

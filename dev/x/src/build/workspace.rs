@@ -10,6 +10,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
+pub use pinfold_prerequisites::root;
+
 /// The clippy executable, which compiles like rustc and also reports lints.
 const CLIPPY: &str = "clippy-driver";
 
@@ -40,28 +42,10 @@ pub(crate) const LINK_TIME_OPTIMISATION: [(&str, &str); 1] =
 const BENCHMARK_PACKAGES: [&str; 4] =
     ["pinfold", "pinfold-bench", "pinfold-python", "pinfold-node"];
 
-/// Returns the root directory of the repository.
-pub fn root() -> PathBuf {
-    // If several checkouts share a target directory, they also share this executable. The path
-    // recorded at compile time might then belong to another checkout. We prefer the path that
-    // `cargo run` sets at run time.
-    let manifest_dir = std::env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from);
-    let manifest_dir = manifest_dir.unwrap_or_else(|| env!("CARGO_MANIFEST_DIR").into());
-    manifest_dir.ancestors().nth(2).unwrap_or(&manifest_dir).to_path_buf()
-}
-
 /// Returns a cargo command that runs in the repository's root directory.
 pub fn cargo(arguments: &[&str]) -> Command {
-    let mut command = Command::new(std::env::var("CARGO").unwrap_or_else(|_| "cargo".into()));
+    let mut command = pinfold_prerequisites::cargo();
     command.current_dir(root()).args(arguments);
-    // `cargo run` sets these variables for this program, and we remove them for nested builds. Some
-    // build scripts read the variables, so inheriting them would make cargo rebuild those crates.
-    for (name, _) in std::env::vars_os() {
-        let text = name.to_string_lossy();
-        if text.starts_with("CARGO_MANIFEST_") || text.starts_with("CARGO_PKG_") {
-            command.env_remove(&name);
-        }
-    }
     command
 }
 
@@ -71,7 +55,7 @@ pub fn cargo(arguments: &[&str]) -> Command {
 /// If clippy is installed, it compiles the workspace's crates, so linting needs no second build.
 pub fn development(subcommand: &str, packages: &[&str]) -> Command {
     let mut command = cargo(&[subcommand]);
-    if has_clippy() {
+    if step::require(&["clippy"]).is_ok() {
         command.env("RUSTC_WORKSPACE_WRAPPER", CLIPPY);
     }
     // The module uses the stable ABI. If PyO3 looked for Python, a new PATH would rebuild it.
@@ -100,12 +84,6 @@ pub(crate) fn quick_simulation(subcommand: &str) -> Command {
         command.args(settings.map(|setting| format!("{table}.{setting}")));
     }
     command
-}
-
-/// Returns `true` if clippy is installed. rustup's proxy for it exists even if it is not.
-pub(crate) fn has_clippy() -> bool {
-    static HAS_CLIPPY: OnceLock<bool> = OnceLock::new();
-    *HAS_CLIPPY.get_or_init(|| step::output(Command::new(CLIPPY).arg("--version")).is_ok())
 }
 
 /// Returns cargo's metadata for the members of the workspace.
@@ -218,7 +196,7 @@ fn files_below(root: &Path) -> Result<Vec<PathBuf>> {
 
 #[cfg(test)]
 mod tests {
-    use super::{FEATURES, cargo, packages};
+    use super::{FEATURES, HARNESSES, cargo, files_below, packages, root};
     use crate::step;
     use std::collections::BTreeSet;
 
@@ -238,6 +216,29 @@ mod tests {
             let different: Vec<_> = selected.difference(&all).collect();
             assert!(different.is_empty(), "{name} needs more features of {different:#?}");
         }
+    }
+
+    #[test]
+    fn cargo_test_leaves_out_exactly_the_harnesses() {
+        let mut command = cargo_metadata::MetadataCommand::new();
+        let metadata = command.current_dir(root()).no_deps().exec().unwrap();
+        for package in &metadata.packages {
+            let is_default = metadata.workspace_default_members.contains(&package.id);
+            assert_ne!(is_default, HARNESSES.contains(&package.name.as_str()), "{}", package.name);
+        }
+    }
+
+    #[test]
+    fn source_archive_obeys_only_its_own_ignore_rules() {
+        let outer = tempfile::tempdir().unwrap();
+        let root = outer.path().join("two words");
+        std::fs::create_dir_all(root.join("target")).unwrap();
+        let files =
+            [("../.gitignore", "*"), (".gitignore", "/target/"), ("a", ""), ("target/b", "")];
+        for (name, text) in files {
+            std::fs::write(root.join(name), text).unwrap();
+        }
+        assert_eq!(files_below(&root).unwrap(), [".gitignore", "a"].map(std::path::Path::new));
     }
 
     /// pip builds them separately, so a difference would compile the server twice.

@@ -99,23 +99,16 @@ fn start(job: &Job, source: &Path, prefix: &Path, is_static: bool) -> Result<Com
 /// Compiles a program with the flags from pkg-config, as a user would, and returns its path.
 fn compile(job: &Job, source: &Path, prefix: &Path, is_static: bool) -> Result<PathBuf> {
     let libraries = prefix.join("lib");
-    let mut config = Command::new("pkg-config");
-    config.env("PKG_CONFIG_PATH", libraries.join("pkgconfig"));
-    config.arg(format!("--define-variable=prefix={}", prefix.display()));
-    config.args(is_static.then_some("--static")).args(["--cflags", "--libs", "pinfold"]);
-    let mut flags = step::output(&mut config)?;
-    if is_static {
-        flags = flags.replace("-lpinfold", &libraries.join("libpinfold.a").to_string_lossy());
-        if job.target != Target::HOST && job.target.os != OperatingSystem::MacOs {
-            // Unlike GCC and Clang, zig links an unwinder to a C program only on request.
-            flags += " -lunwind";
-        }
+    let mut flags = capi::package_flags(prefix, is_static)?;
+    if is_static && job.target != Target::HOST && job.target.os != OperatingSystem::MacOs {
+        // Unlike GCC and Clang, zig links an unwinder to a C program only on request.
+        flags.push("-lunwind".to_owned());
     }
     let program = job.dir("c")?.join(source.file_stem().unwrap_or_default());
     let mut compiler = toolchain::c_compiler(job.target)?;
     // Enable the POSIX and GNU functions, which compilers do by default when no standard is given.
     compiler.arg("-std=gnu11").arg("-o").arg(&program).arg(source);
-    compiler.args(flags.split_whitespace()).arg("-lpthread");
+    compiler.args(flags).arg("-lpthread");
     step::output(compiler.arg(format!("-Wl,-rpath,{}", libraries.display())))?;
     Ok(program)
 }

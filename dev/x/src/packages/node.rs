@@ -31,13 +31,14 @@ pub(super) const STEPS: &[Step] = &[
 ];
 
 pub(super) const REGISTRY_STEPS: &[Step] = &[Step {
-    description: "installing with npm, pnpm and Bun against a local registry",
+    description: "installing with npm, pnpm, Yarn and Bun against a local registry",
     kind: Kind::Install,
     run: test_registry,
 }];
 
 /// The registry and the other package managers. Later versions of Verdaccio need Node 22.
-const REGISTRY_TOOLS: &[&str] = &["bun@1.5.0", "pnpm@12.30.1", "verdaccio@6.8.0"];
+const REGISTRY_TOOLS: &[&str] =
+    &["@yarnpkg/cli-dist@4.19.0", "bun@1.5.0", "pnpm@12.30.1", "verdaccio@6.8.0"];
 
 /// The contents of the package, apart from the licences, the native module and the program.
 const FILES: &[&str] = &["node/dist", "node/index.mjs", "node/index.d.mts", "node/README.md"];
@@ -45,6 +46,10 @@ const FILES: &[&str] = &["node/dist", "node/index.mjs", "node/index.d.mts", "nod
 /// The sources of an application, and the calls that the type checker must accept or reject.
 const APPLICATION: &[&str] =
     &["examples/app/tasks.ts", "examples/app/call.ts", "node/test/types/app.mts"];
+
+/// An entry of `os` that matches no system. npm prints the list when it refuses an installation,
+/// which is the only way to give advice without an install script.
+const WINDOWS_ADVICE: &str = "use-wsl-on-windows";
 
 /// Returns the path of the tarball for the job's target.
 pub(super) fn tarball(job: &Job) -> PathBuf {
@@ -69,7 +74,7 @@ fn build_tarball(job: &Job) -> Result<()> {
 fn platform_manifest(target: Target) -> Result<Value> {
     let text = fs::read(workspace::root().join("node/package.json"))?;
     let mut manifest: Value = serde_json::from_slice(&text)?;
-    manifest["os"] = json!([target.npm_os()]);
+    manifest["os"] = json!([target.npm_os(), WINDOWS_ADVICE]);
     manifest["cpu"] = json!([target.npm_cpu()]);
     if let Some(libc) = target.npm_libc() {
         manifest["libc"] = json!([libc]);
@@ -189,7 +194,7 @@ fn to_common_js(source: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{platform_manifest, to_common_js};
+    use super::{WINDOWS_ADVICE, platform_manifest, to_common_js};
     use crate::build::target::Target;
     use crate::build::workspace;
     use serde_json::{Value, json};
@@ -201,9 +206,12 @@ mod tests {
             let manifest = platform_manifest(target).unwrap();
             json!(["os", "cpu", "libc", "scripts", "optionalDependencies"].map(|it| &manifest[it]))
         };
-        let alpine = json!([["linux"], ["arm64"], ["musl"], null, null]);
+        let alpine = json!([["linux", WINDOWS_ADVICE], ["arm64"], ["musl"], null, null]);
         assert_eq!(fields("aarch64-unknown-linux-musl"), alpine);
-        assert_eq!(fields("x86_64-apple-darwin"), json!([["darwin"], ["x64"], null, null, null]));
+        assert_eq!(
+            fields("x86_64-apple-darwin"),
+            json!([["darwin", WINDOWS_ADVICE], ["x64"], null, null, null])
+        );
     }
 
     /// npm uses the root manifest for a git URL, and `node/package.json` for a local path.

@@ -68,7 +68,7 @@ pub(super) const CROSS_TOOLS: &[&str] = &["cargo-zigbuild==0.24.0", "ziglang==0.
 const WHEEL_TOOLS: &[&str] = &["maturin==1.16.0", "wheel==0.48.0"];
 
 /// The crates whose outputs are the [`Artifact`]s.
-pub(super) const CRATES: &[&str] = &["pinfold", "pinfold-c", "pinfold-node", "pinfold-python"];
+pub(crate) const CRATES: &[&str] = &["pinfold", "pinfold-c", "pinfold-node", "pinfold-python"];
 
 /// Returns a command that runs a program from the environment with the [`WHEEL_TOOLS`].
 pub(super) fn tool(name: &str) -> Result<Command> {

@@ -34,14 +34,23 @@ pub(super) fn platform_tag(job: &Job) -> String {
     }
 }
 
-fn tag(job: &Job, abi: PythonAbi) -> String {
+/// Returns the platform tag and its alias, in the sorted order of a wheel's file name.
+///
+/// `pip install --platform manylinux2014_x86_64`, which AWS documents for Lambda, needs the alias.
+fn platform_tags(job: &Job) -> Vec<String> {
+    let tag = platform_tag(job);
+    let alias = tag.strip_prefix("manylinux_2_17").map(|arch| format!("manylinux2014{arch}"));
+    alias.into_iter().chain([tag]).collect()
+}
+
+fn tag(abi: PythonAbi, platform: &str) -> String {
     let (python, abi) = interpreter_tags(abi);
-    format!("{python}-{abi}-{}", platform_tag(job))
+    format!("{python}-{abi}-{platform}")
 }
 
 /// Returns the path of the wheel in the output directory.
 pub(super) fn file(job: &Job, abi: PythonAbi) -> PathBuf {
-    job.out.join(format!("pinfold-{VERSION}-{}.whl", tag(job, abi)))
+    job.out.join(format!("pinfold-{VERSION}-{}.whl", tag(abi, &platform_tags(job).join("."))))
 }
 
 /// Returns the file name under which the interpreter looks for the native module.
@@ -58,8 +67,7 @@ fn module_name(job: &Job, abi: PythonAbi) -> String {
 
 /// Builds the wheel for `abi`.
 pub(super) fn build(job: &Job, abi: PythonAbi) -> Result<()> {
-    let tag = tag(job, abi);
-    let dir = job.dir(&tag)?;
+    let dir = job.dir(&tag(abi, &platform_tag(job)))?;
     for source in workspace::files()? {
         if let Ok(relative) = source.strip_prefix("python/src") {
             files::copy(&workspace::root().join(&source), &dir.join(relative))?;
@@ -80,7 +88,8 @@ pub(super) fn build(job: &Job, abi: PythonAbi) -> Result<()> {
     let description = dir.join(format!("pinfold-{VERSION}.dist-info/WHEEL"));
     let text = fs::read_to_string(&description)?;
     let fields: Vec<&str> = text.lines().filter(|line| !line.starts_with("Tag:")).collect();
-    fs::write(description, format!("{}\nTag: {tag}\n", fields.join("\n")))?;
+    let tags = platform_tags(job).into_iter().map(|it| format!("Tag: {}\n", tag(abi, &it)));
+    fs::write(description, format!("{}\n{}", fields.join("\n"), String::from_iter(tags)))?;
 
     let mut wheel = toolchain::tool("wheel")?;
     step::output(wheel.arg("pack").arg(&dir).arg("--dest-dir").arg(&job.out)).map(drop)

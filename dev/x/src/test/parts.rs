@@ -73,7 +73,8 @@ const SIMULATION: Part = Part::new("sim", "Simulate ensembles and clients under 
 const HARNESS_CLIPPY: Part =
     Part::new("harness-clippy", "Build the test harnesses with clippy").runs("check clippy");
 const DENY: Part =
-    Part::new("deny", "Check the licences and sources of the dependencies").runs("check deny");
+    Part::new("deny", "Check the licences, sources and macOS libraries of the dependencies")
+        .runs("check deny");
 
 /// The parts that use the Kotlin package, which is built in place.
 const KOTLIN_LANE: &[Part] = &[

@@ -1,7 +1,7 @@
 //! Runs `cargo test` and adds up the results of all test binaries.
 
 use crate::build::workspace;
-use crate::step;
+use crate::step::{self, Platform};
 use anyhow::Result;
 use std::process::Command;
 
@@ -26,6 +26,9 @@ pub(crate) fn run_workspace(args: Args) -> Result<()> {
     let packages: &[&str] = if args.harnesses { &workspace::HARNESSES } else { &[] };
     let mut test = workspace::development("test", packages);
     if !args.harnesses {
+        // `cfg` attributes leave out these tests.
+        step::omit_unless(Platform::Linux, "the Rust tests of /proc, daemons and deleted files");
+        step::omit_unless(Platform::Glibc, "the Rust tests of terminals");
         test.args(workspace::HARNESSES.iter().flat_map(|name| ["--exclude", name]));
     }
     run_and_count(test.arg("--no-fail-fast").args(args.filter.arguments))

@@ -17,7 +17,7 @@ mod submission;
 mod task_limits;
 mod workflows;
 // These tests need `/proc`, GNU env and the script program of util-linux.
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod terminal;
 mod timeouts;
 mod worker;

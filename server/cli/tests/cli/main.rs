@@ -3,3 +3,5 @@
 mod commands;
 mod durability;
 mod offline;
+
+pinfold_testkit::process::remove_production_variables!();

@@ -56,6 +56,8 @@ fn running_server_stops_and_changes_nothing_if_a_directory_is_replaced() {
     }
 }
 
+// On macOS, the link count of a deleted directory does not drop to 0.
+#[cfg(target_os = "linux")]
 #[test]
 fn running_server_rewrites_a_deleted_directory_from_memory() {
     for (name, is_recreated) in [("logs", false), ("logs", true), ("data", false), ("data", true)] {

@@ -13,12 +13,16 @@ use pinfold_recipes::{
     WorkerEvent, WorkerOptions, ensure_path,
 };
 use pinfold_server::embedded::Server;
-use tokio::time::sleep;
 
-use crate::fixture::{children, next_assignment, start_master, start_worker};
+use crate::fixture::{
+    advance_clock, children, connect_with_long_session, next_assignment, start_master, start_worker,
+};
+use crate::warnings::Warnings;
 
 const ROOT: &str = "/team/app";
 const QUOTA: &str = "/zookeeper/quota/team";
+const TIME_LIMIT: Duration = Duration::from_secs(9);
+const OUTCOME_REJECTED: &str = "cannot store an outcome";
 
 /// A queue on an embedded server, because ZooKeeper does not enforce quotas by default.
 struct Team {
@@ -34,7 +38,7 @@ impl Team {
 
     async fn with_setting(name: &str, value: &str) -> Team {
         let server = Server::builder().property(name, value).unwrap().start().unwrap();
-        let client = Client::connect(Options::new(server.address())).await.unwrap();
+        let client = connect_with_long_session(&server.address()).await;
         ensure_path(&client, ROOT).await.unwrap();
         Team { queue: TaskQueue::new(client.clone(), ROOT), server, client }
     }
@@ -162,12 +166,13 @@ async fn tasks_that_fill_a_quota_leave_room_for_their_failure_tasks() {
 #[tokio::test]
 async fn claim_without_room_outlasts_its_time_limit() {
     let team = Team::start().await;
-    let limit = Duration::from_millis(1_000);
-    let task = team.submit(TaskOptions::new().start_to_close(limit)).await;
+    let mut warnings = Warnings::collect();
+    let task = team.submit(TaskOptions::new().start_to_close(TIME_LIMIT)).await;
     let claim = team.queue.claim("c").await.unwrap();
     team.set_limit("byteHardLimit", 5_000).await;
     let make_room = async {
-        sleep(limit + Duration::from_millis(300)).await;
+        warnings.wait_for(OUTCOME_REJECTED).await;
+        advance_clock(TIME_LIMIT + Duration::from_secs(1)).await;
         team.set_limit("byteHardLimit", 50_000).await;
     };
     tokio::join!(claim.complete(vec![0; 10_000].into()), make_room).0.unwrap();
@@ -200,17 +205,22 @@ async fn pause_marker_of_a_generated_id_lasts_as_long_as_its_worker() {
 async fn result_without_room_outlasts_the_time_limit_and_is_stored_later() {
     let team = Team::start().await;
     let _master = start_master(&team.client, ROOT, "m").await;
-    let worker = start_worker(&team.client, ROOT, "w", 1).await;
-    let limit = Duration::from_millis(1_500);
-    let task = team.submit(TaskOptions::new().start_to_close(limit)).await;
+    let worker = start_worker(&team.client, ROOT, "w", 3).await;
+    let mut warnings = Warnings::collect();
+    let task = team.submit(TaskOptions::new().start_to_close(TIME_LIMIT)).await;
     let held = next_assignment(&worker).await;
+    let overdue = team.submit(TaskOptions::new().start_to_close(TIME_LIMIT)).await;
+    next_assignment(&worker).await;
     team.leave_no_room("byteHardLimit", 1).await;
     worker.progress(&held, b"dropped").await.unwrap();
     let make_room = async {
-        sleep(Duration::from_millis(200)).await;
+        warnings.wait_for(OUTCOME_REJECTED).await;
         // This leaves room for the master to retry the task, but not for the result.
         team.set_limit("byteHardLimit", 5_000).await;
-        sleep(limit + Duration::from_millis(500)).await;
+        team.server.step_clock(TIME_LIMIT.as_millis() as i64);
+        advance_clock(TIME_LIMIT).await;
+        // The master retries the later task, so it has also examined the earlier one.
+        assert_eq!(next_assignment(&worker).await.task, overdue);
         team.set_limit("byteHardLimit", 50_000).await;
     };
     let (completed, ()) = tokio::join!(worker.complete(&held, vec![0; 10_000].into()), make_room);
@@ -254,8 +264,9 @@ async fn outcomes_that_an_acl_denies_are_stored_later() {
                 _ => worker.complete(&held, Bytes::new()).await,
             }
         };
+        let mut warnings = Warnings::collect();
         let correct = async {
-            sleep(Duration::from_millis(200)).await;
+            warnings.wait_for(OUTCOME_REJECTED).await;
             team.client.set_acl(&path, &Acl::open_unsafe(), -1).await.unwrap();
         };
         tokio::join!(settle, correct).0.unwrap();
@@ -274,17 +285,19 @@ async fn master_and_workers_wait_for_room_and_purge_makes_it() {
     }
     let claimed = team.submit(TaskOptions::new().needs(["gpu"])).await;
     team.leave_no_room("countHardLimit", 0).await;
+    let mut warnings = Warnings::collect();
     let _master = start_master(&team.client, ROOT, "m").await;
     let purge = async {
-        sleep(Duration::from_millis(200)).await;
+        warnings.wait_for("cannot register the worker").await;
         team.queue.purge(&PurgeOptions::new().names(["spam"])).await.unwrap()
     };
     let (worker, purged) = tokio::join!(start_worker(&team.client, ROOT, "w", 1), purge);
     assert_eq!((next_assignment(&worker).await.task, purged), (wanted, 10));
 
     team.leave_no_room("countHardLimit", 0).await;
+    let mut warnings = Warnings::collect();
     let raise = async {
-        sleep(Duration::from_millis(200)).await;
+        warnings.wait_for("cannot claim a task").await;
         team.set_limit("countHardLimit", 100).await;
     };
     let abilities = ["gpu".to_owned()];

@@ -13,7 +13,10 @@ use pinfold_server::embedded::Server;
 use pinfold_testkit::relay::Relay;
 use tokio::time::{sleep, timeout};
 
-use crate::fixture::{next_assignment, start_master, start_worker, wait_until_elected};
+use crate::fixture::{
+    advance_clock, connect_with_long_session, next_assignment, start_master, start_worker,
+    wait_until_elected,
+};
 
 const ROOT: &str = "/app";
 const HOUR_MS: i64 = 3_600_000;
@@ -83,6 +86,21 @@ async fn step_forward_makes_delayed_tasks_due() {
     setup.assert_none_due().await;
     setup.server.step_clock(2 * HOUR_MS);
     assert_eq!(setup.next_payload().await, "point");
+}
+
+#[tokio::test]
+async fn task_submitted_after_an_idle_period_does_not_expire() {
+    let server = Server::start().expect("start a server");
+    let client = connect_with_long_session(&server.address()).await;
+    let master = start_master(&client, ROOT, "m").await;
+    wait_until_elected(&master).await;
+    // Leave the master idle for longer than the task's start deadline.
+    server.step_clock(10_000);
+    advance_clock(Duration::from_secs(10)).await;
+    let options = SubmitOptions { schedule_to_start_ms: 9_900, ..SubmitOptions::default() };
+    TaskQueue::new(client.clone(), ROOT).submit("p".into(), options).await.expect("submit");
+    let worker = start_worker(&client, ROOT, "w", 1).await;
+    assert_eq!(timeout(PATIENCE, next_assignment(&worker)).await.expect("a task").payload, "p");
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
-use pinfold_recipes::{Latency, QueueCounts, SubmitOptions, TaskId, TaskQueue};
+use pinfold_recipes::{Latency, QueueCounts, SubmitOptions, TaskId, TaskOptions, TaskQueue};
 
 use crate::fixture::{
     Fixture, SESSION_TIMEOUT, connect_with_short_session, next_assignment, start_master,
@@ -14,6 +14,17 @@ use crate::fixture::{
 async fn submitted(queue: &TaskQueue) -> TaskId {
     let options = SubmitOptions::default();
     queue.submit(Bytes::from_static(b"p"), options).await.expect("submit")
+}
+
+/// Waits until the master or the claiming client has seen all earlier tasks, and returns the number
+/// of tasks that it has left waiting. Even in a paused queue, it fails the dependants of a failure.
+async fn left_waiting(queue: &TaskQueue) -> u64 {
+    let submit = |options| queue.submit_with(Bytes::new(), options);
+    let input = submit(TaskOptions::new().needs(["absent"])).await.expect("submit");
+    let dependant = submit(TaskOptions::new().after([&input])).await.expect("submit");
+    assert!(queue.cancel(&input, "").await.expect("cancel"));
+    assert!(queue.result(&dependant).await.expect("get the dead letter").result.is_err());
+    queue.counts().await.expect("get the counts").waiting
 }
 
 #[tokio::test]
@@ -36,9 +47,8 @@ async fn paused_queue_blocks_claims() {
     }
     tokio::select! {
         claim = &mut claiming => panic!("{claim:?}"),
-        () = tokio::time::sleep(Duration::from_millis(200)) => {}
+        waiting = left_waiting(&queue) => assert_eq!(waiting, 1),
     }
-    assert_eq!(queue.counts().await.expect("get the counts").waiting, 1);
     queue.resume().await.expect("resume");
     assert_eq!(claiming.await.expect("claim a task").task, task);
 }
@@ -55,10 +65,7 @@ async fn paused_queue_assigns_no_tasks_to_workers() {
     let w = start_worker(&fixture.client().await, &root, "w", 1).await;
     let first = submitted(&queue).await;
     let second = submitted(&queue).await;
-    tokio::select! {
-        assignment = next_assignment(&w) => panic!("{assignment:?}"),
-        () = tokio::time::sleep(Duration::from_millis(200)) => {}
-    }
+    assert_eq!(left_waiting(&queue).await, 2);
     queue.resume().await.expect("resume");
     let held = next_assignment(&w).await;
     assert_eq!(held.task, first);
@@ -66,10 +73,7 @@ async fn paused_queue_assigns_no_tasks_to_workers() {
     queue.pause().await.expect("pause");
     w.complete(&held, Bytes::new()).await.expect("commit the result");
     assert!(queue.result(&first).await.expect("get the result").result.is_ok());
-    tokio::select! {
-        assignment = next_assignment(&w) => panic!("{assignment:?}"),
-        () = tokio::time::sleep(Duration::from_millis(200)) => {}
-    }
+    assert_eq!(left_waiting(&queue).await, 1);
     queue.resume().await.expect("resume");
     assert_eq!(next_assignment(&w).await.task, second);
 }

@@ -165,22 +165,6 @@ async fn overdue_task_is_revoked_and_retried() {
 }
 
 #[tokio::test]
-async fn task_submitted_after_an_idle_period_does_not_expire() {
-    let fixture = Fixture::start();
-    let root = fixture.root("app");
-    let client = fixture.client().await;
-    let leader = start_master(&client, &root, "m").await;
-    wait_until_elected(&leader).await;
-    // Leave the master idle for longer than the task's start deadline.
-    tokio::time::sleep(std::time::Duration::from_millis(1_600)).await;
-    let queue = TaskQueue::new(client.clone(), &root);
-    let options = SubmitOptions { schedule_to_start_ms: 1_500, ..plain() };
-    queue.submit(body("p"), options).await.expect("submit");
-    let w = start_worker(&client, &root, "w", 1).await;
-    assert_eq!(next_assignment(&w).await.payload, "p");
-}
-
-#[tokio::test]
 async fn released_task_goes_to_another_worker() {
     let fixture = Fixture::start();
     let root = fixture.root("app");

@@ -36,7 +36,8 @@ pub(super) fn headers(prefix: &Path) -> Result<()> {
         let text = format!("#include <{header}>\nint main(void) {{ return PINFOLD_OK; }}\n");
         fs::write(&source, text)?;
         let mut command = Command::new(compiler);
-        command.args([standard, "-pedantic", "-Wall", "-Wextra", "-Werror", "-fsyntax-only"]);
+        command.args([standard, "-pedantic", "-Wall", "-Wextra", "-fsyntax-only"]);
+        command.args(step::deny_warnings());
         command.arg("-I").arg(prefix.join("include")).arg(&source);
         if header.ends_with("hpp") {
             step::output(command.args(["-Wconversion", "-Wsign-conversion", "-Wshadow"]))?;
@@ -67,7 +68,8 @@ pub(super) fn members(prefix: &Path) -> Result<()> {
             continue;
         }
         let mut command = Command::new(compiler);
-        command.args(["-std=c++17", "-pedantic", "-Wall", "-Wextra", "-Werror", "-fsyntax-only"]);
+        command.args(["-std=c++17", "-pedantic", "-Wall", "-Wextra", "-fsyntax-only"]);
+        command.args(step::deny_warnings());
         command.args(["-Wconversion", "-Wsign-conversion", "-Wshadow"]);
         step::output(command.arg("-I").arg(prefix.join("include")).arg(&source))?;
     }
@@ -97,7 +99,7 @@ fn instantiations(line: &str) -> Vec<String> {
 
 /// Builds a CMake project that uses the package, and runs a program for each library target.
 pub(super) fn cmake(prefix: &Path) -> Result<()> {
-    if step::skip_without(&["cmake"], "the CMake package") {
+    if step::skip_without(&["cmake", "make", "c++"], "the CMake package") {
         return Ok(());
     }
     let dir = tempfile::tempdir()?;

@@ -1,23 +1,26 @@
 //! Compiles and runs the repository's C and C++ programs against an installed library.
 
 use crate::build::workspace;
-use crate::{files, step};
-use anyhow::Result;
+use crate::files;
+use crate::step::{self, Platform};
+use anyhow::{Context, Result, ensure};
 use fs_err as fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Compiler flags for every C and C++ source in this repository. Many callbacks have no use for
 /// their `user_data`.
-const FLAGS: &[&str] =
-    &["-D_GNU_SOURCE", "-g1", "-Wall", "-Wextra", "-Wno-unused-parameter", "-Werror"];
+const FLAGS: &[&str] = &["-D_GNU_SOURCE", "-g1", "-Wall", "-Wextra", "-Wno-unused-parameter"];
 
 /// Compiler flags that detect use after free, buffer overruns, leaks and undefined behaviour.
 const SANITIZERS: &[&str] = &["-fsanitize=address,undefined", "-fno-omit-frame-pointer"];
 
-/// The tests that use epoll or /proc.
-const LINUX_TESTS: &[&str] =
-    &["callbacks/edge_triggered.c", "process/resources.c", "session/signals.c"];
+/// The tests that use epoll, /proc or mallinfo2.
+const PLATFORM_TESTS: &[(&str, Platform)] = &[
+    ("callbacks/edge_triggered.c", Platform::Linux),
+    ("process/resources.c", Platform::Glibc),
+    ("session/signals.c", Platform::Linux),
+];
 
 /// How a program is linked to the library.
 #[derive(Clone, Copy, PartialEq)]
@@ -58,7 +61,7 @@ impl Test {
 pub(super) fn tests() -> Result<Vec<Test>> {
     let dir = workspace::root().join("bindings/c/tests");
     let examples = workspace::root().join("examples");
-    let sanitizers = if !cfg!(target_env = "musl") && has_sanitizers()? { SANITIZERS } else { &[] };
+    let sanitizers = if has_sanitizers()? { SANITIZERS } else { &[] };
     let mut tests = Vec::new();
     let mut add = |dir: PathBuf, suffix, flags| {
         let test = |source| Test { source, linkage: Linkage::Shared, flags };
@@ -79,12 +82,10 @@ pub(super) fn tests() -> Result<Vec<Test>> {
             add(example, ".cpp", &[])?;
         }
     }
-    if !cfg!(target_os = "linux") {
-        tests.retain(|test| !LINUX_TESTS.iter().any(|name| test.source.ends_with(name)));
-    }
-    if cfg!(target_env = "musl") {
-        // This test needs glibc's mallinfo2.
-        tests.retain(|test| !test.source.ends_with("process/resources.c"));
+    for &(name, platform) in PLATFORM_TESTS {
+        if step::omit_unless(platform, name) {
+            tests.retain(|test| !test.source.ends_with(name));
+        }
     }
     for linkage in [Linkage::Shared, Linkage::Static] {
         tests.push(Test { source: examples.join("01-hello/hello.c"), linkage, flags: &[] });
@@ -128,28 +129,33 @@ pub(super) fn compile(
     if inputs.iter().all(|input| files::is_newer(&program, input)) {
         return Ok(program);
     }
-    let mut package = package_flags(prefix, is_static)?;
-    if is_static {
-        package = package.replace("-lpinfold", &prefix.join("lib/libpinfold.a").to_string_lossy());
-    }
     let mut compiler = compiler(&source.extension().unwrap_or_default().to_string_lossy());
-    compiler.args(FLAGS).args(flags).arg("-o").arg(&program).arg(&source);
-    compiler.args(package.split_whitespace()).arg("-lpthread");
+    compiler.args(FLAGS).args(step::deny_warnings()).args(flags);
+    compiler.arg("-o").arg(&program).arg(&source);
+    compiler.args(package_flags(prefix, is_static)?).arg("-lpthread");
     step::output(compiler.arg(format!("-Wl,-rpath,{}", prefix.join("lib").display())))?;
     Ok(program)
 }
 
 /// Returns the compiler and linker flags for the library, from pkg-config if it is installed.
-fn package_flags(prefix: &Path, is_static: bool) -> Result<String> {
-    if !step::is_on_path("pkg-config") {
-        let prefix = prefix.display();
-        let system = if is_static { " -lpthread -ldl -lm" } else { "" };
-        return Ok(format!("-I{prefix}/include -L{prefix}/lib -lpinfold{system}"));
+pub(crate) fn package_flags(prefix: &Path, is_static: bool) -> Result<Vec<String>> {
+    let path = |relative: &str| prefix.join(relative).display().to_string();
+    let mut flags = if step::is_on_path("pkg-config") {
+        let mut config = Command::new("pkg-config");
+        config.env("PKG_CONFIG_PATH", path("lib/pkgconfig")).args(is_static.then_some("--static"));
+        // pkg-config escapes each byte of a path that is special to a shell or is not ASCII.
+        let output = config.args(["--cflags", "--libs", "pinfold"]).output()?;
+        ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        let words = shlex::bytes::split(&output.stdout).context("invalid output of pkg-config")?;
+        words.into_iter().map(String::from_utf8).collect::<Result<Vec<_>, _>>()?
+    } else {
+        let flags = ["-I", &path("include"), "-L", &path("lib"), "-lpinfold", "-ldl", "-lm"];
+        flags.map(str::to_owned).into()
+    };
+    if is_static && let Some(library) = flags.iter_mut().find(|flag| *flag == "-lpinfold") {
+        *library = path("lib/libpinfold.a");
     }
-    let mut config = Command::new("pkg-config");
-    config.env("PKG_CONFIG_PATH", prefix.join("lib/pkgconfig"));
-    config.args(is_static.then_some("--static"));
-    step::output(config.args(["--cflags", "--libs", "pinfold"]))
+    Ok(flags)
 }
 
 /// Returns a C++17 compiler command if `extension` is `cpp`, and a C11 compiler command otherwise.
@@ -165,11 +171,15 @@ pub(super) fn compiler(extension: &str) -> Command {
 
 /// Returns `true` if the compiler can link the sanitizer runtime, which may be packaged separately.
 fn has_sanitizers() -> Result<bool> {
+    const CHECK: &str = "the C programs under AddressSanitizer";
+    if step::omit_unless(Platform::NotMusl, CHECK) {
+        return Ok(false);
+    }
     let dir = tempfile::tempdir()?;
     fs::write(dir.path().join("empty.c"), "int main(void) { return 0; }\n")?;
     let works = step::output(compiler("c").current_dir(&dir).arg("empty.c").args(SANITIZERS));
     if works.is_err() {
-        step::skip("the C programs under AddressSanitizer", "the compiler does not support it");
+        step::skip(CHECK, "the compiler lacks libasan or libubsan");
     }
     Ok(works.is_ok())
 }

@@ -9,7 +9,7 @@ use crate::commands::{Running, pinfold, run, server, text};
 /// A script that starts three `sleep` processes and prints their IDs. The first stays in the
 /// program's process group, the second has its own session, and the third is an orphaned daemon.
 const SPAWN_SLEEPERS: &str = "sleep 1000 & group=$!; setsid sleep 1000 & session=$!;
-    daemon=$(setsid -f sh -c 'echo $$; exec sleep 1000 >/dev/null'); echo $group $session $daemon";
+    daemon=$(setsid sh -c 'echo $$; exec sleep 1000 >/dev/null' &); echo $group $session $daemon";
 
 fn is_running(id: &str) -> bool {
     Command::new("sh")
@@ -66,7 +66,7 @@ fn losing_the_lock_kills_all_descendants() {
 #[test]
 fn daemon_survives_a_normal_program_exit() {
     let server = server();
-    let script = "echo $(setsid -f sh -c 'echo $$; exec sleep 1000 >/dev/null 2>&1')";
+    let script = "echo $(setsid sh -c 'echo $$; exec sleep 1000 >/dev/null 2>&1' &)";
     let result = run(&server, &["lock", "/lock", "--", "sh", "-c", script]);
     let id = text(&result.stdout).trim();
     assert!(is_running(id), "{result:?}");

@@ -19,7 +19,7 @@ impl PtyScript {
     fn start(server: &Server, shell: &str, text: &str) -> PtyScript {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("script");
-        std::fs::write(&file, text.replace("PINFOLD", env!("CARGO_BIN_EXE_pinfold"))).unwrap();
+        std::fs::write(&file, text.replace("PINFOLD", r#""$PROGRAM""#)).unwrap();
         // Reset all signals to their default actions. If the test runs in the background, it can
         // inherit a setting that ignores `SIGINT`.
         let mut command = Command::new("env");
@@ -27,11 +27,12 @@ impl PtyScript {
         // `SIGTSTP`, `SIGTTIN` and `SIGTTOU`.
         let stopped = "case $? in 148|149|150) ;; *) false;; esac";
         let job = format!(
-            "set -m; {shell} {}; while {stopped}; do echo Stopped; read a; fg; done",
+            "set -m; {shell} '{}'; while {stopped}; do echo Stopped; read a; fg; done",
             file.display()
         );
         command.args(["--default-signal", "script", "-qec", &job, "/dev/null"]);
         command.env("PINFOLD_HOSTS", server.address()).env("PINFOLD_LOG", "off");
+        command.env("PROGRAM", env!("CARGO_BIN_EXE_pinfold"));
         command.env("SHELL", "/bin/sh").stdin(Stdio::piped());
         let mut running = Running::start(command);
         let keys = running.child.stdin.take().unwrap();

@@ -296,7 +296,7 @@ fn released_backup_is_verified_and_continued() {
     let scratch = Scratch::new();
     let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../dev/conformance/released");
     let mut tar = Command::new("tar");
-    tar.current_dir(&scratch.0).args(["--strip-components=1", "-xf"]);
+    tar.current_dir(&scratch.0).args(["--strip-components=1", "-xJf"]);
     assert!(tar.arg(released.join("10b8943-backup.tar.xz")).status().unwrap().success());
     let before = scratch.json("backup --verify backup");
     assert!(scratch.run("backup backup copy").err.contains("copy is a backup too"));

@@ -1,0 +1,46 @@
+//! Lets a test wait for a warning, which is the only sign that a recipe is repeating a request.
+
+use std::cell::RefCell;
+use std::io::{self, Write};
+
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+
+thread_local! {
+    static SENDER: RefCell<Option<UnboundedSender<String>>> = const { RefCell::new(None) };
+}
+
+/// The warnings of the current thread, which runs all tasks of a `#[tokio::test]`.
+pub(crate) struct Warnings(UnboundedReceiver<String>);
+
+impl Warnings {
+    /// Starts collecting warnings.
+    pub(crate) fn collect() -> Warnings {
+        // The subscriber is global, because tracing caches for all threads whether a call site is
+        // enabled. Only the first test installs it.
+        let subscriber = tracing_subscriber::fmt().with_max_level(tracing::Level::WARN);
+        let _ = subscriber.with_writer(|| ThreadWriter).try_init();
+        let (sender, receiver) = unbounded_channel();
+        SENDER.set(Some(sender));
+        Warnings(receiver)
+    }
+
+    /// Waits for the next warning that contains `text`.
+    pub(crate) async fn wait_for(&mut self, text: &str) {
+        while !self.0.recv().await.expect("the thread has one collector").contains(text) {}
+    }
+}
+
+struct ThreadWriter;
+
+impl Write for ThreadWriter {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        if let Some(sender) = SENDER.with_borrow(Clone::clone) {
+            let _ = sender.send(String::from_utf8_lossy(line).into_owned());
+        }
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

@@ -1,0 +1,72 @@
+//! The entry point of `cargo x`. It reports missing tools, and then builds and starts `dev/x`.
+
+use pinfold_prerequisites::{PYTHON_VENV, cargo, check, is_ci, root};
+use std::os::unix::process::CommandExt;
+use std::process::ExitCode;
+
+const NODE: &[&str] = &["node", "npm"];
+
+/// The programs that the Rust tests start. The tests of terminals run only with glibc, and the tar
+/// of macOS and Alpine needs no xz.
+const RUST_TESTS: &[&str] =
+    if cfg!(target_env = "gnu") { &["bash", "ps", "script", "xz"] } else { &["bash", "ps"] };
+
+/// Returns the tools that a command requires, and those without which it skips some checks.
+fn tools(words: &[&str]) -> (Vec<&'static str>, Vec<&'static str>) {
+    let has = |word| words.contains(&word);
+    let (mut required, mut optional) = (Vec::new(), Vec::new());
+    match words {
+        _ if has("--help") || has("-h") => {}
+        ["demo", ..] => required.extend([&["python3"], NODE].concat()),
+        ["test"] | ["test", "--extended" | "--all"] => {
+            required.extend([&["clippy", "rustfmt"], RUST_TESTS].concat());
+            optional.extend([&[PYTHON_VENV, "c++", "cmake", "make", "java", "mvn"], NODE].concat());
+            if words.len() > 1 {
+                required.push("git");
+                optional.extend(["ip", "micromamba"]);
+            }
+        }
+        ["test", ..] if has("rust") => required.extend(RUST_TESTS),
+        ["build" | "node" | "packages", rest @ ..] => {
+            let is_all = words[0] == "packages" && rest.iter().all(|word| word.starts_with('-'));
+            if is_all || has("python") {
+                required.push(PYTHON_VENV);
+            }
+            if is_all || has("node") {
+                required.extend(NODE);
+            }
+        }
+        _ => {}
+    }
+    (required, optional)
+}
+
+fn main() -> ExitCode {
+    let arguments: Vec<_> = std::env::args_os().skip(1).collect();
+    let words = arguments.iter().filter_map(|word| word.to_str()).take_while(|word| *word != "--");
+    let (required, optional) = tools(&Vec::from_iter(words));
+    let mut can_run = true;
+    for name in required.iter().chain(&optional) {
+        let Err(problem) = check(name) else { continue };
+        if required.contains(name) || is_ci() {
+            eprintln!("error: {problem}");
+            can_run = false;
+        } else {
+            eprintln!("warning: some tests will be skipped: {problem}");
+        }
+    }
+    if !can_run {
+        return ExitCode::FAILURE;
+    }
+
+    // Selecting the binary instead of its package enables the features of all default members, so
+    // later builds can reuse every dependency of `dev/x`.
+    let mut cargo = cargo();
+    cargo.args(["run", "--bin", "xtask", "--manifest-path"]).arg(root().join("Cargo.toml"));
+    if cfg!(target_env = "musl") && std::env::var_os("CARGO_BUILD_RUSTFLAGS").is_none() {
+        // rustc builds shared libraries for musl only with this flag.
+        cargo.env("CARGO_BUILD_RUSTFLAGS", "-Ctarget-feature=-crt-static");
+    }
+    eprintln!("error: cannot start cargo: {}", cargo.arg("--").args(arguments).exec());
+    ExitCode::FAILURE
+}
