@@ -9,15 +9,8 @@ packages=${2:?$usage}
 case $target in
 *-musl)
     apk add --no-cache bash build-base clang cmake coreutils git nodejs npm pkgconf procps \
-        python3 tar tzdata util-linux-misc
+        python3 tar tzdata util-linux-misc xz
     git config --global --add safe.directory "$PWD"
-    # rustc builds shared libraries for musl only with this flag.
-    export CARGO_BUILD_RUSTFLAGS=-Ctarget-feature=-crt-static
-    ;;
-*-darwin)
-    # The default of 256 open files is too low for the tests.
-    # shellcheck disable=SC3045
-    ulimit -n 10240
     ;;
 esac
 
@@ -28,9 +21,4 @@ UV_PYTHON_BIN_DIR=$tools/python "$tools/bin/uv" python install 3.14t
 export PATH="$PATH:$tools/python"
 
 cargo x packages --no-build --target "$target" --out "$packages"
-cargo test --locked --no-fail-fast \
-    -p pinfold -p pinfold-c -p pinfold-client -p pinfold-glue -p pinfold-proto -p pinfold-recipes \
-    -p pinfold-replication -p pinfold-server -p pinfold-state -p pinfold-storage -p pinfold-system
-cargo x build python --test
-cargo x build node --test
-cargo x build capi --test
+cargo x test rust python node c cpp

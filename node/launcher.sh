@@ -1,6 +1,6 @@
 #!/bin/sh
 # Runs the program from the platform's package. This is the `pinfold` command of a package that
-# comes from a registry; publish.mjs stores it as native/pinfold.
+# comes from a registry; publish.mjs stores it as native/pinfold.bin.
 #
 # The program replaces this process, so it receives each signal once. A parent that forwarded
 # signals would deliver Ctrl-C twice, and `pinfold work` kills its tasks on the second signal.

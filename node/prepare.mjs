@@ -53,6 +53,11 @@ function install(source, name) {
 }
 
 async function build() {
+  if (process.platform === "win32") {
+    throw new Error(
+      "Windows is not supported. Install the package in WSL 2, which `wsl --install` adds",
+    );
+  }
   console.error("pinfold: compiling the TypeScript");
   run(
     "tsc",

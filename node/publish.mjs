@@ -4,7 +4,9 @@
 // binaries of each platform, and a main package that lists those as optional dependencies. The main
 // package is never kept as a file: installing that file would fetch the platform packages from the
 // user's default registry, where a stranger may own their names.
-import { execFileSync } from "node:child_process";
+//
+// After a failure, run the script again with the same tarballs. It skips what is already published.
+import { execFileSync, spawnSync } from "node:child_process";
 import {
   copyFileSync,
   mkdirSync,
@@ -20,6 +22,9 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 
 const USAGE = "usage: node publish.mjs --registry URL [--tag TAG] [--dry-run] TARBALL...";
+
+/** The launcher's path. Yarn passes a command to Node unless its extension is that of a binary. */
+const LAUNCHER = "native/pinfold.bin";
 
 function writeManifest(dir, manifest) {
   writeFileSync(join(dir, "package.json"), `${JSON.stringify(manifest, null, 2)}\n`);
@@ -60,30 +65,61 @@ function platformPackage({ dir: source, manifest, platform }) {
   for (const file of ["LICENSE", "THIRD-PARTY-NOTICES"]) {
     copyFileSync(join(source, file), join(dir, file));
   }
-  const { version, license, engines, os, cpu, libc } = manifest;
-  const name = `pinfold-${platform}`;
+  const { version, license, repository, engines, os, cpu, libc } = manifest;
+  const name = `@pinfold/${platform}`;
   writeManifest(dir, {
     name,
     version,
     description: `The native module and the program of the pinfold package for ${platform}`,
     license,
+    repository,
     main: `pinfold.${platform}.node`,
     engines,
     os,
     cpu,
     libc,
   });
-  return { name, version, dir };
+  return { name, version, os, dir };
 }
 
 /** Turns an unpacked tarball whose binaries were moved out into the main package. */
 function mainPackage({ dir, manifest }, platformPackages) {
   mkdirSync(join(dir, "native"));
-  copyFileSync(new URL("launcher.sh", import.meta.url), join(dir, "native/pinfold"));
-  const { private: _private, os: _os, cpu: _cpu, libc: _libc, ...portable } = manifest;
+  copyFileSync(new URL("launcher.sh", import.meta.url), join(dir, LAUNCHER));
+  const { private: _private, cpu: _cpu, libc: _libc, ...portable } = manifest;
   const versions = platformPackages.map(({ name, version }) => [name, version]);
-  writeManifest(dir, { ...portable, optionalDependencies: Object.fromEntries(versions) });
-  return { dir };
+  writeManifest(dir, {
+    ...portable,
+    bin: { pinfold: LAUNCHER },
+    os: [...new Set(platformPackages.flatMap(({ os }) => os))].sort(),
+    optionalDependencies: Object.fromEntries(versions.sort()),
+  });
+  return { name: manifest.name, version: manifest.version, dir };
+}
+
+/**
+ * Returns `true` if the registry already has this package. Throws if the version exists with other
+ * contents, because the main package must not depend on another build's or a stranger's binaries.
+ *
+ * @param {{ name: string, version: string, dir: string }} pack
+ * @param {string[]} npmOptions
+ * @returns {boolean}
+ */
+function isPublished({ name, version, dir }, npmOptions) {
+  const id = `${name}@${version}`;
+  const query = ["view", id, "dist.shasum", "--json=false", ...npmOptions];
+  const view = spawnSync("npm", query, { encoding: "utf8" });
+  // Any failure other than an absent package recurs in `npm publish`, which reports it.
+  const published = view.status === 0 && view.stdout.trim();
+  if (!published) return false;
+  const packed = execFileSync("npm", ["pack", dir, "--dry-run", "--json"], { encoding: "utf8" });
+  if (Object.values(JSON.parse(packed))[0].shasum !== published) {
+    throw new Error(
+      `${id} is already published with other contents; use the same tarballs and the same ` +
+        "version of Node as before, or release a new version",
+    );
+  }
+  return true;
 }
 
 function publish(tarballs, npmOptions, scratch) {
@@ -91,8 +127,13 @@ function publish(tarballs, npmOptions, scratch) {
   checkConsistency(sources);
   const platformPackages = sources.map(platformPackage);
   // The main package goes last. If the registry refuses a name, nothing depends on that name.
-  for (const { dir } of [...platformPackages, mainPackage(sources[0], platformPackages)]) {
-    execFileSync("npm", ["publish", dir, "--loglevel=warn", ...npmOptions], { stdio: "inherit" });
+  for (const pack of [...platformPackages, mainPackage(sources[0], platformPackages)]) {
+    if (isPublished(pack, npmOptions)) {
+      console.log(`${pack.name}@${pack.version} is already published`);
+    } else {
+      const options = ["--access=public", "--loglevel=warn", ...npmOptions];
+      execFileSync("npm", ["publish", pack.dir, ...options], { stdio: "inherit" });
+    }
   }
 }
 
@@ -108,7 +149,8 @@ try {
   });
   if (!values.registry || tarballs.length === 0) throw new Error(USAGE);
   const npmOptions = Object.entries(values).map(([name, value]) => `--${name}=${value}`);
-  publish(tarballs, npmOptions, scratch);
+  // A registry that .npmrc sets for the scope would override --registry.
+  publish(tarballs, [...npmOptions, `--@pinfold:registry=${values.registry}`], scratch);
 } catch (error) {
   console.error(`pinfold: ${error.message}`);
   process.exitCode = 1;

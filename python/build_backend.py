@@ -8,6 +8,7 @@ installs into the environment's ``bin`` directory.
 import json
 import os
 import platform
+import re
 import shutil
 import subprocess
 import sys
@@ -43,8 +44,13 @@ if sys.platform == "linux":
     os.environ.setdefault("MALLOC_CONF", "thp:always")
 
 
-def get_requires_for_build_wheel(_settings: Any = None) -> list[str]:
-    """Returns no extra requirements, but exits before any download if cargo is missing."""
+def check_prerequisites() -> None:
+    """Exits with advice if this machine cannot build the package."""
+    if sys.platform in ("win32", "cygwin"):
+        sys.exit(
+            "pinfold: Windows is not supported. Install the package in WSL 2, which "
+            "`wsl --install` adds."
+        )
     if shutil.which("cargo") is None:
         system = platform.uname()
         sys.exit(
@@ -52,6 +58,11 @@ def get_requires_for_build_wheel(_settings: Any = None) -> list[str]:
             "building one requires cargo, which is not on the PATH. Install Rust 1.95 or later "
             "and a C compiler, then run the command again."
         )
+
+
+def get_requires_for_build_wheel(_settings: Any = None) -> list[str]:
+    """Returns no extra requirements, but exits before any download if the build cannot work."""
+    check_prerequisites()
     return []
 
 
@@ -81,11 +92,14 @@ def build_sdist(directory: str, settings: Any = None) -> str:
     archive = Path(directory, name)
     with tempfile.TemporaryDirectory() as temp_dir:
         with tarfile.open(archive) as tar:
-            tar.extractall(temp_dir, filter="data")
+            # The archive is our own. The argument `filter` is missing in Debian 12's Python.
+            tar.extraction_filter = lambda member, _path: member
+            tar.extractall(temp_dir)
         root = Path(temp_dir, name.removesuffix(".tar.gz"))
         shutil.copytree(WORKSPACE / EXECUTABLE_CRATE, root / EXECUTABLE_CRATE, dirs_exist_ok=True)
         manifest = root / "Cargo.toml"
-        text = manifest.read_text()
+        # The default members include crates that the archive does not have.
+        text = re.sub(r"(?ms)^default-members = \[.*?\]\n", "", manifest.read_text())
         manifest.write_text(text.replace("members = [", f'members = ["{EXECUTABLE_CRATE}", ', 1))
         with tarfile.open(archive, "w:gz") as tar:
             tar.add(root, root.name)
@@ -94,6 +108,7 @@ def build_sdist(directory: str, settings: Any = None) -> str:
 
 def build_executable() -> None:
     """Builds the executable with cargo and copies it to where maturin will package it."""
+    check_prerequisites()
     command = ["cargo", "build", "--release", "--package", "pinfold", "--bin", "pinfold"]
     # The module's largest dependency is compiled in parallel, and maturin reuses it.
     command += ["--package", "pinfold-glue", "--lib"]

@@ -1,11 +1,11 @@
 # Builds the packages of every platform and tests them on real machines. For a version tag, it also
-# attaches them to a draft release, which a maintainer publishes. It uses no secrets, and uploads
-# nothing to a package or container registry. CONTRIBUTING.md describes the procedure.
+# attaches them to a draft release. It publishes to PyPI and npm only if the repository's variables
+# PUBLISH_PYPI and PUBLISH_NPM are `true`, and uses no secrets. CONTRIBUTING.md has the procedure.
 name: Release
 
 on:
   push:
-    tags: ["v[0-9]+.[0-9]+.[0-9]+*"]
+    tags: ["v[0-9]+.[0-9]+.[0-9]+"]
   workflow_dispatch:
 
 permissions: {}
@@ -22,11 +22,23 @@ env:
 
 jobs:
   build:
-    name: Build all packages
+    name: Build ${{ matrix.target }}
+    strategy:
+      fail-fast: false
+      matrix:
+        target:
+          - x86_64-unknown-linux-gnu
+          - aarch64-unknown-linux-gnu
+          - x86_64-unknown-linux-musl
+          - aarch64-unknown-linux-musl
+          - x86_64-apple-darwin
+          - aarch64-apple-darwin
     runs-on: ubuntu-24.04
-    timeout-minutes: 240
+    timeout-minutes: 120
     permissions:
       contents: read
+    env:
+      TARGET: ${{ matrix.target }}
     steps:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
@@ -40,7 +52,33 @@ jobs:
             exit 1
           fi
       - run: rustup default "$RUST_VERSION"
-      - run: cargo x packages --target all --no-trial --out dist
+      - run: node .github/link-repository.mjs "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" "$GITHUB_SHA"
+      - run: cargo x packages --target "$TARGET" --no-trial --out dist
+      - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
+        with:
+          name: build-${{ matrix.target }}
+          path: dist
+          if-no-files-found: error
+
+  collect:
+    name: Collect the packages
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          pattern: build-*
+      # Every build has a copy of the sdist and the SBOM, of which the last one is kept.
+      - name: Verify and merge the builds
+        run: |
+          mkdir dist
+          for build in build-*; do
+            (cd "$build" && sha256sum --check --strict SHA256SUMS && rm SHA256SUMS)
+            mv "$build"/* dist
+          done
+          (cd dist && sha256sum -- *) > SHA256SUMS
+          mv SHA256SUMS dist
       - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
         with:
           name: packages
@@ -55,7 +93,7 @@ jobs:
 
   platform:
     name: Test ${{ matrix.target }}
-    needs: build
+    needs: collect
     strategy:
       fail-fast: false
       matrix:
@@ -129,7 +167,7 @@ jobs:
   draft:
     name: Draft the release
     if: github.event_name == 'push' && github.ref_type == 'tag'
-    needs: [build, suite, platform, image]
+    needs: [collect, suite, platform, image]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     environment: release
@@ -153,4 +191,57 @@ jobs:
         run: |
           sha256sum --check --strict SHA256SUMS
           sha256sum pinfold-*-image-*.tar.gz >> SHA256SUMS
-          gh release create "$GITHUB_REF_NAME" --draft --verify-tag --generate-notes ./*
+          # A repeated run completes the draft, and leaves a published release unchanged.
+          case $(gh release view "$GITHUB_REF_NAME" --json isDraft --jq .isDraft) in
+            true) gh release upload "$GITHUB_REF_NAME" --clobber ./* ;;
+            false) ;;
+            *) gh release create "$GITHUB_REF_NAME" --draft --verify-tag --generate-notes ./* ;;
+          esac
+
+  pypi:
+    name: Publish to PyPI
+    if: vars.PUBLISH_PYPI == 'true'
+    needs: draft
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    environment: release
+    permissions:
+      id-token: write
+    steps:
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          name: packages
+          path: dist
+      - name: Select the wheels and the sdist
+        run: |
+          mkdir pypi
+          mv dist/*.whl "dist/pinfold-${GITHUB_REF_NAME#v}.tar.gz" pypi
+      - uses: pypa/gh-action-pypi-publish@ed0c53931b1dc9bd32cbe73a98c7f6766f8a527e # v1.13.0
+        with:
+          packages-dir: pypi
+          skip-existing: true
+
+  npm:
+    name: Publish to npm
+    if: vars.PUBLISH_NPM == 'true'
+    needs: draft
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    environment: release
+    permissions:
+      contents: read
+      id-token: write
+    steps:
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          name: packages
+          path: dist
+      # Trusted publishing needs npm 11.5.1, which Node includes from 24.5.
+      - uses: actions/setup-node@48b55a011bda9f5d6aeb4c2d9c7362e8dae4041e # v6.4.0
+        with:
+          node-version: ^24.5
+          package-manager-cache: false
+      - run: node node/publish.mjs --registry "$(npm config get registry)" dist/pinfold-*.tgz

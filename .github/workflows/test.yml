@@ -1,4 +1,5 @@
-# Runs both levels of `cargo x test` in parallel jobs. The other workflows call this one.
+# Runs both levels of `cargo x test` in parallel jobs, and the README's commands with other systems
+# and interpreters. The other workflows call this one.
 name: Test
 
 on:
@@ -17,9 +18,6 @@ concurrency:
   group: test-${{ github.workflow }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
-env:
-  PINFOLD_CACHE: /var/cache/pinfold
-
 jobs:
   test:
     name: cargo x ${{ matrix.command }}
@@ -31,6 +29,8 @@ jobs:
     timeout-minutes: ${{ inputs.commands && 360 || 90 }}
     permissions:
       contents: read
+    env:
+      PINFOLD_CACHE: /var/cache/pinfold
     container:
       image: rust:1.95-bookworm
       # The chaos tests create network namespaces. Other tests need orphans to be reaped.
@@ -65,3 +65,38 @@ jobs:
       # The tests with Django take Python 3.12 and PostgreSQL from conda-forge.
       - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
       - run: cargo x ${{ matrix.command }}
+
+  # These jobs run without root, in a shallow clone whose path has a space.
+  readme:
+    name: ${{ matrix.runner }}, Python ${{ matrix.python }}, Node ${{ matrix.node }}
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { runner: ubuntu-24.04, python: "3.10", node: "20" }
+          - { runner: ubuntu-24.04, python: "3.x", node: latest }
+          - { runner: macos-15, python: "3.x", node: "lts/*" }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 90
+    permissions:
+      contents: read
+    defaults:
+      run:
+        working-directory: two words
+    steps:
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+        with:
+          persist-credentials: false
+          path: two words
+      - uses: actions/setup-python@a309ff8b426b58ec0e2a45f0f869d46889d02405 # v6.2.0
+        with:
+          python-version: ${{ matrix.python }}
+          check-latest: true
+      - uses: actions/setup-node@48b55a011bda9f5d6aeb4c2d9c7362e8dae4041e # v6.4.0
+        with:
+          node-version: ${{ matrix.node }}
+          package-manager-cache: false
+      - run: rustup default 1.95 && rustup component add clippy rustfmt
+      - run: cargo x demo
+      - run: cargo x test
+      - run: cargo x packages --debug python

@@ -15,7 +15,7 @@ const REINSTALL_ADVICE =
 /** Returns `true` if this package lists the platform's package as an optional dependency. */
 function hasPlatformPackage(platform: string): boolean {
   try {
-    return `pinfold-${platform}` in (require("../../package.json").optionalDependencies ?? {});
+    return `@pinfold/${platform}` in (require("../../package.json").optionalDependencies ?? {});
   } catch {
     // After an installation from git, the manifest is one level higher. It lists no such packages.
     return false;
@@ -31,7 +31,9 @@ function isMissing(error: unknown): boolean {
 
 function loadError(platform: string, cause: unknown): Error {
   const isOptional = hasPlatformPackage(platform);
-  const source = isOptional ? `the package pinfold-${platform}` : `native/pinfold.${platform}.node`;
+  const source = isOptional
+    ? `the package @pinfold/${platform}`
+    : `native/pinfold.${platform}.node`;
   let problem: string;
   if (process.platform === "win32") {
     problem = `${platform} is not supported. On Windows, run Node in WSL`;
@@ -52,17 +54,17 @@ export function loadNativeModule(): unknown {
   try {
     switch (hasPlatformPackage(platform) && platform) {
       case "linux-x64-gnu":
-        return require("pinfold-linux-x64-gnu");
+        return require("@pinfold/linux-x64-gnu");
       case "linux-x64-musl":
-        return require("pinfold-linux-x64-musl");
+        return require("@pinfold/linux-x64-musl");
       case "linux-arm64-gnu":
-        return require("pinfold-linux-arm64-gnu");
+        return require("@pinfold/linux-arm64-gnu");
       case "linux-arm64-musl":
-        return require("pinfold-linux-arm64-musl");
+        return require("@pinfold/linux-arm64-musl");
       case "darwin-x64":
-        return require("pinfold-darwin-x64");
+        return require("@pinfold/darwin-x64");
       case "darwin-arm64":
-        return require("pinfold-darwin-arm64");
+        return require("@pinfold/darwin-arm64");
       default:
         // Bundlers copy every file that matches this pattern, so it must not match the program.
         return require(`../../native/pinfold.${platform}.node`);
@@ -79,9 +81,9 @@ export function platformProgram(): string {
     throw new Error(`pinfold: there is no prebuilt program for ${platform}. ${BUILD_ADVICE}`);
   }
   try {
-    return require.resolve(`pinfold-${platform}/pinfold`);
+    return require.resolve(`@pinfold/${platform}/pinfold`);
   } catch (cause) {
-    const problem = `the package pinfold-${platform} is missing`;
+    const problem = `the package @pinfold/${platform} is missing`;
     const message = `there is no program for ${platform}: ${problem}. ${REINSTALL_ADVICE}`;
     throw new Error(`pinfold: ${message}`, { cause });
   }

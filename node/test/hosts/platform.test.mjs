@@ -28,7 +28,9 @@ const ALPINE = { platform: "linux", arch: "x64", maps: MUSL };
 /** The manifest of a package that comes from a registry. */
 const PUBLISHED = {
   "package.json": JSON.stringify({
-    optionalDependencies: Object.fromEntries(SYSTEMS.map(([name]) => [`pinfold-${name}`, "1.0.0"])),
+    optionalDependencies: Object.fromEntries(
+      SYSTEMS.map(([name]) => [`@pinfold/${name}`, "1.0.0"]),
+    ),
   }),
 };
 
@@ -65,7 +67,7 @@ function load(t, system, files) {
 
 /** Stand-ins for the platform packages. Each exports the name of its platform. */
 const PLATFORM_PACKAGES = Object.fromEntries(
-  SYSTEMS.map(([name]) => [`node_modules/pinfold-${name}/index.js`, `module.exports = "${name}"`]),
+  SYSTEMS.map(([name]) => [`node_modules/@pinfold/${name}/index.js`, `module.exports = "${name}"`]),
 );
 
 test("each system loads its own package when all packages are installed", (t) => {
@@ -77,22 +79,22 @@ test("each system loads its own package when all packages are installed", (t) =>
 test("the error for a missing platform package names it and says how to install it", (t) => {
   assert.match(
     load(t, ALPINE, PUBLISHED),
-    /for linux-x64-musl: the package pinfold-linux-x64-musl is missing.*--omit=optional/,
+    /for linux-x64-musl: the package @pinfold\/linux-x64-musl is missing.*--omit=optional/,
   );
 });
 
 test("a package that was built from source never loads or recommends a platform package", (t) => {
   const message = load(t, ALPINE, PLATFORM_PACKAGES);
   assert.match(message, /native\/pinfold.linux-x64-musl.node is missing.*cargo x node --release/);
-  assert.doesNotMatch(message, /pinfold-linux/);
+  assert.doesNotMatch(message, /@pinfold\/linux/);
 });
 
 test("the error for a damaged module has the message of the dynamic loader", (t) => {
   const cause = /on linux-x64-musl: .*(too short|mach-o|format error).*CAUSE ERR_DLOPEN_FAILED/s;
   assert.match(load(t, ALPINE, { "native/pinfold.linux-x64-musl.node": "text" }), cause);
-  const files = { ...PUBLISHED, "node_modules/pinfold-linux-x64-musl/index.node": "text" };
+  const files = { ...PUBLISHED, "node_modules/@pinfold/linux-x64-musl/index.node": "text" };
   const message = load(t, ALPINE, files);
-  assert.match(message, /cannot load the package pinfold-linux-x64-musl/);
+  assert.match(message, /cannot load the package @pinfold\/linux-x64-musl/);
   assert.match(message, cause);
 });
 

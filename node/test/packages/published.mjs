@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { build } from "esbuild";
@@ -16,9 +16,11 @@ import {
   registry,
   requests,
   SMOKE_TEST,
+  server,
   tarball,
   temporaryDir,
   version,
+  yarn,
 } from "./registry.mjs";
 
 const HOST = platformName();
@@ -53,7 +55,7 @@ function publish(...args) {
 
 /** Returns the platforms whose packages the latest project downloaded. */
 function downloadedPlatforms() {
-  const isDownloaded = (name) => requests.some((path) => path.startsWith(`/pinfold-${name}/-/`));
+  const isDownloaded = (name) => requests.some((path) => path.startsWith(`/@pinfold/${name}/-/`));
   return Object.keys(PLATFORMS).filter(isDownloaded);
 }
 
@@ -72,6 +74,79 @@ test("publishing needs an explicit registry and consistent tarballs", async () =
     assert.deepEqual(requests, []);
   }
 });
+
+test("publishing continues after an interruption, but only with the same contents", async () => {
+  const fields = {
+    version: "0.0.1",
+    repository: { type: "git", url: "git+https://example.com/a/b.git" },
+  };
+  const platforms = foreign.slice(0, 3);
+  const options = ["--registry", registry, "--tag", "old"];
+  const args = [...options, ...platforms.map((name) => standIn(name, fields))];
+  const manifestOf = async (name) =>
+    (await (await fetch(registry + name)).json()).versions["0.0.1"];
+
+  // The registry stores the second package, but its reply is lost.
+  const loseReply = (request, response) => {
+    if (request.method !== "PUT" || !request.url.endsWith(platforms[1])) return;
+    response.write = response.end = () => request.socket.destroy();
+  };
+  server.prependListener("request", loseReply);
+  const { run } = project({ npm_config_fetch_retries: "0" });
+  await assert.rejects(run("node", join(packageDir, "publish.mjs"), ...args), { code: 1 });
+  server.off("request", loseReply);
+  assert.equal(await manifestOf("pinfold"), undefined);
+
+  for (const skipped of [2, 4]) {
+    assert.equal((await publish(...args)).match(/already published/g).length, skipped);
+  }
+  for (const name of ["pinfold", ...platforms.map((platform) => `@pinfold/${platform}`)]) {
+    assert.deepEqual((await manifestOf(name)).repository, fields.repository);
+  }
+  const rebuilt = standIn(platforms[0], { ...fields, license: "MIT" });
+  await assert.rejects(publish(...options, rebuilt), { code: 1, stderr: /with other contents/ });
+});
+
+test("the release workflow leaves no relative link in a package's README", async () => {
+  const { dir, run } = project();
+  const readmes = ["node/README.md", "python/README.md"];
+  for (const file of [...readmes, "node/package.json", "python/pyproject.toml"]) {
+    cpSync(join(packageDir, "..", file), join(dir, file));
+  }
+  const script = join(packageDir, "../.github/link-repository.mjs");
+  await run("node", script, "https://example.com/a/b", "v1");
+  const read = (file) => readFileSync(join(dir, file), "utf8");
+  for (const text of readmes.map(read)) {
+    assert.ok(text.includes("(https://example.com/a/b/blob/v1/docs/install.md)"));
+    assert.doesNotMatch(text, /\]\((?!https:|#)/);
+  }
+  const { repository } = JSON.parse(read("node/package.json"));
+  assert.equal(repository.url, "git+https://example.com/a/b.git");
+});
+
+test("npm refuses to install on Windows, and names WSL", async () => {
+  const { dir, run } = project({ NODE_OPTIONS: "--require ./windows.cjs" });
+  // npm has chosen its paths by the time that it first asks the registry.
+  const imitation = `require("node:diagnostics_channel").subscribe("http.client.request.start", () =>
+    Object.defineProperty(process, "platform", { value: "win32" }));`;
+  writeFileSync(join(dir, "windows.cjs"), imitation);
+  await assert.rejects(run("npm", "install", "pinfold"), { stderr: /EBADPLATFORM.*use-wsl/s });
+});
+
+for (const linker of ["node-modules", "pnp"]) {
+  test(`Yarn loads the module and runs the program with the linker ${linker}`, async () => {
+    const { run } = project({
+      YARN_ENABLE_TELEMETRY: "0",
+      YARN_NODE_LINKER: linker,
+      YARN_NPM_MINIMAL_AGE_GATE: "0",
+      YARN_NPM_REGISTRY_SERVER: registry,
+      YARN_UNSAFE_HTTP_WHITELIST: "127.0.0.1",
+    });
+    await run("node", yarn, "add", "pinfold");
+    assert.equal(await run("node", yarn, "node", "-e", SMOKE_TEST), "ok\n");
+    assert.equal(await run("node", yarn, "pinfold", "--version"), `pinfold ${version}\n`);
+  });
+}
 
 for (const [title, program] of Object.entries({ npm: "npm", pnpm, Bun: bun })) {
   test(`${title} installs only this machine's package, and needs no script`, async () => {
@@ -100,7 +175,7 @@ test("the Bun runtime loads the module and runs the program", async () => {
 test("without optional dependencies, the module and the program name the package", async () => {
   const { run } = project();
   await run("npm", "install", "--omit=optional", "pinfold");
-  const stderr = new RegExp(`for ${HOST}: the package pinfold-${HOST} is missing`);
+  const stderr = new RegExp(`for ${HOST}: the package @pinfold/${HOST} is missing`);
   await assert.rejects(run("node", "-e", SMOKE_TEST), { code: 1, stderr });
   await assert.rejects(run("node_modules/.bin/pinfold", "--version"), { code: 1, stderr });
 });

@@ -1,7 +1,8 @@
 // A registry on loopback, without an uplink, and projects that install from it.
 //
 // `cargo x packages npm-registry` runs the tests in this directory. It sets PINFOLD_TARBALL to the
-// tarball for this machine, and PINFOLD_NPM_TOOLS to a `node_modules` with Verdaccio, pnpm and Bun.
+// tarball for this machine, and PINFOLD_NPM_TOOLS to a `node_modules` with Verdaccio and the other
+// package managers.
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
@@ -28,6 +29,7 @@ export function packagesIn(scopeDir) {
 // These are the native programs. The `pnpm` and `bun` packages need install scripts to find them.
 export const pnpm = join(packagesIn(join(tools, "@pnpm"))[0], "pnpm");
 export const bun = join(packagesIn(join(tools, "@oven"))[0], "bin/bun");
+export const yarn = join(tools, "@yarnpkg/cli-dist/bin/yarn.js");
 
 const scratch = mkdtempSync(join(tmpdir(), "pinfold-registry-"));
 
@@ -36,7 +38,7 @@ export function temporaryDir() {
   return mkdtempSync(join(scratch, "dir-"));
 }
 
-const server = await createRequire(tools)("verdaccio").runServer({
+export const server = await createRequire(tools)("verdaccio").runServer({
   self_path: scratch,
   storage: join(scratch, "storage"),
   auth: { htpasswd: { file: join(scratch, "htpasswd") } },
@@ -57,7 +59,7 @@ export const registry = `http://${address}/`;
 
 /** The paths that the registry was asked for since the last call of {@link project}. */
 export const requests = [];
-server.prependListener("request", ({ url }) => requests.push(url));
+server.prependListener("request", ({ url }) => requests.push(decodeURIComponent(url)));
 
 /**
  * Creates an empty project with a home directory of its own, so that it has empty caches and none
