@@ -32,8 +32,10 @@ test("skipOverlap submits nothing while a task is unfinished", async (t) => {
   const master = await Master.start(client, root, { id: "m" });
   const queue = new TaskQueue(client, root);
   const payloads = [];
-  while (payloads.length < 5) payloads.push((await queue.claim("w")).payload.toString());
-  assert.equal(payloads.filter((payload) => payload === "single").length, 1);
+  const claim = async () => (await queue.claim("w")).payload.toString();
+  while ((await claim()) !== "single");
+  while (payloads.length < 4) payloads.push(await claim());
+  assert.deepEqual(payloads, ["often", "often", "often", "often"]);
   await master.stop();
 });
 

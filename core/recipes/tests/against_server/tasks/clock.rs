@@ -220,10 +220,11 @@ async fn frequent_reconnects_do_not_hide_a_missed_heartbeat() {
     let task = setup.queue.submit("hangs".into(), options).await.expect("submit");
     setup.worker.progress(&next_assignment(&setup.worker).await, b"").await.expect("progress");
     let reconnects = async {
-        for _ in 0..20 {
+        // If a cut interrupts the revocation, the master repeats it after 5 s of being connected.
+        for _ in 0..60 {
             setup.master_link.cut();
             setup.assert_none_due().await;
-            sleep(Duration::from_millis(200)).await;
+            sleep(Duration::from_millis(230)).await;
         }
     };
     tokio::select! {

@@ -12,7 +12,9 @@ use pinfold_recipes::{
 };
 use pinfold_testkit::relay::Relay;
 
-use crate::fixture::{Fixture, next_assignment, start_master, start_worker};
+use crate::fixture::{
+    Fixture, advance_clock, connect, next_assignment, start_master, start_worker,
+};
 
 const RECORD_BYTES: usize = 300_000;
 const RECORDS: usize = 32;
@@ -112,7 +114,8 @@ async fn readers_of_finished_tasks_are_paced() {
 async fn large_outcomes_are_written_one_after_another() {
     let fixture = Fixture::start();
     let (root, near) = (fixture.root("outcomes"), fixture.client().await);
-    let (relay, far) = connect_through_relay(&fixture).await;
+    let relay = fixture.proxy();
+    let far = connect(relay.address()).await;
     let _master = start_master(&near, &root, "m").await;
     let worker = start_worker(&far, &root, "w", RECORDS as u32).await;
     TaskQueue::new(near, &root).submit_many(vec![large(); RECORDS]).await.unwrap();
@@ -120,6 +123,8 @@ async fn large_outcomes_are_written_one_after_another() {
     for _ in 0..RECORDS {
         running.push(next_assignment(&worker).await);
     }
+    // An idle session forgets the window that it has measured on the fast link.
+    advance_clock(Duration::from_millis(1_100)).await;
     slow_down(&relay);
     let outcomes = running.iter().enumerate().map(async |(at, task)| match at % 2 {
         0 => worker.complete(task, large()).await,
