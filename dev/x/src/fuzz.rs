@@ -61,7 +61,7 @@ pub(crate) fn run(args: Args) -> Result<()> {
 
 /// Builds the fuzz targets and returns the directory that contains their executables.
 fn build(targets: &[String], target_dir: &Path) -> Result<PathBuf> {
-    let cargo_fuzz = cache::cargo_tool("cargo-fuzz", "0.13.2", &["cargo-fuzz", "--locked"])?;
+    let cargo_fuzz = cache::cargo_tool("cargo-fuzz", "0.13.2", &["cargo-fuzz"])?;
     for target in targets {
         let mut build = workspace::cargo(&["fuzz", "build", "--features", "libfuzzer"]);
         build.args(["--fuzz-dir", "dev/fuzz", "--target-dir"]).arg(target_dir).arg(target);

@@ -121,7 +121,8 @@ pub(crate) fn conda_forge(dir: &Path, packages: &[&str]) -> Result<PathBuf> {
 pub(crate) fn cargo_tool(name: &str, version: &str, args: &[&str]) -> Result<PathBuf> {
     let entry = get_or_create(name, version, |dir| {
         eprintln!("installing {name} {version}");
-        let mut install = workspace::cargo(&["install", "--quiet", "--version", version]);
+        let mut install =
+            workspace::cargo(&["install", "--quiet", "--locked", "--version", version]);
         // The tool is not part of this workspace, so it is not built in `target`.
         install.env_remove("CARGO_TARGET_DIR");
         // Stripping can damage the tool and its macros on macOS; see the profiles in Cargo.toml.

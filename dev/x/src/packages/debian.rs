@@ -21,8 +21,7 @@ fn build_package(job: &Job) -> Result<()> {
     // Without dpkg-shlibdeps, cargo-deb only prints a warning and omits the dependency on libc.
     step::require(&["dpkg-shlibdeps"])?;
     job.native_dir()?;
-    let mut deb =
-        Command::new(cache::cargo_tool("cargo-deb", "3.8.0", &["cargo-deb", "--locked"])?);
+    let mut deb = Command::new(cache::cargo_tool("cargo-deb", "3.8.0", &["cargo-deb"])?);
     deb.current_dir(workspace::root()).args(["--no-build", "--no-strip", "-p", "pinfold"]);
     match job.build {
         Build::Portable | Build::Unoptimised => deb.args(["--target", &job.target.triple()]),

@@ -16,7 +16,7 @@ const CHECKSUM_FILE: &str = "SHA256SUMS";
 /// checksums of all files there.
 pub(super) fn write(dir: &Path) -> Result<()> {
     // The tool runs for a second, so optimising it would only add minutes of compilation.
-    let sbom = cache::cargo_tool("cargo-sbom", "0.10.0", &["cargo-sbom", "--locked", "--debug"])?;
+    let sbom = cache::cargo_tool("cargo-sbom", "0.10.0", &["cargo-sbom", "--debug"])?;
     for name in toolchain::CRATES {
         let mut command = Command::new(&sbom);
         command.current_dir(workspace::root()).args(["--cargo-package", name]);
