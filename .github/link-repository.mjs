@@ -1,7 +1,7 @@
 // Writes the repository's address into the manifests and READMEs of the Python and Node packages.
 //
-// The release workflow runs this script in its checkout before it builds the packages. npm needs the
-// address for provenance, and a relative link leads nowhere on a registry's page.
+// The release workflow runs this script in its checkout before it builds the packages. npm needs
+// the address for provenance, and a relative link leads nowhere on a registry's page.
 import { readFileSync, writeFileSync } from "node:fs";
 
 /**

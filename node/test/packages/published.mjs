@@ -127,7 +127,8 @@ test("the release workflow leaves no relative link in a package's README", async
 test("npm refuses to install on Windows, and names WSL", async () => {
   const { dir, run } = project({ NODE_OPTIONS: "--require ./windows.cjs" });
   // npm has chosen its paths by the time that it first asks the registry.
-  const imitation = `require("node:diagnostics_channel").subscribe("http.client.request.start", () =>
+  const imitation = `const { subscribe } = require("node:diagnostics_channel");
+  subscribe("http.client.request.start", () =>
     Object.defineProperty(process, "platform", { value: "win32" }));`;
   writeFileSync(join(dir, "windows.cjs"), imitation);
   await assert.rejects(run("npm", "install", "pinfold"), { stderr: /EBADPLATFORM.*use-wsl/s });

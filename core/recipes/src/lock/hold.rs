@@ -102,13 +102,9 @@ impl Hold {
 
     /// Returns `true` if the holder may continue working, based on the local monotonic clock.
     ///
-    /// In two cases, this can return `true` although another client is already the holder. Only
-    /// writes that use [`Hold::write`] or [`Hold::check`] are safe then.
-    ///
-    /// - An Apache ZooKeeper server that is partitioned from its leader keeps responding for up to
-    ///   `tickTime` times `syncLimit`.
-    /// - On macOS, the monotonic clock stops while the machine is suspended. After a resume, the
-    ///   result can be wrong for up to a third of the session timeout.
+    /// An Apache ZooKeeper server that is partitioned from its leader keeps responding for up to
+    /// `tickTime` times `syncLimit`. This can then return `true` although another client is already
+    /// the holder, and only writes that use [`Hold::write`] or [`Hold::check`] are safe.
     pub fn is_held(&self) -> bool {
         self.guard.is_held() && !*self.is_dismissed.borrow()
     }
