@@ -31,7 +31,8 @@ const TEST_REQUIREMENTS: &[&str] = &[
     "anyio==4.16.0",
     "gevent==26.9.0",
     "gunicorn==27.0.1",
-    "hypothesis==6.179.0",
+    // Later versions need Python 3.11.
+    "hypothesis==6.168.5",
     OPENTELEMETRY,
     PYDANTIC,
     PYTEST,
