@@ -82,7 +82,7 @@ impl Resource {
 
 /// A handle to an acquired resource.
 enum Held {
-    Hold(Hold),
+    Hold(Box<Hold>),
     Name(Membership),
     Node(PersistentNode),
 }
@@ -237,7 +237,7 @@ impl User {
                     return Ok(Some(Held::Node(node)));
                 }
             };
-            Ok(acquired.map(Held::Hold))
+            Ok(acquired.map(Box::new).map(Held::Hold))
         })
     }
 
