@@ -28,8 +28,8 @@ use xtask::build::release::{RELEASES, Release};
 use xtask::build::workspace;
 use xtask::step::{self, Steps};
 
-/// The intentional differences from the releases. Each entry is a released commit and the exact
-/// message that a check reports for the difference.
+/// The intentional differences from the releases. Each entry is the newest release that differs,
+/// and the exact message that a check reports for the difference.
 const ACCEPTED: &[(&str, &str)] = &[
     // ZooKeeper verifies the host names of both peers. A certificate that is valid for accepting
     // peer connections is also valid for opening them.
@@ -50,32 +50,31 @@ const ACCEPTED: &[(&str, &str)] = &[
     ("267d2b5", "new Worker"),
     // The default is `None`, which stands for the client's `default_acl`. Without that option, it
     // still means the open ACL.
-    ("267d2b5", "pinfold.client.Client.create: Parameter default was changed (acl)"),
-    ("267d2b5", "pinfold.pipeline.Pipeline.create: Parameter default was changed (acl)"),
-    ("267d2b5", "pinfold.asyncio.client.Client.create: Parameter default was changed (acl)"),
     ("10b8943", "pinfold.client.Client.create: Parameter default was changed (acl)"),
     ("10b8943", "pinfold.pipeline.Pipeline.create: Parameter default was changed (acl)"),
     ("10b8943", "pinfold.asyncio.client.Client.create: Parameter default was changed (acl)"),
     // The implementation is no longer derived, so its type parameter has another name.
-    ("267d2b5", "pub fn pinfold_recipes::TaskId::hash<__H: Hasher>(&self, &mut __H)"),
     ("10b8943", "pub fn pinfold_recipes::TaskId::hash<__H: Hasher>(&self, &mut __H)"),
     // `Link` is unchanged. It is defined in a hidden module, and rustdoc resolves it only for the
     // current sources, whose hidden items are included.
-    ("10b8943", "pub use pinfold_server::embedded::Link"),
-    ("10b8943", "pub fn pinfold_server::embedded::Server::set_link(&self, Option<i64>, Link)"),
-    ("55977a68", "pub use pinfold_server::embedded::Link"),
-    ("55977a68", "pub fn pinfold_server::embedded::Server::set_link(&self, Option<i64>, Link)"),
-    ("4478510d", "pub use pinfold_server::embedded::Link"),
-    ("4478510d", "pub fn pinfold_server::embedded::Server::set_link(&self, Option<i64>, Link)"),
     ("c7a74b13", "pub use pinfold_server::embedded::Link"),
     ("c7a74b13", "pub fn pinfold_server::embedded::Server::set_link(&self, Option<i64>, Link)"),
     // The default is still one day. It is a constant, so that an explicit value can be recognized.
-    ("55977a68", "pinfold._app.app.App.__init__: Parameter default was changed (keep_results)"),
     ("4478510d", "pinfold._app.app.App.__init__: Parameter default was changed (keep_results)"),
     // pytest supplies the parameters of a fixture.
     ("4478510d", "pinfold.pytest_plugin.pinfold_eager: Parameter was added as required (request)"),
     // The argument is now optional, because `--exec` can replace it.
     ("55977a68", "pinfold work: usage ARG"),
+    // The stubs now name the generator types, which are subtypes that can be closed.
+    ("c7a74b13", "pinfold.LeaderElection.terms returns Iterator[Term]"),
+    ("c7a74b13", "pinfold.asyncio.LeaderElection.terms returns AsyncIterator[Term]"),
+    // These blocks suppress no exception. With `bool`, type checkers rejected a `return` in them.
+    ("c7a74b13", "pinfold.asyncio.Claim.__aexit__ returns bool"),
+    ("c7a74b13", "pinfold.asyncio.Consumption.__aexit__ returns bool"),
+    ("c7a74b13", "pinfold.asyncio.Hold.__aexit__ returns bool"),
+    ("c7a74b13", "pinfold.asyncio.Leadership.__aexit__ returns bool"),
+    ("c7a74b13", "pinfold.asyncio.Membership.__aexit__ returns bool"),
+    ("c7a74b13", "pinfold.asyncio.Round.__aexit__ returns bool"),
 ];
 
 /// Check that programs written for a release still work and that its stored data still opens
@@ -194,7 +193,10 @@ impl Check {
 
 /// Returns an error that lists the `differences` that are not in [`ACCEPTED`], if any.
 fn verdict(release: &Release, mut differences: Vec<String>) -> Result<()> {
-    differences.retain(|difference| !ACCEPTED.contains(&(&release.commit, difference)));
+    let this_or_later = RELEASES.iter().skip_while(|commit| **commit != release.commit);
+    for commit in this_or_later {
+        differences.retain(|difference| !ACCEPTED.contains(&(commit, difference)));
+    }
     if !differences.is_empty() {
         bail!("removed or changed since the release:\n  {}", differences.join("\n  "));
     }

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from datetime import date
 from decimal import Decimal
 from typing import Any
+from unittest.mock import Mock
 
 import pydantic
 
@@ -43,6 +44,7 @@ def load_signature(name: str, sources: str) -> Any:
     for package in ("", "._app", "._client", "._recipes", "._recipes.tasks"):
         module = sys.modules[name + package] = types.ModuleType(name + package)
         module.__path__ = [f"{sources}/pinfold{package.replace('.', '/')}"]
+    sys.modules[f"{name}._native"] = Mock()
     return importlib.import_module(f"{name}._app.json_form.signature").Signature
 
 

@@ -43,7 +43,7 @@ with closing(app), closing(sqlite3.connect(path, timeout=60)) as database, app.w
     while database.execute("SELECT 1 FROM pinfold_outbox").fetchall():
         time.sleep(0.05)
     assert not entries, f"a paused task ran: {entries}"
-    jobs = [book.job(job.id) for job in book.jobs()]
+    jobs = [book.job(job.id) for job in app.jobs(task=book)]
     assert len(jobs) == 4, f"expected one job for each row and one for the output: {jobs}"
     book.resume()
     for job in jobs:
