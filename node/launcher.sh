@@ -10,6 +10,9 @@ program=$(NODE_OPTIONS='' LAUNCHER=$0 node -e '
   const { join } = require("node:path");
   const launcher = require("node:fs").realpathSync(process.env.LAUNCHER);
   try {
+    // Without node_modules, Yarn relies on a resolver that it passes in NODE_OPTIONS.
+    const [project, unplugged] = launcher.split("/.yarn/unplugged/");
+    if (unplugged) require(join(project, ".pnp.cjs")).setup();
     console.log(require(join(launcher, "../../dist/host/binaries.js")).platformProgram());
   } catch (error) {
     console.error(error.message);

@@ -81,6 +81,7 @@ function prebuiltCargo() {
 test("npm, from git", async () => {
   const modules = join(packageDir, "node_modules");
   await publishInstalled([
+    join(modules, "@opentelemetry/api"),
     join(modules, "typescript"),
     ...packagesIn(join(modules, "@typescript")),
   ]);
