@@ -30,7 +30,7 @@ from .values import (
 
 _SCALARS = (type(None), bool, int, float, str)
 _SEQUENCES = (list, tuple, deque)
-_UNTYPED = (Any, object, dict, list, tuple, set, frozenset)
+_UNTYPED: tuple[object, ...] = (Any, object, dict, list, tuple, set, frozenset)
 
 
 def _is_record(value: Any) -> bool:
