@@ -124,7 +124,9 @@ def test_public_api_has_docstrings_and_precise_types(module: Any) -> None:
     for location, function in public_callables(module):
         if not inspect.getdoc(function):
             problems.append(f"{location} is not documented")
-        signature = inspect.signature(function)
+        # For a class, Python 3.10 would report an inherited `__new__` instead of `__init__`.
+        is_handle = inspect.isclass(function) and hasattr(function, "_given_by")
+        signature = inspect.signature(function.__init__ if is_handle else function)
         types = {name for name, item in signature.parameters.items() if item.annotation == "Any"}
         # `value` can be anything that JSON can encode, and the decorators accept any function.
         types -= {"function", "handler", "value"}

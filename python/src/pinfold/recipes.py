@@ -7,7 +7,7 @@ import threading
 from collections.abc import Callable, Generator, Iterable
 from contextlib import closing, suppress
 from contextvars import copy_context
-from typing import Any
+from typing import Any, TypeVar
 
 from . import _recipes
 from ._client.coroutines import cannot_await
@@ -93,6 +93,8 @@ __all__ = [
 ]
 
 _SIGNAL_CHECK_SECONDS = 0.1
+
+_T = TypeVar("_T")
 
 
 class _ContextManager(_recipes.Held):
@@ -199,8 +201,8 @@ class LeaderElection(_recipes.LeaderElection):
     _scope = Scope
 
     def run(
-        self, work: Callable[[Term], Any], data: bytes = b"", *, stop_on_signals: bool = False
-    ) -> Any:
+        self, work: Callable[[Term], _T], data: bytes = b"", *, stop_on_signals: bool = False
+    ) -> _T | None:
         """Calls ``work(term)`` on the calling thread each time that this client is elected.
 
         ``work`` must return once ``term.held`` is false. This method then campaigns again, as it

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-from collections.abc import AsyncGenerator, Callable, Iterable
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
 from contextlib import aclosing, suppress
 from functools import partial
-from typing import Any
+from typing import Any, TypeVar
 
 from .. import _recipes
 from .._client.limit import LATE
@@ -93,6 +93,8 @@ __all__ = [
     "watch_children",
     "watch_data",
 ]
+
+_T = TypeVar("_T")
 
 
 class _ContextManager(_recipes.Held):
@@ -209,8 +211,12 @@ class LeaderElection(_recipes.LeaderElection):
     _scope = Scope
 
     async def run(
-        self, work: Callable[[Term], Any], data: bytes = b"", *, stop_on_signals: bool = False
-    ) -> Any:
+        self,
+        work: Callable[[Term], Awaitable[_T]],
+        data: bytes = b"",
+        *,
+        stop_on_signals: bool = False,
+    ) -> _T | None:
         """Calls ``work(term)`` in the calling task each time that this client is elected.
 
         ``work`` is cancelled when its term is lost. Once it has ended, this method campaigns again,
@@ -233,8 +239,8 @@ class LeaderElection(_recipes.LeaderElection):
                         continue
                     with term._working(), Block() as block:
                         term.on_lost(block.cancel)
-                        value = work(term)
-                        value = await value if inspect.isawaitable(value) else value
+                        result = work(term)
+                        value = await result if inspect.isawaitable(result) else result
                         if candidate.is_stopped or not term._was_cut_short:
                             return value
         return None
