@@ -98,6 +98,12 @@ pub(crate) enum Failpoint {
     UnorderedKeys,
     /// Submits the rows of an outbox without writing their receipts.
     SkipRowReceipts,
+    /// Deletes the assignment of a cancelled task although its worker knows marks.
+    CancelDeletesAssignment,
+    /// Lets a last attempt continue in an outage although its end frees a key or a schedule.
+    OutageIgnoresSuccessors,
+    /// Keeps the key of an expired record that another task still needs.
+    KeepSparedKey,
 }
 
 /// Returns `true` if the simulation that runs `client` has planted `failpoint`.
@@ -144,6 +150,9 @@ pub(crate) fn is_planted(client: &Client, failpoint: Failpoint) -> bool {
         Failpoint::RetryIgnoresOverlap => "retry-ignores-overlap",
         Failpoint::RetryDropsLimit => "retry-drops-limit",
         Failpoint::HideCancelledHandlers => "hide-cancelled-handlers",
+        Failpoint::CancelDeletesAssignment => "cancel-deletes-assignment",
+        Failpoint::OutageIgnoresSuccessors => "outage-ignores-successors",
+        Failpoint::KeepSparedKey => "keep-spared-key",
         Failpoint::AfterNeedsResult => "after-needs-result",
         Failpoint::SkipDiscards => "skip-discards",
         Failpoint::ReplayRenames => "replay-renames",

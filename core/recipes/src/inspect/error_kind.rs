@@ -14,7 +14,7 @@ impl FoundTask {
     /// Returns the type of the last failure's exception, or its cause if it had none. The failure
     /// from before a retry does not count.
     pub(super) fn error_name(&self) -> Option<&str> {
-        let is_current = self.place == TaskState::Dead || self.head.attempt > 1;
+        let is_current = self.state() == TaskState::Dead || self.head.attempt > 1;
         let cause = self.head.history.last.as_ref().filter(|_| is_current)?.cause;
         Some(
             Some(self.head.history.error_type())

@@ -121,7 +121,7 @@ impl Inspector<'_> {
         let progress = self.progress(found);
         TaskRow {
             id: found.id.to_string(),
-            state: found.place.as_str(),
+            state: found.state().as_str(),
             job_state: self.standing(found).state(),
             function: label(found.function()),
             key: label(&head.options.key),

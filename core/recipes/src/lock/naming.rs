@@ -53,6 +53,10 @@ const fn curator_lock(exclusive: &'static str, other: &'static str) -> Naming {
 }
 
 pub(crate) const ELECTION: Naming = exclusive_only("c-", "-");
+/// The scheme of a task queue's masters, which [`ELECTION`] also recognizes. Its tag announces that
+/// a master knows the marks of cancelled tasks.
+pub(crate) const MASTER: Naming =
+    Naming { other_exclusive: Some("-"), ..exclusive_only("c-", "-marks-") };
 /// The naming scheme for an election's priority queue. Candidates with a priority wait there before
 /// they join the main queue.
 pub(crate) const WAITING: Naming = Naming { priority: Some(0), ..exclusive_only("", "-waiting-") };
@@ -102,6 +106,15 @@ impl Naming {
         let mut ranked: Vec<_> = names.iter().filter_map(|name| self.parse(name)).collect();
         ranked.sort_unstable();
         ranked
+    }
+
+    /// Returns `true` if all contenders among `names` have the exclusive tag that this scheme
+    /// writes.
+    pub(crate) fn has_written_all(&self, names: &[String]) -> bool {
+        let has_tag = |it: &Ranked<'_>| {
+            it.name.strip_suffix(it.sequence).is_some_and(|rest| rest.ends_with(self.exclusive))
+        };
+        self.ranked(names).iter().all(has_tag)
     }
 
     fn parse<'a>(&self, name: &'a str) -> Option<Ranked<'a>> {

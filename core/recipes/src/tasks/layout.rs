@@ -1,7 +1,8 @@
 //! The znode paths of a task queue, and the parser for those paths.
 //!
 //! ```text
-//! <root>/master/c-<guid>-<seq>   ephemeral sequential: master candidates; the lowest one leads
+//! <root>/master/c-<guid>-marks-<seq>
+//!                                ephemeral sequential: master candidates; the lowest one leads
 //! <root>/workers/<id>            ephemeral: the capacity and abilities of a live worker
 //! <root>/tasks/t-<seq>           persistent sequential: a waiting task
 //! <root>/assign/<id>             persistent: the record of which tasks the worker has started

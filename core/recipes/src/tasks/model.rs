@@ -10,6 +10,7 @@ pub(crate) mod offers;
 pub(crate) mod options;
 pub(crate) mod outbox;
 pub(crate) mod placement;
+pub(crate) mod revocation;
 pub(crate) mod schedule;
 pub(crate) mod selection;
 pub(crate) mod state;

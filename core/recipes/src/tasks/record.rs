@@ -5,7 +5,7 @@
 //!
 //! Programs of different releases share a queue, so a header that is rewritten keeps the fields
 //! that this release does not know. That applies to its top level only. The nested objects
-//! (`backoff`, `limits`, `last` and `last_error_type`) are frozen and must not gain fields.
+//! (`backoff`, `limits`, `last`, `last_error_type` and `cancelled`) must not gain fields.
 
 pub(crate) mod arguments;
 pub(crate) mod compact;
@@ -15,6 +15,7 @@ pub(crate) mod function_control;
 mod id;
 pub(crate) mod key_limit;
 pub(crate) mod links;
+pub(crate) mod mark;
 pub(crate) mod metadata;
 pub(crate) mod needs;
 pub(crate) mod pointers;
@@ -35,6 +36,7 @@ use self::error_type::LastErrorType;
 pub use self::id::TaskId;
 use self::key_limit::KeyLimit;
 use self::links::Links;
+use self::mark::Mark;
 use self::metadata::Metadata;
 use self::needs::{Needs, function_ability};
 use crate::base::payload::{decode, encode};
@@ -87,6 +89,9 @@ pub(crate) struct TaskHead {
     pub(crate) scheduling: Scheduling,
     #[serde(flatten)]
     pub(crate) history: History,
+    /// The cancellation of this assignment. [`TaskHead::mark`] reads it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) cancelled: Option<Box<Mark>>,
     #[serde(flatten)]
     pub(crate) unknown: UnknownFields,
 }
@@ -134,6 +139,10 @@ pub(crate) struct StoredOptions {
     /// For a task that `on_failure` has submitted, the type of the other task's exception.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) failure_type: Option<String>,
+    /// Whether the end of the task lets another one start that must not overlap it. That is the
+    /// next task of its key, of its schedule, or of its function's limit.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) exclusive: bool,
 }
 
 /// The state that decides when and where a task runs next, and how its assignment counts.
@@ -185,9 +194,12 @@ pub(crate) struct Scheduling {
     /// The cancelled attempt whose handler must return before the task is assigned again.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) cancelled_run: Option<CancelledRun>,
+    /// The cancelled task whose key this one has taken, and whose assignment must end first.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) follows: Option<CompactId>,
 }
 
-/// An attempt that was cancelled while a worker held it.
+/// An attempt whose assignment a cancellation has deleted. `model::revocation` has the rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CancelledRun {
     /// The ID under which the task ran, which a replay can change.
@@ -246,6 +258,14 @@ impl TaskHead {
     /// Returns `true` if the task becomes a dead letter when its current attempt fails.
     pub(crate) fn is_last_attempt(&self) -> bool {
         self.attempt >= self.options.max.unwrap_or(DEFAULT_MAX_ATTEMPTS)
+    }
+
+    /// Returns `true` if this attempt may continue without a session, because nothing can start in
+    /// its place. Without its own `max`, a task gets as many attempts as the master allows.
+    pub(crate) fn may_run_through_outage(&self) -> bool {
+        let StoredOptions { max, limit, exclusive, .. } = &self.options;
+        let is_limited = limit.as_ref().is_some_and(|limit| limit.max_running > 0);
+        max.is_some() && self.is_last_attempt() && !is_limited && !exclusive
     }
 
     /// Returns the keys whose limits the task counts against: its own, and that of its function.
@@ -318,7 +338,7 @@ fn assignment_version(turn: u32) -> i32 {
 
 /// Returns the header to store in an assignment of the task that is made at time `started`.
 pub(crate) fn assigned_head(head: &TaskHead, started: i64) -> TaskHead {
-    let mut head = head.clone();
+    let mut head = head.clone().unmarked();
     let TaskHead { attempt, scheduling, history, .. } = &mut head;
     history.due = history.due.max(scheduling.not_before.min(started));
     history.started = started;
@@ -509,6 +529,9 @@ pub(crate) struct DeadHead {
     /// The lowest and the highest of the tasks that have failed because of this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) dependents: Option<[CompactId; 2]>,
+    /// For a cancelled task, whether its worker has written this record after the handler's end.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) stopped: bool,
     #[serde(flatten)]
     pub(crate) unknown: UnknownFields,
 }
@@ -556,6 +579,10 @@ pub(crate) struct WorkerHead {
     /// Whether the worker knows ordinary assignments, and returns those that it does not run.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) runs_ordinary: bool,
+    /// Whether the worker ends an assignment that has a [`Mark`]. If it also `isolates`, it alone
+    /// enforces the time limits of its tasks.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) marks: bool,
     /// Whether the worker can run tasks that have links to other tasks.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) links: bool,
@@ -579,13 +606,6 @@ pub(crate) struct WorkerHead {
     /// The task of each such handler, whether or not it has a limit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) lingering_tasks: Vec<CompactId>,
-}
-
-impl WorkerHead {
-    /// Returns `true` if the worker still runs the cancelled handler that `task` must wait for.
-    pub(crate) fn runs(&self, task: &TaskHead) -> bool {
-        task.scheduling.cancelled_run.is_some_and(|run| self.lingering_tasks.contains(&run.task))
-    }
 }
 
 /// The part of a worker's capacity that tasks with a process of their own may use.

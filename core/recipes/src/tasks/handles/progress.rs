@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::Stream;
 use pinfold_client::ErrorCode::NoNode;
 use pinfold_client::{Client, Error, Stat, Watch};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use crate::base::payload::decode;
@@ -16,7 +16,7 @@ use crate::base::retry::Backoff;
 use crate::base::session::wait_for_watch;
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
-use crate::tasks::operations::locate::wait_until_finished;
+use crate::tasks::operations::waiting::Waiters;
 use crate::tasks::record::{ProgressHead, TaskId};
 
 /// A progress report from the worker that runs a task.
@@ -69,13 +69,13 @@ impl Progress {
         client: Client,
         layout: Layout,
         task: TaskId,
-        searches: Arc<Semaphore>,
+        waiters: Arc<Waiters>,
     ) -> Progress {
         // The channel has room for one report. We only read the next report once the channel is
         // empty, which keeps stale reports from queueing up.
         let (sender, items) = mpsc::channel(1);
         let task = tokio::spawn(async move {
-            let mut follower = Follower { client, layout, task, searches };
+            let mut follower = Follower { client, layout, task, waiters };
             if let Err(error) = follower.run(&sender).await {
                 // Sending only fails if the stream has been dropped.
                 drop(sender.send(Err(error)).await);
@@ -113,7 +113,7 @@ struct Follower {
     client: Client,
     layout: Layout,
     task: TaskId,
-    searches: Arc<Semaphore>,
+    waiters: Arc<Waiters>,
 }
 
 impl Follower {
@@ -132,8 +132,8 @@ impl Follower {
         sender: &ReportSender,
         last_sent: &mut Option<(i64, i64)>,
     ) -> Result<(), Error> {
-        let Follower { client, layout, task, searches } = self;
-        let mut ended = pin!(wait_until_finished(client, layout, task, searches));
+        let Follower { client, layout, task, waiters } = self;
+        let mut ended = pin!(waiters.wait_until_finished(client, layout, task));
         loop {
             // Keep polling `ended` while the reader is slow. It may hold the permit for searches.
             let permit = tokio::select! {

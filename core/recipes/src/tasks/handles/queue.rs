@@ -16,7 +16,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Client, Error};
-use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
 use self::cancellation::Cancellation;
@@ -38,7 +37,7 @@ use crate::tasks::operations::clock::{ensure_server_time, now, refresh_server_ti
 use crate::tasks::operations::discards::DiscardLog;
 use crate::tasks::operations::identity::generate_id;
 use crate::tasks::operations::inputs::check_inputs;
-use crate::tasks::operations::locate::{Location, locate, wait_until_finished};
+use crate::tasks::operations::locate::{Location, locate};
 use crate::tasks::operations::metrics::{
     QueueCounts, QueueMetrics, QueueReport, counts, dead_bytes, latencies,
 };
@@ -46,6 +45,7 @@ use crate::tasks::operations::status::{StateCounts, StateReader, TaskStatus};
 use crate::tasks::operations::submission::{
     Key, Sequencer, Submission, SubmittedTask, check_distinct_keys,
 };
+use crate::tasks::operations::waiting::Waiters;
 use crate::tasks::record::{Cause, TaskHead, TaskId};
 
 /// The size of the waiting tasks after which a report stops reading them, in bytes.
@@ -75,8 +75,7 @@ struct Inner {
     /// The state of submissions, which outlives the session.
     sequencer: Arc<Sequencer>,
     claimants: OnceLock<Claimants>,
-    /// Allows one waiter at a time to check whether its task exists.
-    searches: Arc<Semaphore>,
+    waiters: Arc<Waiters>,
     /// The time at which `warn_if_unserved` last scheduled a check. This is used to limit the rate
     /// of checks.
     last_check: Mutex<Option<Instant>>,
@@ -92,7 +91,7 @@ impl Inner {
             layout,
             sequencer,
             claimants: OnceLock::new(),
-            searches: Arc::new(Semaphore::new(1)),
+            waiters: Arc::default(),
             last_check: Mutex::default(),
             generated_id: OnceLock::new(),
             discards: Arc::default(),
@@ -295,13 +294,13 @@ impl TaskQueue {
         &self,
         task: &TaskId,
     ) -> Result<(TaskResult, Option<Cause>), Error> {
-        let Inner { client, layout, searches, .. } = &*self.inner();
+        let Inner { client, layout, waiters, .. } = &*self.inner();
         let (mut client, mut backoff) = (client.clone(), Backoff::new());
         let mut expected = RecordKind::Done;
         loop {
             let waited = match read_result(&client, layout, task, expected).await {
                 Ok(Some(finished)) => return Ok(finished),
-                Ok(None) => wait_until_finished(&client, layout, task, searches).await,
+                Ok(None) => waiters.wait_until_finished(&client, layout, task).await,
                 Err(error) => Err(error),
             };
             match waited {
@@ -349,7 +348,7 @@ impl TaskQueue {
         let read = retry_on_disconnect(client, || Key::read_with_task(client, layout, key)).await?;
         let Some((_, Some(task))) = read else { return Ok(None) };
         let found = retry_on_disconnect(client, || locate(client, layout, &task)).await?;
-        Ok(found.map(|found| (task, found)))
+        Ok(found.filter(|found| !found.is_deleted(&task)).map(|found| (task, found)))
     }
 
     /// Cancels a waiting or assigned task.
@@ -358,13 +357,17 @@ impl TaskQueue {
     /// the task with [`crate::Cause::Cancelled`]. Returns `false` if the task had already finished
     /// or does not exist.
     ///
+    /// The worker of an App keeps the assignment until its handler has ended, and then writes the
+    /// dead letter. Calls that name the task treat it as cancelled at once, but
+    /// [`TaskQueue::counts`] and the listings of dead letters only include it from then on.
+    ///
     /// The call retries after a disconnect, and still returns `true` if only the reply was lost.
     ///
     /// # Errors
     /// Returns an error if the session ends or the server rejects a request.
     pub async fn cancel(&self, task: &TaskId, reason: &str) -> Result<bool, Error> {
-        let Inner { client, layout, .. } = &*self.inner();
-        Cancellation { client, layout, task, reason }.run().await
+        let Inner { client, layout, waiters, .. } = &*self.inner();
+        Cancellation { client, layout, waiters, task, reason }.run().await
     }
 
     /// Returns a stream of all existing results and dead letters, followed by new ones as they are
@@ -438,7 +441,7 @@ impl TaskQueue {
     pub fn progress(&self, task: &TaskId) -> Progress {
         let inner = self.inner();
         let (client, layout) = (inner.client.clone(), inner.layout.clone());
-        Progress::open(client, layout, task.clone(), inner.searches.clone())
+        Progress::open(client, layout, task.clone(), inner.waiters.clone())
     }
 
     /// Returns the latest progress report of a task without waiting for one. Returns `None` if the

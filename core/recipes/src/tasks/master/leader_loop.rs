@@ -456,9 +456,9 @@ impl LeaderLoop<'_> {
         outcome: Result<Option<DeadHead>, Error>,
     ) -> Result<bool, TermEnd> {
         let (letter, disconnected) = self.classify_outcome(outcome, task.as_str())?;
-        if let Some(DeadHead { worker, cause, reason, .. }) = letter.flatten() {
-            scheduler.on_dead_letter_read(&task, &worker, cause);
-            self.events.push(MasterEvent::Dead { task, reason });
+        if let Some(letter) = letter.flatten() {
+            scheduler.on_dead_letter_read(&task, &letter);
+            self.events.push(MasterEvent::Dead { task, reason: letter.reason });
         }
         Ok(disconnected)
     }

@@ -4,9 +4,9 @@
 //! A task counts against its own limit and that of its function, each of which has a key.
 //!
 //! A task holds one slot of each key from the moment the master sends its assignment. If the
-//! worker settles the task, the slot is free at once. If the task is cancelled or revoked, its
-//! handler may still be running. The slot then stays taken for `REPORT_DELAY`, and after that for
-//! as long as the worker's registration lists the key.
+//! worker settles the task, the slot is free at once. If another client deletes the assignment,
+//! the handler may still be running. The slot then stays taken for `REPORT_DELAY`, and after that
+//! for as long as the worker's registration lists the key.
 
 mod windows;
 
@@ -291,8 +291,8 @@ impl Limiter {
         self.ended.get_mut(task).into_iter().for_each(|ended| ended.may_be_cancelled = true);
     }
 
-    /// Frees the slot of a task whose dead letter shows that its handler has failed.
-    pub(crate) fn on_failed(&mut self, task: &TaskId) {
+    /// Frees the slot of a task whose dead letter shows that its handler has ended.
+    pub(crate) fn on_handler_ended(&mut self, task: &TaskId) {
         self.ended.get_mut(task).into_iter().for_each(|ended| ended.may_be_cancelled = false);
         self.on_returned(task);
     }

@@ -23,6 +23,8 @@ use crate::base::session::{
     wait_for_end, wait_for_stop,
 };
 use crate::lock::election::{LeaderElection, Leadership};
+use crate::lock::lock_queue::LockQueue;
+use crate::lock::naming::MASTER;
 use crate::tasks::layout::Layout;
 use crate::tasks::master::assignment_request::Answer;
 use crate::tasks::master::event::MasterEvent;
@@ -310,7 +312,8 @@ impl Candidacy {
         if let Err(error) = prepare(&self.client, &self.layout).await {
             return TermEnd::Failed(error);
         }
-        let election = LeaderElection::new(self.client.clone(), &self.layout.master());
+        let queue = LockQueue::new(self.client.clone(), &self.layout.master(), MASTER);
+        let election = LeaderElection { queue, priority: None };
         let data = Bytes::from(self.options.id.clone());
         let campaign = || election.campaign(data.clone());
         let leadership = match retry_until_room("register the master", campaign).await {

@@ -234,6 +234,7 @@ impl<'a> Requests<'a> {
         if is_planted(self.client, Failpoint::OrdinaryOnlyAttempt) && head.options.max == Some(1) {
             (head.scheduling.offer, head.scheduling.ordinary) = (head.scheduling.turn > 1, true);
         }
+        head.options.exclusive &= !is_planted(self.client, Failpoint::OutageIgnoresSuccessors);
         let assignment = self.layout.assignment(worker, &ready.task);
         let removal = [
             self.check.clone(),

@@ -33,7 +33,7 @@ use crate::tasks::master::workers::{AssignmentTerms, Workers};
 use crate::tasks::model::deadlines::{Deadlines, FoundStarts, OfferWait, Overdue, TimeLimits};
 use crate::tasks::model::delays::ClockReading;
 use crate::tasks::operations::controls::Controls;
-use crate::tasks::record::{Cause, TaskId, WorkerHead};
+use crate::tasks::record::{Cause, DeadHead, TaskId, WorkerHead};
 
 /// The maximum number of waiting tasks that are read concurrently.
 const FETCH_WINDOW: usize = 512;
@@ -495,12 +495,12 @@ impl Scheduler {
     }
 
     /// Handles a new dead letter.
-    pub(crate) fn on_dead_letter_read(&mut self, task: &TaskId, worker: &str, cause: Cause) {
-        if cause == Cause::Failed {
-            self.limiter.on_failed(task);
+    pub(crate) fn on_dead_letter_read(&mut self, task: &TaskId, letter: &DeadHead) {
+        if letter.cause == Cause::Failed || letter.stopped {
+            self.limiter.on_handler_ended(task);
         }
-        if matches!(cause, Cause::Failed | Cause::Deadline) {
-            self.on_attempt_failed(worker);
+        if matches!(letter.cause, Cause::Failed | Cause::Deadline) {
+            self.on_attempt_failed(&letter.worker);
         }
     }
 

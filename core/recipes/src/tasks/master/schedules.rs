@@ -243,6 +243,7 @@ impl<'a> Submitter<'a> {
         let (id, submitted) = (submission_id(name, head.last), now(self.client));
         let mut task = TaskHead { id, ..head.task.clone() };
         task.history.submitted = submitted;
+        task.options.exclusive |= record.overlap() == Overlap::Skip;
         let task = [(task, payload.clone())];
         self.admission.lock().await.admit_to_quota((self.client, self.layout), task.iter()).await?;
         let path = new_task_path(self.client, self.layout).await?;

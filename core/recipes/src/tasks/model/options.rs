@@ -462,6 +462,7 @@ impl TaskOptions {
             metadata: self.metadata.clone(),
             share_last: self.share_last_attempt,
             failure_type: None,
+            exclusive: self.key_lifetime()? == KeyUntil::Finished,
         };
         Ok(TaskHead {
             attempt: 1,

@@ -68,7 +68,8 @@ impl JobState {
             JobState::Delayed | JobState::Blocked => place == TaskState::Waiting,
             JobState::Running => place == TaskState::Assigned,
             JobState::Done => place == TaskState::Done,
-            JobState::Failed | JobState::Cancelled => place == TaskState::Dead,
+            JobState::Failed => place == TaskState::Dead,
+            JobState::Cancelled => matches!(place, TaskState::Assigned | TaskState::Dead),
         }
     }
 }
@@ -136,6 +137,8 @@ pub(crate) enum Standing {
         was_started: bool,
     },
     Running,
+    /// The task has been cancelled and retried, and its handler has not ended yet.
+    Restarting,
     Done,
     Failed,
     Cancelled,
@@ -144,7 +147,8 @@ pub(crate) enum Standing {
 /// Decides the state of a task.
 pub(crate) fn classify(task: &FoundTask, facts: &Facts<'_>) -> Standing {
     let head = &task.head;
-    match task.place {
+    match task.state() {
+        TaskState::Waiting if task.sequel.is_some() => Standing::Restarting,
         TaskState::Waiting => match (facts.inputs.pending, task.due_ms()) {
             (Some(input), _) => Standing::Blocked { input, done: facts.inputs.done },
             (None, Some(until_ms)) if until_ms > facts.now_ms => Standing::Delayed { until_ms },
@@ -177,9 +181,10 @@ impl Standing {
         match self {
             Standing::Blocked { .. } => JobState::Blocked,
             Standing::Delayed { .. } => JobState::Delayed,
-            Standing::Due { .. } | Standing::Offered | Standing::Orphaned { .. } => {
-                JobState::Waiting
-            }
+            Standing::Due { .. }
+            | Standing::Offered
+            | Standing::Orphaned { .. }
+            | Standing::Restarting => JobState::Waiting,
             Standing::Running => JobState::Running,
             Standing::Done => JobState::Done,
             Standing::Failed => JobState::Failed,
@@ -191,7 +196,9 @@ impl Standing {
     pub(crate) fn attempts(self, task: &FoundTask) -> u32 {
         // The header counts the next attempt, unless a worker has started the current one.
         let is_counted = match self {
-            Standing::Offered | Standing::Orphaned { was_started: false } => false,
+            Standing::Offered
+            | Standing::Orphaned { was_started: false }
+            | Standing::Restarting => false,
             _ => !task.worker.is_empty() || task.head.options.links.forward().is_some(),
         };
         task.head.attempt.saturating_sub((!is_counted).into())

@@ -8,6 +8,7 @@ use crate::tasks::layout::Layout;
 use crate::tasks::model::delays::DueTime;
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::links::MAX_INPUTS;
+use crate::tasks::record::mark::Sequel;
 use crate::tasks::record::needs::Needs;
 use crate::tasks::record::{Cause, DeadHead, LastFailure, ResultHead, TaskHead, TaskId};
 
@@ -60,6 +61,8 @@ pub(crate) struct FoundTask {
     pub(crate) ended_ms: Option<i64>,
     /// For a dead letter, the input whose failure has caused it.
     pub(crate) failed_input: Option<CompactId>,
+    /// For an assignment that has been cancelled, what follows the end of its handler.
+    pub(crate) sequel: Option<Sequel>,
     /// For a result, the tasks that it depended on.
     former_inputs: Vec<[CompactId; 2]>,
 }
@@ -85,6 +88,7 @@ impl FoundTask {
             result,
             ended_ms,
             failed_input: None,
+            sequel: None,
             former_inputs: Vec::new(),
         };
         if let Err(reason) = found.read_record(&data) {
@@ -99,7 +103,7 @@ impl FoundTask {
         let payload = match self.place {
             TaskState::Waiting | TaskState::Assigned => {
                 let (head, payload) = decode(data)?;
-                self.head = head;
+                self.read_unfinished(head);
                 // A client that has not learned the servers' time yet records no submission time.
                 if self.place == TaskState::Waiting && self.head.history.submitted == 0 {
                     self.head.history.submitted = self.stat.ctime;
@@ -112,7 +116,7 @@ impl FoundTask {
                 self.failed_input = dead.failed_input;
                 let DeadHead { attempt, worker, cause, reason, trace, error_type, task, .. } = dead;
                 let last = LastFailure { cause, reason, trace };
-                let task = task.map_or_else(|| self.head.clone(), |task| *task);
+                let task = task.map_or_else(|| self.head.clone(), |task| task.unmarked());
                 let history = task.history.with_failure(last, error_type);
                 (self.head, self.worker) = (TaskHead { attempt, history, ..task }, worker);
                 payload
@@ -133,6 +137,36 @@ impl FoundTask {
         };
         self.payload = Some((payload.clone(), payload.len()));
         Ok(())
+    }
+
+    /// Reads the header of a waiting or assigned task. A task with a mark appears as it will once
+    /// its handler has ended.
+    fn read_unfinished(&mut self, head: TaskHead) {
+        let mark = head.mark().filter(|_| self.place == TaskState::Assigned).cloned();
+        self.head = head.unmarked();
+        let Some(mark) = mark else { return };
+        let history = std::mem::take(&mut self.head.history);
+        let trace = history.last.as_ref().map(|last| last.trace.clone()).unwrap_or_default();
+        let last = LastFailure { cause: Cause::Cancelled, reason: mark.reason, trace };
+        (self.head.history, self.sequel) = (history.with_failure(last, None), Some(mark.then));
+        match mark.then {
+            Sequel::Retry => self.head.attempt = 1,
+            _ => self.ended_ms = Some(mark.at),
+        }
+    }
+
+    /// Returns the state that callers see, which differs from `place` for a task with a mark.
+    pub(crate) fn state(&self) -> TaskState {
+        match self.sequel {
+            None => self.place,
+            Some(Sequel::Retry) => TaskState::Waiting,
+            Some(_) => TaskState::Dead,
+        }
+    }
+
+    /// Returns `true` if the task has been deleted, and only its handler has not ended yet.
+    pub(crate) fn is_deleted(&self) -> bool {
+        self.sequel.is_some_and(Sequel::is_deletion)
     }
 
     /// Prefers a record's own time to the creation time of its znode, which a copy changes.

@@ -152,6 +152,9 @@ pub(crate) fn explain(
         Standing::Orphaned { .. } => {
             WaitReason::expected("the worker has vanished, and the task has not been reclaimed yet")
         }
+        Standing::Restarting => {
+            WaitReason::expected("the task waits for its cancelled handler to return")
+        }
         Standing::Running | Standing::Done | Standing::Failed | Standing::Cancelled => return None,
     })
 }
@@ -188,7 +191,7 @@ fn explain_due(head: &TaskHead, workforce: &Workforce, restrictions: &Restrictio
         WaitReason::unserved(NO_WORKER_FOR_LIMIT)
     } else if knows_all && lacks_links {
         WaitReason::unserved(NO_WORKER_FOR_LINKS)
-    } else if workers.iter().any(|worker| worker.head.runs(head)) {
+    } else if head.awaits_handler(workers.iter().map(|worker| &worker.head)) {
         WaitReason::expected("the task waits for its cancelled handler to return")
     } else if let Some(reason) = reached_limit {
         WaitReason::expected(reason)

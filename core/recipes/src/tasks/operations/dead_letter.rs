@@ -17,10 +17,10 @@ use crate::base::znode::{
 };
 use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::{FULL_PAGE, Listing};
-use crate::tasks::model::offers::REPORT_DELAY;
+use crate::tasks::model::options::TaskOptions;
 use crate::tasks::model::options::submit_options::SubmitOptions;
-use crate::tasks::model::options::{TaskOptions, millis};
 use crate::tasks::operations::clock::now;
+use crate::tasks::operations::locate::locate;
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::{
     CancelledRun, Cause, DeadHead, History, LastFailure, Scheduling, TaskHead, TaskId,
@@ -93,10 +93,7 @@ impl DeadTask {
 
     /// Returns the cancelled attempt whose handler may still be running.
     pub(crate) fn cancelled_run(&self) -> Option<CancelledRun> {
-        match self.is_cancelled() && !self.head.worker.is_empty() {
-            true => Some(CancelledRun { task: CompactId::of(&self.task)?, at: self.stat.ctime }),
-            false => self.head.task.as_ref()?.scheduling.cancelled_run,
-        }
+        CancelledRun::of(&self.task, &self.head, self.stat.ctime)
     }
 
     /// Returns the task whose output the handler has returned. Returns `None` if that output was
@@ -142,14 +139,10 @@ impl DeadTask {
         let last = LastFailure { cause, reason, trace };
         // If the original was not a task record, its deadlines are unknown, so set none.
         let task = self.head.task.as_deref().cloned().unwrap_or_else(TaskHead::without_deadlines);
-        let TaskHead { mut options, scheduling, unknown, .. } = task;
+        let TaskHead { mut options, scheduling, unknown, .. } = task.unmarked();
         options.links = options.links.with_forward(None);
         let cancelled_run = self.cancelled_run();
-        // Until then, the worker may not have reported a handler that is still running.
-        let report_ms = millis(REPORT_DELAY);
-        let delay = cancelled_run.map_or(0, |run| {
-            report_ms.saturating_sub(u64::try_from(submitted.saturating_sub(run.at)).unwrap_or(0))
-        });
+        let delay = cancelled_run.map_or(0, |run| run.report_delay_ms(submitted));
         let not_before = if delay == 0 { 0 } else { submitted.saturating_add_unsigned(delay) };
         TaskHead {
             attempt: 1,
@@ -164,6 +157,7 @@ impl DeadTask {
                 ..scheduling
             },
             history: History { submitted, ..History::default() }.with_failure(last, error_type),
+            cancelled: None,
             unknown,
         }
     }
@@ -218,13 +212,18 @@ pub(crate) async fn read_dead(
     Ok(found.map(|(data, stat)| DeadTask::decode(task, data, stat)))
 }
 
-/// Returns the dead letter of `task`, if it has one.
+/// Returns the dead letter of `task`, if it has one or will have one when its handler has ended.
 pub(crate) async fn dead_letter(
     client: &Client,
     layout: &Layout,
     task: &TaskId,
 ) -> Result<Option<DeadLetter>, Error> {
-    Ok(read_dead(client, layout, task.clone()).await?.map(DeadTask::into_letter))
+    if let Some(letter) = read_dead(client, layout, task.clone()).await? {
+        return Ok(Some(letter.into_letter()));
+    }
+    let found = retry_on_disconnect(client, || locate(client, layout, task)).await;
+    let letter = none_if_unreadable(found)?.flatten().and_then(|found| found.letter(task));
+    Ok(letter.map(DeadTask::into_letter))
 }
 
 /// The contents of a dead letter that is about to be created.
@@ -257,10 +256,17 @@ impl NewDeadLetter<'_> {
         layout: &Layout,
         failed_input: Option<CompactId>,
     ) -> Vec<MultiOp> {
+        let dead = DeadHead { failed_input, ..self.head() };
+        let mut ops = dead.creation_ops(layout, self.task, self.payload);
+        ops.extend(self.head.scheduling.progress.then(|| delete_progress(layout, self.task)));
+        ops
+    }
+
+    pub(crate) fn head(&self) -> DeadHead {
         let mut task = self.head.clone();
         (task.scheduling.progress, task.scheduling.from) = (false, String::new());
         (task.history.last, task.history.last_error_type) = (None, None);
-        let dead = DeadHead {
+        DeadHead {
             attempt: self.head.attempt,
             worker: self.worker.to_owned(),
             reason: truncate_reason(self.reason).to_owned(),
@@ -271,14 +277,22 @@ impl NewDeadLetter<'_> {
             by: self.by.clone(),
             ended: self.now_ms,
             task: Some(Box::new(task)),
-            failed_input,
             ..DeadHead::default()
-        };
-        let (path, record) = (layout.dead_letter(self.task), encode(&dead, self.payload));
-        let version = self.head.history.letter_version.into();
-        let mut ops = create_at_version_ops(path, CreateMode::Persistent, record, version);
-        ops.extend(self.head.scheduling.progress.then(|| delete_progress(layout, self.task)));
-        ops
+        }
+    }
+}
+
+impl DeadHead {
+    /// Returns the operations that create the dead letter of `task` with this header.
+    pub(crate) fn creation_ops(
+        &self,
+        layout: &Layout,
+        task: &TaskId,
+        payload: &[u8],
+    ) -> Vec<MultiOp> {
+        let (path, record) = (layout.dead_letter(task), encode(self, payload));
+        let version = self.task.as_ref().map_or(0, |task| task.history.letter_version.into());
+        create_at_version_ops(path, CreateMode::Persistent, record, version)
     }
 }
 

@@ -1,24 +1,18 @@
-//! Finds the current location of a task, waits for it to finish, and finds the reason why an
-//! assignment was revoked.
+//! Finds the current location of a task, and the reason why an assignment was revoked.
 //!
 //! The search visits the locations in the order in which tasks move through them. A task only moves
 //! backwards by entering `tasks`, so a search that a watch on that znode does not contradict cannot
 //! have missed it.
 
-use std::convert::Infallible;
-use std::time::Duration;
-
 use bytes::Bytes;
 use futures::future::{Either, FutureExt, try_join_all};
-use pinfold_client::ErrorCode::{NoAuth, NoNode};
-use pinfold_client::{Client, Error, EventKind, Stat};
-use tokio::sync::Semaphore;
+use pinfold_client::ErrorCode::NoAuth;
+use pinfold_client::{Client, Error, Stat};
 
 use crate::base::bulk::{self, window};
 use crate::base::payload::decode;
-use crate::base::session::{wait_for_connection, wait_for_watch};
 use crate::base::znode::none_if_missing;
-use crate::tasks::layout::{Layout, RecordKind};
+use crate::tasks::layout::Layout;
 use crate::tasks::model::task::{FoundTask, TaskState};
 use crate::tasks::record::starts::StartRecord;
 use crate::tasks::record::{Cause, DeadHead, TaskHead, TaskId};
@@ -29,82 +23,6 @@ const FIRST_EXACT_PASS: u32 = 2;
 
 /// The maximum number of workers whose assignments are read concurrently.
 const MAX_IN_FLIGHT: usize = 64;
-
-/// How long a caller waits for a task before we check that the task exists. Most tasks finish
-/// sooner and need no check.
-const EXISTENCE_CHECK_DELAY: Duration = Duration::from_secs(1);
-
-/// Waits until a task has finished, and returns whether it has a result or a dead letter. That
-/// record may already have been deleted again when this function returns. Its data is returned too
-/// if the server has sent it with the event.
-///
-/// # Errors
-/// Returns `NO_NODE` if the task does not exist or disappears. Also fails if the connection is lost
-/// during a request, the session ends or the server rejects a request.
-pub(crate) async fn wait_until_finished(
-    client: &Client,
-    layout: &Layout,
-    task: &TaskId,
-    searches: &Semaphore,
-) -> Result<(RecordKind, Option<Bytes>), Error> {
-    let (done, dead) = (layout.result(task), layout.dead_letter(task));
-    loop {
-        let watches = (client.exists_watch_with_data(&done), client.exists_watch(&dead));
-        let ((done, mut done_watch), (dead, mut dead_watch)) = (watches.0.await?, watches.1.await?);
-        if let Some(kind) = done.and(Some(RecordKind::Done)).or(dead.and(Some(RecordKind::Dead))) {
-            return Ok((kind, None));
-        }
-        let (event, kind) = tokio::select! {
-            biased;
-            event = done_watch.next_with_data() => (event, RecordKind::Done),
-            event = dead_watch.next_with_data() => (event, RecordKind::Dead),
-            Err(error) = fail_when_missing(client, layout, task, searches) => return Err(error),
-        };
-        match event {
-            Some((event, node)) if event.kind == EventKind::Created => {
-                return Ok((kind, node.map(|(data, _)| data)));
-            }
-            Some(_) => {}
-            None => wait_for_connection(client).await?,
-        }
-    }
-}
-
-/// Follows a task from znode to znode, and returns `NO_NODE` once it does not exist.
-///
-/// A task can disappear without an event for its result. The queue may be deleted, or the result
-/// may be created and deleted while the client is disconnected. In both cases, the watch on the
-/// task's last known znode fires.
-///
-/// There can be thousands of waiting callers, so the `searches` semaphore allows only one search at
-/// a time.
-async fn fail_when_missing(
-    client: &Client,
-    layout: &Layout,
-    task: &TaskId,
-    searches: &Semaphore,
-) -> Result<Infallible, Error> {
-    loop {
-        tokio::time::sleep(EXISTENCE_CHECK_DELAY).await;
-        let permit = searches.acquire().await;
-        let found = locate(client, layout, task).await?;
-        drop(permit);
-        let path = match &found {
-            Some(Location::Waiting(..)) => layout.task(task),
-            Some(Location::Assigned { worker, .. }) => layout.assignment(worker, task),
-            Some(Location::Done(..)) => layout.result(task),
-            Some(Location::Dead(..)) => layout.dead_letter(task),
-            None => {
-                let message = format!("task {task} does not exist or was forgotten");
-                return Err(Error::new(NoNode, message).with_path(layout.task(task)));
-            }
-        };
-        drop(found);
-        if let (Some(_), watch) = client.exists_watch(&path).await? {
-            wait_for_watch(client, watch).await?;
-        }
-    }
-}
 
 /// The location of a task, with the data and stat of its znode.
 #[derive(Clone, Debug, PartialEq)]
@@ -122,6 +40,15 @@ impl Location {
         | Location::Done(data, stat)
         | Location::Dead(data, stat)) = self;
         (data, stat)
+    }
+
+    pub(crate) fn path(&self, layout: &Layout, task: &TaskId) -> String {
+        match self {
+            Location::Waiting(..) => layout.task(task),
+            Location::Assigned { worker, .. } => layout.assignment(worker, task),
+            Location::Done(..) => layout.result(task),
+            Location::Dead(..) => layout.dead_letter(task),
+        }
     }
 
     /// Decodes the record of the task `id`.
@@ -242,8 +169,8 @@ fn read_record(
     })
 }
 
-/// Returns `true` if the queue provably has no record of `task`. Unless the task is assigned, this
-/// does not read its data.
+/// Returns `true` if `task` has provably been deleted or never existed. Unless the task is
+/// assigned, this does not read its data.
 pub(crate) async fn is_gone(
     client: &Client,
     layout: &Layout,
@@ -252,7 +179,8 @@ pub(crate) async fn is_gone(
     let paths = [layout.task(task), layout.result(task), layout.dead_letter(task)];
     let is_gone = async {
         let stats = try_join_all(paths.map(|path| client.exists(&path))).await?;
-        Ok(stats.iter().all(Option::is_none) && locate(client, layout, task).await?.is_none())
+        Ok(stats.iter().all(Option::is_none)
+            && locate(client, layout, task).await?.is_none_or(|found| found.is_deleted(task)))
     };
     is_gone.await.or_else(|error: Error| if error.is(NoAuth) { Ok(false) } else { Err(error) })
 }

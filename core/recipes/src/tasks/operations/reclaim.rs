@@ -1,6 +1,7 @@
 //! Reclaims a task from a worker that has vanished, missed a deadline or left an offer unstarted.
 //!
-//! Only an assignment whose start was recorded uses up an attempt.
+//! Only an assignment whose start was recorded uses up an attempt. A missed deadline is left to a
+//! live supervisor, which kills the handler before it ends the attempt.
 
 use bytes::Bytes;
 use pinfold_client::{Client, Error, MultiOp, Stat};
@@ -12,11 +13,12 @@ use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::Layout;
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::dead_letter::unreadable_letter_op;
+use crate::tasks::operations::marked::MarkedTask;
 use crate::tasks::operations::settlement::{
     AttemptFailure, HeldTask, Settlement, commit_settlement, is_conflict_at,
 };
 use crate::tasks::record::starts::StartRecord;
-use crate::tasks::record::{Cause, TaskHead, TaskId};
+use crate::tasks::record::{Cause, TaskHead, TaskId, worker_head};
 
 /// Returns the failure to record for a task whose worker has vanished.
 pub(crate) fn vanished_failure(worker: &str, max_attempts: u32) -> AttemptFailure {
@@ -50,7 +52,7 @@ pub(crate) enum Reclaimed {
     Gone,
     /// The assignment belongs to the worker's current registration.
     Kept,
-    /// The assignment was kept because the worker has started it, or is storing its outcome.
+    /// The assignment was kept because the worker has started it, or will store its outcome.
     Started,
 }
 
@@ -91,6 +93,9 @@ impl Reclaim<'_> {
         if since.is_some_and(|since| since < assigned.czxid) {
             return Ok(Reclaimed::Kept);
         }
+        if self.failure.cause == Cause::Deadline && self.is_supervised(&assigned).await? {
+            return Ok(Reclaimed::Started);
+        }
         loop {
             let found = none_if_unreadable(bulk::get_sized(client, &path, &assigned).await)?;
             // The task may have been assigned to the same worker again.
@@ -106,6 +111,12 @@ impl Reclaim<'_> {
             let unstarted = self.check_unstarted(&data, &stat).await?;
             if unstarted.is_none() && matches!(self.keep, Keep::Started) {
                 return Ok(Reclaimed::Started);
+            }
+            if let Some(marked) = MarkedTask::decode(task, worker, &data, &stat) {
+                match Box::pin(marked.end((client, layout), &self.guard, false)).await? {
+                    true => return Ok(Reclaimed::Returned),
+                    false => continue,
+                }
             }
             let mut ops = self.guard.clone();
             let is_started = unstarted.is_none();
@@ -124,6 +135,13 @@ impl Reclaim<'_> {
                 Err(error) => return Err(error),
             }
         }
+    }
+
+    /// Returns `true` if the assignment belongs to a live worker that enforces time limits itself.
+    async fn is_supervised(&self, assignment: &Stat) -> Result<bool, Error> {
+        let found = none_if_unreadable(self.client.get(&self.layout.worker(self.worker)).await)?;
+        let found = found.filter(|(_, stat)| stat.czxid < assignment.czxid);
+        Ok(found.and_then(|(data, _)| worker_head(&data)).is_some_and(|it| it.marks && it.isolates))
     }
 
     /// Returns `None` if the assignment has been started. Otherwise, returns the operation that
@@ -154,6 +172,15 @@ impl Reclaim<'_> {
                 let settlement = if is_started {
                     let mut failure = self.failure.clone();
                     failure.reason.push_str(&format!(" during attempt {}", head.attempt));
+                    // Only the workers of an App, whose tasks have names, outlast an outage.
+                    if failure.cause == Cause::Vanished
+                        && head.may_run_through_outage()
+                        && !head.options.needs.function().is_empty()
+                    {
+                        failure
+                            .reason
+                            .push_str("; if it is only cut off, the handler may still be running");
+                    }
                     Settlement::Failed(failure)
                 } else {
                     Settlement::Returned

@@ -108,10 +108,13 @@ struct Replay<'a> {
 }
 
 impl Replay<'_> {
-    /// Reads the dead letter and its idempotence key.
-    async fn plan(&self) -> Result<ReplayPlan, Error> {
-        let found = read_dead(self.client, self.layout, self.task.clone()).await?;
-        self.plan_for(found.ok_or_else(|| missing_error(self.layout, self.task))?).await
+    /// Reads the dead letter and its idempotence key. Returns `None` if there is no dead letter. A
+    /// retry then finds out whether the task's cancelled handler is still running.
+    async fn plan(&self) -> Result<Option<ReplayPlan>, Error> {
+        let Some(dead) = read_dead(self.client, self.layout, self.task.clone()).await? else {
+            return Ok(None);
+        };
+        self.plan_for(dead).await.map(Some)
     }
 
     async fn plan_for(&self, dead: DeadTask) -> Result<ReplayPlan, Error> {
@@ -140,11 +143,11 @@ impl Replay<'_> {
     /// new task, or `None` if the task must keep its ID.
     async fn commit(
         &self,
-        plan: Result<ReplayPlan, Error>,
+        plan: Result<Option<ReplayPlan>, Error>,
         since: i64,
     ) -> Result<Option<TaskId>, Error> {
-        let mut is_reply_lost = false;
-        let outcome = self.commit_with_retries(plan?, since, &mut is_reply_lost).await;
+        let (Some(plan), mut is_reply_lost) = (plan?, false) else { return Ok(None) };
+        let outcome = self.commit_with_retries(plan, since, &mut is_reply_lost).await;
         outcome.map_err(|error| after_partial_write(error, is_reply_lost))
     }
 

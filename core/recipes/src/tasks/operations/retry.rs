@@ -8,16 +8,19 @@
 
 pub(crate) mod causes;
 pub(crate) mod exclusion;
+mod stopping;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use futures::future::try_join_all;
+use futures::stream::{self, StreamExt};
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists, QuotaExceeded};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp, Outcome};
 
 use self::causes::{Causes, Fate, Origin};
 use self::exclusion::{Claim, Exclusion};
+use self::stopping::retry_stopping;
 use crate::base::bulk::{self, max_batch_bytes, read_each, window};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::retry::{Backoff, retry_on_disconnect};
@@ -141,6 +144,9 @@ impl<'a> Retry<'a> {
     async fn run(&mut self, tasks: &[TaskId]) -> Result<Causes, Error> {
         // The caller may have learned of the failure from another server.
         self.sync().await?;
+        self.revive_stopping(tasks)
+            .await
+            .map_err(|it| after_partial_write(it, !self.revived.is_empty()))?;
         let causes = self.find_causes(tasks).await?;
         let origins = causes.origins().into_iter();
         let revived = self.revive(origins.map(|(task, it)| (task, Motive::Origin(it))).collect());
@@ -174,8 +180,32 @@ impl<'a> Retry<'a> {
         }
     }
 
+    /// Retries those of `tasks` that are cancelled but have no dead letter yet.
+    async fn revive_stopping(&mut self, tasks: &[TaskId]) -> Result<(), Error> {
+        let (client, layout) = (self.client, self.layout);
+        let paths = || tasks.iter().map(|task| layout.dead_letter(task)).collect();
+        let read = || read_each(client, paths(), Client::exists);
+        let letters = retry_on_disconnect(client, read).await?;
+        let retries = tasks.iter().zip(letters).filter(|(_, letter)| matches!(letter, Some(None)));
+        let retries = retries.filter_map(|(task, _)| CompactId::of(task)).map(|task| async move {
+            (task, retry_stopping(client, layout, &task.expand()).await)
+        });
+        let mut outcomes = stream::iter(retries.collect::<Vec<_>>())
+            .buffer_unordered(window(client, 4 * MAX_IN_FLIGHT).div_ceil(4));
+        while let Some((task, outcome)) = outcomes.next().await {
+            match outcome? {
+                RetryOutcome::Revived => _ = self.revived.insert(task),
+                RetryOutcome::Refused(reason) => _ = self.refusals.insert(task, reason),
+                RetryOutcome::NotFailed => {}
+            }
+        }
+        Ok(())
+    }
+
     async fn find_causes(&self, tasks: &[TaskId]) -> Result<Causes, Error> {
-        let mut causes = Causes::of(tasks.iter().filter_map(CompactId::of));
+        // A task that this call has revived may have failed again.
+        let named = tasks.iter().filter_map(CompactId::of).filter(|it| !self.revived.contains(it));
+        let mut causes = Causes::of(named);
         loop {
             let tasks = causes.next_reads(window(self.client, 4 * MAX_IN_FLIGHT).div_ceil(4));
             if tasks.is_empty() {
@@ -231,7 +261,7 @@ impl<'a> Retry<'a> {
                     self.deletes_first = true;
                     continue;
                 }
-                Err(error) if self.is_conflict(&error) => {
+                Err(error) if is_conflict(self.layout, &error) => {
                     // Creating a task fails in the same way if its parent has been deleted.
                     if backoff.attempts() > 0 {
                         retry_on_disconnect(self.client, || self.layout.prepare(self.client))
@@ -256,14 +286,6 @@ impl<'a> Retry<'a> {
                 todo.extend(self.dependents(task, member.dependents).await?);
             }
         }
-    }
-
-    /// Returns `true` if a multi failed because a znode has changed since it was read.
-    fn is_conflict(&self, error: &Error) -> bool {
-        let is_key = || error.path().is_some_and(|path| path.starts_with(&self.layout.keys()));
-        error.op_index().is_some()
-            && (matches!(error.kind(), Protocol(NoNode | BadVersion))
-                || (error.is(NodeExists) && is_key()))
     }
 
     /// Removes the members that still have their dead letter, after a reply was lost.
@@ -380,6 +402,14 @@ impl<'a> Retry<'a> {
         let candidates = tasks.map(|task| (task, Motive::Input(input)));
         Ok(candidates.filter(|candidate| !self.handled.contains(candidate)).collect())
     }
+}
+
+/// Returns `true` if a multi failed because a znode has changed since it was read.
+fn is_conflict(layout: &Layout, error: &Error) -> bool {
+    let is_key = || error.path().is_some_and(|path| path.starts_with(&layout.keys()));
+    error.op_index().is_some()
+        && (matches!(error.kind(), Protocol(NoNode | BadVersion))
+            || (error.is(NodeExists) && is_key()))
 }
 
 impl DeadTask {

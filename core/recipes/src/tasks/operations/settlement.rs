@@ -3,6 +3,9 @@
 //! An attempt ends with a result, a retry, a dead letter or a return to the queue. Each of these is
 //! a single multi that deletes the assignment at its version, so it is settled at most once.
 //! If the reply is lost, the worker reads the znodes to find out whether the multi was applied.
+//!
+//! A mark changes that version, so no settlement applies to a cancelled task. The worker finds the
+//! mark when it reads the znodes, and writes the cancellation's outcome instead.
 
 mod commit;
 mod repetition;
@@ -33,6 +36,7 @@ use crate::tasks::operations::clock::now;
 use crate::tasks::operations::dead_letter::{NewDeadLetter, delete_progress};
 use crate::tasks::operations::inputs::keep_ids;
 use crate::tasks::operations::locate::locate;
+use crate::tasks::operations::marked::MarkedTask;
 use crate::tasks::record::arguments::KeptArguments;
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::error_type::truncate_error_type;
@@ -55,6 +59,9 @@ const MAX_FAILED_ON: usize = 4;
 /// The delay of a task that returns to a worker that has declined it before. That happens while the
 /// other workers are paused, or under a master of an earlier release.
 const REPEAT_DELAY_MS: u64 = 1_000;
+
+/// A version that no assignment reaches. It stands for the version of one that has a mark.
+const MARKED_VERSION: i32 = i32::MAX;
 
 /// A task that is assigned to a worker, tied to the session that received it. Clones share their
 /// state.
@@ -87,7 +94,7 @@ struct SharedClaimState {
 /// completes.
 #[derive(Debug)]
 struct ClaimState {
-    /// The version of the assignment's znode.
+    /// The last known version of the assignment's znode without a mark.
     version: i32,
     /// Whether the assignment's record indicates that the task has a progress znode.
     progress: bool,
@@ -228,6 +235,7 @@ impl From<Failure> for AttemptFailure {
 /// The state of an assignment, as read from the server after a failed settlement.
 enum ClaimStatus {
     Held,
+    Cancelled(Box<MarkedTask>),
     Settled,
     Lost,
 }
@@ -242,7 +250,8 @@ impl HeldTask {
         (head, payload): (TaskHead, Bytes),
         stat: &Stat,
     ) -> HeldTask {
-        let (version, progress) = (stat.version, head.scheduling.progress);
+        let version = if head.mark().is_some() { MARKED_VERSION } else { stat.version };
+        let progress = head.scheduling.progress;
         let state = ClaimState { version, progress, reply_lost: false, deletes_first: false };
         HeldTask {
             layout: layout.clone(),
@@ -525,6 +534,9 @@ impl HeldTask {
                     }
                     return Ok(());
                 }
+                ClaimStatus::Cancelled(marked) => {
+                    return self.end_cancelled(client, settlement, state, *marked).await;
+                }
                 ClaimStatus::Lost if state.reply_lost => {
                     return Err(self.uncertain_loss_error(client).await);
                 }
@@ -543,6 +555,34 @@ impl HeldTask {
                 Ok(_) => return Ok(()),
                 Err(next) => error = next,
             }
+        }
+    }
+
+    /// Writes the outcome of a cancellation in place of `settlement`. A result is discarded with
+    /// `CLAIM_LOST`.
+    async fn end_cancelled(
+        &self,
+        client: &Client,
+        settlement: &Settlement,
+        state: &mut ClaimState,
+        mut marked: MarkedTask,
+    ) -> Result<(), Error> {
+        let mut backoff = Backoff::new();
+        loop {
+            match Box::pin(marked.end((client, &self.layout), &[], true)).await {
+                Ok(true) => break,
+                Ok(false) => backoff.wait().await,
+                Err(error) => backoff.retry_on_disconnect(client, error).await?,
+            }
+            match self.read_claim_status(client, settlement, state).await? {
+                ClaimStatus::Cancelled(next) => marked = *next,
+                _ => break,
+            }
+        }
+        if matches!(settlement, Settlement::Done(_)) {
+            Err(self.claim_lost_error())
+        } else {
+            Ok(())
         }
     }
 
@@ -596,13 +636,10 @@ impl HeldTask {
             match self.read_claim_status(client, &settlement, &mut state).await? {
                 ClaimStatus::Settled => return Ok(()),
                 ClaimStatus::Lost => return Err(self.uncertain_loss_error(client).await),
+                ClaimStatus::Cancelled(_) => return Err(self.claim_lost_error()),
                 ClaimStatus::Held => {}
             }
-            let found =
-                none_if_missing(retry_on_disconnect(client, || bulk::get(client, &path)).await)?;
-            let Some((data, stat)) = found.filter(|(_, stat)| stat.czxid == self.czxid) else {
-                continue;
-            };
+            let Some((data, stat)) = self.read_assignment(client).await? else { continue };
             match retry_on_disconnect(client, || client.set(&path, data.clone(), stat.version))
                 .await
             {
@@ -610,6 +647,14 @@ impl HeldTask {
                 outcome => return Err(outcome.err().unwrap_or_else(|| self.claim_lost_error())),
             }
         }
+    }
+
+    /// Reads the assignment. Returns `None` if it has been deleted.
+    async fn read_assignment(&self, client: &Client) -> Result<Option<(Bytes, Stat)>, Error> {
+        let path = self.path();
+        let found =
+            none_if_missing(retry_on_disconnect(client, || bulk::get(client, &path)).await)?;
+        Ok(found.filter(|(_, stat)| stat.czxid == self.czxid))
     }
 
     /// Reads the current state of the assignment.
@@ -633,11 +678,16 @@ impl HeldTask {
         });
         let (assignment, result) = read.await?;
         if let Some(stat) = assignment.filter(|stat| stat.czxid == self.czxid) {
-            // This is still our assignment, but its version may have changed. A manual edit changes
-            // the version. So does a progress call that set the progress flag before it was
-            // cancelled.
-            state.progress |= state.version != stat.version;
-            state.version = stat.version;
+            // A mark changes the version. So do a manual edit, and a progress call that set the
+            // progress flag before it was cancelled.
+            if stat.version != state.version
+                && let Some((data, stat)) = self.read_assignment(client).await?
+            {
+                if let Some(marked) = MarkedTask::decode(&self.task, &self.worker, &data, &stat) {
+                    return Ok(ClaimStatus::Cancelled(Box::new(marked)));
+                }
+                (state.version, state.progress) = (stat.version, true);
+            }
             return Ok(ClaimStatus::Held);
         }
         // A result records its writer, so we can check that the result is ours. For any other kind

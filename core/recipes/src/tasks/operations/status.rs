@@ -70,7 +70,8 @@ impl TaskStatus {
     }
 
     pub(crate) fn new(found: FoundTask, wait: Option<WaitReason>) -> TaskStatus {
-        let FoundTask { id: task, place, worker, head, .. } = found;
+        let place = found.state();
+        let FoundTask { id: task, worker, head, .. } = found;
         let setback = head.history.last.map(|last| (last.cause, last.reason));
         let waits_for = WaitReason::obstacle(wait);
         TaskStatus { task, place, attempt: head.attempt, worker, setback, waits_for }
@@ -100,7 +101,8 @@ impl StateReader {
     /// Finds a task, or returns `None` if it does not exist.
     pub(crate) async fn find(&self, id: &TaskId) -> Result<Option<FoundTask>, Error> {
         let location = retry_on_disconnect(&self.client, || locate(&self.client, &self.layout, id));
-        Ok(location.await?.map(|location| location.decode(id.clone())))
+        let found = location.await?.map(|location| location.decode(id.clone()));
+        Ok(found.filter(|found| !found.is_deleted()))
     }
 
     /// Pairs each task with its state. The facts about all of them are read concurrently.

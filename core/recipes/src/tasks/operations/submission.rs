@@ -370,23 +370,30 @@ impl<'a> Submission<'a> {
         let requests = window(client, MAX_KEYS_IN_FLIGHT * REQUESTS_PER_KEY);
         let mut resolutions =
             stream::iter(indices).map(resolve).buffered(requests.div_ceil(REQUESTS_PER_KEY));
-        while let Some(resolution) = resolutions.next().await.transpose()?
-            && let Some(index) = self.duplicates.pop_front()
+        let (mut resolved, mut outcome) = (Vec::new(), Ok(()));
+        while outcome.is_ok()
+            && let Some(resolution) = resolutions.next().await
         {
+            outcome = resolution.map(|resolution| resolved.push(resolution));
+        }
+        drop(resolutions);
+        let indices = self.duplicates.drain(..resolved.len());
+        for (resolution, index) in resolved.into_iter().zip(indices) {
             if matches!(resolution, Resolution::Existing(_)) && !self.row_receipts.is_empty() {
                 self.adopted.push(index);
             }
             match resolution {
                 Resolution::Existing(task) => self.tasks[index] = Some(SubmittedTask::found(task)),
                 Resolution::Unused => _ = self.todo.insert(index),
-                Resolution::Expired(key) => {
+                Resolution::Expired(key, follows) => {
+                    self.items[index].0.scheduling.follows = follows;
                     self.takeovers.insert(index, key);
                     self.todo.insert(index);
                 }
                 Resolution::Replace(it) => _ = self.replacements.insert(index, it),
             }
         }
-        Ok(())
+        outcome
     }
 }
 

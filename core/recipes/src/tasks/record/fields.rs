@@ -48,11 +48,11 @@ impl<'de> Visitor<'de> for HeadVisitor {
         while let Some(Name(name)) = map.next_key()? {
             read_field! { map, name, head.options, StoredOptions {
                 max, priority, needs, key, keep, backoff, jitter, limits, metadata, share_last,
-                failure_type; limit, links
+                failure_type, exclusive; limit, links
             } }
             read_field! { map, name, head.scheduling, Scheduling {
                 turn, not_before, delay, progress, from, assigned_attempt, unstarted, apart, offer,
-                ordinary, ended, alone, cancelled_run
+                ordinary, ended, alone, cancelled_run, follows
             } }
             read_field! { map, name, head.history, History {
                 submitted, due, started, last, last_error_type, failed_on, declined_by,
@@ -60,6 +60,7 @@ impl<'de> Visitor<'de> for HeadVisitor {
             } }
             match &*name {
                 "attempt" => attempt = Some(map.next_value()?),
+                "cancelled" => head.cancelled = map.next_value()?,
                 "id" => head.id = map.next_value()?,
                 _ => drop(head.unknown.insert(name.into_owned(), map.next_value()?)),
             }

@@ -70,8 +70,13 @@ impl Slots {
         self.taken.is_empty()
     }
 
-    pub(crate) fn is_taken(&self, key: &AssignmentKey) -> bool {
-        self.taken.contains_key(key)
+    /// Returns `true` if the handler of an assignment may be running.
+    pub(crate) fn has_handler(&self, key: &AssignmentKey) -> bool {
+        self.taken.get(key).is_some_and(|occupant| !matches!(occupant, Occupant::Offer(_)))
+    }
+
+    pub(crate) fn is_lingering(&self, key: &AssignmentKey) -> bool {
+        self.taken.get(key) == Some(&Occupant::LingeringHandler)
     }
 
     /// Returns the task in each slot.
@@ -99,9 +104,11 @@ impl Slots {
         (self.lingering_handlers > 0 || self.may_be_exceeded) && !self.has_room()
     }
 
-    /// Returns the number of slots that are not occupied by lingering handlers.
-    pub(crate) fn usable(&self) -> u32 {
-        u32::try_from(self.capacity.saturating_sub(self.lingering_handlers)).unwrap_or(u32::MAX)
+    /// Returns the number of slots that are not occupied by lingering handlers, not counting
+    /// `ignored` of those.
+    pub(crate) fn usable(&self, ignored: usize) -> u32 {
+        let lingering = self.lingering_handlers - ignored;
+        u32::try_from(self.capacity.saturating_sub(lingering)).unwrap_or(u32::MAX)
     }
 
     /// Gives a slot to a task that the application must answer by `deadline`. The caller must have
@@ -146,20 +153,22 @@ impl Slots {
         Some(now.duration_since(*since.get_or_insert(now)))
     }
 
-    /// Returns the limit keys of the lingering handlers. The keys of their functions come last,
-    /// because a registration may not have room for all, and most functions have no limit.
-    pub(crate) fn lingering_keys(&self) -> impl Iterator<Item = &String> {
-        let lingers = |key| self.taken.get(key) == Some(&Occupant::LingeringHandler);
-        let keys = self.limit_keys.iter().filter(move |(key, _)| lingers(*key));
+    /// Returns the limit keys of the lingering handlers that are not ignored. The keys of their
+    /// functions come last, because a registration may not have room for all, and most functions
+    /// have no limit.
+    pub(crate) fn lingering_keys(
+        &self,
+        is_ignored: impl Fn(&AssignmentKey) -> bool + Clone,
+    ) -> impl Iterator<Item = &String> {
+        let keys = self.limit_keys.iter();
+        let keys = keys.filter(move |(key, _)| self.is_lingering(key) && !is_ignored(key));
         let own = keys.clone().flat_map(|(_, [own, _])| own);
         own.chain(keys.flat_map(|(_, [_, function])| function))
     }
 
     /// Returns the tasks of the lingering handlers.
     pub(crate) fn lingering_tasks(&self) -> impl Iterator<Item = &TaskId> {
-        let lingers =
-            |key: &&AssignmentKey| self.taken.get(key) == Some(&Occupant::LingeringHandler);
-        self.awaited_since.keys().filter(lingers).map(|(_, task)| task)
+        self.awaited_since.keys().filter(|key| self.is_lingering(key)).map(|(_, task)| task)
     }
 
     pub(crate) fn free(&mut self, key: &AssignmentKey) {

@@ -9,7 +9,7 @@
 //!
 //! An ordinary assignment skips `Starting`. The results that a task receives from other tasks are
 //! read at the same time as its start is recorded, and the task is `Resolving` while only they are
-//! missing. A running task can also be interrupted, after which it waits for its handler to return.
+//! missing. A task can also be interrupted, after which it waits for its handler to return.
 
 mod handover;
 mod interruption;
@@ -187,7 +187,7 @@ impl TaskTable {
 
     /// Returns the number of tasks that can have a slot at once, including those that wait in one.
     fn prefetch_slots(&self) -> u32 {
-        self.slots.usable().saturating_add(self.queue_length())
+        self.slots.usable(0).saturating_add(self.queue_length())
     }
 
     /// Stops prefetching, and marks the prefetched offers for return to the queue.
@@ -219,7 +219,16 @@ impl TaskTable {
 
     /// Returns the number of tasks that the worker is able to hold at the moment.
     pub(crate) fn usable_capacity(&self) -> u32 {
-        if self.is_stalled() { 0 } else { self.slots.usable() }
+        let is_counted =
+            |key: &&AssignmentKey| self.is_assigned(key) && self.slots.is_lingering(key);
+        let counted = self.interrupted.iter().filter(is_counted).count();
+        if self.is_stalled() { 0 } else { self.slots.usable(counted) }
+    }
+
+    /// Returns `true` if an assignment still exists. The master then counts it against the worker's
+    /// capacity and the task's limits, so the worker must not report its handler too.
+    fn is_assigned(&self, (token, task): &AssignmentKey) -> bool {
+        self.entries.get(task).is_some_and(|entry| entry.held_task.czxid == *token)
     }
 
     /// Returns the number of offers that the worker wants in addition to its capacity.
@@ -229,7 +238,7 @@ impl TaskTable {
 
     /// Returns the limit key of each handler that is still running long after its revocation.
     pub(crate) fn lingering_keys(&self) -> impl Iterator<Item = &String> {
-        self.slots.lingering_keys()
+        self.slots.lingering_keys(|key| self.is_assigned(key))
     }
 
     /// Returns the task of each handler that is still running long after its revocation.

@@ -5,7 +5,7 @@
 
 mod assignments;
 mod capacity;
-pub(crate) mod outage;
+mod outage;
 mod starts;
 
 use std::convert::Infallible;

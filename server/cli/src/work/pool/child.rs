@@ -5,7 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use pinfold_recipes::AttemptTerms;
+use pinfold_recipes::{AttemptTerms, Cause};
 use tokio::time::Instant;
 
 use super::{Ending, PoolCommand, Run, after};
@@ -229,6 +229,12 @@ impl Slot {
     /// Returns `true` if the worker has lost the task, whose handler is still running.
     pub(super) fn is_revoked(&self) -> bool {
         self.stop().is_some_and(|stop| matches!(stop.ending, Ending::Revoked(..)))
+    }
+
+    /// Returns `true` if the master still counts the task. A cancelled one keeps its assignment.
+    pub(super) fn is_assigned(&self) -> bool {
+        let is_lost = |ending: &Ending| matches!(ending, Ending::Revoked(cause, _) if *cause != Cause::Cancelled);
+        !self.stop().is_some_and(|stop| is_lost(&stop.ending))
     }
 
     pub(super) fn stop(&self) -> Option<&Stop> {

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::child::PoolChild;
+use super::child::{PoolChild, Slot};
 use super::offers::QUEUE_LENGTH;
 use super::{Pool, PoolCommand, PoolPhase, after};
 
@@ -78,7 +78,7 @@ impl Pool {
     /// child and return to the queue again and again, instead of at most once.
     pub(in crate::work) fn exclusive_capacity(&self) -> Option<u32> {
         self.can_share().then(|| {
-            let held = self.count(|it| it.exclusive_task().is_some_and(|slot| !slot.is_revoked()));
+            let held = self.count(|it| it.exclusive_task().is_some_and(Slot::is_assigned));
             let growth = if self.count(PoolChild::is_loading) == 0 { self.growth() } else { 0 };
             let children = self.count(PoolChild::is_available) + growth;
             let free = self.exclusive_room().min(children.saturating_sub(self.reserved()));

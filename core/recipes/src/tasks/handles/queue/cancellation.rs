@@ -1,11 +1,11 @@
 //! Task cancellation.
 //!
-//! A single multi deletes the waiting or assigned task and creates its dead letter. The dead letter
-//! stores a unique cancellation ID. After a lost reply, the caller uses this ID to recognize its
-//! own write.
+//! If a worker that knows [marks](crate::tasks::operations::marked) holds the task, the
+//! cancellation marks the assignment. Otherwise, a single multi deletes the waiting or assigned
+//! task and creates its dead letter, from which a worker reads the cause and the reason.
 //!
-//! If a worker holds the task, the worker sees that its assignment was deleted. The worker then
-//! reads the cause and the reason from the dead letter.
+//! The mark and the dead letter store a unique cancellation ID. After a lost reply, the caller uses
+//! this ID to recognize its own write.
 
 use bytes::Bytes;
 use pinfold_client::ErrorCode::NoNode;
@@ -17,9 +17,12 @@ use crate::base::session::unique_id;
 use crate::base::znode::create_persistent_op;
 use crate::tasks::layout::Layout;
 use crate::tasks::operations::clock::now;
-use crate::tasks::operations::dead_letter::{NewDeadLetter, last_trace};
+use crate::tasks::operations::dead_letter::{NewDeadLetter, delete_progress, last_trace};
 use crate::tasks::operations::locate::{Location, locate};
+use crate::tasks::operations::marked::{MarkedTask, is_refusal, may_mark};
 use crate::tasks::operations::settlement::{commit_settlement, is_conflict_at};
+use crate::tasks::operations::waiting::Waiters;
+use crate::tasks::record::mark::{Mark, Sequel};
 use crate::tasks::record::{Cause, DeadHead, TaskHead, TaskId, truncate_reason};
 
 /// The log target for cancellations. Log filters, such as the default filter of the command line,
@@ -30,6 +33,7 @@ const LOG_TARGET: &str = "pinfold_recipes::tasks::cancellation";
 pub(crate) struct Cancellation<'a> {
     pub(crate) client: &'a Client,
     pub(crate) layout: &'a Layout,
+    pub(crate) waiters: &'a Waiters,
     pub(crate) task: &'a TaskId,
     pub(crate) reason: &'a str,
 }
@@ -37,8 +41,8 @@ pub(crate) struct Cancellation<'a> {
 impl Cancellation<'_> {
     /// Cancels the task.
     ///
-    /// Returns `true` if this call created the dead letter, and `false` if the task had already
-    /// finished or does not exist.
+    /// Returns `true` if this call cancelled the task, and `false` if the task had already finished
+    /// or does not exist.
     pub(crate) async fn run(&self) -> Result<bool, Error> {
         let by = unique_id(self.client);
         let mut backoff = Backoff::new();
@@ -80,6 +84,22 @@ impl Cancellation<'_> {
                 (self.layout.task(self.task), String::new(), data, stat)
             }
             Some(Location::Assigned { worker, data, stat }) => {
+                if let Ok(record) = decode::<TaskHead>(&data) {
+                    // A task that has been retried since its cancellation can be cancelled again.
+                    if let Some(mark) = record.0.mark()
+                        && (mark.by == by || mark.then != Sequel::Retry)
+                    {
+                        return Ok(Some(mark.by == by));
+                    }
+                    if may_mark(self.client, self.layout, &worker, &stat).await? {
+                        match self.mark(&worker, record, &stat, by).await {
+                            Ok(()) => return Ok(Some(true)),
+                            Err(error) if is_conflict_at(&error, 0) => return Ok(None),
+                            Err(error) if !is_refusal(&error) => return Err(error),
+                            Err(_) => {}
+                        }
+                    }
+                }
                 (self.layout.assignment(&worker, self.task), worker, data, stat)
             }
         };
@@ -96,6 +116,23 @@ impl Cancellation<'_> {
         }
     }
 
+    async fn mark(
+        &self,
+        worker: &str,
+        record: (TaskHead, Bytes),
+        stat: &Stat,
+        by: &str,
+    ) -> Result<(), Error> {
+        let &Cancellation { client, layout, waiters, task, reason } = self;
+        let progress = record.0.scheduling.progress.then(|| delete_progress(layout, task));
+        let mark = Mark::new(reason, by, now(client), Sequel::Letter);
+        let mut ops = MarkedTask::new((task, worker), record, stat, mark).write_ops(layout);
+        ops.extend(progress);
+        commit_settlement(client, layout, task, ops).await?;
+        waiters.on_marked(task);
+        Ok(())
+    }
+
     fn ops(&self, path: String, worker: &str, found: (&Bytes, &Stat), by: &str) -> Vec<MultiOp> {
         let (data, stat) = found;
         let (cause, now_ms) = (Cause::Cancelled, now(self.client));
@@ -104,7 +141,7 @@ impl Cancellation<'_> {
             Ok((head, payload)) => {
                 let letter = NewDeadLetter {
                     task: self.task,
-                    head: &head,
+                    head: &head.clone().unmarked(),
                     payload: &payload,
                     worker,
                     cause,

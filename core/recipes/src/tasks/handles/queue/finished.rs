@@ -8,9 +8,11 @@ use pinfold_client::ErrorCode::NoNode;
 use pinfold_client::{Error, Outcome};
 
 use crate::base::session::after_partial_write;
+use crate::tasks::handles::queue::purge::PurgeOptions;
 use crate::tasks::handles::queue::{Inner, TaskQueue};
 use crate::tasks::layout::RecordKind;
 use crate::tasks::layout::listing::Listing;
+use crate::tasks::model::task::TaskState;
 use crate::tasks::operations::clock::refresh_server_time;
 use crate::tasks::operations::dead_letter::{DeadLetter, dead_letter, list_dead, read_letters};
 use crate::tasks::operations::replay::replay_many;
@@ -97,7 +99,8 @@ impl TaskQueue {
     /// A retry never repeats finished work. If the task has failed because of other tasks, the call
     /// retries those that failed by themselves, except cancelled ones. All tasks that have failed
     /// because of a retried one are waiting again when the call returns. A handler that has
-    /// returned an output only runs again if a task that the output needs has been deleted.
+    /// returned an output only runs again if a task that the output needs has been deleted. If the
+    /// handler of a cancelled task is still running, the task starts once it has ended.
     ///
     /// Returns `false` if the task has no dead letter. Also returns `false`, and logs the reason,
     /// if the task has failed because of a cancelled one, if an unfinished task has its key, or if
@@ -140,8 +143,8 @@ impl TaskQueue {
     /// concurrently.
     ///
     /// In a queue that has ever had a workflow, the call acts like [`TaskQueue::retry`] and returns
-    /// `task`. It also does so if another task has the key, and for the task of a schedule that
-    /// skips overlapping runs.
+    /// `task`. It also does so if another task has the key, for the task of a schedule that skips
+    /// overlapping runs, and for a cancelled job of an App whose handler has not ended.
     ///
     /// # Errors
     /// Returns `NO_NODE` if the task has no dead letter. Also fails if the session ends or the
@@ -191,7 +194,7 @@ impl TaskQueue {
     /// # Errors
     /// Returns an error if the session ends or the server rejects a request.
     pub async fn forget(&self, task: &TaskId) -> Result<bool, Error> {
-        forget_either(&self.sweep(), task.clone()).await
+        self.forget_many(std::slice::from_ref(task)).await.remove(0)
     }
 
     /// Forgets several tasks with pipelined requests, and returns the outcome of
@@ -200,7 +203,7 @@ impl TaskQueue {
         let sweep = &self.sweep();
         let mut outcomes = Vec::with_capacity(tasks.len());
         for tasks in tasks.chunks(MAX_IN_FLIGHT) {
-            let deletions = tasks.iter().map(|task| forget_either(sweep, task.clone()));
+            let deletions = tasks.iter().map(|task| self.forget_with(sweep, task));
             outcomes.extend(join_all(deletions).await);
         }
         outcomes
@@ -229,15 +232,24 @@ impl TaskQueue {
         sweep.sweep(RecordKind::Dead, age).await
     }
 
+    /// Deletes the result or the dead letter of a task. Returns `false` if it has neither.
+    async fn forget_with(&self, sweep: &RetentionSweep, task: &TaskId) -> Result<bool, Error> {
+        if sweep.forget(task, RecordKind::Done).await?
+            || sweep.forget(task, RecordKind::Dead).await?
+        {
+            return Ok(true);
+        }
+        // A cancelled task has no dead letter while its handler is running.
+        if dead_letter(&sweep.client, &sweep.layout, task).await?.is_none() {
+            return Ok(false);
+        }
+        let options = PurgeOptions::new().states([TaskState::Dead]).only([task.clone()]);
+        Ok(Box::pin(self.purge(&options)).await? > 0)
+    }
+
     fn sweep(&self) -> RetentionSweep {
         let inner = self.inner();
         let (client, layout) = (inner.client.clone(), inner.layout.clone());
         RetentionSweep { client, layout, check: None, discards: inner.discards.clone() }
     }
-}
-
-/// Deletes the result or the dead letter of a task. Returns `false` if it has neither.
-async fn forget_either(sweep: &RetentionSweep, task: TaskId) -> Result<bool, Error> {
-    Ok(sweep.forget(&task, RecordKind::Done).await?
-        || sweep.forget(&task, RecordKind::Dead).await?)
 }

@@ -1,14 +1,16 @@
 //! Deletion of tasks in bulk.
 //!
 //! A purge needs no new znode, so it works however full the queue or the servers are. Each task is
-//! deleted in the same multi as its idempotence key and its progress report.
+//! deleted in the same multi as its idempotence key and its progress report. If possible, an
+//! assigned task is [marked](crate::tasks::operations::marked) instead, and its worker deletes it.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use bytes::Bytes;
 use futures::stream::{self, StreamExt};
 use pinfold_client::ErrorCode::NoNode;
-use pinfold_client::{Client, Error, MultiOp};
+use pinfold_client::{Client, Error, MultiOp, Stat};
 use serde::Deserialize;
 
 use super::{Inner, TaskQueue};
@@ -21,18 +23,23 @@ use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::{FULL_PAGE, Listing};
 use crate::tasks::model::selection::JobSelection;
 use crate::tasks::model::task::{FoundTask, TaskState};
-use crate::tasks::operations::clock::ensure_server_time;
+use crate::tasks::operations::clock::{ensure_server_time, now};
 use crate::tasks::operations::dead_letter::delete_progress;
 use crate::tasks::operations::discards::DiscardLog;
+use crate::tasks::operations::marked::{MarkedTask, is_refusal, may_mark};
 use crate::tasks::operations::receipts::receipt_deletion;
 use crate::tasks::operations::retention::{Deletion, is_conflict};
 use crate::tasks::operations::status::{Place, StateReader};
 use crate::tasks::operations::submission::{GuardedKey, Key};
-use crate::tasks::record::TaskId;
+use crate::tasks::record::mark::{Mark, Sequel};
 use crate::tasks::record::needs::Needs;
+use crate::tasks::record::{TaskHead, TaskId};
 
 /// The maximum number of tasks that are read or deleted concurrently.
 const MAX_IN_FLIGHT: usize = 128;
+
+/// The reason that the handler of a purged task receives.
+const PURGED: &str = "the task was deleted";
 
 /// Selects the tasks that [`TaskQueue::purge`] deletes.
 ///
@@ -208,16 +215,20 @@ impl Purge<'_> {
         places.extend(workers.into_iter().map(|worker| (TaskState::Assigned, worker)));
         places.extend([TaskState::Done, TaskState::Dead].map(|state| (state, String::new())));
         let PurgeOptions { states, jobs, .. } = self.options;
-        places.retain(|(state, _)| states.contains(state) || jobs.can_be_in(*state));
+        let has_marked = |state| state == TaskState::Assigned && states.contains(&TaskState::Dead);
+        places.retain(|(state, _)| {
+            states.contains(state) || has_marked(*state) || jobs.can_be_in(*state)
+        });
         Ok(places)
     }
 
     /// Deletes and counts a listed task, unless it is not selected or has moved.
     async fn delete(&self, place: &Place, task: TaskId) -> Result<(), Error> {
         let (mut backoff, mut is_reply_lost) = (Backoff::new(), false);
+        let mut marks = place.0 == TaskState::Assigned;
         loop {
             let Some((ops, key)) =
-                retry_on_disconnect(self.client, || self.ops(place, &task)).await?
+                retry_on_disconnect(self.client, || self.ops(place, &task, marks)).await?
             else {
                 self.count.fetch_add(u64::from(is_reply_lost), Ordering::Relaxed);
                 return Ok(());
@@ -235,6 +246,7 @@ impl Purge<'_> {
                 Err(error) if is_conflict(&error, len, &key) => {
                     backoff.wait().await;
                 }
+                Err(error) if marks && is_refusal(&error) => marks = false,
                 Err(error) => {
                     backoff.retry_on_disconnect(self.client, error).await?;
                     is_reply_lost = true;
@@ -246,8 +258,14 @@ impl Purge<'_> {
     }
 
     /// Returns the operations that delete a listed task, or `None` if it is missing or is not
-    /// selected. A znode that is not a valid record counts as an unnamed task.
-    async fn ops(&self, place: &Place, task: &TaskId) -> Result<Option<Deletion>, Error> {
+    /// selected. A znode that is not a valid record counts as an unnamed task. `marks` is whether
+    /// to mark an assignment if its worker allows that.
+    async fn ops(
+        &self,
+        place: &Place,
+        task: &TaskId,
+        marks: bool,
+    ) -> Result<Option<Deletion>, Error> {
         let (client, layout) = (self.client, self.layout);
         let path = FoundTask::path_of(layout, task, place.0, &place.1);
         let Some((data, stat)) = none_if_missing(bulk::get(client, &path).await)? else {
@@ -256,11 +274,18 @@ impl Purge<'_> {
         let outer = decode::<PurgedHead>(&data).map(|(head, _)| head).unwrap_or_default();
         let head = outer.task.as_deref().unwrap_or(&outer);
         let name = if head.name.is_empty() { head.needs.function() } else { &head.name };
-        let found = || FoundTask::new(task.clone(), place.0, place.1.clone(), data, stat);
+        let found = || FoundTask::new(task.clone(), place.0, place.1.clone(), data.clone(), stat);
         if !self.options.jobs.has_name(name) || !self.is_selected(found()).await? {
             return Ok(None);
         }
-        let mut ops = vec![MultiOp::Delete { path, version: stat.version }];
+        let marked = match marks {
+            true => self.marked(task, &place.1, &data, &stat).await?,
+            false => None,
+        };
+        let mut ops = match &marked {
+            Some(marked) => marked.write_ops(layout),
+            None => vec![MultiOp::Delete { path, version: stat.version }],
+        };
         if head.progress && client.exists(&layout.progress_of(task)).await?.is_some() {
             ops.push(delete_progress(layout, task));
         }
@@ -268,19 +293,36 @@ impl Purge<'_> {
             ops.extend(receipt_deletion(client, layout, &head.id).await?);
         }
         // Guarding a key is a write, which a dry run must not make.
-        let key = if self.options.is_dry_run { "" } else { &head.key };
+        let key = if self.options.is_dry_run || marked.is_some() { "" } else { &head.key };
         let key = Key::guard_own((client, layout), key, task, &head.id).await?;
         ops.extend(key.iter().flat_map(GuardedKey::deletion_ops));
         Ok(Some((ops, key)))
     }
 
+    /// Returns an assignment with the mark that deletes it, or `None` if it cannot have one.
+    async fn marked(
+        &self,
+        task: &TaskId,
+        worker: &str,
+        data: &Bytes,
+        stat: &Stat,
+    ) -> Result<Option<MarkedTask>, Error> {
+        let Ok((head, payload)) = decode::<TaskHead>(data) else { return Ok(None) };
+        let mark = match head.mark() {
+            Some(mark) => Mark::new(&mark.reason, &mark.by, mark.at, Sequel::Forget),
+            None => Mark::new(PURGED, "", now(self.client), Sequel::Purge),
+        };
+        let marked = MarkedTask::new((task, worker), (head, payload), stat, mark);
+        Ok(may_mark(self.client, self.layout, worker, stat).await?.then_some(marked))
+    }
+
     /// Returns `true` if the state and the last error of a task are selected.
     async fn is_selected(&self, task: FoundTask) -> Result<bool, Error> {
         let PurgeOptions { states, jobs, .. } = self.options;
-        if !jobs.has_error_of(&task) {
+        if task.is_deleted() || !jobs.has_error_of(&task) {
             return Ok(false);
         }
-        Ok(states.contains(&task.place)
+        Ok(states.contains(&task.state())
             || self
                 .reader
                 .classify(vec![task])

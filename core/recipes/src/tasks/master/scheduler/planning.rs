@@ -28,8 +28,8 @@ enum Match {
     Declined,
     /// A capable worker has room, but may not receive this task yet.
     Deferred,
-    /// The task was cancelled and retried, and its earlier handler is still running.
-    Lingering,
+    /// The task must not start beside a cancelled handler that is still running.
+    Overlapping,
     Waiting,
 }
 
@@ -135,7 +135,7 @@ impl Scheduler {
                     self.replan_at = Some(self.now + RECONSIDER_INTERVAL);
                     position += 1;
                 }
-                Match::Lingering => {
+                Match::Overlapping => {
                     let Some(ready) = self.backlog.take(&lane, position) else { continue };
                     self.backlog.postpone(&ready.task, self.now + RECONSIDER_INTERVAL);
                 }
@@ -159,9 +159,12 @@ impl Scheduler {
         let Some((ready, waited)) = self.backlog.candidate(lane, position, self.now) else {
             return Match::Waiting;
         };
-        let mut heads = self.workers.states.values().filter_map(|state| state.head.as_ref());
-        if ready.head.scheduling.cancelled_run.is_some() && heads.any(|it| it.runs(&ready.head)) {
-            return Match::Lingering;
+        let heads = self.workers.states.values().filter_map(|state| state.head.as_ref());
+        let follows = ready.head.scheduling.follows;
+        if follows.is_some_and(|task| self.owners.current(&task.expand()).is_some())
+            || ready.head.awaits_handler(heads)
+        {
+            return Match::Overlapping;
         }
         let Eligible { free, may_change } = self.workers.eligible(lane, ready, waited, self.now);
         if free.is_empty() {
@@ -190,6 +193,7 @@ impl Scheduler {
         let is_ordinary = function_limit.is_none()
             && supports(|head| head.runs_ordinary)
             && ready.head.may_be_ordinary(ready.payload.len());
+        ready.head.options.exclusive |= function_limit.is_some_and(|it| it.max_running > 0);
         ready.head.scheduling.ordinary = is_ordinary;
         ready.head.scheduling.offer = !is_ordinary && supports(|head| head.records_starts);
         let (turn, generation) = (ready.head.scheduling.next_turn(), ready.generation);

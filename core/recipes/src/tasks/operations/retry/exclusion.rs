@@ -121,6 +121,7 @@ impl<'a> Exclusion<'a> {
             return Ok(Ok(Claim::default()));
         };
         if let Some(holder) = LatestTasks::new(client, layout).unfinished(name, &mut record).await?
+            && holder != letter.task
         {
             return Ok(Err(holder));
         }

@@ -90,9 +90,12 @@ impl HeldTask {
     async fn settle_again(&self, client: &Client, settlement: &Settlement) -> Result<(), Error> {
         let mut state = self.shared.state.lock().await;
         state.deletes_first = true;
-        // The mark changes the assignment's version, so only the czxid identifies it for certain.
+        // `mark_ended` changes the assignment's version, so only the czxid identifies it for certain.
         match self.read_claim_status(client, settlement, &mut state).await? {
             ClaimStatus::Held => {}
+            ClaimStatus::Cancelled(marked) => {
+                return self.end_cancelled(client, settlement, &mut state, *marked).await;
+            }
             ClaimStatus::Settled => return Ok(()),
             ClaimStatus::Lost if state.reply_lost => {
                 return Err(self.uncertain_loss_error(client).await);

@@ -222,8 +222,11 @@ impl HeldTask {
         let Some((data, stat)) = claim.filter(|(_, stat)| stat.czxid == self.czxid) else {
             return Err(self.claim_lost_error());
         };
-        state.version = stat.version;
-        state.progress = decode::<TaskHead>(&data).is_ok_and(|(head, _)| head.scheduling.progress);
+        let head = decode::<TaskHead>(&data).map(|(head, _)| head).unwrap_or_default();
+        if head.mark().is_some() {
+            return Err(self.claim_lost_error());
+        }
+        (state.version, state.progress) = (stat.version, head.scheduling.progress);
         Ok(report.is_some())
     }
 }

@@ -110,7 +110,7 @@ impl StateReader {
     }
 
     /// Reads each task from the znode that was listed. Returns `None` for a task that has since
-    /// moved or cannot be read.
+    /// moved, has been deleted or cannot be read.
     pub(crate) async fn read_at(
         &self,
         batch: &[(TaskId, Place)],
@@ -125,7 +125,8 @@ impl StateReader {
             for (index, read) in reads.into_iter().enumerate() {
                 let znode = none_if_unreadable(read.await)?;
                 let (id, (place, worker)) = batch[index].clone();
-                found.push(znode.map(|(data, stat)| FoundTask::new(id, place, worker, data, stat)));
+                let task = znode.map(|(data, stat)| FoundTask::new(id, place, worker, data, stat));
+                found.push(task.filter(|task| !task.is_deleted()));
             }
             Ok(found)
         };

@@ -34,26 +34,30 @@ impl Enclosed {
         guards_key: bool,
         ops: &mut Vec<MultiOp>,
     ) -> Result<Enclosed, Error> {
-        let create = new_task_op(new_task_path(client, layout).await?, head, payload);
+        let path = new_task_path(client, layout).await?;
         if head.options.key.is_empty() {
-            ops.push(create);
+            ops.push(new_task_op(path, head, payload));
             return Ok(Enclosed::Nothing);
         }
         let duplicate = Duplicate { client, layout, head, payload, policy };
+        let mut head = head.clone();
         let key = match duplicate.resolve(&OnceLock::new()).await? {
             Resolution::Existing(_) => return Ok(Enclosed::Nothing),
             Resolution::Replace(Replacement { key, ops: replacement, .. }) => {
                 ops.extend(replacement);
                 return Ok(Enclosed::Replaced(key));
             }
-            Resolution::Expired(key) => key.take_over(&head.id, ops),
+            Resolution::Expired(key, follows) => {
+                head.scheduling.follows = follows;
+                key.take_over(&head.id, ops)
+            }
             Resolution::Unused => {
                 let key = (layout.key(&head.options.key), head.id.as_str());
                 GuardedKey::create(client, key, guards_key, ops)
             }
         };
-        ops.push(create);
-        Ok(Enclosed::NewKey(key, head.id.clone()))
+        ops.push(new_task_op(path, &head, payload));
+        Ok(Enclosed::NewKey(key, head.id))
     }
 
     /// Completes the submission, given the results of the multi.

@@ -7,6 +7,9 @@
 //! A takeover and a replacement both write the key in the state that was read. Of several
 //! concurrent submissions, one succeeds and the others decide again. A key whose task is gone is
 //! taken over.
+//!
+//! A cancelled task has finished in the eyes of a submitter, even while its handler is running. The
+//! task that takes its key then *follows* it, and waits until that assignment has ended.
 
 use std::sync::OnceLock;
 
@@ -17,8 +20,10 @@ use super::key::{GuardedKey, Key};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::{decode, encode};
 use crate::tasks::layout::Layout;
-use crate::tasks::model::options::key_policy::{HolderStage, KeyDecision, KeyPolicy};
+use crate::tasks::model::options::key_policy::{HolderStage, KeyDecision, KeyPolicy, KeyUntil};
 use crate::tasks::operations::locate::{Location, is_gone, locate};
+use crate::tasks::record::compact::CompactId;
+use crate::tasks::record::mark::Sequel;
 use crate::tasks::record::starts::StartRecord;
 use crate::tasks::record::{TaskHead, TaskId, create_task_ops};
 
@@ -28,8 +33,8 @@ pub(super) enum Resolution {
     Existing(TaskId),
     /// The key has been deleted in the meantime.
     Unused,
-    /// The key's lifetime has ended.
-    Expired(GuardedKey),
+    /// The key's lifetime has ended. The new task must follow this task, if any.
+    Expired(GuardedKey, Option<CompactId>),
     Replace(Replacement),
 }
 
@@ -42,6 +47,13 @@ pub(super) struct Replacement {
 
 /// The task that has a key, and the ID of the submission that last wrote it.
 pub(super) type Holder = (TaskId, String);
+
+/// A [`KeyDecision`], with what the submission needs to carry it out.
+enum Plan {
+    Keep,
+    Replace(Vec<MultiOp>),
+    TakeOver { follows: Option<CompactId> },
+}
 
 /// A submitted task whose key is in use.
 pub(super) struct Duplicate<'a> {
@@ -70,45 +82,60 @@ impl Duplicate<'_> {
                     return Ok(Resolution::Existing(task.clone()));
                 }
             }
-            let (decision, ops) = match &task {
-                Some(task) => self.decide(task).await?,
-                None => (KeyDecision::TakeOver, Vec::new()),
+            let resolution = match task {
+                None => key.guard(client).await?.map(|key| Resolution::Expired(key, None)),
+                Some(task) => match self.decide(&task).await? {
+                    Plan::Keep => Some(Resolution::Existing(task)),
+                    Plan::Replace(mut ops) => key.guard(client).await?.map(|key| {
+                        ops.extend(key.transfer_ops(&head.id, &task));
+                        Resolution::Replace(Replacement { task, key, ops })
+                    }),
+                    Plan::TakeOver { follows } => {
+                        key.guard(client).await?.map(|key| Resolution::Expired(key, follows))
+                    }
+                },
             };
-            if let (KeyDecision::Keep, Some(task)) = (decision, &task) {
-                return Ok(Resolution::Existing(task.clone()));
+            if let Some(resolution) = resolution {
+                return Ok(resolution);
             }
-            let Some(key) = key.guard(client).await? else { continue };
-            return Ok(match task.filter(|_| decision == KeyDecision::Replace) {
-                Some(task) => {
-                    let ops = ops.into_iter().chain(key.transfer_ops(&head.id, &task)).collect();
-                    Resolution::Replace(Replacement { task, key, ops })
-                }
-                None => Resolution::Expired(key),
-            });
         }
     }
 
-    /// Applies the policy to the key's task. Also returns the operations that would replace it.
-    async fn decide(&self, task: &TaskId) -> Result<(KeyDecision, Vec<MultiOp>), Error> {
+    /// Applies the policy to the key's task.
+    async fn decide(&self, task: &TaskId) -> Result<Plan, Error> {
         let &Duplicate { client, layout, policy, .. } = self;
         if policy == KeyPolicy::default() {
             let is_free = !is_planted(client, Failpoint::TrustDanglingKey)
                 && is_gone(client, layout, task).await?;
-            return Ok((
-                if is_free { KeyDecision::TakeOver } else { KeyDecision::Keep },
-                Vec::new(),
-            ));
+            return Ok(if is_free { Plan::TakeOver { follows: None } } else { Plan::Keep });
         }
         let Some(found) = locate(client, layout, task).await? else {
-            return Ok((KeyDecision::TakeOver, Vec::new()));
+            return Ok(Plan::TakeOver { follows: None });
         };
         let replacement = self.replacement(task, &found).await?;
-        let stage = match (&replacement, &found) {
-            (Some(_), _) => HolderStage::Unstarted,
-            (None, Location::Done(..) | Location::Dead(..)) => HolderStage::Finished,
-            (None, _) => HolderStage::Started,
+        let sequel = found.marked(task).map(|marked| marked.mark.then);
+        let decision = match (&replacement, &found, sequel) {
+            (Some(_), ..) => policy.decide(HolderStage::Unstarted),
+            (_, _, Some(Sequel::Forget | Sequel::Purge)) => KeyDecision::TakeOver,
+            (_, Location::Done(..) | Location::Dead(..), _) | (_, _, Some(Sequel::Letter)) => {
+                policy.decide(HolderStage::Finished)
+            }
+            _ => policy.decide(HolderStage::Started),
         };
-        Ok((policy.decide(stage), replacement.unwrap_or_default()))
+        Ok(match decision {
+            KeyDecision::Keep => Plan::Keep,
+            KeyDecision::Replace => Plan::Replace(replacement.unwrap_or_default()),
+            KeyDecision::TakeOver if policy.until != KeyUntil::Finished => {
+                Plan::TakeOver { follows: None }
+            }
+            KeyDecision::TakeOver if sequel.is_some() => {
+                Plan::TakeOver { follows: CompactId::of(task) }
+            }
+            // The holder may have been cancelled while it still followed another task.
+            KeyDecision::TakeOver => {
+                Plan::TakeOver { follows: found.decode(task.clone()).head.scheduling.follows }
+            }
+        })
     }
 
     /// Returns the operations that replace a task, or `None` if the task has started.
@@ -123,7 +150,7 @@ impl Duplicate<'_> {
         Ok(match found {
             // The znode stays, because a new one could have the version that a master expects.
             Location::Waiting(data, stat) => first_attempt(data).map(|old| {
-                let data = Some(encode(&self.head_in(stat, old.scheduling.turn), payload));
+                let data = Some(encode(&self.head_in(stat, &old), payload));
                 vec![MultiOp::SetData { path: layout.task(task), data, version: stat.version }]
             }),
             Location::Assigned { worker, data, stat } => {
@@ -147,7 +174,7 @@ impl Duplicate<'_> {
     }
 
     /// Returns the new header for an existing znode, from whose creation a delay counts.
-    fn head_in(&self, stat: &Stat, turn: u32) -> TaskHead {
+    fn head_in(&self, stat: &Stat, old: &TaskHead) -> TaskHead {
         let delay = match self.head.scheduling.delay {
             0 => 0,
             delay => {
@@ -155,7 +182,8 @@ impl Duplicate<'_> {
             }
         };
         let mut head = self.head.clone();
-        (head.scheduling.turn, head.scheduling.delay) = (turn, delay);
+        (head.scheduling.turn, head.scheduling.delay) = (old.scheduling.turn, delay);
+        head.scheduling.follows = old.scheduling.follows;
         head
     }
 }

@@ -12,7 +12,6 @@ use crate::base::session::has_ended;
 use crate::tasks::operations::settlement::{AttemptFailure, Settlement};
 use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, ExclusiveSlots, TaskHead};
 use crate::tasks::worker::assignment::{Assignment, TaskRef};
-use crate::tasks::worker::worker_loop::outage::may_run_through_outage;
 
 /// The conditions under which one attempt of a task runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -57,7 +56,7 @@ impl AttemptTerms {
             heartbeat: duration(head.options.limits.beat),
             is_last,
             runs_once: head.options.max == Some(1),
-            may_run_through_outage: may_run_through_outage(head),
+            may_run_through_outage: head.may_run_through_outage(),
             is_suspect,
             needs_own_process: head.needs_own_process(),
             has_running_limit: limit.as_ref().is_some_and(|it| it.max_running > 0),
@@ -108,9 +107,13 @@ impl HostHandle {
     /// tasks as revoked, except those with [`AttemptTerms::may_run_through_outage`]. If the session
     /// survives, each revoked task returns to the queue without using an attempt, once its slot is
     /// free. A task with [`AttemptTerms::runs_once`] fails instead.
+    ///
+    /// The worker also keeps the assignment of a cancelled task until its slot is free. After
+    /// [`HostHandle::isolate_suspects`], no master takes a task back because of a time limit.
     pub fn outlast_outages(&self) {
         self.held_tasks.outlasts_outages.store(true, Ordering::Relaxed);
         self.current.borrow().outlast_outages();
+        self.held_tasks.usable.send_modify(|_| {});
     }
 
     /// Reports all running tasks as revoked, and returns each to the queue once its slot is free.

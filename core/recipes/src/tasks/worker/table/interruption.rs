@@ -19,14 +19,28 @@ impl TaskTable {
         self.open_tasks().iter().for_each(|task| self.refuse(task));
         let mut interrupted = Vec::new();
         for task in self.running_tasks() {
-            let Some(entry) = self.entries.get_mut(&task) else { continue };
-            let Some(settlement) = settle(&entry.held_task.head) else { continue };
-            entry.stage = Stage::Interrupted(Box::new(settlement));
-            self.slots.revoke(&entry.key(), entry.held_task.head.limit_keys(), Instant::now());
-            self.interrupted.insert(entry.key());
-            interrupted.push((task, entry.held_task.czxid));
+            let settlement = self.entries.get(&task).and_then(|it| settle(&it.held_task.head));
+            let token = settlement.and_then(|it| self.interrupt_task(&task, it));
+            interrupted.extend(token.map(|token| (task, token)));
         }
         interrupted
+    }
+
+    /// Interrupts a task whose assignment has a mark. Returns its fencing token if it was running,
+    /// in which case the application must be notified.
+    pub(crate) fn cancel(&mut self, task: &TaskId) -> Option<i64> {
+        self.entries.get(task).filter(|entry| entry.is_open(None))?;
+        self.refuse(task);
+        // The mark takes the place of any settlement.
+        self.interrupt_task(task, Settlement::Returned)
+    }
+
+    fn interrupt_task(&mut self, task: &TaskId, settlement: Settlement) -> Option<i64> {
+        let entry = self.entries.get_mut(task)?;
+        let before = std::mem::replace(&mut entry.stage, Stage::Interrupted(Box::new(settlement)));
+        self.slots.revoke(&entry.key(), entry.held_task.head.limit_keys(), Instant::now());
+        self.interrupted.insert(entry.key());
+        matches!(before, Stage::Running).then_some(entry.held_task.czxid)
     }
 
     pub(crate) fn has_interrupted(&self) -> bool {
@@ -35,7 +49,8 @@ impl TaskTable {
 
     /// Marks an interrupted task whose handler has returned as being settled, and returns it.
     pub(crate) fn take_interrupted(&mut self) -> Option<(Arc<HeldTask>, Client, Settlement)> {
-        while let Some(key) = self.interrupted.iter().find(|key| !self.slots.is_taken(key)).cloned()
+        while let Some(key) =
+            self.interrupted.iter().find(|key| !self.slots.has_handler(key)).cloned()
         {
             self.interrupted.remove(&key);
             // The task may have been revoked, and even assigned again.

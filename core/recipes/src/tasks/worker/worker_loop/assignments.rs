@@ -1,10 +1,11 @@
-//! Follows a worker's assignments through a watch, reads each new or revoked assignment, and
-//! records the starts.
+//! Follows a worker's assignments through a watch, reads each new, changed or revoked assignment,
+//! and records the starts.
 
-use std::collections::{BTreeMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
 use std::future::ready;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -80,6 +81,8 @@ impl WorkerLoop {
             starts: StartWriter::new(starts.await?),
             fetches: Fetches::new(),
             latest: BTreeMap::new(),
+            changed: BTreeSet::new(),
+            created_zxid: None,
             revoked: VecDeque::new(),
             count: 0,
             answered: 0,
@@ -118,6 +121,9 @@ impl WorkerLoop {
             // Apply them before handling the replies.
             while let Some(event) = watch.try_next_with_data() {
                 reads.handle_event(event);
+            }
+            while let Some(task) = reads.changed.pop_first() {
+                reads.read_assignment(task);
             }
             if let Some(outcome) = written {
                 reads.on_starts_written(outcome);
@@ -177,6 +183,11 @@ struct PendingReads<'a> {
     fetches: Fetches,
     /// The number of the latest read for each task. The results of older reads are ignored.
     latest: BTreeMap<TaskId, u64>,
+    /// The assignments that must be read again, because a cancellation may have marked them.
+    changed: BTreeSet<TaskId>,
+    /// The zxid of the latest new assignment, if the server has sent it. The multi that creates an
+    /// assignment can also write it.
+    created_zxid: Option<i64>,
     /// The revoked tasks and their fencing tokens, oldest first. Each task is waiting for the
     /// response to a read that fetches the reason for its revocation.
     revoked: VecDeque<(TaskId, i64)>,
@@ -206,21 +217,38 @@ impl PendingReads<'_> {
             return;
         };
         match event.kind {
-            EventKind::Created => match node {
-                Some((data, stat)) if self.answered == self.count => {
-                    self.add_assignment(task, &data, &stat);
-                }
-                // A start record covers all older assignments, so none may overtake a pending read.
-                Some(node) => self.await_assignment(task, ready(Ok(node))),
-                None => self.read_assignment(task),
-            },
+            EventKind::Created => {
+                self.created_zxid = Some(event.zxid).filter(|zxid| *zxid > 0);
+                self.on_created(task, node);
+            }
+            EventKind::DataChanged
+                if self.created_zxid != Some(event.zxid) && self.knows_marks() =>
+            {
+                self.changed.insert(task);
+            }
             EventKind::Deleted => {
+                self.changed.remove(&task);
                 self.latest.remove(&task);
                 self.starts.remove(&task);
                 self.revoke(task);
             }
             _ => {}
         }
+    }
+
+    fn on_created(&mut self, task: TaskId, node: Option<(Bytes, Stat)>) {
+        match node {
+            Some((data, stat)) if self.answered == self.count => {
+                self.add_assignment(task, &data, &stat);
+            }
+            // A start record covers all older assignments, so none may overtake a pending read.
+            Some(node) => self.await_assignment(task, ready(Ok(node))),
+            None => self.read_assignment(task),
+        }
+    }
+
+    fn knows_marks(&self) -> bool {
+        self.worker.held_tasks.outlasts_outages.load(Ordering::Relaxed)
     }
 
     fn on_starts_written(&mut self, outcome: StartOutcome) {
@@ -340,12 +368,25 @@ impl PendingReads<'_> {
         if !held_task.head.options.needs.function_is_in(&worker.options.abilities) {
             return self.decline(held_task);
         }
-        let client = worker.client.clone();
-        // The task may have been revoked and assigned again while the client was disconnected.
-        if let Some(token) = worker.held_tasks.update(|table| table.add(held_task, client)) {
-            let cause = Cause::Vanished;
+        let marked = held_task.head.mark().map(|mark| mark.reason.clone());
+        let (replaced, cancelled) = worker.held_tasks.update(|table| {
+            let replaced = table.add(held_task, worker.client.clone());
+            (replaced, marked.as_ref().and_then(|_| table.cancel(&task)))
+        });
+        if let Some(token) = replaced {
+            let (task, cause) = (task.clone(), Cause::Vanished);
             let reason = "revoked and assigned again while the client was disconnected".to_owned();
             worker.events.push(WorkerEvent::Revoked { task, token, cause, reason });
+        }
+        let Some(reason) = marked else { return };
+        worker.held_tasks.interrupted.notify_one();
+        if let Some(token) = cancelled {
+            worker.events.push(WorkerEvent::Revoked {
+                task,
+                token,
+                cause: Cause::Cancelled,
+                reason,
+            });
         }
     }
 }

@@ -92,6 +92,7 @@ impl WorkerLoop {
                 true => Vec::new(),
                 false => self.held_tasks.lingering_tasks(),
             },
+            marks: self.held_tasks.outlasts_outages.load(Ordering::Relaxed),
             isolates: self.held_tasks.isolates.load(Ordering::Relaxed),
             exclusive: self.held_tasks.exclusive.borrow().clone(),
             ..self.options.head(capacity)

@@ -24,23 +24,16 @@ use crate::tasks::worker::table::TaskTable;
 /// so there is no event to wait for.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Returns `true` if an attempt may run without a session, because it has no successor and counts
-/// towards no limit. Without its own `max`, a task gets as many attempts as the master allows.
-pub(crate) fn may_run_through_outage(head: &TaskHead) -> bool {
-    let is_limited = head.options.limit.as_ref().is_some_and(|limit| limit.max_running > 0);
-    head.options.max.is_some() && head.is_last_attempt() && !is_limited
-}
-
 /// Returns the settlement of a task whose handler an outage stops, or `None` if it continues.
 fn outage_settlement(head: &TaskHead) -> Option<Settlement> {
-    if may_run_through_outage(head) {
+    if head.may_run_through_outage() {
         return None;
     }
     if head.options.max != Some(1) {
         return Some(Settlement::Returned);
     }
-    let reason = "stopped during an outage because of max_running, and not started again because \
-                  max_attempts is 1";
+    let reason = "stopped during an outage because of max_running, skip_overlap or its key, and not \
+                  started again because max_attempts is 1";
     let failure = AttemptFailure::new(Cause::Vanished, reason.to_owned(), DEFAULT_MAX_ATTEMPTS);
     Some(Settlement::Failed(failure))
 }

@@ -6,6 +6,7 @@ use super::attempts::scheduler_with_offers;
 use super::*;
 use crate::tasks::master::limiter::WriteKind;
 use crate::tasks::model::offers::REPORT_DELAY;
+use crate::tasks::record::DeadHead;
 use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::window::WindowRecord;
 
@@ -160,7 +161,7 @@ fn failed_task_frees_its_slot_at_once() {
     scheduler.add([1], with(&limit));
     assert_eq!(scheduler.step(), "1a");
     scheduler.delete_assignment(1);
-    scheduler.on_dead_letter_read(&task(1), "a", Cause::Failed);
+    scheduler.on_dead_letter_read(&task(1), &DeadHead::default());
     assert_eq!(scheduler.step(), "2a");
 }
 
@@ -170,7 +171,10 @@ fn cancelled_task_keeps_its_slot_until_its_handler_returns() {
     scheduler.add(1..=2, with(&running("k", 1)));
     assert_eq!(scheduler.step(), "1a");
     scheduler.delete_assignment(1);
-    scheduler.on_dead_letter_read(&task(1), "a", Cause::Cancelled);
+    scheduler.on_dead_letter_read(
+        &task(1),
+        &DeadHead { cause: Cause::Cancelled, ..DeadHead::default() },
+    );
     assert_eq!(scheduler.step(), "");
     assert_eq!(scheduler.next_timer(), Some(scheduler.now + REPORT_DELAY));
     scheduler.report_lingering(&["k"]);

@@ -1,0 +1,40 @@
+//! Keeps the retry of a cancelled task from starting beside its handler, if the assignment was
+//! deleted instead of [marked](crate::tasks::record::mark).
+//!
+//! That happens for the workers and masters of earlier releases, and for workers without an App.
+//! The retry waits until the worker has had time to report the handler, and then for as long as the
+//! worker's registration lists it.
+
+use crate::tasks::model::offers::REPORT_DELAY;
+use crate::tasks::model::options::millis;
+use crate::tasks::record::compact::CompactId;
+use crate::tasks::record::{CancelledRun, Cause, DeadHead, TaskHead, TaskId, WorkerHead};
+
+impl CancelledRun {
+    /// Returns the cancelled attempt whose handler may still be running, given the dead letter of
+    /// `task` and the time of its creation.
+    pub(crate) fn of(task: &TaskId, letter: &DeadHead, at: i64) -> Option<CancelledRun> {
+        let is_cancelled = letter.cause == Cause::Cancelled && letter.failed_input.is_none();
+        match is_cancelled && !letter.worker.is_empty() && !letter.stopped {
+            true => Some(CancelledRun { task: CompactId::of(task)?, at }),
+            false => letter.task.as_ref()?.scheduling.cancelled_run,
+        }
+    }
+
+    /// Returns the milliseconds from `now_ms` until the worker must have reported the handler.
+    pub(crate) fn report_delay_ms(self, now_ms: i64) -> u64 {
+        let elapsed_ms = u64::try_from(now_ms.saturating_sub(self.at)).unwrap_or(0);
+        millis(REPORT_DELAY).saturating_sub(elapsed_ms)
+    }
+}
+
+impl TaskHead {
+    /// Returns `true` if one of `workers` reports the cancelled handler that this task waits for.
+    pub(crate) fn awaits_handler<'a>(
+        &self,
+        mut workers: impl Iterator<Item = &'a WorkerHead>,
+    ) -> bool {
+        let run = self.scheduling.cancelled_run;
+        run.is_some_and(|run| workers.any(|worker| worker.lingering_tasks.contains(&run.task)))
+    }
+}

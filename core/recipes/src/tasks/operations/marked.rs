@@ -1,0 +1,189 @@
+//! Cancelled tasks whose handlers have not ended yet.
+//!
+//! Only its worker, or the end of that worker's session, ends an assignment. A cancellation
+//! therefore [marks](crate::tasks::record::mark) the assignment, and the worker writes the outcome
+//! once the handler has returned. Until then, the task keeps its key, its limits and its schedule.
+//! Readers already treat it as they will treat that outcome.
+
+use bytes::Bytes;
+use pinfold_client::ErrorCode::{BadVersion, NoAuth, NoNode, NotEmpty, QuotaExceeded};
+use pinfold_client::ErrorKind::Protocol;
+use pinfold_client::{Client, Error, MultiOp, Stat};
+
+use crate::base::bulk;
+use crate::base::failpoint::{Failpoint, is_planted};
+use crate::base::payload::{decode, encode};
+use crate::base::znode::none_if_unreadable;
+use crate::lock::naming::MASTER;
+use crate::tasks::layout::Layout;
+use crate::tasks::operations::clock::now;
+use crate::tasks::operations::dead_letter::{DeadTask, NewDeadLetter, last_trace};
+use crate::tasks::operations::failure_task::commit_with_failure_task;
+use crate::tasks::operations::locate::Location;
+use crate::tasks::operations::submission::{GuardedKey, Key};
+use crate::tasks::record::mark::{Mark, Sequel};
+use crate::tasks::record::{Cause, TaskHead, TaskId, create_task_ops, worker_head};
+
+/// Returns `true` if the assignment with this stat may be marked. Its worker must be alive and must
+/// know marks, and so must every master candidate. Otherwise, the caller deletes the assignment.
+pub(crate) async fn may_mark(
+    client: &Client,
+    layout: &Layout,
+    worker: &str,
+    assignment: &Stat,
+) -> Result<bool, Error> {
+    let (found, listed) =
+        (client.get(&layout.worker(worker)), client.get_children(&layout.master()));
+    let is_known = none_if_unreadable(found.await)?.is_some_and(|(data, stat)| {
+        stat.czxid < assignment.czxid && worker_head(&data).is_some_and(|head| head.marks)
+    });
+    let masters = none_if_unreadable(listed.await)?;
+    Ok(is_known
+        && masters.is_some_and(|(names, _)| MASTER.has_written_all(&names))
+        && !is_planted(client, Failpoint::CancelDeletesAssignment))
+}
+
+/// Returns `true` if the server has refused a mark, but may accept the deletion of the assignment.
+pub(crate) fn is_refusal(error: &Error) -> bool {
+    error.is(NoAuth) || error.is(QuotaExceeded)
+}
+
+/// An assignment with a mark.
+#[derive(Clone, Debug)]
+pub(crate) struct MarkedTask {
+    pub(crate) task: TaskId,
+    pub(crate) worker: String,
+    pub(crate) mark: Mark,
+    /// The header without the mark.
+    pub(crate) head: TaskHead,
+    pub(crate) payload: Bytes,
+    pub(crate) stat: Stat,
+}
+
+impl Location {
+    /// Returns the task if it is assigned and has a mark.
+    pub(crate) fn marked(&self, task: &TaskId) -> Option<MarkedTask> {
+        let Location::Assigned { worker, data, stat } = self else { return None };
+        MarkedTask::decode(task, worker, data, stat)
+    }
+
+    /// Returns the dead letter that the task has, or will have once its handler has ended.
+    pub(crate) fn letter(&self, task: &TaskId) -> Option<DeadTask> {
+        match self {
+            Location::Dead(data, stat) => Some(DeadTask::decode(task.clone(), data.clone(), *stat)),
+            _ => self.marked(task)?.pending_letter(),
+        }
+    }
+
+    /// Returns `true` if the task has been deleted, and only its handler has not ended yet.
+    pub(crate) fn is_deleted(&self, task: &TaskId) -> bool {
+        self.marked(task).is_some_and(|marked| marked.mark.then.is_deletion())
+    }
+}
+
+impl MarkedTask {
+    /// Decodes an assignment. Returns `None` if it has no mark.
+    pub(crate) fn decode(
+        task: &TaskId,
+        worker: &str,
+        data: &Bytes,
+        stat: &Stat,
+    ) -> Option<MarkedTask> {
+        let (head, payload) = decode::<TaskHead>(data).ok()?;
+        let mark = head.mark()?.clone();
+        Some(MarkedTask::new((task, worker), (head, payload), stat, mark))
+    }
+
+    /// Returns an assignment with `mark`, which [`MarkedTask::write_ops`] then stores.
+    pub(crate) fn new(
+        (task, worker): (&TaskId, &str),
+        (head, payload): (TaskHead, Bytes),
+        stat: &Stat,
+        mark: Mark,
+    ) -> MarkedTask {
+        let (task, worker, head) = (task.clone(), worker.to_owned(), head.unmarked());
+        MarkedTask { task, worker, mark, head, payload, stat: *stat }
+    }
+
+    /// Returns the operations that store the mark, unless the assignment has changed.
+    ///
+    /// They leave an odd version. A later assignment of the task starts at an even one, so a write
+    /// that was meant for this assignment does not match it.
+    pub(crate) fn write_ops(&self, layout: &Layout) -> Vec<MultiOp> {
+        let (path, version) = (layout.assignment(&self.worker, &self.task), self.stat.version);
+        let record = encode(&self.head.clone().marked(self.mark.clone()), &self.payload);
+        match version % 2 {
+            0 => vec![MultiOp::set(path, record, version)],
+            _ => vec![MultiOp::set(&path, "", version), MultiOp::set(path, record, -1)],
+        }
+    }
+
+    /// Returns the dead letter that the task has in the eyes of a caller, unless it has been
+    /// retried or deleted since its cancellation.
+    pub(crate) fn pending_letter(&self) -> Option<DeadTask> {
+        (self.mark.then == Sequel::Letter).then(|| self.letter(self.mark.at))
+    }
+
+    fn letter(&self, ended_ms: i64) -> DeadTask {
+        let MarkedTask { task, worker, mark, head, payload, stat } = self;
+        let letter = NewDeadLetter {
+            task,
+            head,
+            payload,
+            worker,
+            cause: Cause::Cancelled,
+            reason: &mark.reason,
+            trace: last_trace(head),
+            error_type: None,
+            by: mark.by.clone(),
+            now_ms: ended_ms,
+        };
+        let stat = Stat { ctime: ended_ms, version: head.history.letter_version.into(), ..*stat };
+        DeadTask { task: task.clone(), head: letter.head(), payload: payload.clone(), stat }
+    }
+
+    /// Deletes the assignment and carries out the mark's sequel, in a multi that begins with
+    /// `guard`. `has_stopped` is whether the handler is known to have ended.
+    ///
+    /// Returns `false` if a znode has changed, in which case the caller reads the task again.
+    pub(crate) async fn end(
+        &self,
+        (client, layout): (&Client, &Layout),
+        guard: &[MultiOp],
+        has_stopped: bool,
+    ) -> Result<bool, Error> {
+        let MarkedTask { task, worker, mark, head, payload, stat } = self;
+        let mut letter = self.letter(now(client));
+        letter.head.stopped = has_stopped;
+        let (mut ops, mut key) = (guard.to_vec(), None);
+        ops.push(MultiOp::delete(layout.assignment(worker, task), stat.version));
+        match mark.then {
+            Sequel::Letter => ops.extend(letter.head.creation_ops(layout, task, payload)),
+            Sequel::Retry => {
+                let next = letter.retry_head(false, letter.head.ended);
+                ops.extend(create_task_ops(layout.task(task), &next, payload));
+            }
+            Sequel::Forget | Sequel::Purge => {
+                key = Key::guard_own((client, layout), &head.options.key, task, &head.id).await?;
+                ops.extend(key.iter().flat_map(GuardedKey::deletion_ops));
+            }
+        }
+        let commit = |ops| bulk::multi(client, ops);
+        let committed = match mark.then {
+            Sequel::Purge => commit(ops).await,
+            _ => {
+                commit_with_failure_task((client, layout), (task, &letter.head), ops, commit).await
+            }
+        };
+        let Err(error) = committed else {
+            key.into_iter().for_each(GuardedKey::applied);
+            return Ok(true);
+        };
+        match (error.op_index().and_then(|at| at.checked_sub(guard.len())), error.kind()) {
+            // A parent znode may have been deleted manually.
+            (Some(1..), Protocol(NoNode)) => layout.prepare(client).await.map(|()| false),
+            (Some(_), Protocol(NoNode | BadVersion | NotEmpty)) => Ok(false),
+            _ => Err(error),
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! Retries a cancelled task whose handler has not ended yet.
+//!
+//! The retry only changes the task's mark, and the worker later returns the task to the queue. No
+//! task has failed because of this one, so there are no dependents to revive.
+
+use pinfold_client::{Client, Error, Outcome};
+
+use super::RetryOutcome;
+use super::exclusion::{Claim, Exclusion};
+use crate::base::bulk;
+use crate::base::retry::Backoff;
+use crate::base::session::after_partial_write;
+use crate::base::znode::none_if_unreadable;
+use crate::tasks::layout::Layout;
+use crate::tasks::operations::locate::locate;
+use crate::tasks::operations::submission::GuardedKey;
+use crate::tasks::record::TaskId;
+use crate::tasks::record::mark::Sequel;
+
+/// Retries `task` if it has a mark. Otherwise, returns [`RetryOutcome::NotFailed`].
+pub(super) async fn retry_stopping(
+    client: &Client,
+    layout: &Layout,
+    task: &TaskId,
+) -> Result<RetryOutcome, Error> {
+    // The cancellation that a write may have changed although its reply was lost.
+    let (mut backoff, mut doubted) = (Backoff::new(), None);
+    loop {
+        match attempt(client, layout, task, &mut doubted).await {
+            Ok(outcome) => return Ok(outcome),
+            Err(error) if super::is_conflict(layout, &error) => backoff.wait().await,
+            Err(error) => {
+                let retried = backoff.retry_on_disconnect(client, error).await;
+                retried.map_err(|error| after_partial_write(error, doubted.is_some()))?;
+            }
+        }
+    }
+}
+
+async fn attempt(
+    client: &Client,
+    layout: &Layout,
+    task: &TaskId,
+    doubted: &mut Option<String>,
+) -> Result<RetryOutcome, Error> {
+    let found = none_if_unreadable(locate(client, layout, task).await)?.flatten();
+    if let Some(by) = doubted
+        && found.as_ref().and_then(|it| it.letter(task)).is_none_or(|it| it.head.by != *by)
+    {
+        return Ok(RetryOutcome::Revived);
+    }
+    let marked = found.and_then(|found| found.marked(task));
+    let Some((letter, mut marked)) = marked.and_then(|it| Some((it.pending_letter()?, it))) else {
+        return Ok(RetryOutcome::NotFailed);
+    };
+    let Claim { mut ops, key } = match Exclusion::new(client, layout).admit(&[&letter]).await?.pop()
+    {
+        Some(Err(reason)) => return Ok(RetryOutcome::Refused(reason)),
+        admission => admission.and_then(Result::ok).unwrap_or_default(),
+    };
+    marked.mark.then = Sequel::Retry;
+    ops.extend(marked.write_ops(layout));
+    bulk::multi(client, ops).await.inspect_err(|error| {
+        if error.outcome() == Outcome::MaybeApplied {
+            *doubted = Some(marked.mark.by);
+        }
+    })?;
+    key.into_iter().for_each(GuardedKey::applied);
+    Ok(RetryOutcome::Revived)
+}

@@ -1,0 +1,134 @@
+//! Waits for a task to finish.
+//!
+//! A waiter watches the paths of the task's result and dead letter. That does not reveal a task
+//! that is deleted, or that is cancelled while its handler runs on. The waiter therefore also
+//! follows a task that takes long from znode to znode.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bytes::Bytes;
+use pinfold_client::ErrorCode::NoNode;
+use pinfold_client::{Client, Error, EventKind};
+use tokio::sync::{Semaphore, watch};
+use tokio::time::{sleep, timeout};
+
+use crate::base::payload::encode;
+use crate::base::session::{wait_for_connection, wait_for_watch};
+use crate::tasks::layout::{Layout, RecordKind};
+use crate::tasks::operations::dead_letter::DeadTask;
+use crate::tasks::operations::locate::{Location, locate};
+use crate::tasks::record::TaskId;
+
+/// How long a caller waits for a task before we search for it. Most tasks finish sooner.
+const SEARCH_DELAY: Duration = Duration::from_secs(1);
+
+/// The number of cancelled tasks that a handle remembers.
+const MAX_CANCELLED: usize = 1_024;
+
+/// The state that the waiters of one queue handle share.
+#[derive(Debug)]
+pub(crate) struct Waiters {
+    /// Allows one search at a time, because there can be thousands of waiters.
+    searches: Semaphore,
+    /// The tasks that the handle has cancelled, whose waiters search at once.
+    cancelled: watch::Sender<BTreeSet<TaskId>>,
+}
+
+impl Default for Waiters {
+    fn default() -> Waiters {
+        Waiters { searches: Semaphore::new(1), cancelled: watch::Sender::default() }
+    }
+}
+
+impl Waiters {
+    /// Notes that the handle has marked the assignment of `task`.
+    pub(crate) fn on_marked(&self, task: &TaskId) {
+        self.cancelled.send_modify(|tasks| {
+            if tasks.len() == MAX_CANCELLED {
+                tasks.pop_first();
+            }
+            tasks.insert(task.clone());
+        });
+    }
+
+    /// Waits until a task has finished, and returns whether it has a result or a dead letter. That
+    /// record may already have been deleted again when this method returns. Its data is returned
+    /// too if it is known.
+    ///
+    /// # Errors
+    /// Returns `NO_NODE` if the task does not exist or disappears. Also fails if the connection is
+    /// lost during a request, the session ends or the server rejects a request.
+    pub(crate) async fn wait_until_finished(
+        &self,
+        client: &Client,
+        layout: &Layout,
+        task: &TaskId,
+    ) -> Result<(RecordKind, Option<Bytes>), Error> {
+        let (done, dead) = (layout.result(task), layout.dead_letter(task));
+        loop {
+            let watches = (client.exists_watch_with_data(&done), client.exists_watch(&dead));
+            let ((done, mut done_watch), (dead, mut dead_watch)) =
+                (watches.0.await?, watches.1.await?);
+            if let Some(kind) =
+                done.and(Some(RecordKind::Done)).or(dead.and(Some(RecordKind::Dead)))
+            {
+                return Ok((kind, None));
+            }
+            let (event, kind) = tokio::select! {
+                biased;
+                event = done_watch.next_with_data() => (event, RecordKind::Done),
+                event = dead_watch.next_with_data() => (event, RecordKind::Dead),
+                letter = self.follow(client, layout, task) => {
+                    return Ok((RecordKind::Dead, Some(encode(&letter?.head, b""))));
+                }
+            };
+            match event {
+                Some((event, node)) if event.kind == EventKind::Created => {
+                    return Ok((kind, node.map(|(data, _)| data)));
+                }
+                Some(_) => {}
+                None => wait_for_connection(client).await?,
+            }
+        }
+    }
+
+    /// Follows a task from znode to znode. Returns its pending dead letter once it is cancelled, and
+    /// `NO_NODE` once it does not exist.
+    ///
+    /// A task can disappear without an event for its result. The queue may be deleted, or the
+    /// result may be created and deleted while the client is disconnected. In both cases, the watch
+    /// on the task's last known znode fires.
+    async fn follow(
+        &self,
+        client: &Client,
+        layout: &Layout,
+        task: &TaskId,
+    ) -> Result<DeadTask, Error> {
+        let mut cancelled = self.cancelled.subscribe();
+        let is_cancelled = async { cancelled.wait_for(|tasks| tasks.contains(task)).await.is_ok() };
+        drop(timeout(SEARCH_DELAY, is_cancelled).await);
+        loop {
+            let permit = self.searches.acquire().await;
+            let found = locate(client, layout, task).await?;
+            drop(permit);
+            let Some(found) = found.filter(|found| !found.is_deleted(task)) else {
+                let message = format!("task {task} does not exist or was forgotten");
+                return Err(Error::new(NoNode, message).with_path(layout.task(task)));
+            };
+            if let Some(letter) = found.marked(task).and_then(|it| it.pending_letter()) {
+                return Ok(letter);
+            }
+            let is_assigned = matches!(found, Location::Assigned { .. });
+            let (path, seen) = (found.path(layout, task), found.into_record().1);
+            let (stat, watch) = client.exists_watch(&path).await?;
+            if stat.is_some_and(|stat| stat.mzxid == seen.mzxid) {
+                wait_for_watch(client, watch).await?;
+            }
+            // An assignment that has changed in place may have been marked.
+            if !is_assigned || client.exists(&path).await?.is_none_or(|it| it.czxid != seen.czxid) {
+                sleep(SEARCH_DELAY).await;
+            }
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! The mark with which a cancellation asks a worker to end an assignment.
+//!
+//! The mark is a field of the assignment's header. Two further changes to that header protect it
+//! from earlier releases, which keep the field but do not know it:
+//!
+//! - The attempt becomes the last one and counts as started, so a master that reclaims the task
+//!   creates a dead letter instead of running it again.
+//! - `offer` and `ordinary` are cleared. Every later assignment sets one of them, so a mark that
+//!   was copied into such an assignment has no effect.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Scheduling, TaskHead, is_default};
+
+/// A cancellation that takes effect once the task's handler has ended.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Mark {
+    pub(crate) reason: String,
+    /// The ID by which a cancellation recognizes its own write after a lost reply.
+    pub(crate) by: String,
+    /// The time of the cancellation, in milliseconds since the Unix epoch.
+    pub(crate) at: i64,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) then: Sequel,
+    /// The task's own limit on attempts, which the marked header no longer shows.
+    max: Option<u32>,
+}
+
+/// What happens to a marked task once its handler has ended.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Sequel {
+    /// The task becomes a dead letter.
+    #[default]
+    Letter,
+    /// The task has been retried since, and returns to the queue.
+    Retry,
+    /// The task has been deleted since, and leaves no record.
+    Forget,
+    /// The task was deleted without being cancelled, so it also submits no `on_failure` task.
+    Purge,
+}
+
+impl Sequel {
+    pub(crate) fn is_deletion(self) -> bool {
+        matches!(self, Sequel::Forget | Sequel::Purge)
+    }
+}
+
+impl Mark {
+    pub(crate) fn new(reason: &str, by: &str, at: i64, then: Sequel) -> Mark {
+        let reason = super::truncate_reason(reason).to_owned();
+        Mark { reason, by: by.to_owned(), at, then, max: None }
+    }
+}
+
+impl TaskHead {
+    /// Returns the mark of an assignment, if it has one.
+    pub(crate) fn mark(&self) -> Option<&Mark> {
+        self.cancelled.as_deref().filter(|_| !self.scheduling.offer && !self.scheduling.ordinary)
+    }
+
+    /// Returns the header of an assignment with `mark`. Its progress report must be deleted too.
+    pub(crate) fn marked(self, mark: Mark) -> TaskHead {
+        let mut head = self.unmarked();
+        let max = head.options.max.replace(head.attempt);
+        head.cancelled = Some(Box::new(Mark { max, ..mark }));
+        let Scheduling { offer, ordinary, progress, .. } = &mut head.scheduling;
+        (*offer, *ordinary, *progress) = (false, false, false);
+        head
+    }
+
+    /// Returns the header without a mark, and with the task's own limit on attempts.
+    pub(crate) fn unmarked(mut self) -> TaskHead {
+        if let Some(mark) = self.cancelled.take() {
+            self.options.max = mark.max;
+        }
+        self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::payload::{decode, encode};
+    use crate::tasks::record::assigned_head;
+
+    fn marked() -> TaskHead {
+        let mut head = TaskHead { attempt: 2, ..TaskHead::default() };
+        (head.options.max, head.scheduling.offer) = (Some(5), true);
+        let head = head.marked(Mark::new("obsolete", "first", 7, Sequel::Letter));
+        let head = head.marked(Mark::new("obsolete", "second", 8, Sequel::Retry));
+        decode(&encode(&head, b"")).expect("valid record").0
+    }
+
+    #[test]
+    fn earlier_releases_see_a_last_attempt_that_has_started() {
+        let head = marked();
+        assert!(head.is_last_attempt() && !head.counts_from_start());
+        assert_eq!(head.mark().map(|mark| mark.then), Some(Sequel::Retry));
+        assert_eq!(head.unmarked().options.max, Some(5));
+    }
+
+    #[test]
+    fn mark_does_not_apply_to_a_later_assignment() {
+        let mut copied = marked();
+        copied.scheduling.offer = true;
+        assert_eq!(copied.mark(), None);
+        let assigned = assigned_head(&marked(), 9);
+        assert_eq!((assigned.mark(), assigned.options.max), (None, Some(5)));
+    }
+}
