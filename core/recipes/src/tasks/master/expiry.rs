@@ -16,6 +16,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use pinfold_client::{Error, EventKind};
+use rustc_hash::FxHashSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::base::failpoint::{Failpoint, is_planted};
@@ -363,8 +364,8 @@ impl<'a> Progress<'a> {
         Ok(())
     }
 
-    /// Deletes the records that are not pinned, and drops all of them from the index, even if the
-    /// server rejects a deletion.
+    /// Deletes the records that are not pinned and the keys of all, and drops all of them from the
+    /// index, even if the server rejects a deletion.
     async fn delete(&mut self, mut records: Vec<Record>) -> Result<(), Error> {
         for record in &records {
             self.by_age.remove((record.stat.ctime, record.task));
@@ -372,13 +373,19 @@ impl<'a> Progress<'a> {
                 self.by_expiry.remove((expiry_ms, record.task));
             }
         }
+        let mut spared = records.clone();
         if !is_planted(&self.sweep.client, Failpoint::IgnorePins) {
             self.defer_pinned(&mut records).await?;
         }
         if let Some(receipts) = self.receipts {
             receipts.withhold(self.sweep, &mut records).await?;
         }
+        let doomed: FxHashSet<_> = records.iter().map(|record| record.task).collect();
+        spared.retain(|record| !doomed.contains(&record.task));
         let mut deleted = Deleted::default();
+        if !is_planted(&self.sweep.client, Failpoint::KeepSparedKey) {
+            self.sweep.delete_keys(spared, self.kind, &mut deleted).await?;
+        }
         self.sweep.delete(records, self.kind, &mut deleted).await?;
         match deleted.rejection {
             // The first operation checks the master's leadership.

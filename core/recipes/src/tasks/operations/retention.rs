@@ -1,7 +1,8 @@
 //! Deletion of results and dead letters, either individually or by age.
 //!
-//! A result or dead letter is deleted in the same multi as its idempotence key. Its age is measured
-//! from the creation time of its znode.
+//! A result or dead letter is deleted in the same multi as its idempotence key. If another task
+//! still needs an expired record, only the key is deleted. A record's age is measured from the
+//! creation time of its znode.
 
 pub(crate) mod periods;
 pub(crate) mod records;

@@ -6,13 +6,15 @@ use futures::future::join_all;
 use pinfold_client::{Client, Error, MultiOp, Outcome, Stat};
 use serde::Deserialize;
 
-use super::{Deletion, RetentionSweep};
+use super::{Deletion, RetentionSweep, is_conflict};
 use crate::base::bulk::{self, batch_limit, window};
 use crate::base::payload::decode;
+use crate::base::retry::Backoff;
 use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::RecordKind;
 use crate::tasks::operations::receipts::receipt_deletion;
+use crate::tasks::operations::settlement::is_conflict_at;
 use crate::tasks::operations::submission::{GuardedKey, Key};
 use crate::tasks::record::TaskId;
 use crate::tasks::record::compact::CompactId;
@@ -183,6 +185,62 @@ impl RetentionSweep {
             if !tasks.is_empty() {
                 self.commit(ops, tasks, kind, deleted).await?;
             }
+        }
+        Ok(())
+    }
+
+    /// Deletes only the idempotence keys of records that have expired, but that other tasks still
+    /// need. Adds the first rejection to `deleted`.
+    ///
+    /// # Errors
+    /// Returns an error if the connection is lost or the session ends.
+    pub(crate) async fn delete_keys(
+        &self,
+        mut records: Vec<Record>,
+        kind: RecordKind,
+        deleted: &mut Deleted,
+    ) -> Result<(), Error> {
+        if records.is_empty() || !self.has_children(&self.layout.keys()).await? {
+            return Ok(());
+        }
+        self.read_heads(&mut records, kind, |_| true).await?;
+        for records in records.chunks(batch_window(&self.client)) {
+            for outcome in join_all(records.iter().map(|it| self.delete_key(it, kind))).await {
+                match outcome {
+                    Err(error) if classify(&error) == ErrorClass::Rejected => {
+                        deleted.rejection.get_or_insert(error);
+                    }
+                    outcome => outcome?,
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn delete_key(&self, record: &Record, kind: RecordKind) -> Result<(), Error> {
+        let (task, mut backoff) = (record.task.expand(), Backoff::new());
+        while let Some(head) = &record.head
+            && let key @ Some(_) = self.own_key(&task, head).await?
+        {
+            // A task that has been retried in the meantime keeps its key.
+            let path = kind.path(&self.layout, &task);
+            let mut ops = Vec::from_iter(self.check.clone());
+            let record_at = ops.len();
+            ops.push(MultiOp::Check { path, version: record.stat.version });
+            ops.extend(key.iter().flat_map(GuardedKey::deletion_ops));
+            let len = ops.len();
+            match self.client.multi(ops).await {
+                Ok(_) => key.into_iter().for_each(GuardedKey::applied),
+                Err(error) if is_conflict_at(&error, record_at) => {}
+                Err(error)
+                    if error.op_index() > Some(record_at) && is_conflict(&error, len, &key) =>
+                {
+                    backoff.wait().await;
+                    continue;
+                }
+                Err(error) => return Err(error),
+            }
+            break;
         }
         Ok(())
     }
