@@ -209,7 +209,9 @@ impl Workers {
         });
         // Before a suspect starts next to other tasks, it may take an idle worker that it avoids.
         let is_overdue = reservations.get(lane).is_some_and(|reserved| reserved.is_overdue(now));
-        let mut pool = acceptable(capable, &ready.head, waited < RETRY_PATIENCE && !is_overdue);
+        // The tasks of a limit key start in order, so a waiting retry would hold back all others.
+        let is_patient = waited < RETRY_PATIENCE && !is_overdue && ready.limit.is_none();
+        let mut pool = acceptable(capable, &ready.head, is_patient);
         pool.retain(|(_, (_, state))| state.has_process_for(lane));
         if lane.is_isolated() {
             isolate(&mut pool, reservations, lane, now);
