@@ -298,8 +298,12 @@ impl Backlog {
         let Some(metadata) = slot.metadata_mut() else { return };
         // The record may have changed since the first read, in which case an event will follow.
         metadata.set_size(&ready);
-        let (metadata, now) = (metadata.clone(), Moment::from(now));
-        if metadata.queued > now {
+        let now = Moment::from(now);
+        metadata.has_expired |= metadata.expires <= now;
+        let metadata = metadata.clone();
+        if metadata.has_expired {
+            self.watch_start_deadline(task, &metadata);
+        } else if metadata.queued > now {
             self.delayed.insert(task, metadata.queued, ready.due_time, now);
         } else {
             self.watch_start_deadline(task, &metadata);
@@ -324,7 +328,7 @@ impl Backlog {
     /// Restores a task that was taken from the backlog but could not be assigned.
     pub(crate) fn put_back(&mut self, ready: Ready) {
         if let Some(task) = CompactId::of(&ready.task)
-            && let Some(metadata) = self.metadata(task).cloned()
+            && let Some(metadata) = self.metadata(task).filter(|it| !it.has_expired).cloned()
         {
             self.cache(task, &metadata, ready);
         }
@@ -418,8 +422,11 @@ impl Backlog {
         self.since_promotion = if is_pending { PROMOTION_INTERVAL } else { before.since_promotion };
         self.earlier_deadlines.clone_from(&before.earlier_deadlines);
         for (expires, task) in before.expiring.keys() {
-            let version = before.metadata(task).map(|metadata| metadata.version);
-            self.earlier_deadlines.extend(version.map(|version| (task, (version, expires))));
+            let Some(&Metadata { version, has_expired, queued, .. }) = before.metadata(task) else {
+                continue;
+            };
+            let expires = if has_expired { queued } else { expires };
+            self.earlier_deadlines.insert(task, (version, expires));
         }
     }
 
@@ -458,6 +465,7 @@ impl Backlog {
     pub(crate) fn postpone(&mut self, task: &TaskId, until: Instant) {
         if let Some(task) = CompactId::of(task)
             && let Some(metadata) = self.slots.get_mut(task).and_then(Slot::metadata_mut)
+            && !metadata.has_expired
         {
             self.delayed.remove(task, metadata.queued);
             metadata.queued = until.into();
@@ -518,7 +526,7 @@ impl Backlog {
             let Some(slot) = self.slots.get_mut(task) else { continue };
             let generation = slot.generation();
             let Some(metadata) = slot.metadata_mut() else { continue };
-            metadata.expires = now.plus(EXPIRY_RETRY_DELAY);
+            (metadata.expires, metadata.has_expired) = (now.plus(EXPIRY_RETRY_DELAY), true);
             let metadata = metadata.clone();
             self.watch_start_deadline(task, &metadata);
             self.withdraw(task, &metadata);

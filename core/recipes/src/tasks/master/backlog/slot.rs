@@ -77,6 +77,8 @@ pub(super) struct Metadata {
     priority: i32,
     size_units: u16,
     pub(super) is_promoted: bool,
+    /// Whether the task has missed its start deadline, so that it must never enter a lane again.
+    pub(super) has_expired: bool,
 }
 
 impl Metadata {
@@ -101,18 +103,21 @@ impl Metadata {
             Moment::from(now.checked_sub(age.min(limit.max(MIN_WAIT_FOR_PROMOTION))).unwrap_or(now))
         };
         let queued = due.or(seen).unwrap_or_else(|| ago(ready.age));
-        // Every listing delays a declined task again, which must not restart its waiting time.
+        // Every listing delays a declined task again, which must restart neither its waiting time
+        // nor its start deadline.
         let has_waited = seen.is_none() && !ready.waited.is_zero();
+        let due_since = if has_waited { ago(ready.age) } else { queued };
         Metadata {
             profile,
             queued,
             since: due.filter(|_| !has_waited).unwrap_or_else(|| ago(ready.waited)),
-            expires: if limit.is_zero() { Moment::NEVER } else { queued.plus(limit) },
+            expires: if limit.is_zero() { Moment::NEVER } else { due_since.plus(limit) },
             generation,
             version: ready.version,
             priority: ready.head.options.priority,
             size_units: 0,
             is_promoted: false,
+            has_expired: false,
         }
     }
 
