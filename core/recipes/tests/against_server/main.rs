@@ -59,6 +59,7 @@ mod tasks {
     mod selection;
     mod slow_link;
     mod status;
+    mod stopping;
     mod submission;
     mod waiting;
     mod workflows;

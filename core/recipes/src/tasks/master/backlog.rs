@@ -422,11 +422,9 @@ impl Backlog {
         self.since_promotion = if is_pending { PROMOTION_INTERVAL } else { before.since_promotion };
         self.earlier_deadlines.clone_from(&before.earlier_deadlines);
         for (expires, task) in before.expiring.keys() {
-            let Some(&Metadata { version, has_expired, queued, .. }) = before.metadata(task) else {
-                continue;
-            };
-            let expires = if has_expired { queued } else { expires };
-            self.earlier_deadlines.insert(task, (version, expires));
+            let Some(metadata) = before.metadata(task) else { continue };
+            let expires = if metadata.has_expired { metadata.since } else { expires };
+            self.earlier_deadlines.insert(task, (metadata.version, expires));
         }
     }
 

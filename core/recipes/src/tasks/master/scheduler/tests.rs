@@ -353,6 +353,30 @@ fn task_expires_at_its_start_deadline() {
     assert_eq!(out, [overdue.clone(), overdue]);
 }
 
+#[test]
+fn new_master_assigns_no_task_that_has_missed_its_start_deadline() {
+    let workers = [("a".to_owned(), (1, head(9)))].into();
+    let (scan, now) = (Scan { backlog: listed(1..=3), workers, ..Scan::default() }, Instant::now());
+    let mut scheduler = Scheduler::from_scan(scan, &Scheduler::new(now), now, &mut Vec::new());
+    scheduler.fetch_all(|ready| {
+        let number = ready.task.sequence();
+        ready.head.options.limits.start = if number == 3 { 60_000 } else { 2_000 };
+        (ready.age, ready.waited) = (Duration::from_secs(30), Duration::from_secs(30));
+        // A task that a worker has given back is delayed for a moment whenever it is read.
+        ready.due_in = Duration::from_millis(if number == 2 { 100 } else { 0 });
+    });
+    assert_eq!(scheduler.assigned(), [3]);
+    let expire = |n| Action::Expire(Expired { task: task(n), generation: n.into(), version: 0 });
+    assert_eq!(scheduler.wait(Duration::from_secs(1)), [expire(1), expire(2)]);
+
+    // The master reconnects before it has created the dead letters.
+    let workers = [("a".to_owned(), (1, head(9)))].into();
+    let scan = Scan { backlog: listed(1..=2), workers, ..Scan::default() };
+    let mut scheduler = Scheduler::from_scan(scan, &scheduler, scheduler.now, &mut Vec::new());
+    scheduler.fetch_all(|ready| ready.head.options.limits.start = 2_000);
+    assert_eq!(scheduler.assigned(), [0; 0]);
+}
+
 /// Counts the tasks that the scheduler assigns before it assigns `wanted`. Counting stops at 100.
 ///
 /// The scheduler assigns the tasks one at a time to a worker with capacity 1. This function calls

@@ -259,3 +259,19 @@ async fn retry_leaves_a_failed_input_alone_if_the_task_accepts_its_failure() {
     assert_eq!(flow.queue.dead_tasks(&[]).await.unwrap(), [part]);
     flow.complete(&report, "0").await;
 }
+
+#[tokio::test]
+async fn key_ends_with_its_retention_although_a_failed_task_keeps_the_result() {
+    let flow = Flow::start(1).await;
+    let keyed = || plain().key("k").keep_result(MOMENT);
+    let part = flow.submit(keyed()).await;
+    let total = flow.gather(from_ref(&part), plain()).await;
+    flow.complete(&part, "1").await;
+    flow.fail(&total, "broken").await;
+    flow.wait_until_missing("keys/k").await;
+
+    let next = flow.submit(keyed()).await;
+    flow.complete(&next, "2").await;
+    assert!(flow.queue.retry(&total).await.expect("retry"));
+    assert_eq!(flow.complete(&total, "0").await, "[1]");
+}

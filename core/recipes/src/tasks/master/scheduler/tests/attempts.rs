@@ -437,6 +437,18 @@ fn retry_takes_any_worker_before_its_start_deadline() {
 }
 
 #[test]
+fn retry_with_a_limit_does_not_wait_for_a_better_worker() {
+    let mut scheduler = scheduler(&[("a", 1), ("b", 1)], 0);
+    scheduler.add([1], failed_on(&["a"]));
+    assert_eq!(scheduler.step(), "1b");
+    scheduler.add([2], |ready| {
+        failed_on(&["a"])(ready);
+        ready.limit = Some(super::limits::running("k", 1));
+    });
+    assert_eq!(scheduler.step(), "2a");
+}
+
+#[test]
 fn suspect_returns_to_its_idle_worker_instead_of_joining_other_tasks() {
     let mut scheduler = scheduler(&[("a", 9), ("b", 9)], 0);
     scheduler.add([1], failed_on(&["a"]));

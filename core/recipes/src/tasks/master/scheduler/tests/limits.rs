@@ -13,7 +13,7 @@ use crate::tasks::record::window::WindowRecord;
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
 
-fn running(key: &str, max_running: u32) -> Arc<KeyLimit> {
+pub(super) fn running(key: &str, max_running: u32) -> Arc<KeyLimit> {
     Arc::new(KeyLimit { key: key.to_owned(), max_running, ..KeyLimit::default() })
 }
 
