@@ -1,4 +1,5 @@
-//! A master, a worker or a claiming worker for `cargo x conformance released shared-queue`.
+//! A master, a worker, a claiming worker or an operator for
+//! `cargo x conformance released shared-queue`.
 //!
 //! That check also compiles this file against the crates of a release, so the file may use only
 //! their API and their dependencies. The process runs until its standard input is closed.
@@ -9,11 +10,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_client::{Client, Options};
 use pinfold_recipes::{
-    Assignment, Failure, Master, MasterOptions, Schedule, Schedules, TaskQueue, Worker,
+    Assignment, Failure, Master, MasterOptions, Schedule, Schedules, TaskId, TaskQueue, Worker,
     WorkerOptions,
 };
 
-const USAGE: &str = "usage: pinfold-queue-process HOSTS ROOT master|worker|claimer ID";
+const USAGE: &str =
+    "usage: pinfold-queue-process HOSTS ROOT master|worker|claimer|cancel|replay ID";
 
 fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -57,13 +59,27 @@ async fn run(hosts: &str, root: &str, role: &str, id: &str) -> Result<(), Box<dy
                 };
             }
         }
+        "cancel" | "replay" => {
+            let (queue, mut task) = (TaskQueue::new(client, root), TaskId::parse(id).ok_or(USAGE)?);
+            if role == "replay" {
+                task = queue.replay(&task).await?;
+            } else if !queue.cancel(&task, "obsolete").await? {
+                return Err(format!("{task} has finished").into());
+            }
+            println!("{task}");
+            return Ok(());
+        }
         _ => return Err(USAGE.into()),
     }
     Err(format!("the {role} has stopped").into())
 }
 
-/// Returns the payload as the result. A payload that ends with `!` fails its first attempt.
+/// Returns the payload as the result. A payload that ends with `!` fails its first attempt, and
+/// `hang` never returns.
 async fn handle(payload: Bytes, attempt: u32) -> Result<Bytes, Failure> {
+    if payload == "hang" {
+        return std::future::pending().await;
+    }
     tokio::time::sleep(Duration::from_millis(100)).await;
     if attempt == 1 && payload.ends_with(b"!") { Err("first attempt".into()) } else { Ok(payload) }
 }

@@ -5,6 +5,8 @@
 //! and both masters must run the schedules that either version has stored. Only a current worker
 //! may run a task with inputs.
 
+mod cancellations;
+
 use super::{Comparison, read};
 use anyhow::{Context, Result, anyhow, ensure};
 use bytes::Bytes;
@@ -39,7 +41,12 @@ pub(super) fn prepare() -> Result<Comparison> {
         }
         let programs = [build(release)?, current.clone()];
         let server = Server::start()?;
-        tokio::runtime::Runtime::new()?.block_on(share_queue(server.address(), programs))?;
+        tokio::runtime::Runtime::new()?.block_on(async {
+            let hosts = server.address();
+            let timed = tokio::time::timeout(ROUND_TIMEOUT, cancellations::run(&hosts, &programs));
+            timed.await.context("the cancellations did not finish in time")??;
+            share_queue(hosts, programs).await
+        })?;
         Ok(Vec::new())
     }))
 }
@@ -67,11 +74,19 @@ struct QueueProcess {
 }
 
 impl QueueProcess {
-    fn start(program: &Path, hosts: &str, role: &str, id: &str) -> Result<QueueProcess> {
+    fn start(program: &Path, arguments: [&str; 4]) -> Result<QueueProcess> {
         let mut command = Command::new(program);
-        command.args([hosts, ROOT, role, id]).stdin(Stdio::piped());
+        command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped());
         let child = command.spawn().with_context(|| format!("cannot start {command:?}"))?;
         Ok(QueueProcess { command, child })
+    }
+
+    /// Runs an operator to its end, and returns what it has printed.
+    fn output(program: &Path, arguments: [&str; 4]) -> Result<String> {
+        let mut process = QueueProcess::start(program, arguments)?;
+        let output = std::io::read_to_string(process.child.stdout.take().context("no output")?)?;
+        ensure!(process.child.wait()?.success(), "{:?} has failed", process.command);
+        Ok(output)
     }
 
     fn kill_and_restart(&mut self) -> Result<()> {
@@ -116,11 +131,11 @@ async fn share_queue(hosts: String, programs: [PathBuf; 2]) -> Result<()> {
     let single = Schedule::every(200, "");
     shared.schedules.add_with_overlap("single", &single, Overlap::Skip).await?;
     for (version, program) in VERSIONS.into_iter().zip(&programs) {
-        let master = QueueProcess::start(program, &hosts, "master", version)?;
+        let master = QueueProcess::start(program, [&hosts, ROOT, "master", version])?;
         shared.masters.insert(version.to_owned(), master);
         for role in ["worker", "claimer"] {
             let id = format!("{version}-{role}");
-            shared.workers.push(QueueProcess::start(program, &hosts, role, &id)?);
+            shared.workers.push(QueueProcess::start(program, [&hosts, ROOT, role, &id])?);
         }
     }
     for round in 0..ROUNDS {
