@@ -1467,7 +1467,8 @@ pinfold_status_t pinfold_attempt_report(pinfold_attempt_t *attempt, const char *
 
 /**
  * Returns 1 if the job was cancelled, if the attempt has timed out or lost its worker, or if the
- * handle is invalid. The handler should then return, and its outcome is discarded.
+ * handle is invalid. The handler should then return. Once it has received 1, its outcome is
+ * discarded.
  *
  * The function waits up to `timeout_ms` for that, and then returns 0. With 0, it only checks. A
  * negative value means no limit.

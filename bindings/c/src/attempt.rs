@@ -312,7 +312,8 @@ pub extern "C" fn pinfold_attempt_report(
 }
 
 /// Returns 1 if the job was cancelled, if the attempt has timed out or lost its worker, or if the
-/// handle is invalid. The handler should then return, and its outcome is discarded.
+/// handle is invalid. The handler should then return. Once it has received 1, its outcome is
+/// discarded.
 ///
 /// The function waits up to `timeout_ms` for that, and then returns 0. With 0, it only checks. A
 /// negative value means no limit.

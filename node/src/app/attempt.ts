@@ -4,7 +4,7 @@
 import { inspect } from "node:util";
 import * as argument from "../argument";
 import { type Ending, endingOf, errorType, failed, isError } from "../recipes/tasks/failure";
-import { type Attempt, runAs, type TaskAttempt } from "./current";
+import { type Attempt, hasSeenAbort, runAs, type TaskAttempt } from "./current";
 import type { Definition } from "./definition";
 import type { Hooks } from "./hooks";
 import { checkOrigin } from "./job";
@@ -59,13 +59,13 @@ export async function runAttempt(
   const runOnce = (task: TaskAttempt): Promise<unknown> =>
     withReceipts(task, definition.connection, () => run(task));
   try {
-    await runAs(
-      attempt,
-      args,
-      publish,
-      definition.submitsOnce || attempt.submitOnce ? runOnce : run,
-    );
-    return outcome;
+    let current: TaskAttempt | undefined;
+    await runAs(attempt, args, publish, (task) => {
+      current = task;
+      return definition.submitsOnce || attempt.submitOnce ? runOnce(task) : run(task);
+    });
+    // A handler that has seen the abort may have left work undone.
+    return current && hasSeenAbort(current) ? { type: "give_back" } : outcome;
   } catch (error) {
     if (invalid) return fatal(invalid.error);
     // The reason for an abort decides, not the error with which the handler stops.

@@ -18,7 +18,10 @@ export interface RunningTask {
   readonly attempt: number;
   /** The fencing token, which increases each time the job is assigned. */
   readonly token: bigint;
-  /** Aborts when the job is cancelled, exceeds its time limit or goes to another worker. */
+  /**
+   * Aborts when the job is cancelled, exceeds its time limit or goes to another worker. The result
+   * is then discarded if the handler or a middleware has read this property.
+   */
   readonly signal: AbortSignal;
   /**
    * Publishes a JSON value of up to 16 KiB for `Job.progress`, and counts as a heartbeat. Throws if
@@ -171,7 +174,24 @@ class Running implements TaskAttempt {
   get args(): readonly unknown[] {
     return Object.freeze(this.#args);
   }
+
+  static hasSeenAbort(task: TaskAttempt): boolean {
+    return #signal in task && task.#signal?.aborted === true;
+  }
+
+  static privateSignal(task: TaskAttempt): AbortSignal {
+    return #source in task ? task.#source.signal : task.signal;
+  }
 }
+
+/**
+ * @internal Whether the application may have reacted to the abort of `task`. Nothing shows what a
+ * signal was used for, so having read it is enough.
+ */
+export const hasSeenAbort = Running.hasSeenAbort;
+
+/** @internal Returns the signal for code that does not pass an abort on to the handler. */
+export const privateSignal = Running.privateSignal;
 
 /**
  * Returns a signal that follows `source`, and whose listeners have `task` as their current task.

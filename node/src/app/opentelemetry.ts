@@ -19,6 +19,7 @@ import { clearTimeout, setTimeout } from "../host/timers";
 import { errorType, GiveBackError } from "../recipes/tasks/failure";
 import type { App } from "./app";
 import { describeThrown } from "./attempt";
+import { privateSignal } from "./current";
 
 /** Options for `instrument`. */
 export interface InstrumentOptions {
@@ -81,7 +82,8 @@ export function instrument(app: App, options?: InstrumentOptions): void {
     };
   });
 
-  app.middleware(async function traceAttempt({ id, name, attempt, metadata, signal }, next) {
+  app.middleware(async function traceAttempt(task, next) {
+    const [{ id, name, attempt, metadata }, signal] = [task, privateSignal(task)];
     const parent = propagation.extract(ROOT_CONTEXT, metadata);
     const creation = trace.getSpanContext(parent);
     const attributes = { "messaging.message.id": id, "pinfold.attempt": attempt };
@@ -109,7 +111,7 @@ export function instrument(app: App, options?: InstrumentOptions): void {
     signal.addEventListener("abort", onAbort);
     try {
       await context.with(trace.setSpan(parent, span), next);
-      // The result of an aborted attempt is discarded.
+      // The result of an aborted attempt may be discarded.
       end(...(signal.aborted ? [signal.reason] : []));
     } catch (error) {
       end(error);

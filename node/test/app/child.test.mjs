@@ -23,7 +23,7 @@ const dir = project({
     app.task("wait", async () => {
       await currentTask().report("waiting");
       await once(currentTask().signal, "abort");
-      return currentTask().signal.reason.message;
+      await currentTask().report(currentTask().signal.reason.message);
     });
     app.task("retry", () => { throw new RetryError(5); });
     app.task("throw", () => { setTimeout(() => { throw new Error("timer"); }); return never; });
@@ -93,6 +93,7 @@ test("a task that misbehaves fails alone, and the child ends with its socket", a
     protocol: 1,
     confirms_starts: true,
     queues_starts: true,
+    withholds_partial_results: true,
     root: "/shop",
     hosts: null,
     client: { auth: [["digest", "a:b"]], session_timeout_ms: 900 },
@@ -134,7 +135,8 @@ test("a task that misbehaves fails alone, and the child ends with its socket", a
   assert.deepEqual(await next(), { type: "started", run: 6 });
   assert.deepEqual(await next(), { type: "done", run: 6, result: '"9007199254740993"' });
   socket.write('{"type":"cancel","run":1,"reason":"enough"}\n');
-  assert.deepEqual(await next(), { type: "done", run: 1, result: '"enough"' });
+  assert.deepEqual(await next(), { type: "progress", run: 1, progress: '"enough"' });
+  assert.deepEqual(await next(), { type: "give_back", run: 1 });
   socket.end();
   assert.deepEqual(await once(child, "exit"), [0, null]);
 });

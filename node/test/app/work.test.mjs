@@ -53,6 +53,44 @@ test("a task that exits, throws later or spins costs only its own attempt", asyn
   assert.equal(await (await app.remote("add").submit(text, "!")).result(), `${text}!`);
 });
 
+test("a stopped neighbour only runs again if it has seen its signal", async (t) => {
+  const root = `/neighbours-${process.pid}`;
+  const dir = project({
+    "tasks.js": `
+      const { once } = require("node:events");
+      const { App, currentTask } = require("pinfold");
+      const app = new App("${root}");
+      require("pinfold/opentelemetry").instrument(app);
+      let stopping;
+      app.task("stubborn", () => new Promise(() => {}));
+      app.task("aware", async (first) => {
+        if (await app.job(first).info().then(({ state }) => state === "cancelled")) return "again";
+        stopping = once(currentTask().signal, "abort");
+        console.log("started");
+        await stopping;
+        return "early";
+      });
+      app.task("unaware", async () => {
+        if (!stopping) return "again";
+        console.log("started");
+        await stopping;
+        return "finished";
+      });`,
+  });
+  const app = new App(root, { hosts });
+  t.after(() => app.close());
+  const stubborn = await app.remote("stubborn").submit();
+  const args = ["work", "tasks.js", "-p1", "-c4", "--cancel-grace=0s"];
+  const lines = createInterface({ input: start(t, dir, program, args).stdout });
+  const [starts, jobs] = [lines[Symbol.asyncIterator](), []];
+  jobs.push(await app.remote("aware").submit(stubborn.id));
+  await starts.next();
+  jobs.push(await app.remote("unaware").submit());
+  await starts.next();
+  await stubborn.cancel();
+  assert.deepEqual(await Promise.all(jobs.map((job) => job.result())), ["again", "finished"]);
+});
+
 test("a child reports the type of an error, and none for a thrown string", async (t) => {
   const root = `/types-${process.pid}`;
   const dir = project({

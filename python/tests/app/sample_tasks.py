@@ -9,6 +9,7 @@ import subprocess
 import sys
 import threading
 import time
+from contextlib import suppress
 from dataclasses import dataclass
 from decimal import Decimal
 
@@ -60,6 +61,33 @@ def ignore_cancellation() -> None:
         time.sleep(1000)
     finally:
         print("cleaning up")
+
+
+@app.task
+def finish_unaware() -> None:
+    """Returns once the attempt is cancelled, without having asked whether it is."""
+    task, cancelled = pinfold.current_task(), threading.Event()
+    task._on_cancel.append(cancelled.set)
+    task.report("working")
+    cancelled.wait()
+
+
+@app.task
+async def finish_unaware_async() -> None:
+    finish_unaware()
+
+
+@app.task
+def return_early() -> None:
+    with suppress(asyncio.CancelledError):
+        pinfold.current_task().report("sleeping")
+        time.sleep(1000)
+
+
+@app.task
+async def return_early_async() -> None:
+    with suppress(asyncio.CancelledError):
+        await block_async()
 
 
 @app.task

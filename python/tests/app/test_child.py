@@ -125,7 +125,26 @@ def test_running_handler_survives_signals_and_sees_cancellation(child: Child) ->
     child.process.send_signal(signal.SIGTERM)
     child.process.send_signal(signal.SIGINT)
     child.send(type="cancel", run=1, reason="enough")
-    assert child.receive() == {"type": "done", "run": 1, "result": "true"}
+    assert child.receive() == {"type": "give_back", "run": 1}
+
+
+@pytest.mark.parametrize("name", ["finish_unaware", "finish_unaware_async"])
+def test_result_is_sent_if_the_handler_has_not_seen_its_cancellation(
+    child: Child, name: str
+) -> None:
+    assert child.greeting["withholds_partial_results"]
+    assert child.run(name)["type"] == "progress"
+    child.send(type="cancel", run=1, reason="enough")
+    assert child.receive() == {"type": "done", "run": 1, "result": "null"}
+
+
+def test_result_is_withheld_if_the_handler_has_caught_its_cancellation(child: Child) -> None:
+    assert child.run("return_early")["type"] == "progress"
+    child.send(type="cancel", run=1, reason="enough", kill_in_ms=20)
+    assert [child.receive()["type"] for _ in range(2)] == ["retire", "give_back"]
+    assert child.run("return_early_async")["type"] == "progress"
+    child.send(type="cancel", run=1, reason="enough")
+    assert child.receive()["type"] == "give_back"
 
 
 def test_start_is_confirmed_on_request(child: Child) -> None:
@@ -153,7 +172,7 @@ def test_time_limit_reports_where_the_handler_was(child: Child, name: str) -> No
     assert (stack["type"], stack["run"]) == ("stack", 1)
     assert f"in {name}\n" in stack["trace"]
     assert stack["trace"].endswith("TimeoutError: too late\n")
-    assert child.receive()["type"] in ("done", "failed")
+    assert child.receive()["type"] in ("give_back", "failed")
 
 
 def test_async_handlers_share_a_loop_and_are_cancelled_separately(child: Child) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -95,7 +94,7 @@ def wait() -> bool:
         assert child.process.stdout.readline() == "between tasks\n"
         assert child.run("wait")["type"] == "progress"
         child.send(type="cancel", run=1, reason="enough")
-        assert json.loads(child.receive()["result"]) is True
+        assert child.receive()["type"] == "give_back"
         assert child.hang_up() == 0
 
 

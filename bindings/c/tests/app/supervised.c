@@ -63,12 +63,32 @@ static pinfold_status_t outstay(void *app, pinfold_attempt_t *attempt)
     return write(ledger, "!", 1) != 1;
 }
 
+static tally_t cancellations;
+
+/* Returns early when it is cancelled. */
+static pinfold_status_t obey(void *user_data, pinfold_attempt_t *attempt)
+{
+    pinfold_attempt_report(attempt, "1");
+    pinfold_attempt_wait_cancelled(attempt, PINFOLD_FOREVER);
+    tally_post(&cancellations);
+    return PINFOLD_OK;
+}
+
+/* Finishes its work after `obey` has been cancelled, without asking about its own attempt. */
+static pinfold_status_t finish(void *user_data, pinfold_attempt_t *attempt)
+{
+    pinfold_attempt_report(attempt, "1");
+    tally_wait(&cancellations);
+    return PINFOLD_OK;
+}
+
 static int run_child(const char *path)
 {
     if (strcmp(path, "close") == 0)
         close(3);
     setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0});
     ledger = open(path, O_WRONLY | O_APPEND);
+    tally_init(&cancellations);
     pinfold_app_t *app;
     EXPECT_OK(pinfold_app_new(ROOT, NULL, &app));
     if (ledger >= 0) {
@@ -79,6 +99,8 @@ static int run_child(const char *path)
         EXPECT_OK(pinfold_app_task(app, "print", print, NULL));
         EXPECT_OK(pinfold_app_task(app, "retire", retire, app));
         EXPECT_OK(pinfold_app_task(app, "outstay", outstay, app));
+        EXPECT_OK(pinfold_app_task(app, "obey", obey, NULL));
+        EXPECT_OK(pinfold_app_task(app, "finish", finish, NULL));
     }
     pinfold_status_t status = pinfold_app_work(app, 4);
     if (status != PINFOLD_OK)
@@ -135,6 +157,18 @@ static void test_stopping_child_receives_cancellations(pinfold_app_t *app)
         usleep(10000);
 }
 
+static void test_finished_work_counts_after_the_grace_period(pinfold_app_t *app,
+                                                             supervisor_t supervisor)
+{
+    pinfold_job_t *finished = submit(app, "finish", "[]"), *obeyed = submit(app, "obey", "[]");
+    wait_for_info(finished, "\"progress\":1");
+    wait_for_info(obeyed, "\"progress\":1");
+    stop_supervisor(supervisor);
+    expect_result(finished, "null");
+    EXPECT_STATUS(PINFOLD_ERR_TIMEOUT, pinfold_job_result(obeyed, 1, NULL));
+    EXPECT_OK(pinfold_job_free(obeyed));
+}
+
 /* The program is a script, which passes the supervisor's socket on to the worker. */
 static void test_reload(pinfold_app_t *app, const char *program, const char *ledger_path)
 {
@@ -187,6 +221,9 @@ int main(int argc, char **argv)
     EXPECT(kill(supervisor.pid, SIGTERM) == 0);
     expect_exit(supervisor, 0, "printed before a crash");
     test_reload(app, argv[0], path);
+
+    snprintf(options, sizeof options, "-p 1 -c 2 --grace 0s -- %s", path);
+    test_finished_work_counts_after_the_grace_period(app, supervise(argv[0], options));
 
     unlink(path);
     EXPECT_OK(pinfold_app_free(app));

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::error::Error as StdError;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -74,14 +75,15 @@ impl<S> Attempt<S> {
     }
 
     /// Returns `true` if the job was cancelled, or if the attempt has timed out or lost its worker.
-    /// The outcome of a cancelled attempt is discarded.
+    /// Once the handler has learned that, its outcome is discarded.
     pub fn is_cancelled(&self) -> bool {
-        self.run.cancellation.is_set()
+        self.run.cancellation.reveal()
     }
 
     /// Waits until the attempt [is cancelled](Attempt::is_cancelled).
     pub async fn cancelled(&self) {
         self.run.cancellation.wait().await;
+        self.run.cancellation.reveal();
     }
 
     /// Blocks for up to `timeout`, and returns `true` as soon as the attempt
@@ -178,6 +180,8 @@ pub(super) struct Run {
 #[derive(Default)]
 pub(super) struct Cancellation {
     is_set: watch::Sender<bool>,
+    /// Whether the handler has found the flag set, and so may have left work undone.
+    is_seen: AtomicBool,
     lock: Mutex<()>,
     changed: Condvar,
 }
@@ -192,6 +196,19 @@ impl Cancellation {
 
     pub(super) fn is_set(&self) -> bool {
         *self.is_set.borrow()
+    }
+
+    /// Returns the flag to the handler, and records it if the flag is set.
+    fn reveal(&self) -> bool {
+        let is_set = self.is_set();
+        if is_set {
+            self.is_seen.store(true, Ordering::Release);
+        }
+        is_set
+    }
+
+    pub(super) fn is_seen(&self) -> bool {
+        self.is_seen.load(Ordering::Acquire)
     }
 
     pub(super) async fn wait(&self) {

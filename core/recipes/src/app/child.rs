@@ -126,6 +126,7 @@ pub(super) async fn work(
     let definition = AppDefinition {
         confirms_starts: true,
         queues_starts: true,
+        withholds_partial_results: true,
         tasks,
         ..app.0.definition.clone()
     };

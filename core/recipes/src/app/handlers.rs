@@ -233,6 +233,9 @@ impl Run {
     }
 
     fn conclude(&self, output: Output<Value>) -> Result<HandlerOutcome, AttemptError> {
+        if self.cancellation.is_seen() {
+            return Ok(HandlerOutcome::GivenBack);
+        }
         let name = &self.assignment.name;
         let invalid = |it: &str| AttemptError::fatal(format!("task {name}: invalid result: {it}"));
         let (json, inputs) = output.into_parts(&self.app).map_err(|it| invalid(&it))?;

@@ -44,6 +44,10 @@ pub struct AppDefinition {
     /// Whether the child honours the `deadline_ms` and the `concurrency` of a start.
     #[serde(default)]
     pub queues_starts: bool,
+    /// Whether the child answers `GiveBack` if a handler returns after it has seen its
+    /// cancellation. A result is then finished work, even if it follows a `Cancel`.
+    #[serde(default)]
+    pub withholds_partial_results: bool,
     pub root: String,
     pub hosts: Option<String>,
     #[serde(default)]
@@ -147,7 +151,7 @@ pub enum ChildMessage {
         /// The payload with which a declined task continues if no worker accepts its own.
         fallback: Option<String>,
     },
-    /// The handler has given the task back, or has not been called.
+    /// The handler has given the task back, has stopped on request, or has not been called.
     GiveBack {
         run: u64,
     },

@@ -127,6 +127,7 @@ function describeApp(app: App): Record<string, unknown> {
   return {
     confirms_starts: true,
     queues_starts: true,
+    withholds_partial_results: true,
     root,
     ...app.connection.describe(),
     keep_results_ms: retention.keepResultsMs,

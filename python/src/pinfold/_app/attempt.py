@@ -97,7 +97,8 @@ class RunningTask:
         self._send = send
         self._process = os.getpid()
         self._is_cancelled = False
-        # Whether the handler has learned of its cancellation, and so may be cleaning up.
+        # Whether the handler has learned of its cancellation. It may then be cleaning up, and its
+        # result may be partial.
         self._is_stopping = False
         # Few handlers wait for a cancellation, and an event is slow to create.
         self._waiters: list[threading.Event] = []
@@ -139,8 +140,8 @@ class RunningTask:
     def is_cancelled(self) -> bool:
         """Whether the job was cancelled, or the attempt timed out or lost its worker.
 
-        The result of a cancelled attempt is discarded. An ``async def`` handler also receives
-        :class:`asyncio.CancelledError`.
+        An ``async def`` handler also receives :class:`asyncio.CancelledError`. Once the handler has
+        learned of the cancellation in either way, its result is discarded.
         """
         if is_cancelled := self._is_cancelled:
             self._is_stopping = True
@@ -172,7 +173,11 @@ class RunningTask:
         if len(data) > _MAX_PROGRESS_BYTES:
             size = f"{len(data):,} bytes as JSON, but the limit is {_MAX_PROGRESS_BYTES:,}"
             raise ValueError(f"task {self.name}: the progress takes {size}")
-        self._send(data)
+        try:
+            self._send(data)
+        except ClaimLostError:
+            self._is_stopping = True
+            raise
 
     def _keep_result(self, result: object) -> None:
         """Sets :attr:`result` once, so that a framework can set it before it wraps the value."""
@@ -210,7 +215,13 @@ class RunningTask:
         if (coroutine := self._coroutine) is not None:
             # The call fails if the event loop has just been closed.
             with suppress(RuntimeError):
-                coroutine.get_loop().call_soon_threadsafe(coroutine.cancel)
+                coroutine.get_loop().call_soon_threadsafe(self._cancel_coroutine)
+
+    def _cancel_coroutine(self) -> None:
+        """Cancels the handler from its event loop, unless it has returned meanwhile."""
+        if self._coroutine is not None:
+            self._is_stopping = True
+            self._coroutine.cancel()
 
     def __repr__(self) -> str:
         return f"<RunningTask {self.name} {self.id}, attempt {self.attempt}>"
@@ -248,7 +259,7 @@ def run(
     if (submit_once := running._submit_once) is not None:
         running._submit_once = None
         submit_once.wait()
-    return _conclude(result)
+    return _conclude(running, result)
 
 
 async def run_async(
@@ -277,7 +288,7 @@ async def run_async(
     if (submit_once := running._submit_once) is not None:
         running._submit_once = None
         await submit_once.wait_async()
-    return _conclude(result)
+    return _conclude(running, result)
 
 
 def _begin(task: DefinedTask[..., Any], running: RunningTask, payload: str | bytes) -> Arguments:
@@ -301,8 +312,13 @@ async def _check_output(task: DefinedTask[..., Any], output: Output, call: Call)
     return output
 
 
-def _conclude(result: bytes | Output) -> bytes:
-    """Raises :class:`Forward` for an output. By now, middleware has seen the attempt succeed."""
+def _conclude(running: RunningTask, result: bytes | Output) -> bytes:
+    """Raises :class:`Forward` for an output, and :class:`GiveBack` if the result may be partial.
+
+    By now, middleware has seen the attempt succeed.
+    """
+    if running._is_stopping:
+        raise GiveBack
     if isinstance(result, Output):
         raise Forward(result._job.id)
     return result

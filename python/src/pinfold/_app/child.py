@@ -341,6 +341,7 @@ def _ready(app: App) -> Frame:
         "protocol": _PROTOCOL,
         "confirms_starts": True,
         "queues_starts": True,
+        "withholds_partial_results": True,
         "root": app.root,
         **app._connection.describe(),
         **asdict(app._retention),

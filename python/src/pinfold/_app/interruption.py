@@ -27,7 +27,7 @@ class Interrupter:
         self.run: int | None = None
         """The run whose ``def`` handler is executing on the main thread, if any."""
         self._on_interrupt = on_interrupt
-        self._due: tuple[int, str] | None = None
+        self._due: tuple[int, str, RunningTask | None] | None = None
         self._main_thread = threading.get_ident()
         # The application may replace these functions later, as gevent does.
         self._start_thread, self._sleep = _thread.start_new_thread, time.sleep
@@ -43,19 +43,22 @@ class Interrupter:
         def interrupt() -> None:
             self._sleep(max(seconds_left / 2, seconds_left - _CLEANUP_SECONDS))
             if not task._is_stopping:
-                self.interrupt(run, task._reason)
+                self.interrupt(run, task._reason, task)
 
         if self.run == run:
             self._start_thread(interrupt, ())
 
-    def interrupt(self, run: int, reason: str) -> None:
-        """Interrupts the main thread now, if it is executing ``run``."""
+    def interrupt(self, run: int, reason: str, task: RunningTask | None = None) -> None:
+        """Interrupts the main thread now, if it is executing ``run``, whose attempt is ``task``."""
         if self.run == run and signal.getsignal(_SIGNAL) == self._raise:
             self._on_interrupt()
-            self._due = run, reason
+            self._due = run, reason, task
             signal.pthread_kill(self._main_thread, _SIGNAL)
 
     def _raise(self, *_: object) -> None:
         due, self._due = self._due, None
         if due is not None and due[0] == self.run:
-            raise asyncio.CancelledError(due[1])
+            reason, task = due[1:]
+            if task is not None:
+                task._is_stopping = True
+            raise asyncio.CancelledError(reason)

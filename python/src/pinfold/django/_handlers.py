@@ -92,7 +92,8 @@ def _succeed(result: AnyResult, value: object, signature: Signature) -> object:
     stored = {"value": value, "args": result.args, "kwargs": result.kwargs}
     # A value that cannot be stored must fail the job before `task_finished` reports its status.
     signature.encode_result(stored)
-    if not current_task().is_cancelled:
+    # Reading `is_cancelled` would discard the result of a function that has finished its work.
+    if not current_task()._is_cancelled:
         status = TaskResultStatus.SUCCESSFUL
         update(result, status=status, finished_at=timezone.now(), _return_value=value)
     return stored

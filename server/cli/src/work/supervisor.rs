@@ -306,8 +306,11 @@ impl<'a> Supervisor<'a> {
                     Err(reason) => return self.pool.on_load_error(child, reason, now),
                 };
                 let tasks = selected.iter().map(|task| (task.name.clone(), task.is_async));
-                let AppDefinition { confirms_starts, queues_starts, .. } = *app;
-                let features = ChildFeatures { confirms_starts, queues_starts };
+                let features = ChildFeatures {
+                    confirms_starts: app.confirms_starts,
+                    queues_starts: app.queues_starts,
+                    withholds_partial_results: app.withholds_partial_results,
+                };
                 self.pool.on_ready(child, (&app.root, tasks.collect()), features, now);
                 self.outboxes.on_ready(child, &app, &self.monitor);
                 return self.app = Some(app);

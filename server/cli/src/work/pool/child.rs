@@ -21,6 +21,8 @@ pub(in crate::work) struct ChildFeatures {
     pub(in crate::work) confirms_starts: bool,
     /// Whether the child honours a [`Delivery`].
     pub(in crate::work) queues_starts: bool,
+    /// Whether the child sends no result of a handler that has seen its cancellation.
+    pub(in crate::work) withholds_partial_results: bool,
 }
 
 /// The conditions under which a child may call a handler.
@@ -125,14 +127,22 @@ pub(super) enum ChildPhase {
 /// The request that a handler returns.
 #[derive(Debug)]
 pub(super) struct Stop {
-    /// The ending to record once the handler has stopped, whatever it returns.
+    /// The ending to record once the handler has stopped.
     pub(super) ending: Ending,
     pub(super) kill_at: Instant,
+    /// Whether the reason lies outside the task, so that a finished handler's result counts.
+    pub(super) is_external: bool,
 }
 
 impl Stop {
+    /// Returns the stop of a task that was cancelled, has timed out or has failed.
     pub(super) fn new(ending: Ending, kill_at: Instant) -> Stop {
-        Stop { ending, kill_at }
+        Stop { ending, kill_at, is_external: false }
+    }
+
+    /// Returns a stop for the sake of another task, a deployment or an outage.
+    pub(super) fn external(ending: Ending, kill_at: Instant) -> Stop {
+        Stop { ending, kill_at, is_external: true }
     }
 }
 
@@ -243,10 +253,21 @@ impl Slot {
 
     /// Returns the next limit that an active task exceeds, and the time at which it does.
     pub(super) fn deadline(&self) -> Option<(Instant, Limit)> {
+        self.next_limit().filter(|_| self.is_active())
+    }
+
+    fn next_limit(&self) -> Option<(Instant, Limit)> {
         let Slot { terms, since, reported_at, .. } = self;
         let total = terms.time_limit.map(|it| (after(*since, it), Limit::Total(it)));
         let beat = terms.heartbeat.map(|it| (after(*reported_at, it), Limit::Heartbeat(it)));
-        total.into_iter().chain(beat).min().filter(|_| self.is_active())
+        total.into_iter().chain(beat).min()
+    }
+
+    /// Notes that the handler has finished its work. That makes an external stop needless, unless
+    /// the task has exceeded a limit meanwhile.
+    pub(super) fn finish(&mut self, now: Instant) {
+        let is_in_time = self.next_limit().is_none_or(|(at, _)| now < at);
+        self.stopping.take_if(|(stop, _)| stop.is_external && is_in_time);
     }
 
     /// Returns the command that settles the task once its handler has stopped. `ending` applies

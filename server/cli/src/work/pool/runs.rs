@@ -3,6 +3,9 @@
 //! A run that must stop passes through two steps: its handler is cancelled, and its child is killed
 //! if the handler does not return in time. The ending is only recorded after that, so the task's
 //! next attempt and the next task of its limit key never overlap the handler.
+//!
+//! A handler may finish its work in that time without noticing the cancellation. Its result counts,
+//! unless the task itself was cancelled, has timed out or has failed.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -54,9 +57,9 @@ impl Pool {
         run: u64,
         now: Instant,
     ) -> Option<Rc<Assignment>> {
-        let slot = self.slot(id, run).filter(|slot| slot.is_active())?;
+        let slot = self.slot(id, run)?;
         slot.reported_at = now;
-        Some(Rc::clone(&slot.run.task))
+        slot.is_active().then(|| Rc::clone(&slot.run.task))
     }
 
     /// Handles the return of a handler. `resident` is the child's memory afterwards, in bytes.
@@ -70,9 +73,14 @@ impl Pool {
     ) {
         let Some(child) = self.children.get_mut(&id) else { return };
         child.responded_at = now;
-        let Some(slot) = child.take_slot(run) else {
+        let Some(mut slot) = child.take_slot(run) else {
             return child.taken_back.retain(|other| *other != run);
         };
+        if child.features.withholds_partial_results
+            && matches!(outcome, HandlerOutcome::Done(_) | HandlerOutcome::Forwarded(_))
+        {
+            slot.finish(now);
+        }
         child.is_retiring |=
             resident.zip(self.settings.max_memory).is_some_and(|(it, max)| it > max);
         if slot.is_exclusive && child.is_retiring {
@@ -115,18 +123,19 @@ impl Pool {
             children.find_map(|(id, child)| Some((*id, child.slots.iter().find(is_revoked)?)));
         let Some((id, slot)) = found else { return false };
         let patient = after(now, self.settings.cancel_grace);
-        let kill_at = match cause {
-            Cause::Cancelled => patient,
-            Cause::Deadline => now + CLEANUP_TIME,
-            _ if slot.terms.may_run_through_outage => patient,
-            _ => patient.min(retry_at),
+        let ending = Ending::Revoked(cause, reason);
+        let stop = match cause {
+            Cause::Cancelled => Stop::new(ending, patient),
+            Cause::Deadline => Stop::new(ending, now + CLEANUP_TIME),
+            _ if slot.terms.may_run_through_outage => Stop::external(ending, patient),
+            _ => Stop::external(ending, patient.min(retry_at)),
         };
-        let stop = Stop::new(Ending::Revoked(cause, reason), kill_at);
         self.stop_run(id, slot.run.id, stop, now);
         true
     }
 
-    /// Cancels the handler of a run. If it is already stopping, this can only hasten the kill.
+    /// Cancels the handler of a run. If it is already stopping, this can only hasten the kill, and
+    /// rule out its result.
     fn stop_run(&mut self, id: ChildId, run: u64, mut stop: Stop, now: Instant) {
         let Some(slot) = self.slot(id, run) else { return };
         if !slot.is_sent() {
@@ -141,8 +150,13 @@ impl Pool {
         let timed_out = slot.stopping.is_none() && stop.ending.is_timeout();
         match &mut slot.stopping {
             None => slot.stopping = Some((stop, now.saturating_duration_since(slot.since))),
-            Some((earlier, _)) if earlier.kill_at <= kill_at => return,
-            Some((earlier, _)) => earlier.kill_at = kill_at,
+            Some((earlier, _)) => {
+                earlier.is_external &= stop.is_external;
+                if earlier.kill_at <= kill_at {
+                    return;
+                }
+                earlier.kill_at = kill_at;
+            }
         }
         self.wake_at = self.wake_at.min(kill_at);
         let kill_in = kill_at.saturating_duration_since(now);
@@ -159,7 +173,7 @@ impl Pool {
             if is_suspect && slot.is_active() {
                 self.commands.push(PoolCommand::Suspect(Rc::clone(&slot.run.task)));
             }
-            stops.push((slot.run.id, Stop::new(ending, now + CLEANUP_TIME)));
+            stops.push((slot.run.id, Stop::external(ending, now + CLEANUP_TIME)));
         }
         for (run, stop) in stops {
             self.stop_run(id, run, stop, now);

@@ -16,7 +16,8 @@ use super::{
 };
 
 const SECOND: Duration = Duration::from_secs(1);
-const FEATURES: ChildFeatures = ChildFeatures { confirms_starts: true, queues_starts: true };
+const FEATURES: ChildFeatures =
+    ChildFeatures { confirms_starts: true, queues_starts: true, withholds_partial_results: true };
 const NOTHING: [&str; 0] = [];
 
 fn settings(processes: usize, concurrency: usize) -> PoolSettings {
@@ -156,10 +157,20 @@ impl Scene {
         self.plan()
     }
 
+    /// Reports that a handler has finished its work.
     fn answer(&mut self, task: u32) -> Vec<String> {
+        self.answer_with(task, HandlerOutcome::Done(Bytes::new()))
+    }
+
+    /// Reports that a handler has noticed its cancellation, and has returned.
+    fn obey(&mut self, task: u32) -> Vec<String> {
+        self.answer_with(task, HandlerOutcome::GivenBack)
+    }
+
+    fn answer_with(&mut self, task: u32, outcome: HandlerOutcome) -> Vec<String> {
         let run = self.run_of(task);
         let child = self.child_of(run).unwrap();
-        self.pool.on_answer(child, run, HandlerOutcome::Done(Bytes::new()), None, self.now);
+        self.pool.on_answer(child, run, outcome, None, self.now);
         self.plan()
     }
 

@@ -48,9 +48,53 @@ fn neighbours_are_cancelled_before_their_child_is_killed() {
     let mut scene = with_neighbour(limited());
     scene.wait(SECOND);
     assert_eq!(scene.wait(CLEANUP_TIME), ["Cancel t-1 1s", "Spawn"]);
-    assert_eq!(scene.answer(1), ["Interrupted t-1"]);
+    assert_eq!(scene.obey(1), ["Interrupted t-1"]);
     assert_eq!(scene.wait(SECOND / 20), ["Kill(1)"]);
     assert_eq!(scene.crash(1), ["Suspect t-2", "TimedOut t-2"]);
+}
+
+/// Returns a pool that has asked task 2 to stop, because the cancelled task 1 does not.
+fn with_stopping_neighbour(terms: AttemptTerms) -> Scene {
+    let mut scene = with_neighbour(terms);
+    scene.revoke(1, Cause::Cancelled);
+    assert_eq!(scene.wait(3 * SECOND), ["Cancel t-2 1s", "Spawn"]);
+    scene
+}
+
+#[test]
+fn finished_work_counts_despite_a_neighbour_a_deployment_or_an_outage() {
+    for terms in [AttemptTerms::default(), terms(|it| it.runs_once = true)] {
+        let mut scene = with_stopping_neighbour(terms);
+        assert_eq!(scene.answer(2), ["Done t-2"]);
+        assert_eq!(scene.answer(1), ["Revoked t-1", "Close(1)"]);
+
+        let mut scene = alone(terms);
+        scene.pool.on_signal(scene.now);
+        assert_eq!(scene.wait(8 * SECOND), ["Resign", "Cancel t-1 1s"]);
+        assert_eq!(scene.answer(1), ["Done t-1", "Close(1)"]);
+
+        let mut scene = alone(terms);
+        scene.revoke(1, Cause::Vanished);
+        assert_eq!(scene.answer(1), ["Done t-1"]);
+    }
+}
+
+#[test]
+fn result_is_discarded_if_a_stopping_task_is_cancelled_or_exceeds_its_limit() {
+    let mut scene = with_stopping_neighbour(AttemptTerms::default());
+    scene.revoke(2, Cause::Cancelled);
+    assert_eq!(scene.answer(2), ["Interrupted t-2"]);
+
+    let mut scene = with_stopping_neighbour(terms(|it| it.time_limit = Some(7 * SECOND / 2)));
+    scene.wait(SECOND / 2);
+    assert_eq!(scene.answer(2), ["Interrupted t-2"]);
+}
+
+#[test]
+fn result_of_a_stopping_task_is_discarded_if_its_child_is_of_an_earlier_release() {
+    let mut scene = with_stopping_neighbour(AttemptTerms::default());
+    scene.pool.children.get_mut(&1).unwrap().features.withholds_partial_results = false;
+    assert_eq!(scene.answer(2), ["Interrupted t-2"]);
 }
 
 #[test]
@@ -70,7 +114,7 @@ fn only_attempt_in_a_shared_child_fails_rather_than_start_again() {
     let mut scene = sharing();
     scene.revoke(1, Cause::Cancelled);
     scene.wait(3 * SECOND);
-    assert_eq!(scene.answer(2), ["Failed t-2"]);
+    assert_eq!(scene.obey(2), ["Failed t-2"]);
     let mut scene = sharing();
     scene.pool.on_fenced(1);
     scene.plan();
@@ -79,7 +123,7 @@ fn only_attempt_in_a_shared_child_fails_rather_than_start_again() {
     let mut scene = sharing();
     scene.pool.on_signal(scene.now);
     scene.wait(8 * SECOND);
-    assert_eq!(scene.answer(2), ["Interrupted t-2"]);
+    assert_eq!(scene.obey(2), ["Interrupted t-2"]);
 }
 
 #[test]
@@ -205,7 +249,7 @@ fn signal_returns_offers_at_once_and_running_tasks_after_the_grace_period() {
     assert_eq!(scene.pool.capacity(), 0);
     assert_eq!(scene.wait(7 * SECOND), NOTHING);
     assert_eq!(scene.wait(SECOND), ["Cancel t-1 1s"]);
-    assert_eq!(scene.answer(1), ["Interrupted t-1", "Close(1)"]);
+    assert_eq!(scene.obey(1), ["Interrupted t-1", "Close(1)"]);
     assert_eq!(scene.wait(CLEANUP_TIME), ["Kill(1)"]);
     scene.crash(1);
     assert!(scene.pool.has_ended());
