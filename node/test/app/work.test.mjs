@@ -91,6 +91,26 @@ test("a stopped neighbour only runs again if it has seen its signal", async (t) 
   assert.deepEqual(await Promise.all(jobs.map((job) => job.result())), ["again", "finished"]);
 });
 
+test("a child does not inherit the IPC channel of a parent such as pm2", async (t) => {
+  const root = `/ipc-${process.pid}`;
+  const dir = project({
+    "tasks.js": `new (require("pinfold").App)("${root}").task("probe", () =>
+      [typeof process.send, require("node:cluster").isWorker]);`,
+  });
+  const app = new App(root, { hosts });
+  t.after(() => app.close());
+  const env = { ...process.env, PINFOLD_HOSTS: hosts, NODE_UNIQUE_ID: "1" };
+  const stdio = ["ignore", "ignore", "inherit", "ipc"];
+  const work = spawn(program, ["work", "tasks.js", "-p1"], { cwd: dir, env, stdio });
+  const exited = once(work, "exit");
+  t.after(() => {
+    work.kill();
+    return exited;
+  });
+  const job = await app.remote("probe").submit();
+  assert.deepEqual(await Promise.race([job.result(), exited]), ["undefined", false]);
+});
+
 test("a child reports the type of an error, and none for a thrown string", async (t) => {
   const root = `/types-${process.pid}`;
   const dir = project({

@@ -13,6 +13,12 @@ use crate::commands::Failure;
 
 pub(super) const NODE_EXTENSIONS: [&str; 6] = [".js", ".mjs", ".cjs", ".ts", ".mts", ".cts"];
 
+/// The variables with which a Node parent, such as pm2, connects to the process that it starts. A
+/// Node process that inherited them would use descriptor 3 as that parent's IPC channel, or would
+/// wait for the primary of a cluster.
+pub(super) const NODE_PARENT_VARIABLES: [&str; 3] =
+    ["NODE_CHANNEL_FD", "NODE_CHANNEL_SERIALIZATION_MODE", "NODE_UNIQUE_ID"];
+
 /// A Python program that succeeds if the pinfold package is installed, without importing it.
 const FIND_PYTHON_PACKAGE: &str = "import importlib.util, sys; \
     spec = importlib.util.find_spec('pinfold'); sys.exit(not (spec and spec.origin))";
@@ -170,6 +176,9 @@ async fn probe(
 ) -> Result<Option<OsString>, Failure> {
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).kill_on_drop(true);
+    for variable in NODE_PARENT_VARIABLES {
+        command.env_remove(variable);
+    }
     let program = program.display();
     match tokio::time::timeout(limit, command.output()).await {
         Ok(Ok(output)) => Ok(output.status.success().then(|| OsString::from_vec(output.stdout))),

@@ -12,6 +12,7 @@ use std::process::{Command, ExitCode, Stdio};
 use clap::Args;
 use rustix::io::{FdFlags, fcntl_dupfd_cloexec, fcntl_setfd};
 
+use super::interpreter::NODE_PARENT_VARIABLES;
 use super::protocol::{CHILD_VARIABLE, SOCKET_DESCRIPTOR, SOCKET_VARIABLE};
 
 /// Arguments of the hidden `work-child` command.
@@ -41,5 +42,8 @@ fn execute(launch: &Launch) -> io::Result<std::convert::Infallible> {
     let mut command = Command::new(&launch.program);
     command.env(SOCKET_VARIABLE, rustix::fs::fstat(&socket)?.st_ino.to_string());
     command.env(CHILD_VARIABLE, std::process::id().to_string());
+    for variable in NODE_PARENT_VARIABLES {
+        command.env_remove(variable);
+    }
     Err(command.args(&launch.arguments).stdin(Stdio::null()).exec())
 }
