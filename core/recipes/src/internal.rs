@@ -5,3 +5,4 @@ pub use crate::data::cache::wait_until_loaded;
 pub use crate::lock::hold::DISMISSED;
 pub use crate::lock::run::{dismiss, ends_term, log_overrun, resign, wait_for_loss};
 pub use crate::lock::terms::{OnExpiredClient, terms};
+pub use crate::tasks::claim::claim::drop_undelivered;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use pinfold_client as core;
+use pinfold_recipes::internal::drop_undelivered;
 use pinfold_recipes::{Cause, Claim, Failure, OFFER_TIMEOUT, TaskQueue};
-use tokio::runtime::Handle;
 use tokio::time::{sleep, timeout};
 
 use super::running::Recipe;
@@ -19,15 +19,14 @@ use crate::{Error, RecipeEvent, RecipeEventKind, Value};
 const LOSS_WATCH_DELAY: Duration = Duration::from_millis(100);
 
 /// A claim that the caller has not received. Dropping it does not use an attempt of the task.
-struct UnreceivedClaim<'a> {
+struct UnreceivedClaim {
     claim: Option<Claim>,
-    runtime: &'a Handle,
 }
 
-impl Drop for UnreceivedClaim<'_> {
+impl Drop for UnreceivedClaim {
     fn drop(&mut self) {
         if let Some(claim) = self.claim.take() {
-            self.runtime.spawn(claim.leave());
+            drop_undelivered(claim);
         }
     }
 }
@@ -111,7 +110,7 @@ impl Recipes {
         let mut is_slow = false;
         loop {
             let claim = queue.claim_able(worker, abilities).await?;
-            let mut unreceived = UnreceivedClaim { claim: None, runtime: &self.runtime };
+            let mut unreceived = UnreceivedClaim { claim: None };
             let claim = &*unreceived.claim.insert(claim);
             let lost = async {
                 sleep(LOSS_WATCH_DELAY).await;

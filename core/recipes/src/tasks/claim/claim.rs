@@ -59,6 +59,8 @@ pub struct Claim {
     settled: Arc<AtomicBool>,
     /// Set when the task has been reassigned, a deadline has passed or the session has ended.
     lost: Arc<AtomicBool>,
+    /// Set when the caller has been told to stop because the session may expire.
+    has_lapsed: AtomicBool,
     /// The error from the last time that the server rejected a request to settle the task. We only
     /// store the error if the task is still assigned to this worker.
     rejection: Mutex<Option<Error>>,
@@ -140,6 +142,7 @@ impl Claim {
             delivered: AtomicBool::new(false),
             settled,
             lost,
+            has_lapsed: AtomicBool::new(false),
             rejection: Mutex::default(),
             runtime: Handle::current(),
             heartbeats,
@@ -179,12 +182,30 @@ impl Claim {
     /// that it keeps returning `true` for a revoked task until [`Claim::lost`] or a rejected call
     /// has detected the revocation.
     pub fn is_held(&self) -> bool {
-        self.is_open() && is_alive(&self.client)
+        let is_alive = is_alive(&self.client);
+        self.has_lapsed.fetch_or(!is_alive, Ordering::AcqRel);
+        is_alive && self.is_open()
     }
 
     /// Returns `true` if the claim is not settled and not known to be lost.
     fn is_open(&self) -> bool {
         !self.settled.load(Ordering::Acquire) && !self.lost.load(Ordering::Acquire)
+    }
+
+    /// Replaces the return of a task with its failure, if an outage has stopped its only attempt.
+    fn prevent_second_start(&self, settlement: Settlement) -> Settlement {
+        let is_stopped = matches!(settlement, Settlement::Returned | Settlement::Declined)
+            && self.has_lapsed.load(Ordering::Acquire)
+            && self.delivered.load(Ordering::Acquire);
+        if !is_stopped || self.held_task.head.options.max != Some(1) {
+            return settlement;
+        }
+        let reason = "stopped during an outage, and not started again because max_attempts is 1";
+        Settlement::Failed(AttemptFailure::new(
+            Cause::Vanished,
+            reason.to_owned(),
+            DEFAULT_MAX_ATTEMPTS,
+        ))
     }
 
     /// Settles the claim, and repeats a rejected write until `give_up` completes.
@@ -197,6 +218,7 @@ impl Claim {
             return Err(self.held_task.claim_lost_error());
         }
         let is_lost = self.lost.load(Ordering::Acquire) && !has_ended(self.client.state());
+        let settlement = self.prevent_second_start(settlement);
         self.ticket.record(&settlement);
         // We must not settle a lost claim, because another worker may hold the task. We only check
         // whether an earlier call has already committed our result.
@@ -252,7 +274,8 @@ impl Claim {
     ///
     /// Normally, this does not count as an attempt. However, if the server rejected an earlier
     /// request to settle the task, the attempt fails with that error as its reason. This method
-    /// does nothing if the claim is already settled or lost.
+    /// does nothing if the claim is already settled or lost. After an outage, it can fail the task
+    /// as [`Claim::release`] does.
     ///
     /// # Errors
     /// Returns an error if the session ends or the server rejects the request.
@@ -290,7 +313,10 @@ impl Claim {
         let held_task = &self.held_task;
         let path = held_task.layout.assignment(&held_task.worker, &held_task.task);
         tokio::select! {
-            reason = wait_for_session_lapse(&self.client) => return (Cause::Vanished, reason),
+            reason = wait_for_session_lapse(&self.client) => {
+                self.has_lapsed.store(true, Ordering::Release);
+                return (Cause::Vanished, reason);
+            }
             () = wait_for_removal(&self.client, &path, held_task.czxid) => {}
         }
         if self.settled.load(Ordering::Acquire) {
@@ -358,11 +384,20 @@ impl Claim {
 
     /// Returns the task to the queue without counting the attempt.
     ///
+    /// If [`Claim::lost`] or [`Claim::is_held`] has reported that the session may expire, a task
+    /// with only one attempt fails instead, because it must not start twice.
+    ///
     /// # Errors
     /// Returns an error if the session ends or the server rejects the request.
     pub async fn release(&self) -> Result<(), Error> {
         self.settle(Settlement::Declined, pending()).await
     }
+}
+
+/// Drops a claim that the application has never received. Its task returns to the queue in the
+/// background, and the attempt is not counted.
+pub fn drop_undelivered(claim: Claim) {
+    claim.delivered.store(false, Ordering::Release);
 }
 
 impl Drop for Claim {

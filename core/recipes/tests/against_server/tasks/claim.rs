@@ -1,11 +1,13 @@
 //! Tests of claims, including dropping them before and after they reach the caller.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use futures::FutureExt;
 use pinfold_client::{Acl, CreateMode, WatcherType};
 use pinfold_recipes::{Cause, MAX_PAYLOAD, SubmitOptions, TaskId, TaskQueue, ensure_path};
 
-use crate::fixture::{Fixture, MULTI, children, connect};
+use crate::fixture::{Fixture, MULTI, advance_clock, children, connect, connect_with_long_session};
 
 async fn submitted(queue: &TaskQueue, options: SubmitOptions) -> TaskId {
     queue.submit(Bytes::from_static(b"p"), options).await.expect("submit")
@@ -201,6 +203,45 @@ async fn leave_returns_only_unsettled_tasks() {
 
 /// A claim may have to wait for a task, or for its worker ID to become available. This must not
 /// block other claims on the same `TaskQueue`.
+#[tokio::test]
+async fn outage_uses_no_attempt_but_does_not_start_an_only_attempt_again() {
+    let fixture = Fixture::start();
+    let (root, proxy) = (fixture.root("queue"), fixture.proxy());
+    let client = connect_with_long_session(proxy.address()).await;
+    let queue = TaskQueue::new(client.clone(), &root);
+    let mut claims = Vec::new();
+    for max_attempts in [1, 1, 1, 2] {
+        submitted(&queue, SubmitOptions { max_attempts: Some(max_attempts), ..no_backoff() }).await;
+        claims.push(queue.claim("w").await.expect("claim a task"));
+    }
+    let [released, left, undelivered, repeatable] = claims.try_into().expect("four claims");
+    proxy.silence();
+    // The claims lapse after nine tenths of the session timeout.
+    advance_clock(client.session_timeout().mul_f64(0.9) + Duration::from_millis(100)).await;
+    for claim in [&released, &undelivered, &repeatable] {
+        assert_eq!(claim.lost().await.0, Cause::Vanished);
+    }
+    assert!(!left.is_held());
+    proxy.open();
+
+    let (failed, returned) = (
+        [&released, &left].map(|it| it.task.clone()),
+        [&undelivered, &repeatable].map(|it| it.task.clone()),
+    );
+    released.release().await.expect("release");
+    left.leave().await.expect("leave");
+    pinfold_recipes::internal::drop_undelivered(undelivered);
+    repeatable.leave().await.expect("leave");
+    for task in failed {
+        assert!(client.exists(&format!("{root}/dead/{task}")).await.expect("exists").is_some());
+    }
+    for _ in &returned {
+        let claim = queue.claim("w").await.expect("claim a task");
+        assert!(returned.contains(&claim.task) && claim.attempt == 1, "{claim:?}");
+        claim.complete(Bytes::new()).await.expect("complete");
+    }
+}
+
 #[tokio::test]
 async fn claims_on_one_queue_do_not_block_each_other() {
     let fixture = Fixture::start();
