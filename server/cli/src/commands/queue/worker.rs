@@ -78,6 +78,12 @@ async fn wait_for_signals(signal_count: &mut watch::Receiver<u32>, times: u32) {
     let _ = signal_count.wait_for(|count| *count >= times).await;
 }
 
+/// Waits until the worker must stop trying to settle a task.
+async fn wait_to_give_up(signal_count: &mut watch::Receiver<u32>) {
+    wait_for_signals(signal_count, 2).await;
+    sleep(SETTLE_TIMEOUT).await;
+}
+
 /// Claims and runs tasks until a signal arrives or the `--tasks` limit is reached.
 pub(crate) async fn work(arguments: &Work) -> Result<u8, Failure> {
     parse_path(&arguments.root)?;
@@ -116,6 +122,11 @@ pub(crate) async fn work(arguments: &Work) -> Result<u8, Failure> {
             }
         }
         done += 1;
+    }
+    // A claim may be in flight. If the session ended first, its task would use an attempt.
+    tokio::select! {
+        () = queue.settled() => {}
+        () = wait_to_give_up(&mut signal_count) => {}
     }
     close(&client).await;
     Ok(0)
@@ -176,10 +187,7 @@ async fn attempt(
         program.stop(grace_period(client)).await;
         pipes.finish().await;
     }
-    let give_up = async {
-        wait_for_signals(signal_count, 2).await;
-        sleep(SETTLE_TIMEOUT).await;
-    };
+    let give_up = wait_to_give_up(signal_count);
     let recorded = tokio::select! {
         recorded = settle(&claim, outcome, limit) => recorded,
         () = give_up => Err(Error::new(ErrorKind::Closed, "received a second signal")),

@@ -1,7 +1,12 @@
-//! Tests of how `pinfold queue work` forwards standard error and orders its tasks.
+//! Tests of how `pinfold queue work` forwards standard error, orders its tasks and stops.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;
+use std::time::Duration;
+
+use pinfold_proto::ErrorCode;
+use pinfold_testkit::RawClient;
+use pinfold_testkit::relay::Relay;
 
 use crate::commands::{Running, pinfold, run, server, text};
 
@@ -62,4 +67,22 @@ fn tasks_run_in_submission_order() {
     let work = ["queue", "work", "/q", "--tasks", "1", "--", "cat"];
     assert_eq!(run(&server, &work).status.code(), Some(0));
     assert_eq!(text(&run(&server, &["queue", "show", "/q", ids[0]]).stdout), "1");
+}
+
+#[test]
+fn signal_during_a_claim_does_not_cost_the_task_its_attempt() {
+    let server = server();
+    let task = run(&server, &["queue", "submit", "/q", "p", "--max-attempts", "1"]).stdout;
+    let task = text(&task).trim();
+    // The signal arrives while the reply to the claim is on its way.
+    let relay = Relay::distant(&server.address(), Duration::from_millis(100)).unwrap();
+    let args = ["queue", "work", "/q", "--id", "w", "--hosts", relay.address(), "--", "cat"];
+    let mut worker = Running::start(pinfold(&server, &args));
+    let mut client = RawClient::connect(&server.address());
+    while client.exists(&format!("/q/tasks/{task}"), false) == ErrorCode::Ok {}
+    worker.signal("-TERM");
+    assert_eq!(worker.status(), Some(0));
+    for place in ["assign/w", "dead"] {
+        assert_eq!(client.exists(&format!("/q/{place}/{task}"), false), ErrorCode::NoNode);
+    }
 }
