@@ -7,7 +7,6 @@ use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::{FutureExt, try_join_all};
@@ -43,9 +42,6 @@ use crate::tasks::record::{
     worker_head,
 };
 
-/// The minimum delay before reassigning a task that a worker declined or failed. Without this
-/// delay, a queue with a single worker could reassign the same task to that worker in a tight loop.
-const REASSIGN_DELAY: Duration = Duration::from_millis(100);
 /// The maximum number of `assign/<id>` znodes that are deleted concurrently. Vanished workers may
 /// have left thousands.
 const MAX_CONCURRENT_DELETES: usize = 64;
@@ -464,12 +460,6 @@ fn prepare_for_assignment(client: &Client, ready: &mut Ready, max_attempts: u32)
         ready.head.scheduling.turn.max(is_planted(client, Failpoint::IgnoreInputs).into());
     if is_planted(client, Failpoint::RetryTogether) {
         ready.head.scheduling.apart = 0;
-    }
-    if !ready.head.scheduling.from.is_empty() {
-        ready.due_in = ready.due_in.max(REASSIGN_DELAY);
-        if let Some(due) = &mut ready.due_time {
-            due.wait = due.wait.max(REASSIGN_DELAY);
-        }
     }
 }
 

@@ -243,6 +243,22 @@ async fn outage_uses_no_attempt_but_does_not_start_an_only_attempt_again() {
 }
 
 #[tokio::test]
+async fn released_task_does_not_starve_later_ones() {
+    let fixture = Fixture::start();
+    let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
+    let unwanted = submitted(&queue, no_backoff()).await;
+    submitted(&queue, no_backoff()).await;
+    for _ in 0..20 {
+        let claim = queue.claim("w").await.expect("claim a task");
+        if claim.task != unwanted {
+            return;
+        }
+        claim.release().await.expect("release the task");
+    }
+    panic!("the worker only receives the task that it has released");
+}
+
+#[tokio::test]
 async fn claims_on_one_queue_do_not_block_each_other() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");

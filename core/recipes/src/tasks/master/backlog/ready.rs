@@ -14,6 +14,9 @@ use crate::tasks::record::{TaskHead, TaskId};
 
 /// The estimated memory of a cached record without its payload, in bytes.
 const HEADER_BYTES: usize = 1_024;
+/// The minimum delay before a task that a worker declined or failed is assigned or claimed again.
+/// Without it, a single worker would receive that task in a tight loop, and no later one.
+const REASSIGN_DELAY: Duration = Duration::from_millis(100);
 
 /// A waiting task whose record and payload have been read.
 #[derive(Clone, Debug, PartialEq)]
@@ -64,8 +67,14 @@ pub(crate) fn decode_ready(
     }
     let now = now(client);
     let span = |ms: i64| Duration::from_millis(u64::try_from(ms).unwrap_or(0));
-    let due_time = DueTime::of(&head, stat);
-    let due_in = due_time.map_or(Duration::ZERO, |due| due.remaining(now));
+    let mut due_time = DueTime::of(&head, stat);
+    let mut due_in = due_time.map_or(Duration::ZERO, |due| due.remaining(now));
+    if !head.scheduling.from.is_empty() {
+        due_in = due_in.max(REASSIGN_DELAY);
+        if let Some(due) = &mut due_time {
+            due.wait = due.wait.max(REASSIGN_DELAY);
+        }
+    }
     let due_ms = due_time.map_or(0, |due| due.at_ms);
     let age = span(now.saturating_sub(stat.ctime.max(due_ms)));
     // Measure the wait from the task's submission. This way, the waiting time is not reset when a
