@@ -1344,8 +1344,9 @@ pinfold_status_t pinfold_app_task(pinfold_app_t *app,
  *
  * The worker has a session and a master candidate of its own, and waits for as long as no server
  * responds. When it stops, running handlers have 8 seconds to finish. They are then cancelled, and
- * their jobs return to the queue without using an attempt. A handler that ignores its cancellation
- * can outlast this call. Handlers run with the signal mask of the calling thread.
+ * each unfinished job returns to the queue without using an attempt once its handler has returned.
+ * This call returns after all handlers have, however long that takes, and after their threads have
+ * exited. Handlers run with the signal mask of the calling thread.
  *
  * If `pinfold work --exec` has started the program, the jobs come from that supervisor instead,
  * and the call returns when the supervisor stops the process. The supervisor then handles the

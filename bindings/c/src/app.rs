@@ -39,15 +39,15 @@ pub(crate) struct App {
     catches_signals: bool,
     state: Mutex<State>,
     should_stop: AtomicBool,
-    /// Opens when the App has been freed, and neither a worker nor a handler is running.
+    /// Opens when the App has been freed, and its worker is not running.
     idle: Arc<Latch>,
 }
 
 struct State {
     handlers: BTreeMap<String, Arc<Handler>>,
     is_working: bool,
-    /// Keeps [`App::idle`] closed. A running worker or handler holds a clone. It is `None`
-    /// once the App has been freed.
+    /// Keeps [`App::idle`] closed. A running worker holds a clone. It is `None` once the App has
+    /// been freed.
     in_use: Option<Arc<Opener>>,
 }
 
@@ -180,8 +180,9 @@ pub extern "C" fn pinfold_app_task(
 ///
 /// The worker has a session and a master candidate of its own, and waits for as long as no server
 /// responds. When it stops, running handlers have 8 seconds to finish. They are then cancelled, and
-/// their jobs return to the queue without using an attempt. A handler that ignores its cancellation
-/// can outlast this call. Handlers run with the signal mask of the calling thread.
+/// each unfinished job returns to the queue without using an attempt once its handler has returned.
+/// This call returns after all handlers have, however long that takes, and after their threads have
+/// exited. Handlers run with the signal mask of the calling thread.
 ///
 /// If `pinfold work --exec` has started the program, the jobs come from that supervisor instead,
 /// and the call returns when the supervisor stops the process. The supervisor then handles the
@@ -197,14 +198,13 @@ pub extern "C" fn pinfold_app_work(app: *mut pinfold_app_t, threads: u32) -> pin
         let signal_mask = SigSet::thread_get_mask().unwrap_or_else(|_| SigSet::empty());
         let app = registry::get::<App>(app)?;
         let mut state = lock(&app.state);
-        let Some(in_use) = state.in_use.clone().filter(|_| !state.is_working) else {
+        let Some(_in_use) = state.in_use.clone().filter(|_| !state.is_working) else {
             return Err(Failure::new(INVALID_STATE, "the App's worker is already running"));
         };
         state.is_working = true;
         let add = |handlers: Handlers, handler: &Arc<Handler>| {
-            let (handler, in_use) = (handler.clone(), Arc::downgrade(&in_use));
+            let handler = handler.clone();
             handlers.blocking_by_name(handler.name.clone(), move |attempt, arguments| {
-                let _in_use = in_use.upgrade().ok_or("the App has been freed")?;
                 handler.run(attempt, arguments, &signal_mask)
             })
         };

@@ -1,7 +1,7 @@
 //! The Rust App for a binding whose calls and handlers block.
 //!
-//! Unlike a client, the App has no inbox. Its handlers run on the runtime's pool of blocking
-//! threads, and each call blocks its own thread while the runtime does the work.
+//! Unlike a client, the App has no inbox. Its handlers run on the threads of their worker, and each
+//! call blocks its own thread while the runtime does the work.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;

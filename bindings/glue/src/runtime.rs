@@ -26,8 +26,6 @@ const THREAD_NAME: &str = "pinfold-io";
 /// The smallest stack of a thread that runs the application's code, which is Rust's default.
 const MIN_STACK_BYTES: usize = 2 << 20;
 
-const MAX_BLOCKING_THREADS: usize = 1 << 16;
-
 /// The current runtime. We don't use a mutex here. If one thread held the mutex while another
 /// thread forked, the mutex would stay locked in the child.
 static RUNTIME: ArcSwapOption<ProcessRuntime> = ArcSwapOption::const_empty();
@@ -74,8 +72,8 @@ pub(crate) fn handle() -> Result<Handle, Error> {
 fn build() -> io::Result<(Arc<ProcessRuntime>, mpsc::Sender<Arc<ProcessRuntime>>)> {
     let mut builder = Builder::new_current_thread();
     builder.thread_name(THREAD_NAME).enable_all();
-    // The blocking pool runs the handlers of a C App, whose concurrency already limits them.
-    builder.thread_stack_size(stack_size()).max_blocking_threads(MAX_BLOCKING_THREADS);
+    // The blocking pool can run the application's code. See `call_host`.
+    builder.thread_stack_size(stack_size());
     // Give every runtime thread the same signal mask. By default, a thread inherits the mask of the
     // thread that spawned it. An application thread can spawn runtime threads while it polls the
     // session task. The inherited mask would therefore depend on the application thread.

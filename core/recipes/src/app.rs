@@ -28,7 +28,6 @@
 //! ```
 
 mod attempt;
-mod blocking;
 mod builder;
 mod child;
 mod handlers;
@@ -39,6 +38,7 @@ mod output;
 pub mod protocol;
 mod settings;
 mod task;
+mod threads;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -216,7 +216,11 @@ impl App {
     ///
     /// The worker has a session and a master candidate of its own, and waits for as long as no
     /// server responds. After `stop`, running handlers have 8 seconds to finish. They are then
-    /// cancelled, and their jobs return to the queue without using an attempt.
+    /// cancelled, and each unfinished job returns to the queue without using an attempt once its
+    /// handler has returned. The call returns after all handlers have, however long that takes.
+    ///
+    /// If the future is dropped instead, the handlers are cancelled and their jobs return to the
+    /// queue at once, so another attempt can overlap a handler.
     ///
     /// If `pinfold work --exec` has started this process, the jobs come from that supervisor
     /// instead, and the call also returns when the supervisor stops the process. The supervisor's

@@ -219,6 +219,7 @@ impl Runner {
             running.spawn(self.start(start));
         }
         while running.join_next().await.is_some() {}
+        self.functions.join().await;
     }
 
     /// Starts the handler of a run. The future completes once the run has been answered.

@@ -8,16 +8,17 @@ use futures::future::{BoxFuture, FutureExt, TryFutureExt};
 use pinfold_client::Error;
 use serde::Deserialize;
 use serde_json::{Map, Value};
+use tokio::sync::watch;
 use tokio::task::spawn;
 
 use super::attempt::{Attempt, AttemptError, Notice, Run};
-use super::blocking::BlockingQueue;
 use super::output::Output;
 use super::task::{Parameters, Task};
+use super::threads::ThreadPool;
 use crate::base::session::invalid_argument;
 use crate::tasks::model::options::TaskOptions;
 use crate::tasks::operations::settlement::Failure;
-use crate::tasks::worker::handler::{aborted, join_failure, panic_failure};
+use crate::tasks::worker::handler::{join_failure, panic_failure};
 use crate::tasks::worker::outcome::HandlerOutcome;
 
 /// How long an asynchronous handler may continue after its cancellation. It is less than the second
@@ -26,8 +27,9 @@ const CLEANUP_TIME: Duration = Duration::from_millis(500);
 
 type Returned = Result<Output<Value>, AttemptError>;
 /// Starts a handler. The future fails if the handler panics.
-type Function =
-    Box<dyn Fn(Arc<Run>) -> BoxFuture<'static, Result<Returned, Failure>> + Send + Sync>;
+type Function = Box<
+    dyn Fn(Arc<Run>, &ThreadPool) -> BoxFuture<'static, Result<Returned, Failure>> + Send + Sync,
+>;
 
 /// The functions that run the tasks of a worker, and the state `S` that they share.
 ///
@@ -52,7 +54,6 @@ type Function =
 pub struct Handlers<S = ()> {
     state: Arc<S>,
     functions: Vec<(String, Function)>,
-    blocking: BlockingQueue,
 }
 
 impl Handlers {
@@ -71,11 +72,7 @@ impl Default for Handlers {
 impl<S: Send + Sync + 'static> Handlers<S> {
     /// Creates an empty set of handlers that share `state`, such as a connection pool.
     pub fn with_state(state: S) -> Handlers<S> {
-        Handlers {
-            state: Arc::new(state),
-            functions: Vec::new(),
-            blocking: BlockingQueue::default(),
-        }
+        Handlers { state: Arc::new(state), functions: Vec::new() }
     }
 
     /// Adds an asynchronous handler for `task`. If its attempt is [cancelled](Attempt::cancelled),
@@ -88,7 +85,7 @@ impl<S: Send + Sync + 'static> Handlers<S> {
         T: Into<Output<R>>,
     {
         let (state, handler) = (self.state.clone(), Arc::new(handler));
-        let function = move |run: Arc<Run>| {
+        let function = move |run: Arc<Run>, _: &ThreadPool| {
             let (attempt, handler) = (Attempt { run, state: state.clone() }, handler.clone());
             let running = spawn(async move {
                 let run = attempt.run.clone();
@@ -105,8 +102,11 @@ impl<S: Send + Sync + 'static> Handlers<S> {
         self
     }
 
-    /// Adds a handler for `task` that may block, and runs on Tokio's pool of blocking threads. It
-    /// keeps its slot until it returns, so long work should check [`Attempt::is_cancelled`].
+    /// Adds a handler for `task` that may block. It keeps its slot until it returns, so long work
+    /// should check [`Attempt::is_cancelled`].
+    ///
+    /// The handler runs on one of the worker's own threads, in the context of the worker's runtime.
+    /// The worker has at most as many threads as its concurrency, and joins them when it ends.
     pub fn blocking_task<P, R, H, T>(self, task: Task<P, R>, handler: H) -> Handlers<S>
     where
         P: Parameters,
@@ -127,14 +127,14 @@ impl<S: Send + Sync + 'static> Handlers<S> {
         handler: impl Fn(Attempt<S>, Vec<Value>) -> Returned + Send + Sync + 'static,
     ) -> Handlers<S> {
         let (state, handler) = (self.state.clone(), Arc::new(handler));
-        let blocking = self.blocking.clone();
-        let function = move |run: Arc<Run>| {
+        let function = move |run: Arc<Run>, threads: &ThreadPool| {
             let (attempt, handler) = (Attempt { run, state: state.clone() }, handler.clone());
-            let running = blocking.spawn(move || {
+            let running = threads.spawn(move || {
                 let arguments = attempt.run.begin(Ok)?;
                 handler(attempt, arguments)
             });
-            running.map(|ended| ended.map_err(|_| aborted())?.map_err(panic_failure)).boxed()
+            let not_called = |_| Ok(Err(AttemptError(HandlerOutcome::GivenBack)));
+            running.unwrap_or_else(not_called).map_err(panic_failure).boxed()
         };
         self.functions.push((name, Box::new(function)));
         self
@@ -152,7 +152,11 @@ impl<S> Handlers<S> {
         }
         match functions.is_empty() {
             true => Err(invalid_argument("the App has no handlers; add one for each task")),
-            false => Ok(Functions(functions)),
+            false => Ok(Functions {
+                by_name: functions,
+                threads: ThreadPool::default(),
+                running: watch::Sender::default(),
+            }),
         }
     }
 }
@@ -164,18 +168,31 @@ impl<S> std::fmt::Debug for Handlers<S> {
 }
 
 /// The handlers of a worker by name, without their types.
-pub(super) struct Functions(BTreeMap<String, Function>);
+pub(super) struct Functions {
+    by_name: BTreeMap<String, Function>,
+    threads: ThreadPool,
+    /// Has a receiver for each handler that has not ended.
+    running: watch::Sender<()>,
+}
 
 impl Functions {
     pub(super) fn names(&self) -> impl Iterator<Item = &String> {
-        self.0.keys()
+        self.by_name.keys()
+    }
+
+    /// Waits until all handlers have ended, and their threads have exited.
+    pub(super) async fn join(&self) {
+        self.running.closed().await;
+        self.threads.join().await;
     }
 
     /// Starts the handler of `run`. The future completes when the handler has ended.
     pub(super) fn start(&self, run: Run) -> BoxFuture<'static, HandlerOutcome> {
-        let run = Arc::new(run);
-        let started = self.0.get(&run.assignment.name).map(|function| function(run.clone()));
+        let (run, running) = (Arc::new(run), self.running.subscribe());
+        let function = self.by_name.get(&run.assignment.name);
+        let started = function.map(|function| function(run.clone(), &self.threads));
         async move {
+            let _running = running;
             let returned = match started {
                 Some(started) => {
                     let panicked = |failure| Err(AttemptError::failed(failure, None));

@@ -70,7 +70,8 @@ async fn join(
         tracing::warn!(hosts = client.options().hosts, "the worker is waiting for a server");
     }
     loop {
-        match host.worker().capacity(concurrency).start(&client.living()).await {
+        match host.worker().capacity(concurrency).wait_for_handlers().start(&client.living()).await
+        {
             Err(error) if AppWorker::is_transient(&error) => tokio::time::sleep(RETRY_DELAY).await,
             started => return started,
         }
@@ -95,7 +96,10 @@ async fn serve(
         _ = drain => {}
     }
     drop(remaining);
-    worker.stop().await
+    let stopped = worker.stop().await;
+    // The handler of a job that the worker has lost may still be running.
+    runner.functions.join().await;
+    stopped
 }
 
 impl Runner {

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
-use crate::fixture::{Fixture, SESSION_TIMEOUT};
+use crate::fixture::{Fixture, SESSION_TIMEOUT, advance_clock};
 
 const ADD: Task<(i64, i64), i64> = Task::new("add");
 const RUN: Task<(), ()> = Task::new("run");
@@ -208,6 +208,39 @@ async fn a_stopping_worker_finishes_its_job_and_takes_no_other() {
     first.result().await.unwrap();
     let error = second.result_within(Duration::ZERO).await.unwrap_err();
     assert_eq!((error.kind(), second.info().await.unwrap().attempts), (ErrorKind::Timeout, 0));
+}
+
+/// Returns an App whose sessions survive the jumps of the clock that end a grace period.
+fn patient_app(fixture: &Fixture) -> App {
+    let options =
+        Options { session_timeout: Duration::from_secs(40), ..Options::new(&fixture.hosts) };
+    App::builder(fixture.root("app")).client_options(options).build().unwrap()
+}
+
+#[tokio::test]
+async fn a_stopping_worker_keeps_a_job_until_its_handler_has_returned() {
+    let fixture = Fixture::start();
+    let app = patient_app(&fixture);
+    let (notify, mut notified) = mpsc::unbounded_channel();
+    let handlers = Handlers::new().blocking_task(RUN, move |attempt, ()| {
+        let (finish, finished) = oneshot::channel();
+        notify.send((attempt, finish))?;
+        Ok(finished.blocking_recv()?)
+    });
+    let Working { stop, task } = Working::start(&app, handlers, 1);
+    let job = app.submit_with(RUN, (), TaskOptions::new().max_attempts(1)).await.unwrap();
+    let (attempt, finish) = notified.recv().await.unwrap();
+    drop(stop);
+    for _ in 0..15 {
+        advance_clock(Duration::from_secs(1)).await;
+        assert_eq!(job.info().await.unwrap().state, JobState::Running);
+    }
+    attempt.cancelled().await;
+    assert!(!task.is_finished());
+    finish.send(()).unwrap();
+    task.await.unwrap().unwrap();
+    let info = job.info().await.unwrap();
+    assert_eq!((info.state, info.attempts), (JobState::Waiting, 0));
 }
 
 #[tokio::test]

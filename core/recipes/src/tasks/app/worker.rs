@@ -23,6 +23,17 @@ const CLEANUP_TIME: Duration = Duration::from_secs(1);
 /// How long to try to unregister. After that, the end of the session has the same effect.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// What happens to a handler that is still running when its worker stops.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stragglers {
+    /// After [`CLEANUP_TIME`], its job returns to the queue.
+    Abandoned,
+    /// The worker keeps its job until it has returned.
+    Awaited,
+    /// The caller kills it.
+    Killed,
+}
+
 /// Configures and starts an [`AppWorker`]. [`AppHost::worker`] returns one.
 #[derive(Clone, Debug)]
 #[doc(hidden)]
@@ -32,13 +43,13 @@ pub struct AppWorkerBuilder<'a> {
     id: String,
     capacity: u32,
     only: Option<Vec<String>>,
-    is_supervised: bool,
+    stragglers: Stragglers,
 }
 
 impl<'a> AppWorkerBuilder<'a> {
     pub(super) fn new(app: &'a AppHost) -> Self {
         let (id, capacity) = (String::new(), DEFAULT_CAPACITY);
-        AppWorkerBuilder { app, id, capacity, only: None, is_supervised: false }
+        AppWorkerBuilder { app, id, capacity, only: None, stragglers: Stragglers::Abandoned }
     }
 
     /// Sets the ID of the worker and its master. By default, or if it is empty, one is generated.
@@ -62,7 +73,12 @@ impl<'a> AppWorkerBuilder<'a> {
     /// handlers itself once [`AppWorker::is_draining`] returns `true`. The worker sets no limit on
     /// that drain, because a job must not return to the queue while its process lives.
     pub fn supervised(self) -> Self {
-        AppWorkerBuilder { is_supervised: true, ..self }
+        AppWorkerBuilder { stragglers: Stragglers::Killed, ..self }
+    }
+
+    /// Makes a stopping worker keep each job until its handler has returned, without a time limit.
+    pub(crate) fn wait_for_handlers(self) -> Self {
+        AppWorkerBuilder { stragglers: Stragglers::Awaited, ..self }
     }
 
     /// Stores the application's schedules, and starts the worker and its master candidate.
@@ -79,7 +95,7 @@ impl<'a> AppWorkerBuilder<'a> {
     }
 
     async fn register(self, client: &Client) -> Result<AppWorker, Error> {
-        let AppWorkerBuilder { app, id, capacity, only, is_supervised } = self;
+        let AppWorkerBuilder { app, id, capacity, only, stragglers } = self;
         let schedules = Schedules::new(client.clone(), &app.root);
         schedules.declare_definitions(&app.tasks, &app.schedules).await?;
 
@@ -88,7 +104,7 @@ impl<'a> AppWorkerBuilder<'a> {
         options.abilities.extend_from_slice(&app.abilities);
         let worker = Arc::new(Worker::start(client, &app.root, options).await?);
         worker.host().outlast_outages();
-        if is_supervised {
+        if stragglers == Stragglers::Killed {
             worker.host().isolate_suspects();
         }
 
@@ -102,8 +118,8 @@ impl<'a> AppWorkerBuilder<'a> {
         master.mute_task_events(true);
 
         let (candidacy, resigned) = oneshot::channel();
-        let master = tokio::spawn(run_master(master, Arc::clone(&worker), resigned, is_supervised));
-        Ok(AppWorker { worker, candidacy: Some(candidacy), master })
+        let master = tokio::spawn(run_master(master, Arc::clone(&worker), resigned, stragglers));
+        Ok(AppWorker { worker, candidacy: Some(candidacy), master, stragglers })
     }
 }
 
@@ -121,6 +137,7 @@ pub struct AppWorker {
     /// Ends the task `master` when it is dropped.
     candidacy: Option<oneshot::Sender<()>>,
     master: JoinHandle<Result<(), Error>>,
+    stragglers: Stragglers,
 }
 
 impl AppWorker {
@@ -153,7 +170,7 @@ impl AppWorker {
     ///
     /// Returns `true` if the worker has settled all jobs and has unregistered.
     pub async fn drain_within(&self, grace: Duration) -> bool {
-        drain_within(&self.worker, grace).await
+        drain_within(&self.worker, grace, self.stragglers).await
     }
 
     /// Stops the master and the worker. Unfinished jobs return to the queue without using an
@@ -189,7 +206,7 @@ async fn run_master(
     master: Master,
     worker: Arc<Worker>,
     mut resigned: oneshot::Receiver<()>,
-    is_supervised: bool,
+    stragglers: Stragglers,
 ) -> Result<(), Error> {
     tokio::select! {
         biased;
@@ -201,17 +218,30 @@ async fn run_master(
     let Err(error) = master.stop().await else { return Ok(()) };
     tracing::error!(%error, worker = worker.id(), "the master has failed; stopping its worker");
     worker.request_drain();
-    if !is_supervised {
+    if stragglers != Stragglers::Killed {
         tokio::select! {
             _ = resigned => {}
-            _ = drain_within(&worker, GRACE_PERIOD) => worker.request_stop(),
+            _ = drain_within(&worker, GRACE_PERIOD, stragglers) => worker.request_stop(),
         }
     }
     Err(error)
 }
 
-async fn drain_within(worker: &Worker, grace: Duration) -> bool {
+async fn drain_within(worker: &Worker, grace: Duration, stragglers: Stragglers) -> bool {
     let drain = async |limit| timeout(limit, worker.drain()).await.is_ok();
-    drain(grace).await
-        || (worker.host().interrupt_handlers("the worker is stopping") && drain(CLEANUP_TIME).await)
+    if drain(grace).await {
+        return true;
+    }
+    let has_interrupted = worker.host().interrupt_handlers("the worker is stopping");
+    if stragglers != Stragglers::Awaited {
+        return has_interrupted && drain(CLEANUP_TIME).await;
+    }
+    if timeout(CLEANUP_TIME, worker.host().wait_for_handlers()).await.is_err() {
+        tracing::warn!(
+            worker = worker.id(),
+            "a cancelled handler has not returned; waiting for it"
+        );
+        worker.host().wait_for_handlers().await;
+    }
+    drain(CLEANUP_TIME).await
 }

@@ -120,11 +120,7 @@ impl Worker {
 
 /// Returns the failure for a handler that panicked or was aborted.
 pub(crate) fn join_failure(error: JoinError) -> Failure {
-    error.try_into_panic().map_or_else(|_| aborted(), panic_failure)
-}
-
-pub(crate) fn aborted() -> Failure {
-    Failure::from("the handler was aborted")
+    error.try_into_panic().map_or_else(|_| "the handler was aborted".into(), panic_failure)
 }
 
 pub(crate) fn panic_failure(panic: Box<dyn Any + Send>) -> Failure {

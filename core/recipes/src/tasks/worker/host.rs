@@ -163,6 +163,11 @@ impl HostHandle {
         self.held_tasks.update(|table| table.free_slot(held.task(), held.token()));
     }
 
+    /// Waits until every slot is free, including those of revoked tasks.
+    pub(crate) async fn wait_for_handlers(&self) {
+        self.held_tasks.wait_until(TaskTable::are_slots_free).await;
+    }
+
     /// Waits for the next failed attempt of this worker.
     ///
     /// Failures are only queued after the first call to this method. They are always logged.

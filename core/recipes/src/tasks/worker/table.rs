@@ -203,6 +203,10 @@ impl TaskTable {
         self.entries.is_empty()
     }
 
+    pub(crate) fn are_slots_free(&self) -> bool {
+        self.slots.is_empty()
+    }
+
     /// Returns `true` if `tick` has nothing to watch.
     pub(crate) fn is_idle(&self) -> bool {
         self.entries.is_empty() && self.slots.is_empty() && self.prefetch.depth() == 0

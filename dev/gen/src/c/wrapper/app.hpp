@@ -337,7 +337,8 @@ public:
         detail::require(pinfold_app_task(app_, Text(name).c_str(), run, &handlers_->back()));
         return *this;
     }
-    /// Runs jobs on up to `threads` threads, until SIGTERM, SIGINT or stop(). See pinfold_app_work.
+    /// Runs jobs on up to `threads` threads, until SIGTERM, SIGINT or stop(). Returns after all
+    /// handlers have. See pinfold_app_work.
     void work(std::uint32_t threads) const { detail::require(pinfold_app_work(app_, threads)); }
     /// Asks work() to stop, and returns immediately.
     void stop() const { detail::require(pinfold_app_stop(app_)); }
