@@ -248,21 +248,24 @@ impl<'a> Supervisor<'a> {
 
     fn on_worker_event(&mut self, event: Option<WorkerEvent>) {
         let (now, Some(connection)) = (Instant::now(), &self.connection) else { return };
+        let retry_at = || match connection.host.is_in_outage() {
+            true => connection.host.handler_deadline(),
+            false => now + LOST_TASK_TIME,
+        };
         match event {
             Some(WorkerEvent::Assigned(task)) => match connection.host.terms(&task) {
                 Some(terms) => self.pool.on_offer(task, terms, now),
                 None => connection.host.free_slot(&task),
             },
             Some(WorkerEvent::Revoked { task, token, cause, reason }) => {
-                let retry_at = match connection.host.is_in_outage() {
-                    true => connection.host.handler_deadline(),
-                    false => now + LOST_TASK_TIME,
-                };
-                if !self.pool.on_revoked((&task, token), (cause, reason), retry_at, now) {
+                if !self.pool.on_revoked((&task, token), (cause, reason), retry_at(), now) {
                     connection.host.free_slot(&(task, token));
                 }
             }
-            Some(WorkerEvent::SessionLost) => tracing::warn!("lost the session; reconnecting"),
+            Some(WorkerEvent::SessionLost) => {
+                tracing::warn!("lost the session; reconnecting");
+                self.pool.on_session_lost(retry_at(), now);
+            }
             Some(WorkerEvent::SessionRenewed) => tracing::info!("registered again"),
             // `QueueConnection::leave` returns the error.
             None => {

@@ -10,8 +10,8 @@ use tokio::time::Instant;
 
 use super::{Ending, PoolCommand, Run, after};
 
-/// The longest delay of a handler's call that does not count towards its limits. This time and the
-/// handlers' clean-up must fit into the 4 s that the master waits beyond a limit.
+/// The longest delay of a handler's call that does not count towards its limits. A master of an
+/// earlier release takes a task back 4 s after its limit, which must cover this and the clean-up.
 const MAX_START_DELAY: Duration = Duration::from_secs(1);
 
 /// The parts of the protocol that a child knows. Children of earlier releases lack some.
@@ -222,6 +222,11 @@ impl Slot {
     /// Returns `true` if the child has been sent the task, and has not been asked to stop it.
     pub(super) fn is_active(&self) -> bool {
         self.is_sent() && self.stopping.is_none()
+    }
+
+    /// Returns `true` if the handler must be dead before the session can expire.
+    pub(super) fn needs_session(&self) -> bool {
+        self.is_sent() && !self.terms.may_run_through_outage
     }
 
     /// Returns `true` if the task may be the reason why its child crashes or exceeds a limit.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::child::{ChildExit, ChildFeatures, ChildPhase, PoolChild, Verdict};
+use super::child::{ChildExit, ChildFeatures, ChildPhase, PoolChild, Slot, Verdict};
 use super::{Catalog, ChildId, Pool, PoolCommand, PoolPhase, after};
 use crate::work::memory::format_size;
 
@@ -176,7 +176,7 @@ impl Pool {
     /// Returns `true` if a child has a task that must stop before the session can expire.
     pub(in crate::work) fn needs_session(&self, id: ChildId) -> bool {
         let mut slots = self.children.get(&id).into_iter().flat_map(|child| &child.slots);
-        slots.any(|slot| slot.is_sent() && !slot.terms.may_run_through_outage)
+        slots.any(Slot::needs_session)
     }
 
     /// Replaces a child once its running tasks have finished.

@@ -116,12 +116,14 @@ impl Pool {
         retry_at: Instant,
         now: Instant,
     ) -> bool {
-        let is_revoked = |slot: &&Slot| slot.run.task.token == token && slot.run.task.task == *task;
-        self.offers.retain(|offer| !is_revoked(&&offer.slot));
-        let mut children = self.children.iter();
-        let found =
-            children.find_map(|(id, child)| Some((*id, child.slots.iter().find(is_revoked)?)));
+        let is_revoked = |slot: &Slot| slot.run.task.token == token && slot.run.task.task == *task;
+        self.offers.retain(|offer| !is_revoked(&offer.slot));
+        let found = self.children.iter_mut().find_map(|(id, child)| {
+            Some((*id, child.slots.iter_mut().find(|slot| is_revoked(slot))?))
+        });
         let Some((id, slot)) = found else { return false };
+        // The end of the session ends a cancelled task, after which it can be retried.
+        slot.terms.may_run_through_outage &= cause != Cause::Cancelled;
         let patient = after(now, self.settings.cancel_grace);
         let ending = Ending::Revoked(cause, reason);
         let stop = match cause {
@@ -130,8 +132,23 @@ impl Pool {
             _ if slot.terms.may_run_through_outage => Stop::external(ending, patient),
             _ => Stop::external(ending, patient.min(retry_at)),
         };
-        self.stop_run(id, slot.run.id, stop, now);
+        let run = slot.run.id;
+        self.stop_run(id, run, stop, now);
         true
+    }
+
+    /// Hastens the kill of the handlers that are already stopping, because their tasks can start on
+    /// another worker at `retry_at`. The worker does not revoke a task twice.
+    pub(in crate::work) fn on_session_lost(&mut self, retry_at: Instant, now: Instant) {
+        let mut stops = Vec::new();
+        for (id, child) in &self.children {
+            for slot in child.slots.iter().filter(|slot| slot.needs_session()) {
+                stops.extend(slot.stop().map(|stop| (*id, slot.run.id, stop.ending.clone())));
+            }
+        }
+        for (id, run, ending) in stops {
+            self.stop_run(id, run, Stop::external(ending, retry_at), now);
+        }
     }
 
     /// Cancels the handler of a run. If it is already stopping, this can only hasten the kill, and

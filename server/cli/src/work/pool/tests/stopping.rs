@@ -147,6 +147,33 @@ fn cancellation_extends_neither_the_time_limit_nor_the_session() {
 }
 
 #[test]
+fn cancelled_handler_does_not_outlive_the_session() {
+    for is_last in [false, true] {
+        let mut scene = alone(terms(|it| it.may_run_through_outage = is_last));
+        assert_eq!(scene.revoke(1, Cause::Cancelled), ["Cancel t-1 3s"]);
+        assert!(scene.pool.needs_session(1));
+        scene.pool.on_session_lost(scene.now + SECOND / 10, scene.now);
+        assert_eq!(scene.plan(), ["Cancel t-1 100ms"]);
+        assert_eq!(scene.wait(SECOND / 10), ["Kill(1)", "Spawn"]);
+        assert_eq!(scene.crash(1), ["Revoked t-1"]);
+    }
+}
+
+#[test]
+fn time_limit_applies_while_the_pool_or_the_child_is_ending() {
+    let signal = |scene: &mut Scene| scene.pool.on_signal(scene.now);
+    let retire = |scene: &mut Scene| scene.pool.retire(1);
+    for end in [signal, retire] {
+        let mut scene = alone(limited());
+        end(&mut scene);
+        scene.plan();
+        assert_eq!(scene.wait(SECOND), ["Cancel t-1 1s"]);
+        assert_eq!(scene.wait(CLEANUP_TIME)[0], "Kill(1)");
+        assert_eq!(scene.crash(1)[..2], ["Suspect t-1", "TimedOut t-1"]);
+    }
+}
+
+#[test]
 fn failure_of_a_running_handler_is_recorded_when_it_has_returned() {
     let mut scene = with_neighbour(AttemptTerms::default());
     let failed = HandlerOutcome::Failed {
