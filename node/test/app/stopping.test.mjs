@@ -28,6 +28,22 @@ test("a handler cleans up before its job returns to the queue", async (t) => {
   assert.deepEqual([place, status.place, status.attempt], ["assigned", "waiting", 1]);
 });
 
+test("a result counts unless the handler has seen the stop", async (t) => {
+  const [app, events] = [new App(`/unaware-${process.pid}`, { hosts }), new EventEmitter()];
+  t.after(() => app.close());
+  let starts = 0;
+  const task = app.task("export", async (isAware) => {
+    if (++starts === 2) events.emit("started");
+    await (isAware ? once(currentTask().signal, "abort") : once(events, "stopping"));
+    events.emit("stopping");
+  });
+  const jobs = await task.submitMany([[true], [false]]);
+  const [worker] = await Promise.all([app.worker(), once(events, "started")]);
+  await worker.stop({ graceMs: 10 });
+  const places = await Promise.all(jobs.map(async (job) => (await job.status()).place));
+  assert.deepEqual(places, ["waiting", "done"]);
+});
+
 test("an outage uses no attempt, and does not stop a last attempt", async (t) => {
   const server = await Server.start({ tickTimeMs: 100 });
   const app = new App("/app", { hosts: server.address, sessionTimeoutMs: 1_500 });

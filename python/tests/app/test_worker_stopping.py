@@ -37,6 +37,27 @@ def test_handler_cleans_up_before_its_job_returns_to_the_queue(hosts: str) -> No
     app.close()
 
 
+def test_result_counts_unless_the_handler_has_seen_the_stop(hosts: str) -> None:
+    app = pinfold.App("/unaware", hosts)
+    started, stopping = threading.Barrier(3, timeout=PATIENCE), threading.Event()
+
+    @app.task(max_attempts=1)
+    def export(is_aware: bool) -> str:
+        started.wait()
+        if is_aware:
+            pinfold.current_task().wait_cancelled()
+            stopping.set()
+        stopping.wait(PATIENCE)
+        return "exported"
+
+    aware, unaware = export.submit(True), export.submit(False)
+    with app.worker(concurrency=2) as worker:
+        started.wait()
+        worker.stop(0.01)
+    assert [job.status().place for job in (aware, unaware)] == ["waiting", "done"]
+    app.close()
+
+
 @pytest.mark.parametrize("hangs", [False, True])
 def test_failed_master_stops_the_worker(hosts: str, hangs: bool) -> None:
     app, started, released = pinfold.App("/app", hosts), threading.Event(), threading.Event()

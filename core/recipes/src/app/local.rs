@@ -157,14 +157,13 @@ impl Runner {
             std::future::pending().await
         };
         let app = self.app.clone();
-        let run = Run { app, assignment, details, cancellation: cancellation.clone(), notify };
+        let run = Run { app, assignment, details, cancellation, notify };
         let outcome = tokio::select! {
             biased;
             outcome = self.functions.start(run) => outcome,
             never = store_reports => never,
         };
         match outcome {
-            _ if cancellation.is_set() => host.free_slot(offer),
             HandlerOutcome::Done(result) => host.report_detached(offer, result),
             outcome => drop(Box::pin(host.finish(offer, outcome)).await),
         }

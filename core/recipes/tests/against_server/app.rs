@@ -244,6 +244,43 @@ async fn a_stopping_worker_keeps_a_job_until_its_handler_has_returned() {
 }
 
 #[tokio::test]
+async fn a_result_counts_unless_the_handler_has_seen_the_stop_or_its_job_was_cancelled() {
+    const WAIT: Task<(bool,), ()> = Task::new("wait");
+    let fixture = Fixture::start();
+    let app = patient_app(&fixture);
+    let (notify, mut notified) = mpsc::unbounded_channel();
+    let handlers = Handlers::new().blocking_task(WAIT, move |attempt, (is_aware,)| {
+        let (finish, finished) = oneshot::channel();
+        notify.send(finish)?;
+        if is_aware {
+            attempt.wait_cancelled(Duration::MAX);
+            return Ok(());
+        }
+        Ok(finished.blocking_recv()?)
+    });
+    let Working { stop, task } = Working::start(&app, handlers, 3);
+    let mut start = async |is_aware| {
+        (app.submit(WAIT, (is_aware,)).await.unwrap(), notified.recv().await.unwrap())
+    };
+    let (aware, unaware, cancelled) = (start(true).await, start(false).await, start(false).await);
+    drop(stop);
+    while aware.0.info().await.unwrap().state == JobState::Running {
+        advance_clock(Duration::from_secs(1)).await;
+    }
+    assert!(cancelled.0.cancel().await.unwrap());
+    unaware.1.send(()).unwrap();
+    cancelled.1.send(()).unwrap();
+    task.await.unwrap().unwrap();
+    for (job, state) in [
+        (aware.0, JobState::Waiting),
+        (unaware.0, JobState::Done),
+        (cancelled.0, JobState::Cancelled),
+    ] {
+        assert_eq!(job.info().await.unwrap().state, state);
+    }
+}
+
+#[tokio::test]
 async fn a_worker_cancels_its_handler_in_an_outage_and_continues_afterwards() {
     let fixture = Fixture::start();
     let (root, proxy) = (fixture.root("app"), fixture.proxy());

@@ -113,6 +113,11 @@ impl HostHandle {
     ) -> bool {
         let (task, token) = (held.task(), held.token());
         self.update_in_batch(|table| {
+            if table.has_interrupted()
+                && matches!(settlement, Settlement::Done(_) | Settlement::Forwarded(_))
+            {
+                table.resume(task, token);
+            }
             table.free_slot(task, token);
             let Some((held_task, client)) = table.begin_settlement(task, token) else {
                 return false;

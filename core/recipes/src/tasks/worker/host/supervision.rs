@@ -118,6 +118,9 @@ impl HostHandle {
 
     /// Reports all running tasks as revoked, and returns each to the queue once its slot is free.
     /// Returns `false` if no task is running, or if [`HostHandle::outlast_outages`] was not called.
+    ///
+    /// As in an outage, the worker still accepts the result of such a task. The caller must
+    /// therefore report none for a handler that has seen the revocation.
     pub fn interrupt_handlers(&self, reason: &str) -> bool {
         self.held_tasks.outlasts_outages.load(Ordering::Relaxed)
             && self.held_tasks.interrupt(&self.events, reason, |_| Some(Settlement::Returned)) > 0

@@ -43,6 +43,19 @@ impl TaskTable {
         matches!(before, Stage::Running).then_some(entry.held_task.czxid)
     }
 
+    /// Withdraws the interruption of a task whose handler has finished its work regardless, so that
+    /// the result can be settled. If the task was cancelled, its mark still overrides the result.
+    pub(crate) fn resume(&mut self, task: &TaskId, token: Option<i64>) {
+        if let Some(entry) = self.entries.get_mut(task)
+            && matches!(entry.stage, Stage::Interrupted(_))
+            && token == Some(entry.held_task.czxid)
+            && self.slots.has_handler(&entry.key())
+        {
+            self.interrupted.remove(&entry.key());
+            entry.stage = Stage::Running;
+        }
+    }
+
     pub(crate) fn has_interrupted(&self) -> bool {
         !self.interrupted.is_empty()
     }
