@@ -68,8 +68,17 @@ fn exclusive_task_is_not_offered_again_until_a_child_can_take_it() {
     scene.ready(scene.last_child);
     assert_eq!(scene.pool.exclusive_capacity(), Some(1));
     scene.start(2, "sync", AttemptTerms::default());
-    scene.revoke(2, Cause::Cancelled);
+    scene.revoke(2, Cause::Deadline);
     assert_eq!(scene.pool.exclusive_capacity(), Some(0));
+}
+
+#[test]
+fn cancelled_task_counts_towards_the_exclusive_capacity_because_it_stays_assigned() {
+    let mut scene = Scene::new(settings(1, 4));
+    scene.start(1, "sync", AttemptTerms::default());
+    let capacity = scene.pool.exclusive_capacity();
+    scene.revoke(1, Cause::Cancelled);
+    assert_eq!(scene.pool.exclusive_capacity(), capacity);
 }
 
 /// Returns a pool whose only child is ready, and replaces one that a task has crashed.
