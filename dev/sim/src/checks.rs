@@ -101,7 +101,7 @@ impl Checks {
             ));
         }
         self.check_formed(&entry)?;
-        self.recipes.on_applied(&entry, &applied, self.model.state())?;
+        self.recipes.on_applied(&entry, &applied, (self.model.state(), self.now_ms))?;
         self.recipes.submits.on_change(&applied.events, self.now_ms, self.model.state())?;
         self.check_ephemerals(&entry, &applied)?;
         self.check_entry(&entry, &applied)

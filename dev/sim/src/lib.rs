@@ -77,9 +77,8 @@
 //! and must not exit for lack of room for a repair.
 //!
 //! In [`Scenario::Workers`], workers crash on certain tasks, hang, fail everything or start late.
-//! `checks/recipes/workers` checks that every healthy task completes, that no handler starts more
-//! often than `max_attempts`, and that no worker exceeds its capacity. The run ends early once all
-//! tasks have finished.
+//! `checks/recipes/workers` checks that every healthy task completes, and that no handler starts
+//! more often than `max_attempts`. The run ends early once all tasks have finished.
 //!
 //! In [`Scenario::Capacity`], submitters fill a znode quota, a byte quota or the servers. Every
 //! accepted task must finish, and in a run without faults no handler may run twice.
@@ -94,6 +93,10 @@
 //! masters keep resigning. `checks/recipes/jobs` checks that each task receives the right values,
 //! that no repair repeats finished work, and that no task is stuck. `checks/recipes/limits` checks
 //! that no key exceeds its `max_running` or `max_starts`.
+//!
+//! In both [`Scenario::Workers`] and [`Scenario::Jobs`], most workers are those of an App, with or
+//! without a supervisor, and their handlers need time to stop. `checks/recipes/handlers` compares
+//! the running handlers with each other, with their limits and with their worker's capacity.
 //!
 //! To show that the checks are able to fail, a run can enable a deliberate [`Bug`]. These bugs are
 //! off by default and are only compiled in for the simulation. The tests verify that each one is

@@ -4,12 +4,14 @@
 //! Most guarantees have their own submodule. This module checks that a guarded write is only
 //! accepted while its claim exists, and that nothing is leaked once all recipes are closed.
 
+pub(crate) mod assignments;
 pub(crate) mod barriers;
 pub(crate) mod caches;
 pub(crate) mod counter;
 mod exactly_once;
 pub(crate) mod exclusion;
 pub(crate) mod functions;
+pub(crate) mod handlers;
 pub(crate) mod jobs;
 pub(crate) mod limits;
 mod queue_items;
@@ -23,10 +25,12 @@ use std::collections::BTreeMap;
 use pinfold_state::{Applied, Entry, StateMachine, TreeEventKind};
 
 use crate::checks::payload::last_u64;
+use assignments::{AssignmentId, Assignments};
 use barriers::Barriers;
 use counter::{Additions, COUNTER};
 use exclusion::Exclusion;
 use functions::FunctionChecks;
+use handlers::{Handler, HandlerChecks};
 use jobs::JobChecks;
 use limits::LimitChecks;
 use queue_items::QueueItems;
@@ -75,6 +79,8 @@ pub(crate) struct RecipeChecks {
     pub(crate) limits: LimitChecks,
     functions: FunctionChecks,
     pub(crate) jobs: JobChecks,
+    pub(crate) assignments: Assignments,
+    pub(crate) handlers: HandlerChecks,
     /// The number of blocked callers for each awaited event. The key is a description of the event.
     pub(crate) waiting: BTreeMap<&'static str, u64>,
 }
@@ -85,12 +91,14 @@ impl RecipeChecks {
         &mut self,
         entry: &Entry,
         applied: &Applied,
-        state: &StateMachine,
+        (state, now_ms): (&StateMachine, u64),
     ) -> Result<(), String> {
+        self.assignments.on_applied(entry, applied, state);
+        self.handlers.check_requeued(&self.assignments, now_ms)?;
         for event in &applied.events {
             let path = &*event.path;
             self.barriers.on_change(event, state)?;
-            self.workers.on_change(event, state)?;
+            self.workers.on_change(event, &self.assignments, state)?;
             self.limits.on_change(event, entry.time_ms, state)?;
             self.functions.on_change(event, (applied.zxid, entry.time_ms), state)?;
             match event.kind {
@@ -119,6 +127,17 @@ impl RecipeChecks {
         self.schedules.on_change(entry, &applied.events, self.leader(SCHEDULED), state)?;
         self.jobs.on_change(&applied.events, applied.zxid, state)?;
         self.tasks.on_change(&applied.events, applied.zxid, state)
+    }
+
+    /// Checks a handler that starts against those that are running.
+    pub(crate) fn on_handler_start(
+        &mut self,
+        id: &AssignmentId,
+        handler: Handler,
+        now_ms: u64,
+    ) -> Result<(), String> {
+        let started = (handler, self.jobs.lineage(&id.1), self.functions.max_running_of(id));
+        self.handlers.on_start(id, started, (&self.assignments, now_ms))
     }
 
     /// Returns the session ID of the leading master of the task queue at `root`.

@@ -170,6 +170,7 @@ pub(crate) fn plan(config: &RunConfig) -> Vec<ScheduledFault> {
                 mixed_fault(&mut random, kind, config)
             }
             Scenario::Workers => worker_fault(&mut random, servers),
+            Scenario::Jobs if random.one_in(3) => cut_off(&mut random),
             Scenario::Capacity | Scenario::Jobs => limit_fault(&mut random, servers),
             Scenario::Submits => submit_fault(&mut random, servers),
             Scenario::Storage => disk_fault(&mut random, 1),
@@ -233,6 +234,10 @@ fn worker_fault(random: &mut Random, servers: u64) -> Fault {
         let (server, down_ms) = (1 + random.below(servers), 100 + random.below(500));
         return Fault::Kill { server, kind: crash_kind(random), down_ms };
     }
+    // The sessions survive this outage, however long it is.
+    if random.one_in(6) {
+        return Fault::PowerCut { kind: crash_kind(random), down_ms: 500 + random.below(4000) };
+    }
     match client_fault(random) {
         Fault::PauseClient { duration_ms, .. } => {
             let client = random.below(MISBEHAVING_CLIENT + 1) as usize;
@@ -255,6 +260,17 @@ fn limit_fault(random: &mut Random, servers: u64) -> Fault {
         _ if random.one_in(5) => Fault::Delay(timing::late_client(random)),
         _ if random.one_in(2) => client_fault(random),
         fault => fault,
+    }
+}
+
+/// Returns a fault that keeps the requests or the replies of a worker from arriving, mostly for
+/// longer than its session timeout.
+fn cut_off(random: &mut Random) -> Fault {
+    let (client, duration_ms) = (1 + random.below(CLIENTS - 1) as usize, 1000 + random.below(7000));
+    match random.below(3) {
+        0 => Fault::Delay(Delay::HoldClient { client, duration_ms }),
+        1 => Fault::Delay(Delay::HoldReplies { client, duration_ms }),
+        _ => Fault::PauseClient { client, duration_ms },
     }
 }
 

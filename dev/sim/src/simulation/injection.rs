@@ -57,6 +57,7 @@ impl Simulation {
         while self.schedule.last().is_some_and(|next| next.at_ms <= self.now_ms) {
             let Some(next) = self.schedule.pop() else { return };
             if !self.is_suspended {
+                self.recorder.with(|checks| checks.recipes.handlers.on_fault());
                 self.inject(next.fault);
             }
         }

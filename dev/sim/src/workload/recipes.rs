@@ -6,6 +6,7 @@ mod barriers;
 mod caches;
 pub(crate) mod capacity;
 mod counter;
+mod hosts;
 pub(crate) mod jobs;
 mod locks;
 mod partitions;

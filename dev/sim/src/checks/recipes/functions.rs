@@ -13,6 +13,7 @@ use pinfold_recipes::FunctionLimit;
 use pinfold_state::{StateMachine, TreeEvent, TreeEventKind};
 use serde_json::Value;
 
+use super::assignments::{AssignmentId, read_head};
 use super::jobs::{JOBS, needs_of};
 use super::limits::StartRecord;
 
@@ -41,9 +42,17 @@ pub(crate) struct FunctionChecks {
     assignments: BTreeMap<(String, String), Assignment>,
     /// The times of the latest starts under the current limit.
     starts: VecDeque<i64>,
+    /// The `max_running` that has applied to each assignment, or 0 if none has.
+    max_running: BTreeMap<AssignmentId, u32>,
 }
 
 impl FunctionChecks {
+    /// Returns the `max_running` that has applied to an assignment, or 0 if none has. Returns
+    /// `None` for a task of another function.
+    pub(super) fn max_running_of(&self, id: &AssignmentId) -> Option<u32> {
+        self.max_running.get(id).copied()
+    }
+
     /// Processes one tree event of an entry that has this zxid and time.
     pub(crate) fn on_change(
         &mut self,
@@ -53,10 +62,7 @@ impl FunctionChecks {
     ) -> Result<(), String> {
         use TreeEventKind::{Created, DataChanged, Deleted};
         let Some(rest) = event.path.strip_prefix(JOBS) else { return Ok(()) };
-        let head = || -> Option<Value> {
-            let data = state.get_data(&event.path, &[]).ok()?.0?;
-            serde_json::from_slice(data.split(|byte| *byte == b'\n').next()?).ok()
-        };
+        let head = || read_head(state, &event.path);
         match (&rest.split('/').collect::<Vec<_>>()[1..], event.kind) {
             (["functions", "paused-hook"], kind) => {
                 self.paused_at = (kind != Deleted).then_some(zxid)
@@ -72,6 +78,8 @@ impl FunctionChecks {
                 let submitted = self.submitted.get(*task).copied().unwrap_or(0);
                 let assignment = Assignment { submitted, czxid: zxid, is_started: false };
                 self.assignments.insert(((*worker).to_owned(), (*task).to_owned()), assignment);
+                let max_running = self.limit_for(submitted).max_running;
+                self.max_running.insert((zxid, (*task).to_owned()), max_running);
                 return self.check_assignment(task, submitted);
             }
             (["assign", worker, task], Deleted) => {

@@ -40,6 +40,8 @@ pub(crate) struct Call {
     /// The task whose handler has submitted this one, and the number of the part.
     pub(crate) part: Option<(String, u32)>,
     pub(crate) handling: Handling,
+    /// Whether the handler runs for long enough to meet faults and cancellations often.
+    pub(crate) is_slow: bool,
     /// The position of the call among those that replace one task, starting at 1, or else 0.
     pub(crate) edit: u32,
     pub(crate) args: Vec<Value>,
@@ -83,6 +85,8 @@ struct Task {
     /// The header of the task's latest dead letter.
     letter: Value,
     stage: Stage,
+    /// The zxid at which the task was submitted.
+    created_at: i64,
     /// The zxid at which the task reached its stage.
     since: i64,
     /// The fencing token of the latest assignment, or 0 if there was none.
@@ -144,6 +148,14 @@ impl Task {
     }
 }
 
+/// The job that a task belongs to.
+pub(super) struct Lineage {
+    /// The first ID of the task, from before any replay.
+    pub(super) job: String,
+    /// For an `on_failure` task, the zxid of the failure and the task that has failed.
+    pub(super) failed: Option<(i64, String)>,
+}
+
 /// The state of every task in the queue at [`JOBS`].
 #[derive(Default)]
 pub(crate) struct JobChecks {
@@ -167,6 +179,11 @@ fn parse(path: &str) -> Option<(&str, Stage)> {
 /// Returns the entries of a header's `needs`, which include the task's limit and its links.
 pub(super) fn needs_of(head: &Value) -> impl Iterator<Item = &str> {
     head["needs"].as_array().into_iter().flatten().filter_map(Value::as_str)
+}
+
+/// Returns `true` if [`SCHEDULE`] has submitted the task with this header.
+pub(super) fn is_scheduled(head: &Value) -> bool {
+    head["id"].as_str().is_some_and(|id| id.split('@').next() == Some(SCHEDULE))
 }
 
 /// Returns the task whose output a waiting task with this header has returned.
@@ -202,6 +219,14 @@ impl JobChecks {
     /// Notes that an operator is about to forget a task.
     pub(crate) fn allow_deletion(&mut self, name: &str) {
         self.tasks.get_mut(name).into_iter().for_each(|task| task.is_forgettable = true);
+    }
+
+    pub(super) fn lineage(&self, name: &str) -> Lineage {
+        let job = self.repairs.first_name(name);
+        let failed = self.tasks.get(job).and_then(|task| {
+            Some((task.created_at, task.call.args.first()?["id"].as_str()?.to_owned()))
+        });
+        Lineage { job: job.to_owned(), failed }
     }
 
     fn stage(&self, name: &str) -> Option<Stage> {
@@ -242,12 +267,10 @@ impl JobChecks {
                     announced.extend(body["args"].get(0).map(|failure| failure["id"].clone()));
                 }
                 self.check_first_submission(name, &body["part"])?;
-                self.tasks.insert(name.to_owned(), Task { needs_since: zxid, ..Task::default() });
+                let task = Task { created_at: zxid, needs_since: zxid, ..Task::default() };
+                self.tasks.insert(name.to_owned(), task);
             }
             self.check_move(name, stage, (&head, &body))?;
-            if stage == Stage::Dead {
-                self.on_dead_letter(name, &head);
-            }
             let Some(task) = self.tasks.get_mut(name) else { continue };
             task.apply(stage, (head, body), zxid)?;
             if stage == Stage::Dead && task.call.has_on_failure && !task.call.shares_alert {

@@ -2,8 +2,8 @@
 //!
 //! - At every zxid, a key has at most `max_running` assignments.
 //! - In any interval of its period, the log records at most `max_starts` starts of a key.
-//! - In a run without faults, a key has at most `max_running` handlers, including those of revoked
-//!   tasks. A handler is exempt if the master changes before its worker can report it.
+//!
+//! [`handlers`](super::handlers) checks `max_running` against the handlers.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -12,9 +12,6 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::jobs::{JOBS, needs_of};
-
-/// The time within which a worker reports the handler of a revoked task, in milliseconds.
-const REPORT_MS: i64 = 1_000;
 
 /// A limit key and its limit, in which 0 means no limit.
 #[derive(Clone, Copy, Debug)]
@@ -37,9 +34,8 @@ pub(crate) const KEYS: [LimitedKey; 5] = [
 ];
 
 /// Returns the position in [`KEYS`] of the limit in a task's header.
-fn key_of(header: &[u8]) -> Option<usize> {
-    let head: Value = serde_json::from_slice(header).ok()?;
-    let limit = needs_of(&head).find_map(|need| need.strip_prefix("limit:"))?;
+pub(super) fn key_of(head: &Value) -> Option<usize> {
+    let limit = needs_of(head).find_map(|need| need.strip_prefix("limit:"))?;
     let limit: Value = serde_json::from_str(limit).ok()?;
     KEYS.iter().position(|key| limit["key"] == key.name)
 }
@@ -65,23 +61,13 @@ struct LimitedAssignment {
     is_started: bool,
 }
 
-struct LimitedHandler {
-    key: usize,
-    revoked_ms: Option<i64>,
-    is_exempt: bool,
-}
-
-/// The assignments, starts and handlers of all keys.
+/// The assignments and starts of all keys.
 #[derive(Default)]
 pub(crate) struct LimitChecks {
     /// The existing assignments, keyed by path.
     assignments: BTreeMap<String, LimitedAssignment>,
     /// The times of each key's latest starts.
     starts: [VecDeque<i64>; KEYS.len()],
-    /// The running handlers, keyed by fencing token.
-    handlers: BTreeMap<i64, LimitedHandler>,
-    /// The time at which a master last left the election.
-    master_left_ms: i64,
     /// The key of each task that has not finished, by task ID.
     unfinished: BTreeMap<String, usize>,
 }
@@ -90,22 +76,6 @@ impl LimitChecks {
     /// Returns the number of a key's tasks that have not finished.
     pub(crate) fn backlog(&self, key: usize) -> usize {
         self.unfinished.values().filter(|other| **other == key).count()
-    }
-
-    pub(crate) fn on_handler_start(&mut self, token: i64) -> Result<(), String> {
-        let assignment = self.assignments.values().find(|it| it.czxid == token);
-        let Some(&LimitedAssignment { key, .. }) = assignment else { return Ok(()) };
-        self.handlers.insert(token, LimitedHandler { key, revoked_ms: None, is_exempt: false });
-        let running = self.handlers.values().filter(|it| it.key == key && !it.is_exempt).count();
-        let LimitedKey { name, max_running, .. } = KEYS[key];
-        verify!(
-            max_running == 0 || running <= max_running as usize,
-            "key {name} runs {running} handlers, but max_running is {max_running}"
-        )
-    }
-
-    pub(crate) fn on_handler_return(&mut self, token: i64) {
-        self.handlers.remove(&token);
     }
 
     /// Processes one tree event of an entry that the leader stamped with `now_ms`.
@@ -122,7 +92,8 @@ impl LimitChecks {
             Err(_) => Default::default(),
         };
         let header = data.split(|byte| *byte == b'\n').next().unwrap_or_default();
-        let key = (event.kind == TreeEventKind::Created).then(|| key_of(header)).flatten();
+        let is_created = event.kind == TreeEventKind::Created;
+        let key = is_created.then(|| key_of(&serde_json::from_slice(header).ok()?)).flatten();
         match (&rest.split('/').collect::<Vec<_>>()[1..], event.kind, key) {
             (["tasks", task], _, Some(key)) => _ = self.unfinished.insert((*task).to_owned(), key),
             (["tasks", task], TreeEventKind::Deleted, _) => _ = self.unfinished.remove(*task),
@@ -132,18 +103,11 @@ impl LimitChecks {
             }
             (["assign", _, task], TreeEventKind::Deleted, _) => {
                 self.unfinished.remove(*task);
-                self.on_unassigned(path, now_ms);
+                self.assignments.remove(path);
             }
             (["assign", _], TreeEventKind::DataChanged, _) => {
                 let record = serde_json::from_slice(header).map_err(|error| error.to_string())?;
                 return self.on_starts(path, &record, now_ms);
-            }
-            (["master", _], TreeEventKind::Deleted, _) => {
-                self.master_left_ms = now_ms;
-                for handler in self.handlers.values_mut() {
-                    handler.is_exempt |=
-                        handler.revoked_ms.is_some_and(|at| now_ms - at < REPORT_MS);
-                }
             }
             _ => {}
         }
@@ -159,15 +123,6 @@ impl LimitChecks {
             max_running == 0 || assigned <= max_running as usize,
             "key {name} has {assigned} assignments after {path}, but max_running is {max_running}"
         )
-    }
-
-    fn on_unassigned(&mut self, path: &str, now_ms: i64) {
-        if let Some(assignment) = self.assignments.remove(path)
-            && let Some(handler) = self.handlers.get_mut(&assignment.czxid)
-        {
-            handler.revoked_ms = Some(now_ms);
-            handler.is_exempt = now_ms - self.master_left_ms < REPORT_MS;
-        }
     }
 
     /// Counts the assignments under `parent` that a new start record covers.

@@ -1,19 +1,20 @@
-//! Checks that misbehaving workers harm no healthy task and exceed no limit.
+//! Checks that misbehaving workers harm no healthy task and repeat no attempt.
 //!
 //! - A healthy task does not become a dead letter. It has one attempt more than the misbehaving
 //!   workers of the run can cost it. A task is exempt if an injected fault cost it an attempt, or
 //!   if crashes left it only its last attempt and a misbehaving worker received that one. So is a
 //!   task that such a worker claimed again, because crashes can keep all others away for 5 s.
-//! - Each attempt of a task runs once. Only the first may run a second time, because its worker has
-//!   vanished, and only if the task has further attempts.
-//! - A task without a time limit does not return to the queue while a live worker runs it, and none
-//!   of its handlers starts or holds it after a later one began.
-//! - No worker runs more handlers at once than its capacity.
+//! - Each attempt of a task runs once, unless the task has further attempts. The first attempt may
+//!   then run a second time if its worker has vanished, and any attempt runs again if an App's
+//!   worker has stopped it during an outage that its session has survived.
+//!
+//! [`handlers`](super::handlers) checks the workers' capacity, and that no runs overlap.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use pinfold_state::{StateMachine, TreeEvent, TreeEventKind};
 
+use super::assignments::{AssignmentId, Assignments, End, EndCause};
 use crate::checks::payload::{Serial, last_u64};
 use crate::world::network::HostId;
 
@@ -39,19 +40,16 @@ struct SubmittedTask {
     max_attempts: u32,
     /// The attempt number of each handler that has started, keyed by fencing token.
     runs: BTreeMap<i64, u32>,
-    /// The worker of each running handler that no time limit can revoke, keyed by fencing token.
-    holders: BTreeMap<i64, String>,
-    /// The number of assignments that a worker made to itself by claiming the task.
-    claims: usize,
+    /// The fencing tokens of the handlers that an outage has stopped.
+    interrupted: BTreeSet<i64>,
     /// The host and the fate of each attempt, keyed by fencing token.
     attempts: BTreeMap<i64, (HostId, Fate)>,
 }
 
-/// The attempts of all tasks, and the running handlers of all workers.
+/// The attempts of all tasks.
 #[derive(Default)]
 pub(crate) struct WorkerChecks {
     tasks: BTreeMap<Serial, SubmittedTask>,
-    running: BTreeMap<HostId, u32>,
     /// Whether the workers claim their tasks, so that every assignment is an attempt.
     pub(crate) are_claiming: bool,
     /// The hosts whose process has crashed and must be killed by the simulation.
@@ -61,8 +59,8 @@ pub(crate) struct WorkerChecks {
 
 impl WorkerChecks {
     pub(crate) fn on_submit(&mut self, serial: Serial, is_healthy: bool, max_attempts: u32) {
-        let (runs, holders, attempts) = Default::default();
-        let task = SubmittedTask { is_healthy, max_attempts, runs, holders, claims: 0, attempts };
+        let (runs, interrupted, attempts) = Default::default();
+        let task = SubmittedTask { is_healthy, max_attempts, runs, interrupted, attempts };
         self.tasks.insert(serial, task);
     }
 
@@ -91,77 +89,56 @@ impl WorkerChecks {
         self.has_seen_crash = true;
     }
 
-    /// Checks the limits when the worker on `host` starts a handler.
+    /// Records that an outage has stopped a handler.
+    pub(crate) fn on_interrupted(&mut self, serial: Serial, token: i64) {
+        self.tasks.entry(serial).and_modify(|task| _ = task.interrupted.insert(token));
+    }
+
+    /// Checks that a handler may start for this attempt of the task `serial`.
     pub(crate) fn on_handler_start(
         &mut self,
-        (serial, token): (Serial, i64),
-        attempt: u32,
-        host: HostId,
-        capacity: u32,
+        (serial, attempt): (Serial, u32),
+        (token, name): &AssignmentId,
+        log: &Assignments,
     ) -> Result<(), String> {
         let task = self.tasks.get_mut(&serial).ok_or("a task ran that was never submitted")?;
-        task.runs.insert(token, attempt);
-        let (runs, max) =
-            (task.runs.values().filter(|it| **it == attempt).count(), task.max_attempts);
-        let allowed = if attempt == 1 && max > 1 && !self.are_claiming { 2 } else { 1 };
+        task.runs.insert(*token, attempt);
+        let max = task.max_attempts;
+        let is_reclaimed = |token| {
+            log.get(&(token, name.clone())).and_then(|it| it.end).is_some_and(|it| it.is_reclaimed)
+        };
+        let is_returned =
+            |token| max > 1 && task.interrupted.contains(&token) && !is_reclaimed(token);
+        let runs = task.runs.iter().filter(|it| *it.1 == attempt).map(|(token, _)| *token);
+        let runs: Vec<_> = runs.filter(|token| !is_returned(*token)).collect();
+        let may_repeat = attempt == 1 && max > 1 && !self.are_claiming && is_reclaimed(runs[0]);
         verify!(
-            attempt <= max && runs <= allowed,
-            "attempt {attempt} of task {serial:#x} started {runs} times, and max_attempts is {max}"
-        )?;
-        let running = self.running.entry(host).or_default();
-        *running += 1;
-        verify!(
-            *running <= capacity,
-            "the worker on host {host} runs {running} handlers, but its capacity is {capacity}"
+            attempt <= max && runs.len() <= 1 + usize::from(may_repeat),
+            "attempt {attempt} of task {serial:#x} started {} times, and max_attempts is {max}",
+            runs.len()
         )
     }
 
-    /// Checks that no later handler of a task has started, while this one may work on it.
-    pub(crate) fn check_no_overlap(&self, (serial, token): (Serial, i64)) -> Result<(), String> {
-        let newest = self.tasks.get(&serial).and_then(|task| task.runs.keys().next_back());
-        verify!(
-            newest.is_none_or(|newest| *newest <= token),
-            "the handler of task {serial:#x} with token {token:#x} overlaps that of {newest:x?}"
-        )
-    }
-
-    /// Records that a running handler must keep its task for as long as `worker` is registered.
-    pub(crate) fn on_hold(&mut self, (serial, token): (Serial, i64), worker: String) {
-        self.tasks.entry(serial).and_modify(|task| drop(task.holders.insert(token, worker)));
-    }
-
-    pub(crate) fn on_handler_return(&mut self, (serial, token): (Serial, i64), host: HostId) {
-        self.tasks.entry(serial).and_modify(|task| drop(task.holders.remove(&token)));
-        *self.running.entry(host).or_default() -= 1;
-    }
-
-    /// Counts the claims in the log, and checks each new dead letter and each requeued task.
+    /// Checks each new dead letter.
     pub(crate) fn on_change(
-        &mut self,
+        &self,
         event: &TreeEvent,
+        log: &Assignments,
         state: &StateMachine,
     ) -> Result<(), String> {
         let path = &*event.path;
-        let Some(rest) = path.strip_prefix(UNRELIABLE) else { return Ok(()) };
-        if event.kind != TreeEventKind::Created || !rest.contains("/t-") {
+        let name = path.strip_prefix(UNRELIABLE).and_then(|rest| rest.strip_prefix("/dead/"));
+        let Some(name) = name.filter(|_| event.kind == TreeEventKind::Created) else {
             return Ok(());
-        }
+        };
         let data = state.get_data(path, &[]).ok().and_then(|(data, _)| data).unwrap_or_default();
-        let task = last_u64(&data, 0).and_then(|serial| self.tasks.get_mut(&serial));
+        let task = last_u64(&data, 0).and_then(|serial| self.tasks.get(&serial));
         let Some(task) = task else { return Ok(()) };
-        task.claims += usize::from(self.are_claiming && rest.starts_with("/assign/"));
-        for (token, worker) in task.holders.iter().filter(|_| rest.starts_with("/tasks/")) {
-            let registration = state.exists(&format!("{UNRELIABLE}/workers/{worker}"), &[]);
-            verify!(
-                !registration.is_ok_and(|stat| stat.czxid < *token),
-                "{path} was requeued while the live worker {worker} runs it, so runs can overlap"
-            )?;
-        }
         let header = data.split(|byte| *byte == b'\n').next().unwrap_or_default();
         verify!(
-            !rest.starts_with("/dead/")
-                || !task.is_healthy
+            !task.is_healthy
                 || task.was_hit_by_fault()
+                || (self.are_claiming && log.ends_of(name).any(|it| task.is_unreceived_claim(it)))
                 || (self.are_claiming && self.has_seen_crash && task.misbehaved_on().len() > 1)
                 || task.was_left_to_misbehaving_worker(),
             "a healthy task became the dead letter {path} after the attempts {:x?}: {}",
@@ -185,13 +162,19 @@ impl SubmittedTask {
         fates.ends_with(&[Fate::Crashed, Fate::Crashed, Fate::Misbehaved])
     }
 
+    /// Returns `true` if a claim never reached a handler, and its worker has vanished or was silent
+    /// for the task's time limit.
+    fn is_unreceived_claim(&self, (token, end): (i64, End)) -> bool {
+        !self.attempts.contains_key(&token)
+            && (end.is_reclaimed || end.cause == EndCause::TimeLimit)
+    }
+
     /// Returns `true` if an injected fault has cost the task an attempt. An attempt stays open if
-    /// its worker is killed, and a claim is unknown to a worker that did not receive the reply. A
-    /// misbehaving worker that is killed returns under a new ID, which no retry avoids.
+    /// its worker is killed. A misbehaving worker that is killed returns under a new ID, which no
+    /// retry avoids.
     fn was_hit_by_fault(&self) -> bool {
         let mut fates = self.attempts.values().map(|(_, fate)| fate);
-        self.claims > self.attempts.len()
-            || self.misbehaved_on().windows(2).any(|hosts| hosts[0] != hosts[1])
+        self.misbehaved_on().windows(2).any(|hosts| hosts[0] != hosts[1])
             || fates.any(|fate| matches!(fate, Fate::Open | Fate::Lost))
     }
 }

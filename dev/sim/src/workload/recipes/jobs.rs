@@ -2,8 +2,10 @@
 //!
 //! Client 0 submits the tasks, and the other clients are workers. Two clients are also operators,
 //! who cancel, retry, replay, forget, purge, pause, limit and end delays at the same time. In most
-//! runs every client is a master candidate with a short retention that resigns after a few seconds.
-//! In the others there is no master, and the workers claim their tasks.
+//! runs the seed chooses each worker's kind of host, and every client has a master candidate with a
+//! short retention. An App's candidate resigns when a deployment replaces its worker, and any other
+//! after a few seconds of leadership. In the remaining runs there is no master, and the workers
+//! claim their tasks.
 
 mod operator;
 mod submitter;
@@ -15,6 +17,7 @@ use pinfold_recipes::{Master, MasterEvent, MasterOptions, TaskId, TaskQueue};
 use tokio::time::sleep;
 
 use super::User;
+use crate::checks::recipes::handlers::HostKind;
 use crate::checks::recipes::jobs::{JOBS, JobChecks};
 use crate::faults::schedule::is_calm;
 use crate::world::network::Host;
@@ -28,6 +31,7 @@ const RECENT: usize = 16;
 /// The decisions that all clients of a run share.
 #[derive(Clone, Copy, Debug)]
 struct Script {
+    seed: u64,
     is_calm: bool,
     has_master: bool,
     /// Whether tasks depend on each other. If not, a replay gives a task a new ID.
@@ -41,11 +45,23 @@ impl Script {
     fn new(seed: u64) -> Script {
         let has_master = seed % 5 != 2;
         Script {
+            seed,
             is_calm: is_calm(seed),
             has_master,
             has_workflows: seed % 7 != 4,
             saturates_limits: has_master && seed % 3 == 1,
             dead_retention: (seed % 8 >= 4).then_some(2 * RETENTION),
+        }
+    }
+
+    /// Returns the way in which the client `number` runs its handlers.
+    fn host_kind(&self, number: u64) -> HostKind {
+        use HostKind::{Claimer, InProcess, Plain, Supervised};
+        let mut random = Random::new(self.seed ^ (number << 40));
+        if self.has_master {
+            *random.pick(&[Supervised, Supervised, InProcess, Plain])
+        } else {
+            Claimer
         }
     }
 }
@@ -61,7 +77,7 @@ pub(crate) async fn run(
     let (mut random, script) = (Random::new(seed), Script::new(run_seed));
     let user = User::connect(servers, host, (seed, number), phase, bug, &mut random).await;
     let mut fork = || (user.clone(), Random::new(random.next_u64()));
-    if script.has_master {
+    if script.has_master && (number == 0 || script.host_kind(number) == HostKind::Plain) {
         tokio::spawn(lead_and_resign(fork(), script));
     }
     if number < 2 {

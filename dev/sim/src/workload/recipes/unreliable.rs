@@ -1,23 +1,25 @@
 //! The workload of the `workers` scenario, in which workers crash, hang, fail or start late.
 //!
-//! Client 0 submits the tasks, and the other clients are workers. The seed decides whether they
-//! claim their tasks or receive them from a master, whether some tasks crash them, and how the
-//! worker of [`MISBEHAVING_CLIENT`] misbehaves.
+//! Client 0 submits the tasks, and the other clients are workers. The seed decides their kind of
+//! host, whether some tasks crash their process, and how the worker of [`MISBEHAVING_CLIENT`]
+//! misbehaves.
 
-use std::sync::Arc;
+use std::future::pending;
 use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::Error;
 use pinfold_recipes::{
-    Assignment, Claim, MasterOptions, OFFER_TIMEOUT, SubmitOptions, TaskQueue, Worker, WorkerEvent,
-    WorkerOptions,
+    Assignment, Claim, Failure, HandlerOutcome, MasterOptions, OFFER_TIMEOUT, SubmitOptions,
+    TaskId, TaskQueue,
 };
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
+use super::hosts::{Application, AttemptEnd, RunningHandler, WorkerHost, failed};
 use super::{User, Waiting, tasks};
 use crate::checks::payload::{Serial, encode_result, last_u64};
+use crate::checks::recipes::handlers::{Handler, HostKind};
 use crate::checks::recipes::workers::{Fate, UNRELIABLE};
 use crate::faults::schedule::MISBEHAVING_CLIENT;
 use crate::world::network::Host;
@@ -32,6 +34,11 @@ const FIRST_TASK_MS: u64 = 2_000;
 /// A start that is refused within this time was never recorded. A slower refusal may follow a fault
 /// that struck after the start was recorded.
 const PROMPT_REFUSAL: Duration = Duration::from_millis(100);
+/// The kinds of host among which the seed chooses, each as often as it is listed.
+const HOST_KINDS: [HostKind; 8] = {
+    use HostKind::{Claimer, InProcess, Plain, Supervised};
+    [Claimer, Claimer, Plain, InProcess, InProcess, InProcess, Supervised, Supervised]
+};
 
 /// The way in which a worker misbehaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,7 +59,8 @@ enum Misbehaviour {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum TaskKind {
     Healthy,
-    /// Crashes the worker's process, in half of the runs before it can record the start.
+    /// Crashes its process, in half of the runs before the worker can record the start. Under a
+    /// supervisor, that only fails the attempt.
     Poison,
     /// Like `Poison`, but with `max_attempts` set to 1.
     PoisonOnce,
@@ -60,10 +68,16 @@ enum TaskKind {
     Overrunning,
 }
 
+impl TaskKind {
+    fn is_kind_of(self, payload: &[u8]) -> bool {
+        payload.first() == Some(&(self as u8))
+    }
+}
+
 /// The decisions that all clients of a run share.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Script {
-    are_claiming: bool,
+    host_kind: HostKind,
     has_poison: bool,
     /// Whether every task has a time limit, which passes before a crashed worker's session ends.
     has_limits: bool,
@@ -75,7 +89,8 @@ impl Script {
     pub(crate) fn new(seed: u64) -> Script {
         use Misbehaviour::*;
         let mut random = Random::new(seed ^ 0x5c21);
-        let are_claiming = random.one_in(3);
+        let host_kind = *random.pick(&HOST_KINDS);
+        let are_claiming = host_kind == HostKind::Claimer;
         // A worker that claims its tasks receives no offers.
         let all = [FailsEverything, HangsInHandlers, AllStartLate, HangsOnOffers, StartsTasksLate];
         let misbehaviour = *random.pick(&all[..if are_claiming { 3 } else { all.len() }]);
@@ -88,7 +103,7 @@ impl Script {
             FailsEverything => false,
             _ => has_poison && random.one_in(2),
         };
-        Script { are_claiming, has_poison, has_limits, misbehaviour, capacity }
+        Script { host_kind, has_poison, has_limits, misbehaviour, capacity }
     }
 
     /// Returns the options of a task. A healthy task gets one attempt, one for being next to a
@@ -121,8 +136,10 @@ pub(crate) async fn run(
 ) {
     let mut random = Random::new(seed);
     let user = User::connect(servers, host, (seed, number), phase, bug, &mut random).await;
-    user.recorder.with(|checks| checks.recipes.workers.are_claiming = script.are_claiming);
-    if number <= MISBEHAVING_CLIENT && !script.are_claiming {
+    let are_claiming = script.host_kind == HostKind::Claimer;
+    user.recorder.with(|checks| checks.recipes.workers.are_claiming = are_claiming);
+    // Each worker of an App has its own master candidate.
+    if number <= MISBEHAVING_CLIENT && script.host_kind == HostKind::Plain {
         let options = MasterOptions::new(format!("m{number}"));
         tokio::spawn(tasks::run_master((user.clone(), random.clone()), UNRELIABLE, options));
     }
@@ -138,7 +155,7 @@ pub(crate) async fn run(
     let misbehaviour = if is_misbehaving { script.misbehaviour } else { Misbehaviour::None };
     let mut process = WorkerProcess { user, misbehaviour, script };
     while !process.user.phase.is_closing() {
-        let ended = match script.are_claiming {
+        let ended = match are_claiming {
             true => process.claim_tasks(&mut random).await,
             false => process.serve_offers(&mut random).await,
         };
@@ -147,7 +164,7 @@ pub(crate) async fn run(
         }
     }
     // Keep the session open, because closing it would hide leaked znodes.
-    std::future::pending().await
+    pending().await
 }
 
 /// Submits tasks in bursts, so that workers run several at once.
@@ -192,72 +209,20 @@ impl WorkerProcess {
         format!("w{}-{}", self.user.number, self.user.host.id)
     }
 
-    /// Runs a worker in the way that the language bindings do, until `Phase::Closing`.
+    /// Runs a worker until `Phase::Closing`.
     async fn serve_offers(&self, random: &mut Random) -> Result<(), Error> {
-        let options = WorkerOptions::new(self.worker_id(), self.script.capacity);
-        let worker = Arc::new(Worker::start(&self.user.client, UNRELIABLE, options).await?);
-        let mut running = JoinSet::new();
-        loop {
-            let event = tokio::select! {
-                event = worker.host().next_offer() => event,
-                () = self.user.phase.reached(Phase::Closing) => None,
-            };
-            match event {
-                Some(WorkerEvent::Assigned(offer)) => {
-                    let random = Random::new(random.next_u64());
-                    running.spawn(self.clone().run_offer(worker.clone(), offer, random));
-                }
-                Some(_) => {}
-                None => break,
-            }
-        }
-        running.shutdown().await;
-        match Arc::into_inner(worker) {
-            Some(worker) => worker.stop().await,
-            None => Ok(()),
-        }
-    }
-
-    async fn run_offer(self, worker: Arc<Worker>, offer: Assignment, mut random: Random) {
-        match self.misbehaviour {
-            Misbehaviour::HangsOnOffers => return std::future::pending().await,
-            Misbehaviour::StartsTasksLate => {
-                let jitter = Duration::from_millis(random.below(200));
-                sleep(OFFER_TIMEOUT + jitter - Duration::from_millis(150)).await;
-            }
-            _ => {}
-        }
-        let (attempt, asked) = ((serial(&offer.payload), offer.token), Instant::now());
-        self.set_fate(attempt, Some(Fate::Open));
-        if worker.host().begin(&offer).await.is_err() {
-            return self
-                .set_fate(attempt, (asked.elapsed() > PROMPT_REFUSAL).then_some(Fate::Lost));
-        }
-        // The process may have been paused since the start was recorded.
-        if !asked.elapsed().is_zero() && !worker.holds(&offer) {
-            self.set_fate(attempt, Some(Fate::Lost));
-            return worker.host().free_slot(&offer);
-        }
-        self.check_no_overlap(&offer);
-        let outcome = self.handle(&offer.payload, (offer.token, offer.attempt), &mut random).await;
-        if worker.holds(&offer) {
-            self.check_no_overlap(&offer);
-        }
-        let settled = match outcome {
-            Some(result) => worker.complete(&offer, result).await,
-            None => worker.fail(&offer, "this worker fails everything").await,
+        let host = WorkerHost {
+            kind: self.script.host_kind,
+            // The checks must learn of each attempt before its start is recorded.
+            uses_handover: false,
+            root: UNRELIABLE,
+            functions: &[""],
+            id: self.worker_id(),
+            capacity: self.script.capacity,
+            session_timeout: self.user.client.session_timeout(),
+            retention: (None, None),
         };
-        if settled.is_err() {
-            self.set_fate(attempt, Some(Fate::Lost));
-        }
-    }
-
-    /// A task with a time limit is exempt, because its worker learns of a revocation late.
-    fn check_no_overlap(&self, Assignment { payload, token, .. }: &Assignment) {
-        if !self.script.has_limits {
-            let run = (serial(payload), *token);
-            self.user.check(|checks| checks.recipes.workers.check_no_overlap(run));
-        }
+        host.run(&self.user, self, pending(), random).await
     }
 
     /// Runs one claim loop for each slot, until `Phase::Closing` or until a claim fails.
@@ -287,54 +252,52 @@ impl WorkerProcess {
     async fn run_claim(&self, claim: Claim, random: &mut Random) {
         let attempt = (serial(&claim.payload), claim.token());
         self.set_fate(attempt, Some(Fate::Open));
-        let settled =
-            match self.handle(&claim.payload, (claim.token(), claim.attempt), random).await {
-                Some(result) => claim.complete(result).await,
-                None => claim.fail("this worker fails everything").await,
-            };
+        let handler = Handler::of_claim(self.user.host.id, self.script.capacity);
+        let running = RunningHandler::start(&self.user, (claim.token(), &claim.task), handler);
+        let run = (claim.token(), &claim.task, claim.attempt);
+        let outcome = self.run_handler(&claim.payload, run, random).await;
+        drop(running);
+        let settled = match outcome {
+            Ok(result) => claim.complete(result).await,
+            Err(failure) => claim.fail(failure).await,
+        };
         if settled.is_err() {
             self.set_fate(attempt, Some(Fate::Lost));
         }
     }
 
-    /// Runs the handler of a task, and returns its result or `None` for a failure.
-    async fn handle(
+    async fn run_handler(
         &self,
         payload: &[u8],
-        (token, attempt): (i64, u32),
+        (token, task, attempt): (i64, &TaskId, u32),
         random: &mut Random,
-    ) -> Option<Bytes> {
-        let (serial, host) = (serial(payload), self.user.host.id);
+    ) -> Result<Bytes, Failure> {
+        let (serial, id) = (serial(payload), (token, task.to_string()));
         self.user.check(|checks| {
-            let capacity = self.script.capacity;
-            checks.recipes.workers.on_handler_start((serial, token), attempt, host, capacity)
-        })?;
-        let _running = RunningHandler(&self.user, (serial, token));
-        let is = |kind: TaskKind| payload.first() == Some(&(kind as u8));
-        if !self.script.has_limits && !is(TaskKind::Overrunning) {
-            let worker = self.worker_id();
-            self.user
-                .recorder
-                .with(|checks| checks.recipes.workers.on_hold((serial, token), worker));
-        }
+            let recipes = &mut checks.recipes;
+            recipes.workers.on_handler_start((serial, attempt), &id, &recipes.assignments)
+        });
         if matches!(
             self.misbehaviour,
             Misbehaviour::FailsEverything | Misbehaviour::HangsInHandlers
         ) {
             self.set_fate((serial, token), Some(Fate::Misbehaved));
             if self.misbehaviour == Misbehaviour::HangsInHandlers {
-                std::future::pending::<()>().await;
+                pending::<()>().await;
             }
-            return None;
+            return Err("this worker fails everything".into());
         }
-        if is(TaskKind::Poison) || is(TaskKind::PoisonOnce) {
+        if TaskKind::Poison.is_kind_of(payload) || TaskKind::PoisonOnce.is_kind_of(payload) {
             sleep(Duration::from_millis(random.below(2) * random.below(100))).await;
-            self.user.recorder.with(|checks| checks.recipes.workers.on_crash(host));
-            std::future::pending::<()>().await;
+            if self.script.host_kind == HostKind::Supervised {
+                return Err("the handler crashed its process".into());
+            }
+            self.user.recorder.with(|checks| checks.recipes.workers.on_crash(self.user.host.id));
+            pending::<()>().await;
         }
-        let duration_ms = if is(TaskKind::Overrunning) { 2 * LIMIT_MS } else { random.below(400) };
-        sleep(Duration::from_millis(duration_ms)).await;
-        Some(encode_result(serial, token).into())
+        let overruns = TaskKind::Overrunning.is_kind_of(payload);
+        sleep(Duration::from_millis(if overruns { 2 * LIMIT_MS } else { random.below(400) })).await;
+        Ok(encode_result(serial, token).into())
     }
 
     fn set_fate(&self, (serial, token): (Serial, i64), fate: Option<Fate>) {
@@ -345,13 +308,45 @@ impl WorkerProcess {
     }
 }
 
-/// Counts as a running handler until it is dropped.
-struct RunningHandler<'a>(&'a User, (Serial, i64));
+impl Application for WorkerProcess {
+    async fn accept(&self, offer: &Assignment, random: &mut Random) -> bool {
+        match self.misbehaviour {
+            Misbehaviour::HangsOnOffers => pending().await,
+            Misbehaviour::StartsTasksLate => {
+                let jitter = Duration::from_millis(random.below(200));
+                sleep(OFFER_TIMEOUT + jitter - Duration::from_millis(150)).await;
+            }
+            _ => {}
+        }
+        self.set_fate((serial(&offer.payload), offer.token), Some(Fate::Open));
+        true
+    }
 
-impl Drop for RunningHandler<'_> {
-    fn drop(&mut self) {
-        let &mut RunningHandler(user, run) = self;
-        user.recorder.with(|checks| checks.recipes.workers.on_handler_return(run, user.host.id));
+    async fn handle(&self, task: &Assignment, random: &mut Random) -> HandlerOutcome {
+        let run = (task.token, &task.task, task.attempt);
+        self.run_handler(&task.payload, run, random).await.map_or_else(failed, HandlerOutcome::Done)
+    }
+
+    fn ignores_stop(&self, task: &Assignment) -> bool {
+        self.misbehaviour == Misbehaviour::HangsInHandlers
+            || !TaskKind::Healthy.is_kind_of(&task.payload)
+    }
+
+    fn on_end(&self, task: &Assignment, end: AttemptEnd) {
+        let (serial, token) = (serial(&task.payload), task.token);
+        let fate = match end {
+            AttemptEnd::Settled => return,
+            // The supervisor has killed the handler at its time limit, which is not a fault.
+            AttemptEnd::Lost if self.misbehaviour == Misbehaviour::HangsInHandlers => return,
+            AttemptEnd::Refused(after) => (after > PROMPT_REFUSAL).then_some(Fate::Lost),
+            AttemptEnd::Lost => Some(Fate::Lost),
+            AttemptEnd::Interrupted => {
+                let recorder = &self.user.recorder;
+                recorder.with(|checks| checks.recipes.workers.on_interrupted(serial, token));
+                Some(Fate::Lost)
+            }
+        };
+        self.set_fate((serial, token), fate);
     }
 }
 

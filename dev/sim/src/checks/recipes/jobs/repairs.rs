@@ -3,17 +3,17 @@
 //! - A handler that has returned an output only runs again if the cause of its failure was deleted.
 //! - A retry reaches the tasks that failed by themselves, and they revive the rest.
 //! - A cancelled task is only revived by a call that names it.
-//! - A revived task keeps its options. It does not run beside a task with its key, a task of its
-//!   schedule or its own cancelled handler.
+//! - A revived task keeps its options. It does not wait beside a task with its key or of its
+//!   schedule.
 //! - A replay keeps the ID in a queue that has had a workflow.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::{JobChecks, SCHEDULE, Stage, Task, forward_of, needs_of};
+use super::{JobChecks, Stage, Task, forward_of, is_scheduled, needs_of};
 
-/// The operators' calls, and the handlers that are running.
+/// The operators' calls.
 #[derive(Default)]
 pub(super) struct Repairs {
     /// The tasks that each call names. A call that has failed stays, because it may still apply.
@@ -21,15 +21,16 @@ pub(super) struct Repairs {
     calls: u64,
     /// The task that each task with a new ID replaces.
     originals: BTreeMap<String, String>,
-    /// The task of each running handler, by fencing token.
-    handlers: BTreeMap<i64, String>,
-    /// The fencing tokens of the assignments that were cancelled.
-    cancelled_tokens: BTreeSet<i64>,
 }
 
 impl Repairs {
     pub(super) fn is_renamed(&self, name: &str) -> bool {
         self.originals.values().any(|original| original == name)
+    }
+
+    /// Returns the first ID of the task `name`, from before any replay.
+    pub(super) fn first_name<'a>(&'a self, name: &'a str) -> &'a str {
+        self.originals.get(name).map_or(name, |original| self.first_name(original))
     }
 }
 
@@ -41,10 +42,6 @@ pub(crate) struct RepairCall {
     has_workflow: bool,
     /// The tasks that have failed by themselves, each with a named task that they have made fail.
     causes: Vec<(String, String)>,
-}
-
-fn is_scheduled(head: &Value) -> bool {
-    head["id"].as_str().is_some_and(|id| id.split('@').next() == Some(SCHEDULE))
 }
 
 impl Task {
@@ -214,32 +211,5 @@ impl JobChecks {
             Some((other, _)) => Err(format!("{name} waits beside {other}, which has its {shared}")),
             None => Ok(()),
         }
-    }
-
-    /// Notes the assignment that a new dead letter ends, if the task was cancelled.
-    pub(super) fn on_dead_letter(&mut self, name: &str, letter: &Value) {
-        let task = &self.tasks[name];
-        if task.stage == Stage::Assigned && letter["cause"] == "cancelled" {
-            self.repairs.cancelled_tokens.insert(task.token);
-        }
-    }
-
-    /// Checks that a handler does not start beside a cancelled handler of the same job.
-    pub(crate) fn on_handler_start(&mut self, name: &str, token: i64) -> Result<(), String> {
-        let task = &self.tasks[name];
-        let Repairs { handlers, originals, cancelled_tokens, .. } = &mut self.repairs;
-        let job = std::iter::successors(Some(name), |it| originals.get(*it).map(String::as_str));
-        let job = job.last().unwrap_or(name).to_owned();
-        let is_beside_itself =
-            handlers.iter().any(|(token, other)| *other == job && cancelled_tokens.contains(token));
-        handlers.insert(token, job);
-        verify!(
-            !is_beside_itself,
-            "{name} started while its cancelled handler was running: {task:?}"
-        )
-    }
-
-    pub(crate) fn on_handler_return(&mut self, token: i64) {
-        self.repairs.handlers.remove(&token);
     }
 }

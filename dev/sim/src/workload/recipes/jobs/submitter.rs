@@ -50,7 +50,7 @@ fn schedules(user: &User) -> Schedules {
 }
 
 async fn add_schedule(user: &User) -> Result<(), Error> {
-    let call = Call { handling: Handling::FailOften, ..Call::default() };
+    let call = Call { handling: Handling::FailOften, is_slow: true, ..Call::default() };
     let schedule = ScheduleDefinition::every(SCHEDULE, Duration::from_millis(900))
         .payload(to_json(&call).unwrap_or_default())
         .options(TaskOptions::new().max_attempts(1))
@@ -145,6 +145,7 @@ fn new_task(user: &User, has_inputs: bool, random: &mut Random) -> (Bytes, TaskO
         has_on_failure: random.one_in(5),
         shares_alert: random.one_in(3),
         handling,
+        is_slow: random.one_in(8),
         ..Call::default()
     };
     let pointers = (0..).map(|index| format!("/values/{index}"));
