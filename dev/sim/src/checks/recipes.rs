@@ -125,7 +125,7 @@ impl RecipeChecks {
         }
         self.items.on_change(entry, &applied.events, applied.zxid, state)?;
         self.schedules.on_change(entry, &applied.events, self.leader(SCHEDULED), state)?;
-        self.jobs.on_change(&applied.events, applied.zxid, state)?;
+        self.jobs.on_change(&applied.events, (applied.zxid, entry.time_ms), state)?;
         self.tasks.on_change(&applied.events, applied.zxid, state)
     }
 

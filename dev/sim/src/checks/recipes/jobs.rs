@@ -3,11 +3,13 @@
 //! A task starts only after its inputs are done, and receives their results. It fails because of an
 //! input only if that input has ended without a result, and it does not wait for such an input.
 //! Retention deletes no record that an unfinished or a failed task needs. [`repairs`] has the rules
-//! for retries.
+//! for retries, and [`keys`] those for the lifetime of a key.
 
+mod keys;
 mod repairs;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use pinfold_state::{StateMachine, TreeEvent, TreeEventKind};
 use serde::{Deserialize, Serialize};
@@ -23,6 +25,12 @@ pub(crate) const SCHEDULE: &str = "tick";
 pub(crate) const SCRAP: &str = "scrap";
 /// The key of some `on_failure` tasks.
 pub(crate) const ALERT_KEY: &str = "finished-alert";
+/// How long the masters keep a result, unless its task sets another time.
+pub(crate) const RETENTION: Duration = Duration::from_secs(2);
+/// How long the masters keep a dead letter, in the runs in which they delete any.
+pub(crate) const DEAD_RETENTION: Duration = Duration::from_secs(4);
+/// How far a master's estimate of the time may be ahead of the log, in milliseconds.
+const CLOCK_TOLERANCE_MS: i64 = 500;
 
 /// The payload of a task. That of an `on_failure` task has only `args`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -94,6 +102,9 @@ struct Task {
     /// The zxid since which the task has needed its current inputs without interruption.
     needs_since: i64,
     result: Option<Value>,
+    /// The time at which the latest result or dead letter is due for deletion, in milliseconds
+    /// since the Unix epoch.
+    expiry_ms: i64,
     revived_at: i64,
     /// Whether an operator has tried to forget the task.
     is_forgettable: bool,
@@ -102,6 +113,10 @@ struct Task {
 impl Task {
     fn is_unfinished(&self) -> bool {
         matches!(self.stage, Stage::Waiting | Stage::Assigned)
+    }
+
+    fn is_deleted(&self) -> bool {
+        self.stage == Stage::Deleted
     }
 
     /// Returns `true` if an operator may have deleted the task.
@@ -160,7 +175,12 @@ pub(super) struct Lineage {
 #[derive(Default)]
 pub(crate) struct JobChecks {
     tasks: BTreeMap<String, Task>,
+    /// The task that has each key.
+    key_holders: BTreeMap<String, String>,
+    /// The zxid of the latest log entry.
     zxid: i64,
+    /// The time of that entry, in milliseconds since the Unix epoch.
+    now_ms: i64,
     repairs: Repairs,
 }
 
@@ -241,10 +261,10 @@ impl JobChecks {
     pub(crate) fn on_change(
         &mut self,
         events: &[TreeEvent],
-        zxid: i64,
+        (zxid, now_ms): (i64, i64),
         state: &StateMachine,
     ) -> Result<(), String> {
-        self.zxid = zxid;
+        (self.zxid, self.now_ms) = (zxid, now_ms);
         let (mut failed, mut announced, mut left) = (Vec::new(), Vec::new(), Vec::new());
         for event in events {
             let Some((name, stage)) = parse(&event.path) else { continue };
@@ -272,13 +292,14 @@ impl JobChecks {
             }
             self.check_move(name, stage, (&head, &body))?;
             let Some(task) = self.tasks.get_mut(name) else { continue };
-            task.apply(stage, (head, body), zxid)?;
+            task.apply(stage, (head, body), (zxid, now_ms))?;
             if stage == Stage::Dead && task.call.has_on_failure && !task.call.shares_alert {
                 failed.push(Value::from(name));
             }
         }
         left.retain(|(name, _)| self.tasks.get(*name).is_some_and(|task| task.since < zxid));
         self.on_deleted(&left)?;
+        events.iter().try_for_each(|event| self.on_key_change(event, state))?;
         verify!(
             failed == announced,
             "{failed:?} failed, but on_failure was called for {announced:?}"
@@ -435,7 +456,7 @@ impl JobChecks {
         )
     }
 
-    /// Checks that every task has finished by the end of the run.
+    /// Checks that every task has finished by the end of the run, and that no result has a key.
     pub(crate) fn check_end(&self) -> Result<(), String> {
         let mut open = self.tasks.iter().filter(|(_, task)| task.is_unfinished());
         for (name, task) in open.clone() {
@@ -444,7 +465,10 @@ impl JobChecks {
                 return Err(format!("{name} still waits for {input}, which has ended"));
             }
         }
-        open.next().map_or(Ok(()), |(name, task)| Err(format!("{name} never finished: {task:?}")))
+        match open.next() {
+            Some((name, task)) => Err(format!("{name} never finished: {task:?}")),
+            None => self.check_keys_ended(),
+        }
     }
 }
 
@@ -453,7 +477,7 @@ impl Task {
         &mut self,
         stage: Stage,
         (head, body): (Value, Value),
-        zxid: i64,
+        (zxid, now_ms): (i64, i64),
     ) -> Result<(), String> {
         match stage {
             Stage::Waiting => {
@@ -467,8 +491,15 @@ impl Task {
                 self.head = head;
             }
             Stage::Assigned => self.token = zxid,
-            Stage::Done => self.result = Some(body),
-            Stage::Dead => self.letter = head,
+            Stage::Done => {
+                self.result = Some(body);
+                let keep_ms = self.head["keep"].as_i64().unwrap_or(RETENTION.as_millis() as i64);
+                self.expiry_ms = now_ms + keep_ms;
+            }
+            Stage::Dead => {
+                self.letter = head;
+                self.expiry_ms = now_ms + DEAD_RETENTION.as_millis() as i64;
+            }
             Stage::Deleted => {}
         }
         (self.stage, self.since) = (stage, zxid);

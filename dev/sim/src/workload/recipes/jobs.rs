@@ -18,13 +18,12 @@ use tokio::time::sleep;
 
 use super::User;
 use crate::checks::recipes::handlers::HostKind;
-use crate::checks::recipes::jobs::{JOBS, JobChecks};
+use crate::checks::recipes::jobs::{DEAD_RETENTION, JOBS, JobChecks, RETENTION};
 use crate::faults::schedule::is_calm;
 use crate::world::network::Host;
 use crate::world::phase::CurrentPhase;
 use crate::{Bug, Random};
 
-const RETENTION: Duration = Duration::from_secs(2);
 /// The number of recent tasks among which inputs and the operators' targets are chosen.
 const RECENT: usize = 16;
 
@@ -50,7 +49,7 @@ impl Script {
             has_master,
             has_workflows: seed % 7 != 4,
             saturates_limits: has_master && seed % 3 == 1,
-            dead_retention: (seed % 8 >= 4).then_some(2 * RETENTION),
+            dead_retention: (seed % 8 >= 4).then_some(DEAD_RETENTION),
         }
     }
 

@@ -12,12 +12,12 @@ use pinfold_recipes::{
 };
 use tokio::time::sleep;
 
+use super::Script;
 use super::operator::{Repair, repair};
-use super::{RETENTION, Script};
 use crate::Random;
 use crate::checks::recipes::functions::HOOK;
 use crate::checks::recipes::handlers::{Handler, HostKind};
-use crate::checks::recipes::jobs::{Call, Handling, JOBS, SCRAP};
+use crate::checks::recipes::jobs::{Call, Handling, JOBS, RETENTION, SCRAP};
 use crate::workload::recipes::hosts::{Application, RunningHandler, WorkerHost, failed};
 use crate::workload::recipes::{User, Waiting};
 use crate::world::phase::Phase;
@@ -148,8 +148,11 @@ async fn fan_out(user: &User, parent: &TaskId) -> Result<TaskId, Error> {
     for number in 0..2 {
         let part = Some((parent.to_string(), number));
         let payload = to_json(&Call { part, handling: Handling::FailOften, ..Call::default() })?;
-        names.push(receipts.take("", "", &payload, "", &[]));
-        calls.push((payload, TaskOptions::new().max_attempts(1).keep_result(Duration::ZERO)));
+        let options = TaskOptions::new().max_attempts(1).keep_result(Duration::ZERO);
+        // A failed parent keeps the results of its parts, but must not keep this key.
+        let key = if number == 0 { format!("deleted-{parent}") } else { String::new() };
+        names.push(receipts.take("", &key, &payload, "", &[]));
+        calls.push((payload, if key.is_empty() { options } else { options.key(key) }));
     }
     let batch = JobBatch::new(calls, true)?.with_receipts(&names)?;
     Ok(batch.submit(&user.job_queue()).await?.remove(1))

@@ -1,0 +1,51 @@
+//! Checks that a key lasts exactly as long as the retention of its task.
+//!
+//! A key is not deleted earlier, except together with its task. It does not outlast the retention
+//! of a result, even if that result is kept for another task.
+
+use pinfold_state::{StateMachine, TreeEvent, TreeEventKind};
+
+use super::{CLOCK_TOLERANCE_MS, JOBS, JobChecks, Stage};
+use crate::checks::recipes::assignments::read_head;
+
+impl JobChecks {
+    /// Processes one tree event, after the changes that its log entry has made to the tasks.
+    pub(super) fn on_key_change(
+        &mut self,
+        event: &TreeEvent,
+        state: &StateMachine,
+    ) -> Result<(), String> {
+        let key = event.path.strip_prefix(JOBS).and_then(|rest| rest.strip_prefix("/keys/"));
+        let Some(key) = key.filter(|key| !key.contains('/')) else { return Ok(()) };
+        if let Some(head) = read_head(state, &event.path) {
+            // A new key has only the submission ID of its task.
+            let mut tasks = self.tasks.iter().rev();
+            let holder =
+                tasks.find(|(name, it)| head["task"] == **name || head["id"] == it.head["id"]);
+            self.key_holders.extend(holder.map(|(name, _)| (key.to_owned(), name.clone())));
+        } else if event.kind == TreeEventKind::Deleted
+            && let Some(name) = self.key_holders.remove(key)
+        {
+            let task = &self.tasks[&name];
+            let has_expired =
+                !task.is_unfinished() && task.expiry_ms <= self.now_ms + CLOCK_TOLERANCE_MS;
+            verify!(
+                task.is_deleted() || has_expired,
+                "the key {key} was deleted before the retention of {name} had passed"
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Checks that no result still has its key.
+    pub(super) fn check_keys_ended(&self) -> Result<(), String> {
+        let mut holders = self.key_holders.iter().map(|(key, name)| (key, name, &self.tasks[name]));
+        match holders.find(|(.., task)| task.stage == Stage::Done) {
+            Some((key, name, task)) => Err(format!(
+                "{name} still has the key {key}, {} ms after its retention",
+                self.now_ms - task.expiry_ms
+            )),
+            None => Ok(()),
+        }
+    }
+}
